@@ -114,7 +114,7 @@ fn of_the_consistent_core() {
 
 #[test]
 fn of_rows() {
-    use rows::{Command, Commit, Read, ShardCommand, Span, Timestamp, Write};
+    use sql_rows::{Command, Commit, Read, ShardCommand, Span, Timestamp, Write};
     let write = |key: &'static str, value: Option<&'static str>| Write {
         key: key.into(),
         value: value.map(Bytes::from),
@@ -133,7 +133,7 @@ fn of_rows() {
         Command::Decide { transaction: 8, start: Timestamp(1), at: None },
     ];
     let golden = include_str!("golden/snapshot_of_rows_v1.txt");
-    check(&rows::kind(), encoded(commands), 40..=48, golden);
+    check(&sql_rows::kind(), encoded(commands), 40..=48, golden);
 }
 
 #[test]
@@ -211,5 +211,5 @@ fn of_structures() {
     ];
     let decision = Decision { round: 1, number: 1, time_ms: 4, changes, answer: Bytes::new() };
     let golden = include_str!("golden/snapshot_of_structures_v1.txt");
-    check(&structures::kind(commands::decider), vec![decision.encode()], 50..=55, golden);
+    check(&structures::kind(redis_commands::decider), vec![decision.encode()], 50..=55, golden);
 }

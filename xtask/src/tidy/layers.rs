@@ -80,12 +80,12 @@ const EXCEPTIONS: [(&str, &str); 11] = [
     ("table_tasks", "topic_tasks topics workflows"),
     ("postgres", "workflows"),
     // Active-active databases run Redis commands, and Redis clients reach them.
-    ("available available_tasks documents", "commands"),
-    ("commands redis", "available available_tasks leaderless merging"),
+    ("crdt_available crdt_available_tasks crdt_documents", "redis_commands"),
+    ("redis_commands redis", "crdt_available crdt_available_tasks crdt_leaderless crdt_merging"),
     // A job is a workflow. The Temporal face answers gRPC's health checks, which `etcd_api` has.
-    ("batch jobs temporal", "etcd_api temporal_api"),
+    ("mapreduce_batch mapreduce_jobs temporal", "etcd_api temporal_api"),
     // These decide without the core.
-    ("admin batch", "diagnosis jobs sorting"),
+    ("admin mapreduce_batch", "diagnosis mapreduce_jobs mapreduce_sorting"),
     ("determinism", "clocks"),
     // The lab runs the server's Raft.
     ("catalogue", "clocks consensus mutants"),

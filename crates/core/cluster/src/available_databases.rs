@@ -1,4 +1,4 @@
-//! Available Databases: Redis' databases that each member changes alone (`merging`).
+//! Available Databases: Redis' databases that each member changes alone (`crdt_merging`).
 //!
 //! Invariants: a declared database stays declared; all of them have the same founders. A member
 //! that joined later needs a copy from another one before it serves them.

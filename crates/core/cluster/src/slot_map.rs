@@ -6,7 +6,7 @@
 //! lower number than it has seen.
 //!
 //! Invariant: a range has at most one move or repair at a time. Not here: carrying them out, and
-//! choosing the shares (`slot_tasks`).
+//! choosing the shares (`redis_slot_tasks`).
 
 mod slot_command;
 

@@ -39,7 +39,8 @@ pub enum Read {
     /// Something that the members' tasks say to each other, and that no view is needed for. From
     /// feature level 4 on.
     Call { content: Bytes },
-    /// What the asking member lacks of available databases (`leaderless`). From feature level 4 on.
+    /// What the asking member lacks of available databases (`crdt_leaderless`). From feature level
+    /// 4 on.
     Ask { question: Bytes },
 }
 

@@ -2,8 +2,9 @@
 //!
 //! They are ordinary async functions that can wait only through a [`Host`]. The node and the
 //! simulator both are one, so a seed runs what ships. What is decided between two waits is left to
-//! synchronous state machines (`transactions`, `outbox`). A task can end at any wait, because its
-//! client leaves or its node dies: what it has begun must be finished by others, or be harmless.
+//! synchronous state machines (`sql_transactions`, `outbox`). A task can end at any wait, because
+//! its client leaves or its node dies: what it has begun must be finished by others, or be
+//! harmless.
 //!
 //! Not here: the tasks of a service (such as `table_tasks`), protocols, runtimes, clocks.
 #![forbid(unsafe_code)]

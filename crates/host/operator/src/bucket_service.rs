@@ -8,12 +8,12 @@ use etcd_api::quorate::{
     BucketUsage, CheckBucketRequest, CheckBucketResponse, CheckCursor, ListBucketsRequest,
     ListBucketsResponse, SetQuotaRequest, SetQuotaResponse,
 };
-use file_tasks::inspection::Cursor;
-use file_tasks::{Error, FileStore, Limits, SharedStore};
-use files::exchange::{Call, SetQuota};
-use files::{Bucket, Reader};
 use keyspace::command::PermissionKind;
 use node::{Access, NodeHandle};
+use s3_file_tasks::inspection::Cursor;
+use s3_file_tasks::{Error, FileStore, Limits, SharedStore};
+use s3_files::exchange::{Call, SetQuota};
+use s3_files::{Bucket, Reader};
 use std::sync::Arc;
 use store::Caller;
 use tokio::sync::Semaphore;

@@ -1,4 +1,5 @@
-//! Shared documents on the web port: the node as the host of their rooms (the crate `documents`).
+//! Shared documents on the web port: the node as the host of their rooms (the crate
+//! `crdt_documents`).
 //!
 //! ```text
 //! routes ─▶ socket ─▶ Conversation ─▶ rooms ─▶ available databases
@@ -12,11 +13,13 @@ pub(crate) mod socket;
 pub(crate) mod tickets;
 
 use crate::service::FACE;
-use available_tasks::{Clock, Databases};
 use children::Children;
 use clocks::{Monotonic, NodeId};
-use documents::limits::Sizes;
-use documents::{DocumentId, Event, Host, Job, JobFailure, JobKind, JobOutput, Rooms, StartTask};
+use crdt_available_tasks::{Clock, Databases};
+use crdt_documents::limits::Sizes;
+use crdt_documents::{
+    DocumentId, Event, Host, Job, JobFailure, JobKind, JobOutput, Rooms, StartTask,
+};
 use memory::Pool;
 use node::{CallMeters, Counter, LabelledGauge, LogThrottle, NodeHandle, Pending, monotonic_now};
 use std::fmt::Write;

@@ -3,7 +3,7 @@
 use crate::documents::Documents;
 use crate::files;
 use crate::front_end::{self, Port};
-use available_tasks::Databases;
+use crdt_available_tasks::Databases;
 use node::{ClientPort, Face, NodeConfig, NodeHandle, Protocol, Service, Serving, WebPart};
 use std::sync::Arc;
 

@@ -1,6 +1,7 @@
 //! The command line of `quorate`: its options, their help, and the commands.
 //!
-//! Not here: the work of a command (`admin`, `local_cluster`, `batch`, `harness`, `node`).
+//! Not here: the work of a command (`admin`, `local_cluster`, `mapreduce_batch`, `harness`,
+//! `node`).
 
 pub mod arguments;
 mod binary;

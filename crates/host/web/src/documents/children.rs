@@ -7,7 +7,7 @@
 //! A frame in either direction is a length (u32, big-endian) and so many bytes.
 
 use crate::limits::{CHILD_BYTES_MAX, CHILD_IDLE, JOB_BYTES_MAX, JOB_TIME};
-use documents::{Job, JobFailure, JobKind, JobOutput};
+use crdt_documents::{Job, JobFailure, JobKind, JobOutput};
 use node::{Counter, LogThrottle};
 use rustix::process::Signal;
 use std::io;

@@ -2,7 +2,7 @@
 //! until that ends.
 
 use crate::limits::{CHECK_STACK_BYTES, JOB_BYTES_MAX, MERGE_STACK_BYTES};
-use documents::Job;
+use crdt_documents::Job;
 use rustix::process::{
     DumpableBehavior, Resource, Rlimit, Signal, set_dumpable_behavior,
     set_parent_process_death_signal, setrlimit,

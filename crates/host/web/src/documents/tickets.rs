@@ -8,8 +8,8 @@ use crate::limits::{LOGIN_BYTES_MAX, REQUEST_TIMEOUT, TICKET_TIME, TICKET_TIME_M
 use crate::refusal::{Refusal, json};
 use axum::body::{Body, to_bytes};
 use axum::response::Response;
-use documents::limits::NAME_BYTES_MAX;
-use documents::{Admission, Closing, DocumentId, Gate, Reason, wire};
+use crdt_documents::limits::NAME_BYTES_MAX;
+use crdt_documents::{Admission, Closing, DocumentId, Gate, Reason, wire};
 use keyspace::command::PermissionKind;
 use node::{Access, NodeHandle, Seal, wall_now};
 use serde::{Deserialize, Serialize};

@@ -25,10 +25,10 @@ use determinism::{Chance, MILLISECOND, Seed};
 use expiring_files::ExpiryWorker;
 use expiry_judge::ExpiryJudge;
 use file_contents::FileJudge;
-use file_tasks::{FileStore, Limits, SharedStore};
 use file_worker::FileWorker;
-use files::Shape;
 use mutants::Bug;
+use s3_file_tasks::{FileStore, Limits, SharedStore};
+use s3_files::Shape;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use store::Kind;
@@ -95,7 +95,7 @@ impl Workload for Files {
     }
 
     fn kinds(&self, features: &BTreeSet<Feature>, _: Option<Mutant>) -> Vec<Kind> {
-        let kinds = || vec![files::kind_with(|| files::decider(None)), chunks::kind()];
+        let kinds = || vec![s3_files::kind_with(|| s3_files::decider(None)), s3_chunks::kind()];
         features.contains(&Feature::FILES).then(kinds).unwrap_or_default()
     }
 

@@ -18,7 +18,7 @@ use crate::workloads::Workload;
 use crate::workloads::roster::Roster;
 use determinism::{MILLISECOND, Seed};
 use job_worker::JobWorker;
-use jobs::assignment::Worker;
+use mapreduce_jobs::assignment::Worker;
 use random_job::Job;
 use std::collections::{BTreeMap, BTreeSet};
 use store::Kind;

@@ -17,8 +17,8 @@ use crate::workloads::roster::Roster;
 use crate::workloads::tallies::tally_violation;
 use crate::workloads::{Committed, Workload};
 use clocks::GroupId;
-use commands::{Answer, Layout};
 use mutants::Bug;
+use redis_commands::{Answer, Layout};
 use std::collections::{BTreeMap, BTreeSet};
 use store::Kind;
 use structures::Reader;
@@ -60,8 +60,11 @@ impl Workload for Redis {
 
     fn kinds(&self, features: &BTreeSet<Feature>, _: Option<Mutant>) -> Vec<Kind> {
         let is_used = features.contains(&Feature::STRUCTURES);
-        let decider =
-            if features.contains(&Feature::CACHES) { cache_decider } else { commands::decider };
+        let decider = if features.contains(&Feature::CACHES) {
+            cache_decider
+        } else {
+            redis_commands::decider
+        };
         is_used.then(|| structures::kind(decider)).into_iter().collect()
     }
 
@@ -112,7 +115,7 @@ pub(crate) fn is_rejected(answer: &Answer) -> bool {
 }
 
 pub(crate) fn check_bytes(reader: &Reader, layout: Layout) -> Result<(), Violation> {
-    let found = commands::find_miscount(reader, layout).expect("memory does not fail");
+    let found = redis_commands::find_miscount(reader, layout).expect("memory does not fail");
     let invariant = "counted bytes equal a recount";
     found.map_or(Ok(()), |miscount| Err(Violation { invariant, detail: format!("{miscount:?}") }))
 }

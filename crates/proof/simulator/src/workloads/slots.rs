@@ -1,7 +1,7 @@
 //! Slots: clients of Redis Cluster use keys whose ranges move between groups all the time.
 //!
-//! Routing, movers and the controller are those of production (`slot_tasks`). The runs cover the
-//! tests of MIT 6.824's sharded store: joins and leaves under load, snapshots, missed
+//! Routing, movers and the controller are those of production (`redis_slot_tasks`). The runs cover
+//! the tests of MIT 6.824's sharded store: joins and leaves under load, snapshots, missed
 //! configurations, restarts of whole groups, lost messages and the deletion of old copies.
 
 mod key_client;
@@ -19,11 +19,11 @@ use crate::workloads::roster::Roster;
 use crate::workloads::{Committed, Workload};
 use clocks::GroupId;
 use cluster::{SLOTS_KIND, SlotCommand, SlotMap};
-use commands::ranges;
 use key_client::{KeyClient, KeyJudge};
 use operator::{Duty, Operator};
+use redis_commands::ranges;
+use redis_slot_tasks::PartSizes;
 use shadow_groups::ShadowGroups;
-use slot_tasks::PartSizes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use store::{Engine, Kind};
@@ -59,7 +59,7 @@ fn range_of(tag: &str) -> u8 {
 }
 
 fn kind() -> Kind {
-    slot_tasks::kind(|| commands::range_decider(None))
+    redis_slot_tasks::kind(|| redis_commands::range_decider(None))
 }
 
 fn map_in(engine: &Arc<dyn Engine>) -> Option<SlotMap> {
@@ -97,8 +97,8 @@ impl Workload for Slots {
         if world.swarm.features.contains(&Feature::SLOTS) {
             world.judges.of::<ShadowGroups>().limits = world.swarm.core_config(0).store;
             let host = world.process(slot).tasks.host();
-            world.begin_background(slot, Box::pin(slot_tasks::control(Arc::clone(&host))));
-            world.begin_background(slot, Box::pin(slot_tasks::move_ranges(host, SIZES)));
+            world.begin_background(slot, Box::pin(redis_slot_tasks::control(Arc::clone(&host))));
+            world.begin_background(slot, Box::pin(redis_slot_tasks::move_ranges(host, SIZES)));
         }
     }
 

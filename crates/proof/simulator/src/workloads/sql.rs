@@ -68,7 +68,7 @@ impl Workload for Sql {
     }
 
     fn kinds(&self, features: &BTreeSet<Feature>, _: Option<Mutant>) -> Vec<Kind> {
-        let rows = runs(features).then(|| rows::kind_with(RETENTION));
+        let rows = runs(features).then(|| sql_rows::kind_with(RETENTION));
         let lacks_topics = has_feeds(features) && !features.contains(&Feature::TOPICS);
         rows.into_iter().chain(lacks_topics.then(topics::kind)).collect()
     }

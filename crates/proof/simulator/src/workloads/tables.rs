@@ -77,7 +77,7 @@ impl Workload for Tables {
     fn kinds(&self, features: &BTreeSet<Feature>, _: Option<Mutant>) -> Vec<Kind> {
         features
             .contains(&Feature::TABLES)
-            .then(|| rows::kind_with(RETENTION))
+            .then(|| sql_rows::kind_with(RETENTION))
             .into_iter()
             .collect()
     }
@@ -112,7 +112,7 @@ impl Workload for Tables {
         judges: &mut Judges,
         committed: &Committed<'_>,
     ) -> Result<(), Violation> {
-        for command in committed.commands(rows::CODE).flat_map(rows::Command::decode) {
+        for command in committed.commands(sql_rows::CODE).flat_map(sql_rows::Command::decode) {
             judges.marks.reach(mark_of(&command));
             size_shards::on_committed(judges, committed, &command)?;
         }
@@ -143,7 +143,7 @@ impl Workload for Tables {
     /// Notes that a member ends a transaction whose client did not do it.
     fn on_request(&self, world: &mut World, origin: Origin, request: &mut replica::Request) {
         if let (Origin::Background(_), Ask::Write(command)) = (origin, &request.ask)
-            && matches!(command.of(), Some(rows::Command::Decide { at: None, .. }))
+            && matches!(command.of(), Some(sql_rows::Command::Decide { at: None, .. }))
         {
             world.marks.reach(Mark::LeftoverFinished);
         }
@@ -167,23 +167,29 @@ fn add_scripts<S: Script + 'static>(
     });
 }
 
-fn mark_of(command: &rows::Command) -> Mark {
+fn mark_of(command: &sql_rows::Command) -> Mark {
     match command {
-        rows::Command::Commit(commit) if adds_to_a_backlog(commit) => Mark::CommittedBacklog,
-        rows::Command::Commit(_) => Mark::CommittedRows,
-        rows::Command::Part { .. } | rows::Command::Stage(_) => Mark::CommittedPart,
-        rows::Command::MoveHorizon(_) | rows::Command::Hold { .. } => Mark::CommittedHorizon,
-        rows::Command::Prepare { .. } => Mark::CommittedPreparation,
-        rows::Command::Decide { .. } => Mark::CommittedDecision,
-        rows::Command::Resolve { .. } | rows::Command::Repair(_) => Mark::CommittedResolution,
-        rows::Command::Forget(_) => Mark::CommittedForgetting,
-        rows::Command::Advance(_) => Mark::CommittedAdvance,
-        rows::Command::Shard(rows::ShardCommand::Reserve { .. }) => Mark::CommittedReservation,
-        rows::Command::Shard(_) => Mark::CommittedMove,
+        sql_rows::Command::Commit(commit) if adds_to_a_backlog(commit) => Mark::CommittedBacklog,
+        sql_rows::Command::Commit(_) => Mark::CommittedRows,
+        sql_rows::Command::Part { .. } | sql_rows::Command::Stage(_) => Mark::CommittedPart,
+        sql_rows::Command::MoveHorizon(_) | sql_rows::Command::Hold { .. } => {
+            Mark::CommittedHorizon
+        }
+        sql_rows::Command::Prepare { .. } => Mark::CommittedPreparation,
+        sql_rows::Command::Decide { .. } => Mark::CommittedDecision,
+        sql_rows::Command::Resolve { .. } | sql_rows::Command::Repair(_) => {
+            Mark::CommittedResolution
+        }
+        sql_rows::Command::Forget(_) => Mark::CommittedForgetting,
+        sql_rows::Command::Advance(_) => Mark::CommittedAdvance,
+        sql_rows::Command::Shard(sql_rows::ShardCommand::Reserve { .. }) => {
+            Mark::CommittedReservation
+        }
+        sql_rows::Command::Shard(_) => Mark::CommittedMove,
     }
 }
 
-fn adds_to_a_backlog(commit: &rows::Commit) -> bool {
+fn adds_to_a_backlog(commit: &sql_rows::Commit) -> bool {
     let storage = BACKLOGS.to_be_bytes();
     commit.writes.iter().any(|write| write.value.is_some() && write.key.starts_with(&storage))
 }

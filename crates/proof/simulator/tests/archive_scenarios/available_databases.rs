@@ -4,8 +4,8 @@ use crate::model::{Model, YEAR_MS};
 use archive::{Limits, Target};
 use bytes::Bytes;
 use clocks::{Monotonic, NodeId, WallTime};
-use leaderless::Origin;
-use merging::{Action, Deadline, KeyWrite, Kind, Merger, Reader, Start};
+use crdt_leaderless::Origin;
+use crdt_merging::{Action, Deadline, KeyWrite, Kind, Merger, Reader, Start};
 use tasks::Host;
 
 const LIFE_MS: u64 = 100_000;
@@ -45,7 +45,7 @@ impl Database {
     fn restored(&self, name: &str) -> (Bytes, u64) {
         let engine = self.model.restore(&Target::Latest).unwrap();
         let now = WallTime(self.model.wall_ms().unsigned_abs());
-        merging::advance_restored_clock(&*engine, now).unwrap();
+        crdt_merging::advance_restored_clock(&*engine, now).unwrap();
         let reader = Reader::open(&engine, Monotonic(0)).unwrap();
         let (keys, key) = (reader.keys(), key(name));
         let ends_ms = keys.find(&key).unwrap().expect("it has not expired").ends_ms.unwrap();

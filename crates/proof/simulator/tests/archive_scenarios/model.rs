@@ -5,9 +5,9 @@ use archive::{
     Archive, Archiver, Creation, CutName, Error, Keys, Limits, Manifest, MemoryStore, ObjectStore,
     Restore, Settings, Target,
 };
-use available_tasks::Archiving;
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, Term};
+use crdt_available_tasks::Archiving;
 use keyspace::command::{Command, Put};
 use replica::{Ask, CutAsk, CutReply, Reply, RequestError, StateAtCut};
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use clocks::{LogIndex, Monotonic, NodeId, WallTime};
-use leaderless::{Question, Vector};
-use merging::ChangedKey;
+use crdt_leaderless::{Question, Vector};
+use crdt_merging::ChangedKey;
 use std::collections::BTreeSet;
 use store::{BudgetExceeded, Shortage, StoreFailure};
 

@@ -3,8 +3,8 @@
 use crate::Host;
 use bytes::Bytes;
 use clocks::NodeId;
-use commands::{Answer, AvailableProgram, ViewProgram};
-use leaderless::{Question, Scope, Vector};
+use crdt_leaderless::{Question, Scope, Vector};
+use redis_commands::{Answer, AvailableProgram, ViewProgram};
 
 /// What the keeper is asked to do.
 pub enum Input<H: Host> {

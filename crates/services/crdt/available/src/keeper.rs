@@ -9,11 +9,11 @@ use crate::refusals::{FEW_MEMBERS, FULL, LEAVING, MENDING, NO_COPIES, NO_COPY, N
 use crate::{Done, Host, Input, Ran, Salvage};
 use bytes::Bytes;
 use clocks::{Monotonic, NodeId};
-use commands::{Answer, AvailableProgram, Call};
-use leaderless::{Dot, Exchange, Question, Step, Vector};
-use merging::limits::{COMPARED_AT_ONCE, LOG_BYTES_MAX};
-use merging::{Merger, Start, SyncedBatch};
+use crdt_leaderless::{Dot, Exchange, Question, Step, Vector};
+use crdt_merging::limits::{COMPARED_AT_ONCE, LOG_BYTES_MAX};
+use crdt_merging::{Merger, Start, SyncedBatch};
 use mutants::{Bug, Threshold, planted};
+use redis_commands::{Answer, AvailableProgram, Call};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -289,7 +289,7 @@ impl<H: Host> Keeper<H> {
         answer: Bytes,
         round: u64,
     ) -> Result<bool, StoreFailure> {
-        let Ok(answer) = leaderless::Answer::decode(answer) else { return Ok(false) };
+        let Ok(answer) = crdt_leaderless::Answer::decode(answer) else { return Ok(false) };
         let step = self.exchange.on_answer(member, answer, round, self.host.now());
         if matches!(step, Step::Compare { .. }) {
             self.compared = self.host.now();

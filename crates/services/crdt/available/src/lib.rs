@@ -1,5 +1,5 @@
 //! Available databases: what a member decides about its copy, which it changes without asking the
-//! others (`merging`).
+//! others (`crdt_merging`).
 //!
 //! The [`Keeper`] takes [`Input`]s from clients and other members, runs them as one batch, has its
 //! [`Host`] sync the batch, and answers. Quorum views ask the other members at once
@@ -8,7 +8,7 @@
 //! Invariant: the engine gets a batch only once the host has synced it. What clients and other
 //! members see therefore survives a power cut.
 //!
-//! Not here: asking and answering other members (`available_tasks`); threads, files and clocks
+//! Not here: asking and answering other members (`crdt_available_tasks`); threads, files and clocks
 //! (Redis' face).
 #![forbid(unsafe_code)]
 

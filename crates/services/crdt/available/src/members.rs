@@ -3,7 +3,7 @@
 
 use crate::{Host, Keeper};
 use clocks::{LogIndex, Monotonic, NodeId};
-use commands::limits::ALL_COPIES;
+use redis_commands::limits::ALL_COPIES;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

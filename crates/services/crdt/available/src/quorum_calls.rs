@@ -1,13 +1,13 @@
 //! The keeper's part in quorum calls: it runs the programs of clients between the two questions
-//! to a quorum (`leaderless`).
+//! to a quorum (`crdt_leaderless`).
 
 use crate::refusals::{FULL, NO_COPY, NO_QUORUM, NOT_SETTLED};
 use crate::{Done, Host, Keeper, Ran, Urgent};
 use bytes::Bytes;
 use clocks::{LogIndex, Monotonic, NodeId};
-use commands::{ViewProgram, Viewed};
-use leaderless::{QuorumCalls, Scope, Vector};
+use crdt_leaderless::{QuorumCalls, Scope, Vector};
 use mutants::{Bug, planted};
+use redis_commands::{ViewProgram, Viewed};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use store::{Shortage, StoreFailure};

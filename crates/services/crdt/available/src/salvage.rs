@@ -1,10 +1,10 @@
 //! Salvage: merges the entries again that were saved from behind damage. They add what only this
-//! member had, once the others have brought what comes before them (`merging::salvage`).
+//! member had, once the others have brought what comes before them (`crdt_merging::salvage`).
 
 use crate::{Host, Keeper};
 use bytes::Bytes;
 use clocks::Monotonic;
-use merging::salvage::Salvaged;
+use crdt_merging::salvage::Salvaged;
 use std::collections::VecDeque;
 use std::time::Duration;
 use store::StoreFailure;
@@ -56,7 +56,7 @@ impl<H: Host> Keeper<H> {
             salvage.advanced = self.host.now();
         }
         self.host.set_mending(salvage.is_mending(&self.host));
-        if salvage.is_copying && merging::Backup::open(&self.engine)?.is_some_and(is_whole) {
+        if salvage.is_copying && crdt_merging::Backup::open(&self.engine)?.is_some_and(is_whole) {
             salvage.is_copying = !self.host.end_copying();
         }
         if salvage.entries.is_empty() && std::mem::take(&mut salvage.is_stored) {
@@ -84,6 +84,6 @@ impl<H: Host> Keeper<H> {
     }
 }
 
-fn is_whole(copy: merging::Backup) -> bool {
+fn is_whole(copy: crdt_merging::Backup) -> bool {
     copy.has().is_ok_and(|has| has.is_some())
 }

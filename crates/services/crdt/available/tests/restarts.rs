@@ -1,11 +1,11 @@
 //! Keepers that start again: when they go on in their last origin, and what grows if they do not.
 
-use available::{Electorate, Host, Input, Keeper, KeyChanges, Limits, Salvage, Urgent};
 use bytes::Bytes;
 use clocks::{LogIndex, Monotonic, NodeId, WallTime};
-use commands::{Answer, AvailableProgram, Call};
-use leaderless::{Origin, Question};
-use merging::{Start, inspection};
+use crdt_available::{Electorate, Host, Input, Keeper, KeyChanges, Limits, Salvage, Urgent};
+use crdt_leaderless::{Origin, Question};
+use crdt_merging::{Start, inspection};
+use redis_commands::{Answer, AvailableProgram, Call};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -100,11 +100,11 @@ impl Member {
         while self.keeper.end_batch().expect("memory works") {}
     }
 
-    fn increment(&mut self) -> Receiver<Result<available::Ran, String>> {
+    fn increment(&mut self) -> Receiver<Result<crdt_available::Ran, String>> {
         self.increment_of("visits")
     }
 
-    fn increment_of(&mut self, key: &'static str) -> Receiver<Result<available::Ran, String>> {
+    fn increment_of(&mut self, key: &'static str) -> Receiver<Result<crdt_available::Ran, String>> {
         let call = Call { database: 8, arguments: vec!["incr".into(), key.into()] };
         let (done, ran) = channel();
         self.take(Input::Run { program: AvailableProgram::new(vec![call]), copies: 1, done });
@@ -121,7 +121,7 @@ impl Member {
     /// Takes an answer of at most so many bytes, and returns the next question.
     fn ask(&mut self, other: &Member, question: &Question, bytes: usize) -> Question {
         let engine = Arc::new(other.disk.clone()) as _;
-        let answer = merging::answer_within(&engine, other.start, question, bytes);
+        let answer = crdt_merging::answer_within(&engine, other.start, question, bytes);
         self.gossip(other.id, Some(answer.expect("memory works").encode()))
     }
 
@@ -149,7 +149,7 @@ fn pair() -> [Member; 2] {
     [1, 2].map(|id| Member::start(NodeId(id), id, MemEngine::new()))
 }
 
-fn sum(ran: &Receiver<Result<available::Ran, String>>) -> Option<i64> {
+fn sum(ran: &Receiver<Result<crdt_available::Ran, String>>) -> Option<i64> {
     match ran.try_recv().ok()?.expect("it is not refused").answers[..] {
         [Answer::Integer(sum)] => Some(sum),
         ref other => panic!("{other:?}"),

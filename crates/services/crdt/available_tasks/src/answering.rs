@@ -3,7 +3,7 @@
 use crate::host::{Host, until, within};
 use crate::{reach, release};
 use bytes::Bytes;
-use leaderless::{Answer, Question};
+use crdt_leaderless::{Answer, Question};
 use std::time::Duration;
 
 /// How long a question is held back if there is no news.
@@ -29,7 +29,8 @@ pub async fn answer(host: &impl Host, question: Bytes) -> Option<Answer> {
         // If nothing happens, the answer tells at least that this member is there.
         is_published(host, |version| *version != read.version).await;
     }
-    let answer = merging::answer_within(&host.engine(), host.log(), &question, host.answer_bytes());
+    let answer =
+        crdt_merging::answer_within(&host.engine(), host.log(), &question, host.answer_bytes());
     let answer = answer.ok()?;
     if answer == Answer::NotReady {
         host.sleep(HELD / 4).await;

@@ -3,8 +3,8 @@
 use archive::{ChangePage, Chunks, Leaderless};
 use bytes::{Bytes, BytesMut};
 use clocks::{GroupId, Monotonic, WallTime};
-use leaderless::Vector;
-use merging::{Backup, ChangeReader, GROUP, Page};
+use crdt_leaderless::Vector;
+use crdt_merging::{Backup, ChangeReader, GROUP, Page};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use store::{Engine, EngineError, StoreFailure};
@@ -17,7 +17,7 @@ pub struct Archiving {
 }
 
 impl Archiving {
-    /// For `available::Host::archived`.
+    /// For `crdt_available::Host::archived`.
     #[must_use]
     pub fn archived(&self) -> Option<Vector> {
         self.archived.lock().unwrap_or_else(PoisonError::into_inner).clone()
@@ -30,7 +30,7 @@ impl Leaderless for Archiving {
     }
 
     fn kind(&self) -> u8 {
-        merging::CODE
+        crdt_merging::CODE
     }
 
     fn version(&self, engine: &Arc<dyn Engine>) -> Result<Option<Vec<u8>>, StoreFailure> {
@@ -76,7 +76,7 @@ impl Leaderless for Archiving {
     }
 
     fn install(&self, engine: &Arc<dyn Engine>, chunk: Bytes) -> Result<(), StoreFailure> {
-        Ok(engine.write(merging::restored(chunk).map_err(|_| corrupt("an archived page"))?)?)
+        Ok(engine.write(crdt_merging::restored(chunk).map_err(|_| corrupt("an archived page"))?)?)
     }
 
     fn replay(
@@ -85,12 +85,12 @@ impl Leaderless for Archiving {
         elapsed: Duration,
         changes: Bytes,
     ) -> Result<(), StoreFailure> {
-        merging::replay_page(engine, elapsed, changes)
+        crdt_merging::replay_page(engine, elapsed, changes)
     }
 
     fn end_restore(&self, engine: &Arc<dyn Engine>, date: WallTime) -> Result<(), StoreFailure> {
-        merging::end_replay(&**engine)?;
-        merging::date_restored(&**engine, date)
+        crdt_merging::end_replay(&**engine)?;
+        crdt_merging::date_restored(&**engine, date)
     }
 }
 

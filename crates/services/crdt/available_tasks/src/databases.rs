@@ -1,8 +1,8 @@
 //! `Databases`: the available databases of a member, for another service in the same process.
 
 use bytes::Bytes;
-use commands::Answer;
-use merging::ChangedKey;
+use crdt_merging::ChangedKey;
+use redis_commands::Answer;
 use std::sync::Arc;
 use tasks::Pending;
 use tokio::sync::broadcast;

@@ -1,8 +1,8 @@
 //! Which members of the member table count in quorums.
 
-use available::Electorate;
 use clocks::{LogIndex, NodeId};
 use cluster::ListedMember;
+use crdt_available::Electorate;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The members as the keeper of `own` follows them. `changed_at` is the table's last change.

@@ -3,8 +3,8 @@
 
 use crate::host::{Host, Watched, until, within};
 use crate::{HELD, reach};
-use available::{Input, Urgent};
 use clocks::NodeId;
+use crdt_available::{Input, Urgent};
 use std::time::Duration;
 use tasks::join::first_of;
 

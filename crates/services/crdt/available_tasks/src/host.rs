@@ -1,9 +1,9 @@
 //! `Host`: all that the tasks need from their member.
 
 use crate::Reach;
-use available::Input;
 use bytes::Bytes;
 use clocks::{Monotonic, NodeId};
+use crdt_available::Input;
 use std::sync::Arc;
 use std::time::Duration;
 use store::Engine;
@@ -11,7 +11,7 @@ use tasks::Pending;
 use tasks::join::first_of;
 
 /// Where a keeper sends a reply.
-type Reply<H, T> = <H as available::Host>::Reply<T>;
+type Reply<H, T> = <H as crdt_available::Host>::Reply<T>;
 
 /// The time of a member.
 pub trait Clock: Sync {
@@ -23,7 +23,7 @@ pub trait Clock: Sync {
 /// The member that the tasks run at. Its clones share everything.
 pub trait Host: Clock + Clone + Send + 'static {
     /// The host of the member's keeper.
-    type KeeperHost: available::Host;
+    type KeeperHost: crdt_available::Host;
 
     fn member(&self) -> NodeId;
 
@@ -41,7 +41,7 @@ pub trait Host: Clock + Clone + Send + 'static {
 
     /// An answer to another member ends before the entry or record that exceeds this.
     fn answer_bytes(&self) -> usize {
-        merging::limits::ANSWER_BYTES
+        crdt_merging::limits::ANSWER_BYTES
     }
 
     fn reach(&self) -> &Reach;

@@ -1,13 +1,13 @@
-//! The tasks around a member's keeper (`available`): they ask the other members for changes, answer
-//! their questions, find out which of them are down, and have a member hand over its writes before
-//! it is removed.
+//! The tasks around a member's keeper (`crdt_available`): they ask the other members for changes,
+//! answer their questions, find out which of them are down, and have a member hand over its writes
+//! before it is removed.
 //!
 //! ```text
 //! keeper ◀─ gossip ─question─▶ another member: answering ◀─ its engine
 //! ```
 //! They wait only through a [`Host`]. Redis' face and the simulator both are one.
 //!
-//! Not here: what an answer changes (`available`); threads, files and sockets (Redis' face).
+//! Not here: what an answer changes (`crdt_available`); threads, files and sockets (Redis' face).
 #![forbid(unsafe_code)]
 
 mod answering;

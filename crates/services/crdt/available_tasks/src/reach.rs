@@ -3,7 +3,7 @@
 
 use crate::host::{Host, within};
 use clocks::{Monotonic, NodeId};
-use leaderless::{Answer, Arrivals, Question};
+use crdt_leaderless::{Answer, Arrivals, Question};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Release: before a member is removed, it hands over the writes that only it has.
 
 use crate::host::{Clock, Host, within};
-use available::Input;
 use clocks::NodeId;
-use leaderless::{Answer, Question};
+use crdt_available::Input;
+use crdt_leaderless::{Answer, Question};
 use std::time::Duration;
 
 /// How long a member waits before it says that it has not handed over everything yet.

@@ -2,8 +2,8 @@
 
 use crate::job::{Job, JobFailure, JobOutput};
 use crate::rooms::DocumentId;
-use available_tasks::{Clock, Databases};
 use clocks::NodeId;
+use crdt_available_tasks::{Clock, Databases};
 use memory::Pool;
 use std::sync::Arc;
 use std::time::Duration;

@@ -10,7 +10,7 @@ use crate::outbox::{Outbox, Seat};
 use crate::room::Room;
 use bytes::Bytes;
 use clocks::NodeId;
-use merging::ChangedKey;
+use crdt_merging::ChangedKey;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Semaphore;

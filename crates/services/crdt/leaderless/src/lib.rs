@@ -7,7 +7,7 @@
 //! order. So causes arrive before their effects. Invariant: a question or an answer tells only what
 //! is synced at the member that sends it.
 //!
-//! Not here: what changes do (`merging`), sockets and threads (`node`).
+//! Not here: what changes do (`crdt_merging`), sockets and threads (`node`).
 #![forbid(unsafe_code)]
 
 mod exchange;

@@ -6,7 +6,7 @@ use crate::key_layout::{self, ELEMENTS, LAYOUT, LOG, name_in};
 use crate::limits::{ANSWER_BYTES, SCANNED_BYTES};
 use crate::records::{StateRecord, corrupt, read_origins, trimmed_of, vector_of};
 use bytes::Bytes;
-use leaderless::{Answer, Question, ReadUpTo, Vector};
+use crdt_leaderless::{Answer, Question, ReadUpTo, Vector};
 use mutants::{Bug, Threshold, planted};
 use std::ops::Bound;
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use crate::merger::{Merger, Start};
 use crate::records::{corrupt, read_origins, trimmed_of};
 use bytes::{Bytes, BytesMut};
 use clocks::{Monotonic, NodeId};
-use leaderless::{Origin, Vector};
+use crdt_leaderless::{Origin, Vector};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;

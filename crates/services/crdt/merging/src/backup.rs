@@ -9,7 +9,7 @@ use crate::key_layout::{AHEAD, DECIDED, LAYOUT, LOG, META_STATE, ORIGINS};
 use crate::records::{Past, StateRecord, corrupt, read_origins, vector_of};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::Monotonic;
-use leaderless::Vector;
+use crdt_leaderless::Vector;
 use std::ops::Bound;
 use std::sync::Arc;
 use store::codec::{get_bytes, put_bytes};
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
     use crate::{Action, Deadline, KeyWrite, Kind, Merger, Reader, Start, answer};
     use clocks::{NodeId, WallTime};
-    use leaderless::{Answer, Exchange, Origin, Question, ReadUpTo};
+    use crdt_leaderless::{Answer, Exchange, Origin, Question, ReadUpTo};
     use proptest::prelude::*;
     use store::MemEngine;
 

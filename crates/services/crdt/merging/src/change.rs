@@ -5,7 +5,7 @@ use crate::element_state::Reset;
 use crate::key_layout::Element;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{HybridTimestamp, NodeId, WallTime};
-use leaderless::{Dot, Origin};
+use crdt_leaderless::{Dot, Origin};
 use store::DecodeError;
 use store::codec::{
     get_bytes, get_flags, get_u8, get_u32, get_u64, get_u128, put_bytes, put_count,

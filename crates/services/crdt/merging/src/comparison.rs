@@ -13,7 +13,7 @@ use crate::reader::read_element;
 use crate::records::{Origins, Past, StateRecord, corrupt};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{HybridTimestamp, NodeId};
-use leaderless::{Dot, Origin, Vector};
+use crdt_leaderless::{Dot, Origin, Vector};
 use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -429,10 +429,10 @@ mod tests {
         merger.end_interrupted(&[&third]);
         publish(&mut merger);
         assert!(merger.is_whole());
-        let read = leaderless::ReadUpTo::default();
-        let asked = leaderless::Question::Changes { read, has: third };
+        let read = crdt_leaderless::ReadUpTo::default();
+        let asked = crdt_leaderless::Question::Changes { read, has: third };
         let answer = crate::answer(&engine, 7, &asked).expect("memory works");
-        assert!(matches!(answer, leaderless::Answer::Trimmed { .. }), "it has to compare");
+        assert!(matches!(answer, crdt_leaderless::Answer::Trimmed { .. }), "it has to compare");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::change::{get_dot, get_i128, get_stamp, put_dot, put_stamp};
 use crate::key_layout::Kind;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::HybridTimestamp;
-use leaderless::{Dot, Origin};
+use crdt_leaderless::{Dot, Origin};
 use std::collections::BTreeMap;
 use store::DecodeError;
 use store::codec::{get_bytes, get_flags, get_u32, get_u64, put_bytes, put_count};

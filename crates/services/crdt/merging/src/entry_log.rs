@@ -7,7 +7,7 @@ use crate::limits::HOUSEKEEPING_STEP;
 use crate::merger::Merger;
 use crate::records::corrupt;
 use bytes::Bytes;
-use leaderless::Vector;
+use crdt_leaderless::Vector;
 use mutants::Threshold;
 use store::{EngineSnapshot, StoreFailure};
 

@@ -11,7 +11,7 @@ use crate::merger::Merger;
 use crate::records::corrupt;
 use crate::time_left::TimeLeft;
 use bytes::{BufMut, Bytes, BytesMut};
-use leaderless::{Dot, Origin};
+use crdt_leaderless::{Dot, Origin};
 use mutants::{Bug, planted};
 use std::collections::BTreeMap;
 use store::codec::{get_u32, get_u64, put_count};

@@ -7,7 +7,7 @@ use crate::merger::Merger;
 use crate::reader::read_element;
 use bytes::Bytes;
 use clocks::{NodeId, WallTime};
-use leaderless::{Origin, Vector};
+use crdt_leaderless::{Origin, Vector};
 use mutants::{Bug, Threshold, planted};
 use std::collections::BTreeSet;
 use std::ops::Bound;

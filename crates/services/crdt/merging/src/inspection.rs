@@ -14,7 +14,7 @@ use crate::reader::{Keys, decode_element, read_element};
 use crate::records::{StateRecord, SyncedBatch, corrupt, read_origins, vector_of};
 use crate::time_left::TimeLeft;
 use bytes::Bytes;
-use leaderless::{Dot, Vector};
+use crdt_leaderless::{Dot, Vector};
 use std::collections::{BTreeMap, BTreeSet};
 use store::{EngineSnapshot, Pair, StoreFailure, as_slices};
 

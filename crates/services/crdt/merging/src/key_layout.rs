@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
-use leaderless::{Dot, Origin};
+use crdt_leaderless::{Dot, Origin};
 use std::ops::Bound;
 use store::codec::order_of;
 use store::{Bounds, Layout, PREFIX_LENGTH};

@@ -9,7 +9,7 @@ use crate::merger::{Checked, Merger};
 use crate::reader::{decode_element, read_element};
 use crate::time_left::TimeLeft;
 use bytes::Bytes;
-use leaderless::Dot;
+use crdt_leaderless::Dot;
 use mutants::{Bug, planted};
 use store::{EngineSnapshot, after_prefix, as_slices};
 

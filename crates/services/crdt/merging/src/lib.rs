@@ -11,7 +11,8 @@
 //! names what it saw, a counter has one sum for each origin, and nothing else is remembered of what
 //! is gone (DottedDB, Gonçalves et al. 2017).
 //!
-//! Not here: whom to ask for changes (`leaderless`), what commands do (`commands`), files (`node`).
+//! Not here: whom to ask for changes (`crdt_leaderless`), what commands do (`redis_commands`),
+//! files (`node`).
 #![forbid(unsafe_code)]
 
 mod answering;

@@ -16,7 +16,7 @@ use crate::reader::{Keys, read_element};
 use crate::records::{Origins, Past, StateRecord, SyncedBatch, read_origins, vector_of};
 use bytes::Bytes;
 use clocks::{HybridClock, HybridTimestamp, Monotonic, NodeId, WallTime};
-use leaderless::{Dot, Origin, Step, Vector};
+use crdt_leaderless::{Dot, Origin, Step, Vector};
 use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What quorum views need of the keys (`leaderless`, quorum calls).
+//! What quorum views need of the keys (`crdt_leaderless`, quorum calls).
 //!
 //! A deletion through such a view leaves a mark, which competes with values like a value. Without
 //! it, the deletion of the newest value would show an older one again that another member has
@@ -12,7 +12,7 @@ use crate::merger::Merger;
 use crate::reader::read_element;
 use bytes::Bytes;
 use clocks::NodeId;
-use leaderless::{Dot, Origin, Vector};
+use crdt_leaderless::{Dot, Origin, Vector};
 use std::collections::{BTreeMap, BTreeSet};
 use store::StoreFailure;
 

@@ -6,7 +6,7 @@ use crate::key_layout::{self, LAYOUT, META_STATE, ORIGINS, name_in};
 use crate::steady_clock::SteadyClock;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{HybridTimestamp, NodeId};
-use leaderless::{Dot, Origin, Vector};
+use crdt_leaderless::{Dot, Origin, Vector};
 use std::collections::BTreeMap;
 use store::codec::{get_bytes, get_flags, get_u8, get_u32, get_u64, put_bytes, put_count};
 use store::{DecodeError, Engine, EngineSnapshot, StoreFailure, WriteBatch, as_slices};

@@ -11,7 +11,7 @@
 //! one. That matters only if the disk has lost the changes in that answer.
 
 use crate::merger::Merger;
-use leaderless::{Dot, Vector};
+use crdt_leaderless::{Dot, Vector};
 
 impl Merger {
     /// The last change of the origin in which this member wrote last, if only one is unended.

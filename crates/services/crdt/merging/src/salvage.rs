@@ -11,7 +11,7 @@ use crate::key_layout::{LAYOUT, LOG};
 use crate::merger::Merger;
 use crate::records::{StateRecord, SyncedBatch, corrupt};
 use bytes::Bytes;
-use leaderless::{Dot, Step, Vector};
+use crdt_leaderless::{Dot, Step, Vector};
 use std::ops::Range;
 use store::{Engine, PREFIX_LENGTH, StoreFailure};
 
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
     use crate::{Action, Deadline, KeyWrite, Kind, Start, replay};
     use clocks::{Monotonic, NodeId, WallTime};
-    use leaderless::Origin;
+    use crdt_leaderless::Origin;
     use std::sync::Arc;
     use store::MemEngine;
 

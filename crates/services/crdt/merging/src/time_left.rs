@@ -12,7 +12,7 @@
 
 use crate::change::{get_dot, put_dot};
 use bytes::{BufMut, Bytes, BytesMut};
-use leaderless::Dot;
+use crdt_leaderless::Dot;
 use store::codec::get_u64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
     use crate::{Action, Deadline, KeyWrite, Kind, Merger, Removal, Start, answer};
     use clocks::{Monotonic, NodeId, WallTime};
-    use leaderless::{Answer, Origin, Question, ReadUpTo, Step};
+    use crdt_leaderless::{Answer, Origin, Question, ReadUpTo, Step};
     use std::sync::Arc;
     use std::time::Duration;
     use store::{Engine, MemEngine};

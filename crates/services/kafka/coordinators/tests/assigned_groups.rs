@@ -1,7 +1,7 @@
 //! Consumer groups whose partitions the coordinator shares out, by heartbeats and time alone.
 
 use clocks::Monotonic;
-use coordinators::{
+use kafka_coordinators::{
     AssignedError, AssignedGroups, Assignor, Beat, Heard, MemberName, Partitions, TopicPattern,
 };
 use std::collections::BTreeSet;

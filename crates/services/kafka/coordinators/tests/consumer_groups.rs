@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use clocks::Monotonic;
-use coordinators::{
+use kafka_coordinators::{
     Effect, GroupCoordinator, GroupError, Join, Joined, MemberName, Phase, RECORD_BYTES_MAX, Ticket,
 };
 use std::time::Duration;

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, Monotonic, NodeId, Term};
-use coordinators::{MoveErrand, PartitionMover, Seat};
+use kafka_coordinators::{MoveErrand, PartitionMover, Seat};
 use std::sync::Arc;
 use std::time::Duration;
 use store::{

@@ -1,7 +1,7 @@
 //! Kafka's error codes, and which of them says what went wrong here.
 
 use cluster::{ClusterError, TopicRefusal};
-use coordinators::{GroupError, TransactionError};
+use kafka_coordinators::{GroupError, TransactionError};
 use replica::RequestError;
 use topic_tasks::{CommitRefusal, CoordinatorError};
 use topics::BadBatch;

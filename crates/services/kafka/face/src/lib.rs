@@ -7,8 +7,8 @@
 //! ```
 //! Any node answers questions about the cluster. Records and consumer groups are served by the
 //! leader of the replication group that holds them; clients are told its address. Not here: what is
-//! stored (`topics`), how groups share partitions (`coordinators`), and the work of their leaders
-//! (`topic_tasks`).
+//! stored (`topics`), how groups share partitions (`kafka_coordinators`), and the work of their
+//! leaders (`topic_tasks`).
 #![forbid(unsafe_code)]
 
 mod access_lists;

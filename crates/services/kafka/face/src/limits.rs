@@ -72,7 +72,7 @@ pub(crate) const BATCH_BYTES_MAX: usize = replica::COMMAND_BYTES - (64 << 10);
 const _: () = assert!(SESSION_PARTITIONS_MAX <= SESSIONS_PARTITIONS_MAX);
 const _: () = assert!(APPEND_BYTES < BATCH_BYTES_MAX);
 // A coordinator's record fits into a command.
-const _: () = assert!(coordinators::RECORD_BYTES_MAX <= BATCH_BYTES_MAX);
+const _: () = assert!(kafka_coordinators::RECORD_BYTES_MAX <= BATCH_BYTES_MAX);
 const _: () = assert!(REQUEST_BYTES_MAX <= REQUEST_BUDGET_BYTES);
 const _: () = assert!((KEPT_BUFFERS + 1) * SMALL_REQUEST_BYTES <= SMALL_BUDGET_BYTES);
 const _: () = assert!(FETCH_BYTES_MAX <= FETCH_BUDGET_BYTES);

@@ -9,7 +9,7 @@ use crate::led::Led;
 use crate::limits::TICK;
 use crate::named_locks::NamedLocks;
 use clocks::{GroupId, Monotonic, Term};
-use coordinators::{AssignedGroups, GroupRecord, TopicPattern};
+use kafka_coordinators::{AssignedGroups, GroupRecord, TopicPattern};
 use replica::RequestError;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tasks::join::first_of;
@@ -97,7 +97,7 @@ impl Coordinator {
         guard.iter().flat_map(|led| led.assigned.names()).map(str::to_owned).collect()
     }
 
-    /// The pattern of a member for whose topics it is time to look (`coordinators`).
+    /// The pattern of a member for whose topics it is time to look (`kafka_coordinators`).
     pub fn due_pattern(
         &self,
         group: &str,

@@ -1,6 +1,6 @@
 //! Why a coordinator does not serve a request, by what the client does next.
 
-use coordinators::{AssignedError, GroupError, TransactionError};
+use kafka_coordinators::{AssignedError, GroupError, TransactionError};
 use store::StoreFailure;
 
 /// A request to the coordinator has failed.

@@ -4,7 +4,7 @@ use crate::coordinator::Leadership;
 use crate::error::CommitRefusal;
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic, Term};
-use coordinators::{
+use kafka_coordinators::{
     AssignedGroups, Effect, GroupCoordinator, GroupError, Join, Joined, MemberName, Ticket,
 };
 use std::collections::BTreeMap;

@@ -2,7 +2,8 @@
 //! partitions between groups.
 //!
 //! All of it waits through a [`tasks::Host`], so the Kafka face and the simulator run the same
-//! code. Not here: what is decided between two waits (`coordinators`), protocols and permissions.
+//! code. Not here: what is decided between two waits (`kafka_coordinators`), protocols and
+//! permissions.
 #![forbid(unsafe_code)]
 
 mod coordinator;

@@ -1,10 +1,11 @@
-//! Runs the movers (`coordinators::PartitionMover`) of the partitions whose old group this member
-//! leads, tells the consistent core how far they are, and deletes the records that are left behind.
+//! Runs the movers (`kafka_coordinators::PartitionMover`) of the partitions whose old group this
+//! member leads, tells the consistent core how far they are, and deletes the records that are left
+//! behind.
 
 use crate::limits::{DROPPED_AT_ONCE, MOVE_INTERVAL, MOVE_PAUSE};
 use clocks::GroupId;
 use cluster::{MoveCommand, PartitionMove, PartitionPlace, TopicCommand};
-use coordinators::{MoveErrand, PartitionMover, Seat};
+use kafka_coordinators::{MoveErrand, PartitionMover, Seat};
 use replica::RequestError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -185,7 +185,8 @@ impl<'a> TopicInspector<'a> {
         let mut reports = Vec::new();
         let ids: BTreeMap<&[u8], u128> =
             self.topics.iter().map(|topic| (topic.name.as_bytes(), topic.id)).collect();
-        let mut groups = coordinators::assigned_partitions(offsets, |name| ids.get(name).copied())?;
+        let mut groups =
+            kafka_coordinators::assigned_partitions(offsets, |name| ids.get(name).copied())?;
         for name in offsets.groups_with_offsets()? {
             groups.entry(name).or_default();
         }

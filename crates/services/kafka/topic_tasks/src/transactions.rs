@@ -1,12 +1,12 @@
 //! Coordinates transactions: performs the writes of each call, and ends what was abandoned.
 //!
 //! Invariant: the calls for one transactional id run one after the other. Not here: what is
-//! written, and in which order (`coordinators::TransactionCall`).
+//! written, and in which order (`kafka_coordinators::TransactionCall`).
 
 use crate::coordinator::{Coordinator, Leadership};
 use crate::error::CoordinatorError;
 use crate::limits::{ABANDONED_INTERVAL, RECORD_PAUSE};
-use coordinators::{
+use kafka_coordinators::{
     AbandonedTransactions, NextStep, Transaction, TransactionCall, TransactionPhase,
     TransactionRequest,
 };

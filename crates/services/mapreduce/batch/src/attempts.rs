@@ -17,14 +17,14 @@ use std::path::Path;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use jobs::attempt::{AttemptError, AttemptId, Counters, Order, Part, Report, Work};
-use jobs::commit::{self, Commit, Draft, Progress, Store};
-use jobs::location::{Location, Place, RawPath};
-use jobs::payload;
-use jobs::plan::{Source, Task};
-use jobs::splits::{InputFile, Records, Split};
-use sorting::line_filter::Warning;
-use sorting::{Run, RunSet, WholeLines};
+use mapreduce_jobs::attempt::{AttemptError, AttemptId, Counters, Order, Part, Report, Work};
+use mapreduce_jobs::commit::{self, Commit, Draft, Progress, Store};
+use mapreduce_jobs::location::{Location, Place, RawPath};
+use mapreduce_jobs::payload;
+use mapreduce_jobs::plan::{Source, Task};
+use mapreduce_jobs::splits::{InputFile, Records, Split};
+use mapreduce_sorting::line_filter::Warning;
+use mapreduce_sorting::{Run, RunSet, WholeLines};
 use temporal_api::common::v1::Payloads;
 use tokio::runtime::Handle;
 

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{LazyLock, Mutex, PoisonError};
 
 use clients::s3_connection::{AccessKey, S3Connection, S3Request, S3Response, unescape};
-use jobs::location::BUCKET_SCHEME;
+use mapreduce_jobs::location::BUCKET_SCHEME;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep, timeout};

@@ -4,8 +4,8 @@ use std::fmt::{self, Display};
 use std::io::{self, ErrorKind};
 
 use admin::command_error::CommandError;
-use jobs::attempt::AttemptError;
-use jobs::graph::GraphError;
+use mapreduce_jobs::attempt::AttemptError;
+use mapreduce_jobs::graph::GraphError;
 
 /// Each variant holds a sentence.
 #[derive(Debug, Clone, PartialEq, Eq)]

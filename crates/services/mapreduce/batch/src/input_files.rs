@@ -10,9 +10,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use jobs::location::RawPath;
-use jobs::splits::{FileVersion, InputFile};
-use sorting::file_format::{HEAD_BYTES, compression};
+use mapreduce_jobs::location::RawPath;
+use mapreduce_jobs::splits::{FileVersion, InputFile};
+use mapreduce_sorting::file_format::{HEAD_BYTES, compression};
 
 use crate::error::permanent;
 use crate::named_file::at;

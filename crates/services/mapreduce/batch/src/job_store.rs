@@ -2,16 +2,16 @@
 //!
 //! Invariant: a directory is renamed before it is removed, and nothing creates it again. So a late
 //! attempt can neither add to a cleared store nor reveal a draft that has lost parts.
-//! Not here: the order of a commit's steps (`jobs::commit`), and how an output in a bucket is
-//! claimed (`buckets::outputs`).
+//! Not here: the order of a commit's steps (`mapreduce_jobs::commit`), and how an output in a
+//! bucket is claimed (`buckets::outputs`).
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
-use jobs::attempt::{AttemptError, Part};
-use jobs::commit::{Draft, Manifest, Occupant, Piece, SUCCESS, Store};
-use jobs::location::{Location, Place};
+use mapreduce_jobs::attempt::{AttemptError, Part};
+use mapreduce_jobs::commit::{Draft, Manifest, Occupant, Piece, SUCCESS, Store};
+use mapreduce_jobs::location::{Location, Place};
 use rustix::fs::{CWD, RenameFlags};
 use rustix::io::Errno;
 

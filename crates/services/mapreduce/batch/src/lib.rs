@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! submission   definition ─▶ planner ─▶ ticket ─▶ the workflow starts ─▶ progress
-//! worker       polls ─▶ workflow tasks: the driver of `jobs`
+//! worker       polls ─▶ workflow tasks: the driver of `mapreduce_jobs`
 //!                    └▶ attempts: input ─▶ the user's command ─▶ products ─▶ store ─▶ outputs
 //! cluster      connections for workflows, topics and tables
 //! ```
@@ -12,8 +12,9 @@
 //! the winners: a directory by one rename, rows and records by transactions with markers.
 //!
 //! Without a cluster, the command runs a private node and its own workers (`submission::local`).
-//! Not here: what to run when, and in which steps an output appears (`jobs`); loops over bytes,
-//! lines or records (`sorting`, `clients`), since this crate is compiled without optimisation.
+//! Not here: what to run when, and in which steps an output appears (`mapreduce_jobs`); loops over
+//! bytes, lines or records (`mapreduce_sorting`, `clients`), since this crate is compiled without
+//! optimisation.
 #![forbid(unsafe_code)]
 
 mod attempts;
@@ -34,8 +35,8 @@ pub use error::BatchError;
 use std::fmt::Display;
 use std::io::Write;
 
+use mapreduce_sorting::standard_error::without_controls;
 use ring::rand::{SecureRandom, SystemRandom};
-use sorting::standard_error::without_controls;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Prints a line to standard error. If the reader has gone, that is no failure.

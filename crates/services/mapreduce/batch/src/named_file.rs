@@ -5,7 +5,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use sorting::{ReadAt, Scratch, ScratchFile};
+use mapreduce_sorting::{ReadAt, Scratch, ScratchFile};
 
 use crate::error::about;
 

@@ -8,9 +8,9 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
-use jobs::commit::Occupant;
-use jobs::splits::InputFile;
-use sorting::ReadAt;
+use mapreduce_jobs::commit::Occupant;
+use mapreduce_jobs::splits::InputFile;
+use mapreduce_sorting::ReadAt;
 
 use crate::buckets::object_reader::ObjectReader;
 use crate::buckets::{Buckets, Object};

@@ -8,9 +8,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use admin::topic_reader::TopicReader;
-use jobs::location::RawPath;
-use jobs::outline::Outline;
-use jobs::plan::Plan;
+use mapreduce_jobs::location::RawPath;
+use mapreduce_jobs::outline::Outline;
+use mapreduce_jobs::plan::Plan;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::Cluster;
@@ -150,7 +150,7 @@ impl StoredJob {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use jobs::graph::{Stage, TextOptions};
+    use mapreduce_jobs::graph::{Stage, TextOptions};
 
     #[test]
     fn only_a_job_with_new_options_is_unreadable_for_older_workers() {

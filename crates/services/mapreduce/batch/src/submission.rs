@@ -12,10 +12,10 @@ mod ticket;
 
 use std::path::Path;
 
-use jobs::driver::start_request;
-use jobs::job_state::Ending;
-use jobs::location::Location;
-use jobs::outline::Outline;
+use mapreduce_jobs::driver::start_request;
+use mapreduce_jobs::job_state::Ending;
+use mapreduce_jobs::location::Location;
+use mapreduce_jobs::outline::Outline;
 use temporal_api::workflowservice::v1::RequestCancelWorkflowExecutionRequest;
 use tonic::{Code, Status};
 

@@ -13,9 +13,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use clients::temporal_connection::Call;
-use jobs::assignment::{self, PRESENCE_QUEUE};
-use jobs::driver::{self, Driver, JOB_TYPE};
-use jobs::location::is_name;
+use mapreduce_jobs::assignment::{self, PRESENCE_QUEUE};
+use mapreduce_jobs::driver::{self, Driver, JOB_TYPE};
+use mapreduce_jobs::location::is_name;
 use rustix::process::DumpableBehavior;
 use temporal_api::workflowservice::v1::{
     PollActivityTaskQueueRequest, PollWorkflowTaskQueueRequest,

@@ -4,8 +4,8 @@
 
 use crate::limits::{NAME_BYTES_MAX, PARTITIONS_MAX, STAGES_MAX, TASKS_MAX};
 use crate::location::{Location, Place, is_name};
+pub use mapreduce_sorting::line_filter::TextOptions;
 use serde::{Deserialize, Serialize};
-pub use sorting::line_filter::TextOptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 

@@ -9,7 +9,8 @@
 //! Unlike in the paper, these files lie in a store that all workers reach, so a task that has
 //! finished never runs again.
 //!
-//! Not here: processes, files and connections (`batch`), and the sort (`sorting`).
+//! Not here: processes, files and connections (`mapreduce_batch`), and the sort
+//! (`mapreduce_sorting`).
 #![forbid(unsafe_code)]
 
 pub mod assignment;

@@ -1,6 +1,6 @@
 //! All limits of this crate.
 
-pub use sorting::limits::{COUNTER_NAME_BYTES_MAX, COUNTERS_MAX, PARTITIONS_MAX};
+pub use mapreduce_sorting::limits::{COUNTER_NAME_BYTES_MAX, COUNTERS_MAX, PARTITIONS_MAX};
 
 /// Most stages of a graph.
 pub const STAGES_MAX: usize = 100;

@@ -1,13 +1,13 @@
 //! Cuts inputs into the shares of tasks.
 //!
 //! A split is a range of bytes, and owns the lines that begin within it. So planning reads no data,
-//! and each line has exactly one split. Not here: reading (`batch`).
+//! and each line has exactly one split. Not here: reading (`mapreduce_batch`).
 
 use crate::limits::{SPLIT_BYTES_MAX, SPLIT_BYTES_MIN};
 use crate::location::RawPath;
 use crate::plan::Source;
+pub use mapreduce_sorting::file_format::Compression;
 use serde::{Deserialize, Serialize};
-pub use sorting::file_format::Compression;
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -8,8 +8,8 @@
 //! Lines are ordered by partition, then by the bytes of their key, then by all their bytes
 //! ([`order`]). Equal lines travel as one line with a count.
 //!
-//! Invariant: no public function is generic. `batch` is compiled without optimisation, and a
-//! generic function would be compiled there.
+//! Invariant: no public function is generic. `mapreduce_batch` is compiled without optimisation,
+//! and a generic function would be compiled there.
 //!
 //! Not here: files and threads. The caller provides [`Scratch`] space, and sorts on several cores
 //! with one [`Sorter`] on each.

@@ -1,7 +1,9 @@
 //! The external sort gives what a sort in memory gives, and notices damage.
 
-use sorting::limits::{LINE_BYTES_MAX, MERGE_WIDTH};
-use sorting::{Buffer, ReadAt, Run, RunSet, Scratch, ScratchFile, Sorter, WholeLines, order};
+use mapreduce_sorting::limits::{LINE_BYTES_MAX, MERGE_WIDTH};
+use mapreduce_sorting::{
+    Buffer, ReadAt, Run, RunSet, Scratch, ScratchFile, Sorter, WholeLines, order,
+};
 use std::io::{self, ErrorKind, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -4,7 +4,7 @@
 
 use clocks::GroupId;
 use node::{Agreement, BackupRules, NewCluster, NodeHandle, Pending, Snapshots, Turn};
-use rows::{Command, Reader, Timestamp};
+use sql_rows::{Command, Reader, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,12 +38,12 @@ impl BackupRules for TableRules {
         new: &NewCluster<'_>,
     ) -> Result<BTreeMap<GroupId, Parcel>, StoreFailure> {
         if new.is_cut() {
-            let as_it_is = |group: &GroupId| (*group, Parcel::new(rows::Refounding::default()));
+            let as_it_is = |group: &GroupId| (*group, Parcel::new(sql_rows::Refounding::default()));
             return Ok(groups.iter().map(as_it_is).collect());
         }
         let (lost, kept): (Vec<_>, Vec<_>) =
             open(engine, groups)?.into_iter().partition(|(group, _)| new.missing.contains(group));
-        let changes = rows::refounding(&kept, &lost)?.into_iter();
+        let changes = sql_rows::refounding(&kept, &lost)?.into_iter();
         Ok(changes.map(|(group, how)| (group, Parcel::new(how))).collect())
     }
 }
@@ -88,5 +88,5 @@ fn agree(
         Some((group, then)) => last_rounds(then)? == last_rounds(&Reader::open(engine, *group)?)?,
         None => true,
     };
-    Ok(is_last && rows::agree(&tables)?)
+    Ok(is_last && sql_rows::agree(&tables)?)
 }

@@ -7,12 +7,12 @@
 use bytes::Bytes;
 use clocks::GroupId;
 use node::{NodeHandle, UsageMeter};
-use rows::{ReadError, Reader, RowCount, Span, Timestamp};
 use sql::stored_tables::{StoredDatabase, Unread, database_names};
 use sql::{Error, state};
+use sql_rows::{ReadError, Reader, RowCount, Span, Timestamp};
+use sql_transactions::{Direction, OUTBOX_STORAGES, Row, RowView, Unready};
 use std::sync::Arc;
 use store::{BudgetExceeded, StoreFailure, Usage};
-use transactions::{Direction, OUTBOX_STORAGES, Row, RowView, Unready};
 
 pub(crate) fn meter() -> UsageMeter {
     let mut sizes = DatabaseSizes::default();
@@ -34,7 +34,7 @@ struct DatabaseSizes {
 
 impl DatabaseSizes {
     fn measure(&mut self, node: &NodeHandle, group: GroupId) -> Result<Usage, StoreFailure> {
-        let first = node.cluster()?.groups()?.into_values().find(|one| one.kind == rows::CODE);
+        let first = node.cluster()?.groups()?.into_values().find(|one| one.kind == sql_rows::CODE);
         let first = Reader::open(node.engine(), first.map_or(group, |first| first.id))?;
         let defined_at = Some(first.shared_since()?);
         // While a definition is being committed, the old catalogs apply.

@@ -7,7 +7,7 @@
 use crate::cancellation::Sessions;
 use crate::limits::INBOX_BYTES_MAX;
 use bytes::Bytes;
-use rows::{FeedPosition, Timestamp};
+use sql_rows::{FeedPosition, Timestamp};
 use sql_tasks::SessionList;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -7,17 +7,17 @@
 use crate::front_end::Shared;
 use crate::session_calls;
 use node::{NodeHandle, Pending, RepairReport, RepairRequest};
-use rows::Span;
-use rows::limits::SHARED_STORAGES;
 use sql::stored_tables::{
     Rebuild, ReferenceCheck, TableIntegrity, Unread, table_integrity, unused_storages,
 };
 use sql::{DataRow, Error, Request, Session};
+use sql_rows::Span;
+use sql_rows::limits::SHARED_STORAGES;
 use sql_tasks::OwnSession;
+use sql_transactions::RowView;
 use std::sync::{Arc, PoisonError};
 use table_tasks::{Findings, MetObstacle, Repair, RepairError, RepairOptions, TornTransactions};
 use tasks::SharedHost;
-use transactions::RowView;
 
 /// How often a read or a statement is tried that meets other transactions.
 const ATTEMPTS: usize = 20;

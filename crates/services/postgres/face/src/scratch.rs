@@ -1,8 +1,8 @@
 //! Gives sessions the node's temporary files.
 
 use node::{NodeHandle, TemporaryFile, TemporaryRoom};
+use sql_transactions::spill::{Purpose, Scratch, ScratchFile, SpillError};
 use std::io::{Error, ErrorKind};
-use transactions::spill::{Purpose, Scratch, ScratchFile, SpillError};
 
 pub(crate) struct NodeScratch(pub(crate) NodeHandle);
 

@@ -18,7 +18,7 @@ pub const PROTOCOLS: &[Protocol] = &[Protocol { name: "postgres", usual_port: 54
 pub fn service(face: PostgresFace) -> Service {
     let [shared, holder, repaired] = [(); 3].map(|()| Arc::clone(&face.shared));
     Service {
-        kinds: vec![rows::kind()],
+        kinds: vec![sql_rows::kind()],
         faces: vec![Arc::new(face)],
         backup: Some(Box::new(TableRules)),
         metrics: Some(Box::new(move |node, text| table_metrics::render(node, &shared, text))),

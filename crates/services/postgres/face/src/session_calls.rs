@@ -8,13 +8,13 @@ use crate::front_end::Shared;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::NodeId;
 use sql::{Activity, ClusterActivity};
+use sql_transactions::{LockName, SessionLock};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use store::DecodeError;
 use store::codec::{get_bytes, get_flags, get_u8, get_u32, get_u64, put_bytes, put_count};
 use tasks::Host;
 use tasks::join::all;
-use transactions::{LockName, SessionLock};
 
 /// The first byte of these calls. Those about locks have lower ones.
 pub(crate) const KIND: u8 = 32;

@@ -32,7 +32,7 @@ impl OutboxWatch {
         let Some(first) = local_outbox(node)? else { return Ok(Vec::new()) };
         let mut lanes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // Under the lock, so that no look has an older state than the one before.
-        let (reader, now) = (rows::Reader::open(node.engine(), first)?, monotonic_now());
+        let (reader, now) = (sql_rows::Reader::open(node.engine(), first)?, monotonic_now());
         lanes
             .iter_mut()
             .map(|(lane, watch)| Ok((target(*lane), watch.look(&reader, now)?)))
@@ -43,13 +43,13 @@ impl OutboxWatch {
 /// The group with the outbox, if this member has a copy of it.
 fn local_outbox(node: &NodeHandle) -> Result<Option<GroupId>, StoreFailure> {
     let groups = node.cluster()?.groups()?;
-    let first = groups.values().find(|group| group.kind == rows::CODE).map(|group| group.id);
+    let first = groups.values().find(|group| group.kind == sql_rows::CODE).map(|group| group.id);
     Ok(first.filter(|first| node.engine().holds(*first)))
 }
 
 /// How many dead letters all databases have. `None` at a member without a copy of the outbox.
 pub(crate) fn dead_letters(node: &NodeHandle) -> Result<Option<u64>, StoreFailure> {
-    let count = |first| DeadLetter::count(&rows::Reader::open(node.engine(), first)?);
+    let count = |first| DeadLetter::count(&sql_rows::Reader::open(node.engine(), first)?);
     local_outbox(node)?.map(count).transpose()
 }
 

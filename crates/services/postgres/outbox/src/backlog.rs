@@ -7,7 +7,7 @@
 use crate::effect::Lane;
 use crate::message::Message;
 use bytes::{BufMut, Bytes, BytesMut};
-use rows::{ReadError, Reader};
+use sql_rows::{ReadError, Reader};
 use store::codec::{get_u32, get_u64, get_u128};
 use store::{DecodeError, StoreFailure};
 use topics::TopicPartition;

@@ -10,7 +10,7 @@ use crate::limits::ENVELOPE_LEVEL;
 use crate::message::Message;
 use crate::round::record_key;
 use bytes::{BufMut, Bytes, BytesMut};
-use rows::{ReadError, Reader, Span, Write};
+use sql_rows::{ReadError, Reader, Span, Write};
 use store::codec::{get_i64, get_string, get_u32, get_u64, put_bytes};
 use store::{DecodeError, StoreFailure};
 

@@ -13,7 +13,7 @@ use crate::round::RoundRecord;
 use crate::unanswered::{State, Unanswered};
 use clocks::Term;
 use mutants::Threshold;
-use rows::{FeedPosition, Reader, Write};
+use sql_rows::{FeedPosition, Reader, Write};
 use std::collections::BTreeMap;
 use store::StoreFailure;
 use topics::TopicPartition;

@@ -6,7 +6,7 @@
 use crate::effect::Lane;
 use crate::round::record_key;
 use bytes::{BufMut, Bytes, BytesMut};
-use rows::{Direction, ReadError, Reader, Span};
+use sql_rows::{Direction, ReadError, Reader, Span};
 use store::codec::{get_flags, get_string, get_u32, get_u128, put_bytes};
 use store::{DecodeError, StoreFailure};
 

@@ -27,7 +27,7 @@ use bytes::Bytes;
 use clocks::GroupId;
 use keyspace::Delivery;
 use mutants::Threshold;
-use rows::{Commit, FeedPosition, Lookahead, Read, Reader, Span, Write};
+use sql_rows::{Commit, FeedPosition, Lookahead, Read, Reader, Span, Write};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use store::StoreFailure;
 use topics::{Append, NewRecord, TopicPartition, new_batch, stamp_append_time};
@@ -41,7 +41,7 @@ pub enum Errand {
     Refresh(Vec<u128>),
     /// Write this to the group of the rows. The relay sees there what became of it. See
     /// [`Relay::take_failures`].
-    Record(rows::Command),
+    Record(sql_rows::Command),
     /// Send each of these until it is answered ([`Relay::on_answer`]), and go on meanwhile.
     Deliver(Vec<Shipment>),
     /// There is nothing to do until a shipment is answered, or until [`Relay::on_silence`].
@@ -466,7 +466,7 @@ impl Relay {
         let reads = vec![Read { span: Span::key(&key), since: reader.clock() }];
         let mut writes = vec![Write { key, value: Some(round.encode()) }];
         writes.extend(changes);
-        Errand::Record(rows::Command::Commit(Commit { reads, writes, ..Commit::default() }))
+        Errand::Record(sql_rows::Command::Commit(Commit { reads, writes, ..Commit::default() }))
     }
 }
 

@@ -14,7 +14,7 @@ use crate::partitioner::Partitioning;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, Term};
 use keyspace::Delivery;
-use rows::{FeedPosition, ReadError, Reader, Timestamp};
+use sql_rows::{FeedPosition, ReadError, Reader, Timestamp};
 use std::collections::BTreeMap;
 use store::codec::{get_bytes, get_flags, get_u32, get_u64, get_u128, put_bytes, put_count};
 use store::{DecodeError, StoreFailure};

@@ -11,7 +11,7 @@ use crate::limits::NOTED_ROWS_MAX;
 use crate::round::{RoundRecord, record_key};
 use bytes::Bytes;
 use clocks::Monotonic;
-use rows::{Reader, Timestamp};
+use sql_rows::{Reader, Timestamp};
 use std::collections::VecDeque;
 use std::time::Duration;
 use store::StoreFailure;

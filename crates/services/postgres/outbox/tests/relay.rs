@@ -84,8 +84,8 @@ fn effects_wait_for_longer_than_the_horizon() {
     for _ in 0..3 {
         world.commit();
         world.step(&mut workers);
-        let reader = rows::Reader::open(&world.rows.engine, ROWS).expect("it is readable");
-        world.rows.enter(&rows::Command::MoveHorizon(reader.clock()));
+        let reader = sql_rows::Reader::open(&world.rows.engine, ROWS).expect("it is readable");
+        world.rows.enter(&sql_rows::Command::MoveHorizon(reader.clock()));
         while world.rows.machine.background_step(100).expect("memory does not fail") {}
     }
     world.finish(&mut workers);
@@ -101,7 +101,7 @@ fn a_relay_goes_on_behind_rounds_that_the_rows_do_not_know() {
             world.commit();
             world.finish(&mut Workers::new());
         }
-        world.rows = Group::new(ROWS, rows::kind(), level);
+        world.rows = Group::new(ROWS, sql_rows::kind(), level);
         let mut workers = Workers::new();
         for _ in 0..5 {
             world.commit();
@@ -119,7 +119,7 @@ fn a_relay_may_die_while_it_finds_rounds_that_the_rows_do_not_know() {
             world.commit();
             world.finish(&mut Workers::new());
         }
-        world.rows = Group::new(ROWS, rows::kind(), 4);
+        world.rows = Group::new(ROWS, sql_rows::kind(), 4);
         world.commit();
         let mut workers = Workers::new();
         for _ in 0..steps {
@@ -349,12 +349,12 @@ impl ManyGroups {
             let topic_id = u128::from(topic) + 100;
             let effect = Effect::Send { topic: topic_id, key: None, value: None, timestamp_ms: 0 };
             let (key, value) = effect.row(1, topic);
-            rows::Write { key, value: Some(value) }
+            sql_rows::Write { key, value: Some(value) }
         };
         let writes = topics.map(write).collect();
         self.world
             .rows
-            .enter(&rows::Command::Commit(rows::Commit { writes, ..Default::default() }));
+            .enter(&sql_rows::Command::Commit(sql_rows::Commit { writes, ..Default::default() }));
         self.go_on()
     }
 
@@ -560,7 +560,8 @@ fn the_age_of_effects_grows_only_while_one_of_them_stays() {
     let (mut world, mut workers) = (World::new(), Workers::new());
     let mut watch = LaneWatch::new(Lane::Topics);
     let mut look = |world: &World, second: usize| {
-        let reader = rows::Reader::open(&world.rows.engine, ROWS).expect("the state is readable");
+        let reader =
+            sql_rows::Reader::open(&world.rows.engine, ROWS).expect("the state is readable");
         let now = Monotonic(0).after(Duration::from_secs(second as u64));
         let waiting = watch.look(&reader, now).expect("memory does not fail");
         (waiting.count as usize, waiting.oldest.as_secs() as usize)
@@ -589,7 +590,8 @@ fn the_age_of_effects_grows_only_while_one_of_them_stays() {
 fn changefeeds_and_other_records_share_a_partition_that_does_not_answer() {
     let (mut world, mut workers) = (World::of_level(ENVELOPE_LEVEL), Workers::new());
     let waiting = |world: &World| {
-        let reader = rows::Reader::open(&world.rows.engine, ROWS).expect("the state is readable");
+        let reader =
+            sql_rows::Reader::open(&world.rows.engine, ROWS).expect("the state is readable");
         [Lane::Topics, Lane::Feeds].map(|lane| outbox::waiting_count(&reader, lane).unwrap())
     };
     world.partitions = 1;
@@ -610,7 +612,8 @@ fn the_age_of_effects_grows_while_the_relay_is_gone_or_behind() {
     let (mut world, mut workers) = (World::new(), Workers::new());
     let mut watch = LaneWatch::new(Lane::Topics);
     let mut age = |world: &World, second: u64| {
-        let reader = rows::Reader::open(&world.rows.engine, ROWS).expect("the state is readable");
+        let reader =
+            sql_rows::Reader::open(&world.rows.engine, ROWS).expect("the state is readable");
         let now = Monotonic(0).after(Duration::from_secs(second));
         watch.look(&reader, now).expect("memory does not fail").oldest.as_secs()
     };

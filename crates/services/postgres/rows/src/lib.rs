@@ -21,7 +21,7 @@
 //! A large transaction is staged first, in many entries (`stages`).
 //!
 //! This crate does not know SQL, consensus, the log, a clock, a specific engine or other state
-//! machines. Not here: the buffer of an open transaction (`transactions`).
+//! machines. Not here: the buffer of an open transaction (`sql_transactions`).
 #![forbid(unsafe_code)]
 
 mod collection;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use transactions::{Progress, SessionLock};
+use sql_transactions::{Progress, SessionLock};
 
 /// What one session does. Times are in microseconds since 1970.
 #[derive(Clone, Debug)]

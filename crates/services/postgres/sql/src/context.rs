@@ -34,16 +34,16 @@ mod waiting;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rows::limits::LEVEL_4_STORAGE;
-use rows::{PackedRows, Span};
+use sql_rows::limits::LEVEL_4_STORAGE;
+use sql_rows::{PackedRows, Span};
+use sql_transactions::spill::TempSpace;
+use sql_transactions::{Check, Direction, RowView, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::functions::CallContext;
 use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::{encode_row, is_old};
 use sql_types::value::text_form::Forms;
 use sql_types::work::Work;
-use transactions::spill::TempSpace;
-use transactions::{Check, Direction, RowView, Transaction};
 
 pub(crate) use self::assumed_locks::is_interruption;
 pub(crate) use self::lazy::{LazyMap, LazySet};
@@ -403,7 +403,7 @@ impl Context {
         direction: Direction,
         limit: usize,
         check: Check,
-    ) -> Result<Vec<transactions::Row>> {
+    ) -> Result<Vec<sql_transactions::Row>> {
         self.scan_packed(span, direction, limit, check).map(PackedRows::into_rows)
     }
 

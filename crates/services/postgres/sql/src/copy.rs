@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_transactions::Phase;
 use sql_types::error::{Error, state};
 use sql_types::limits::TEXT_BYTES;
 use sql_types::value::binary_form;
@@ -16,7 +17,6 @@ use sql_types::value::datum::{Datum, Row};
 use sql_types::value::text_form::{input, to_text_within};
 use sql_types::work::check_written;
 use sqlparser::ast::Ident;
-use transactions::Phase;
 
 use self::binary_rows::BinaryRows;
 use self::encoding::Encoding;

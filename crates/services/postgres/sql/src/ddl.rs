@@ -482,7 +482,7 @@ pub(crate) fn default_row(context: &mut Context, table: &Relation) -> Result<Row
 
 /// Whether all nodes can read the descriptor fields of feature level 6.
 pub(crate) fn has_level_6(context: &mut Context) -> Result<bool> {
-    Ok(context.transaction()?.feature_level() >= rows::limits::STAGES_LEVEL)
+    Ok(context.transaction()?.feature_level() >= sql_rows::limits::STAGES_LEVEL)
 }
 
 /// Rejects a definition that nodes of the previous release would misread.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use outbox::{Effect, Message};
-use rows::Timestamp;
+use sql_rows::Timestamp;
 use sql_types::error::Error;
 use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
 

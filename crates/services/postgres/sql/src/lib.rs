@@ -47,8 +47,8 @@
 //! 7. The portal encodes each row (`sql_types::value`), and hands it out as a step.
 //!
 //! Writes go on to `write.rs`, schema changes to `ddl.rs`, and functions of users to `plpgsql.rs`.
-//! The crate knows transactions over rows (`transactions`). It may not know a socket, a runtime,
-//! the log or the wire protocol.
+//! The crate knows transactions over rows (`sql_transactions`). It may not know a socket, a
+//! runtime, the log or the wire protocol.
 #![forbid(unsafe_code)]
 
 mod access;

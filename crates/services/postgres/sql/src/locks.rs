@@ -5,9 +5,9 @@
 //! delegated to the node, a session first gets it from a leader: see [`LockRequest`].
 
 use bytes::Bytes;
-use rows::Timestamp;
+use sql_rows::Timestamp;
+use sql_transactions::{LockMode, Patience, WantedLock};
 use sql_types::error::Error;
-use transactions::{LockMode, Patience, WantedLock};
 
 /// Names the session that holds a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

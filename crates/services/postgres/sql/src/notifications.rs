@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use outbox::Notification;
-use rows::Timestamp;
+use sql_rows::Timestamp;
 use sql_types::error::state;
 use sqlparser::ast::Statement;
 

@@ -3,11 +3,11 @@
 //! A statement has no effect before it ends. So whatever it has to wait for unwinds it, and it runs
 //! again from its beginning once that is there.
 
+use sql_transactions::Unready;
+use sql_transactions::spill::SpillError;
 use sql_types::error::{Error, state};
 use sql_types::work::Stop;
 use sqlparser::tokenizer::Location;
-use transactions::Unready;
-use transactions::spill::SpillError;
 
 use crate::parser;
 use crate::step::Need;

@@ -354,7 +354,7 @@ fn rely_on(routine: &Routine, context: &mut Context) -> Result<()> {
         return Ok(());
     }
     let key = descriptor_key(context.known_catalog.database, routine.oid);
-    context.get(&key, transactions::Check::AtCommit)?;
+    context.get(&key, sql_transactions::Check::AtCommit)?;
     Ok(())
 }
 

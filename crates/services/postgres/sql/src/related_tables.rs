@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use transactions::{Check, OUTBOX_STORAGES, RowView, Transaction};
+use sql_transactions::{Check, OUTBOX_STORAGES, RowView, Transaction};
 
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, ConstraintKind, load};

@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_transactions::Transaction;
 use sql_types::error::{Error, state};
 use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::{decode_row, encode_row};
-use transactions::Transaction;
 
 use self::number_list::NumberList;
 use crate::catalog::{SEQUENCE_STORAGE, Sequence, storage_prefix};

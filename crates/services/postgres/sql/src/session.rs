@@ -26,11 +26,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use memory::{Account, Share};
-use rows::Timestamp;
+use sql_rows::Timestamp;
+use sql_transactions::spill::Scratch;
+use sql_transactions::{Progress, RowView};
 use sql_types::error::Error;
 use sql_types::work::Interrupter;
-use transactions::spill::Scratch;
-use transactions::{Progress, RowView};
 
 use self::errand::Errand;
 use self::exported_snapshot::ImportedView;

@@ -1,8 +1,8 @@
 //! Requests that a client makes, and the steps in which a session answers them.
 
 use bytes::Bytes;
-use rows::{Commit, Span, Timestamp};
-use transactions::Bulk;
+use sql_rows::{Commit, Span, Timestamp};
+use sql_transactions::Bulk;
 
 use crate::Error;
 use crate::locks::LockRequest;

@@ -10,14 +10,14 @@ pub use integrity::{Rebuild, ReferenceCheck, TableIntegrity, table_integrity, un
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rows::Span;
+use sql_rows::Span;
+use sql_transactions::{Check, Direction, Pieces, RowView, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::identifier::quoted;
 use sql_types::value::composite::name_fields;
 use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::decode_row;
 use sql_types::value::text_form::{Forms, Style, to_text_within};
-use transactions::{Check, Direction, Pieces, RowView, Transaction};
 
 use crate::access::{Accounts, Directory, DirectoryCache, Principal, Privileges, Roles};
 use crate::catalog::databases::Databases;

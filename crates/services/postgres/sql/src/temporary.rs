@@ -8,8 +8,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rows::{Commit, PackedRows, RowCount, Span, Timestamp, Write};
-use transactions::{Direction, Row, RowView, Unready};
+use sql_rows::{Commit, PackedRows, RowCount, Span, Timestamp, Write};
+use sql_transactions::{Direction, Row, RowView, Unready};
 
 use crate::catalog::{Catalog, OnCommit, Relation, Sequence, next_temporary_root, storage_prefix};
 use crate::sequences::SequenceState;

@@ -22,12 +22,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_transactions::{Check, RowSorter};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::encode;
 use sql_types::value::text_form::to_text;
-use transactions::{Check, RowSorter};
 
 pub(crate) use after::{AfterMark, AfterTriggers};
 pub(crate) use deferred::{Deferred, DeferredMark, check_deferred, check_immediate};

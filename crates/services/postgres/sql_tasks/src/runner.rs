@@ -18,17 +18,17 @@ use crate::table_answers::{self, NoView};
 use clocks::Monotonic;
 use commits::Commits;
 use mutants::{Bug, planted};
-use rows::Timestamp;
 use sql::limits::SHORT_TURN;
 use sql::{
     Error, Interrupt, Locks, Need, Request, Session, ShardMove, Timeout, TransactionStatus, state,
 };
+use sql_rows::Timestamp;
+use sql_transactions::RowView;
 use std::sync::{Arc, PoisonError, Weak};
 use table_tasks::limits::SNAPSHOT_LIFE;
 use table_tasks::{MetObstacle, SnapshotUse, SnapshotView, Tables};
 use tasks::SharedHost;
 use tasks::join::first_of;
-use transactions::RowView;
 pub use waits::passed;
 
 /// The session after a request. The client has its answer but for the error.

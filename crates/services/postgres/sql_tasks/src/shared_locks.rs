@@ -3,21 +3,21 @@
 //! Of those that wait for a lock, the first is woken when the lock is free. It may still meet a
 //! session that came just then, and waits again. The node's delegations lie under the same mutex as
 //! its locks, so a recall finds each lock that was given under one. Not here: what the locks are
-//! for (`sql`), who holds them (`transactions`), and those that all nodes know (`table_tasks`).
+//! for (`sql`), who holds them (`sql_transactions`), and those that all nodes know (`table_tasks`).
 
 use crate::limits::LOCK_WAIT;
 use bytes::Bytes;
 use clocks::Term;
-use rows::Timestamp;
 use sql::{Attempt, Locks, Owner, Strength};
+use sql_rows::Timestamp;
+use sql_transactions::{
+    Grant, LockMode, LockName, LockTable, OwnDelegations, Recall, Scope, SessionLock,
+};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use table_tasks::{LockOwners, Tables};
 use tasks::{Host, SharedHost};
 use tokio::sync::oneshot;
-use transactions::{
-    Grant, LockMode, LockName, LockTable, OwnDelegations, Recall, Scope, SessionLock,
-};
 
 /// The sessions of a node.
 pub trait SessionList: Send + Sync {
@@ -151,9 +151,9 @@ impl State {
 
     fn lock(&mut self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
         match self.table.lock(owner.0, key, strength == Strength::Exclusive, waits) {
-            transactions::Attempt::Taken => Attempt::Taken,
-            transactions::Attempt::Held => Attempt::Held,
-            transactions::Attempt::Deadlock => Attempt::Deadlock,
+            sql_transactions::Attempt::Taken => Attempt::Taken,
+            sql_transactions::Attempt::Held => Attempt::Held,
+            sql_transactions::Attempt::Deadlock => Attempt::Deadlock,
         }
     }
 

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use replica::RequestError;
-use rows::{RowCount, Span, Timestamp};
 use sql::{Error, Outcome, SqlState, state};
+use sql_rows::{RowCount, Span, Timestamp};
+use sql_transactions::{Direction, Row, RowView, Unready};
 use table_tasks::limits::TRANSACTION_BYTES_MAX;
 use table_tasks::{Ending, NotMoved, Refused};
-use transactions::{Direction, Row, RowView, Unready};
 
 const DISK_FULL: SqlState = SqlState("53100");
 const TOO_BUSY: SqlState = SqlState("53000");
@@ -31,7 +31,7 @@ fn refusal(refused: Refused) -> Error {
             Error::new(state::PROGRAM_LIMIT, message).hint("Commit more often.")
         }
         Refused::KeyTooLong => {
-            let most = rows::limits::KEY_BYTES_MAX;
+            let most = sql_rows::limits::KEY_BYTES_MAX;
             let message = format!("a key or an index entry has more than {most} bytes");
             let hint = "Index a hash of the value, such as md5(column), or a part of it.";
             Error::new(state::PROGRAM_LIMIT, message).hint(hint)

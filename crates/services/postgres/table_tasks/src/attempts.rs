@@ -1,8 +1,8 @@
 //! Attempts: lets a statement end although others change its rows all the time.
 //!
 //! A statement that was refused for a change runs again. After some refusals it first reserves its
-//! rows (`transactions`, reserved rows), and others that write there wait. A reservation needs a
-//! sign of life; without one, those who wait end it. Locked tables share the reservation
+//! rows (`sql_transactions`, reserved rows), and others that write there wait. A reservation needs
+//! a sign of life; without one, those who wait end it. Locked tables share the reservation
 //! (`table_reservations`).
 
 use crate::commit::ask;
@@ -11,11 +11,13 @@ use crate::settlement::Obstacle;
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
-use rows::{Command, Commit, Outcome, Read, Reader, Reservation, ShardCommand, Span, Timestamp};
+use sql_rows::{
+    Command, Commit, Outcome, Read, Reader, Reservation, ShardCommand, Span, Timestamp,
+};
+use sql_transactions::{ReservationRequests, ReservedRows};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use tasks::{Host, SharedHost};
-use transactions::{ReservationRequests, ReservedRows};
 
 /// The attempts of one statement, or of a transaction that has locked tables. Its reservations end
 /// when this is dropped.

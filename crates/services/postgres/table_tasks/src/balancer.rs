@@ -2,7 +2,7 @@
 //! all members keep all groups, much more to keep.
 //!
 //! It works at the leader of the first group, and moves one part at a time. What moves is decided
-//! in `transactions`, relief. Not here: moves by size (`size_balancer`), which go first.
+//! in `sql_transactions`, relief. Not here: moves by size (`size_balancer`), which go first.
 
 use crate::limits::SPREAD_INTERVAL;
 use crate::settlement::MetObstacle;
@@ -10,15 +10,15 @@ use crate::shard_moves::older_members;
 use crate::size_balancer::SizeBalancer;
 use crate::{Tables, found_groups};
 use clocks::GroupId;
-use rows::{Reader, Span, Timestamp};
+use sql_rows::{Reader, Span, Timestamp};
+use sql_transactions::{
+    Changed, Relief, Route, RowView, Weights, from, is_anchored, middle, relief, weigh,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use store::{Engine, StoreFailure};
 use tasks::{Host, SharedHost};
-use transactions::{
-    Changed, Relief, Route, RowView, Weights, from, is_anchored, middle, relief, weigh,
-};
 
 /// When rows move by themselves.
 #[derive(Clone, Copy, Debug)]

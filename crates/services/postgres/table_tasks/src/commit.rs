@@ -1,7 +1,7 @@
 //! Commit: sends a transaction to the groups whose rows it has read or written.
 //!
 //! Within one group, that is one entry of its log. Over several groups it is a two-phase commit
-//! (`transactions`), of which the client waits for the decision only. A large transaction is
+//! (`sql_transactions`), of which the client waits for the decision only. A large transaction is
 //! staged first (`staging`).
 
 use crate::attempts::Attempts;
@@ -13,15 +13,17 @@ use crate::{Tables, lock};
 use clocks::{GroupId, Monotonic};
 use mutants::{Bug, planted};
 use replica::RequestError;
-use rows::{Command, Commit, Outcome, Parts, Reservation, StageHolder, Staged, Timestamp, Write};
+use sql_rows::{
+    Command, Commit, Outcome, Parts, Reservation, StageHolder, Staged, Timestamp, Write,
+};
+use sql_transactions::spill::SpillError;
+use sql_transactions::{TwoPhaseCommit, Verdict};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use store::Proposal;
 use tasks::join::{UnderWay, all};
 use tasks::{Host, SharedHost};
-use transactions::spill::SpillError;
-use transactions::{TwoPhaseCommit, Verdict};
 
 /// How a commit has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -438,7 +440,7 @@ fn failed(error: RequestError, step: Step) -> Unfinished {
         {
             Ending::Unknown
         }
-        RequestError::Refused(rows::FENCED) => refused(crate::repair::CLOSED),
+        RequestError::Refused(sql_rows::FENCED) => refused(crate::repair::CLOSED),
         error => Ending::Refused(Refused::By(error)),
     })
 }

@@ -1,4 +1,4 @@
-//! Holds: a member keeps the versions that its long transactions need (`rows`, holds).
+//! Holds: a member keeps the versions that its long transactions need (`sql_rows`, holds).
 //!
 //! Each session notes its oldest snapshot in memory. A task logs the oldest of those that are in
 //! use for long, in all groups, and renews that. A short transaction logs nothing.
@@ -10,8 +10,8 @@ use crate::limits::{CLUSTER_TIMEOUT, HOLD_RENEWALS, LONGEST_HOLD, RENEWALS_UNHEL
 use crate::{Tables, lock};
 use clocks::{GroupId, Monotonic};
 use replica::RequestError;
-use rows::limits::{RETENTION, SHORT_RETENTION, STAGES_LEVEL};
-use rows::{Command, Timestamp};
+use sql_rows::limits::{RETENTION, SHORT_RETENTION, STAGES_LEVEL};
+use sql_rows::{Command, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,7 +24,7 @@ const URGENT_INTERVAL: Duration = Duration::from_secs(SHORT_RETENTION.as_secs() 
 /// When snapshots are held.
 #[derive(Clone, Copy, Debug)]
 pub struct HoldLimits {
-    /// How long the groups keep versions without a hold (`rows::kind_with`).
+    /// How long the groups keep versions without a hold (`sql_rows::kind_with`).
     pub retention: Duration,
     /// A snapshot that is in use for longer is not held any more.
     pub longest: Duration,
@@ -193,7 +193,7 @@ impl Tables {
         if due.is_empty() {
             return BTreeMap::new();
         }
-        let open = |group| rows::Reader::open(&host.engine(), group).ok();
+        let open = |group| sql_rows::Reader::open(&host.engine(), group).ok();
         let Some((first, reader)) = self.first().and_then(|first| Some((first, open(first)?)))
         else {
             // The holds stay as they are, until they lapse.
@@ -202,7 +202,7 @@ impl Tables {
         let wanted = |group: GroupId| {
             // A member without a copy may be unable to read a group that takes writes.
             let own = open(group);
-            let horizon = own.as_ref().map_or(Timestamp(0), rows::Reader::horizon);
+            let horizon = own.as_ref().map_or(Timestamp(0), sql_rows::Reader::horizon);
             let level = own.as_ref().unwrap_or(&reader).feature_level();
             let oldest = due.iter().find(|held| held.at >= horizon.max(reader.horizon()))?;
             (level >= STAGES_LEVEL).then_some((group, *oldest))

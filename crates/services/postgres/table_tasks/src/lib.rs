@@ -55,12 +55,12 @@ use commit::Finished;
 use newest_readers::NewestReaders;
 use outbox::Lane;
 use replica::RequestError;
-use rows::{Command, Commit, DeletedRuns, Reader, Timestamp, is_shared};
+use sql_rows::{Command, Commit, DeletedRuns, Reader, Timestamp, is_shared};
+use sql_transactions::{Route, Routes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use store::{Engine, Proposable, StoreFailure};
 use tasks::{GroupKind, Host, Pending, SharedHost};
-use transactions::{Route, Routes};
 
 /// What the tasks of one member share; lost with its process.
 pub struct Tables {
@@ -352,7 +352,7 @@ impl Tables {
         let mut tables = tables.collect::<Result<Vec<_>, StoreFailure>>()?;
         // Rows of a group that cannot be read count as on their way there.
         let unread = others.iter().filter(|other| readers.iter().all(|(group, _)| group != *other));
-        tables.extend(unread.map(|group| (*group, rows::ShardTable::default())));
+        tables.extend(unread.map(|group| (*group, sql_rows::ShardTable::default())));
         let routes = Arc::new(Routes::new(&tables));
         let places = readers.iter().map(|(group, reader)| (*group, reader.places())).collect();
         *known = Some(KnownRoutes { places, routes: Arc::clone(&routes) });
@@ -374,7 +374,7 @@ impl Tables {
     pub(crate) fn find_first(&self, host: &dyn Host) -> Result<Option<GroupId>, StoreFailure> {
         if self.first().is_none() {
             let groups = host.cluster()?.groups()?;
-            let first = groups.values().find(|group| group.kind == rows::CODE);
+            let first = groups.values().find(|group| group.kind == sql_rows::CODE);
             let Some(first) = first else { return Ok(None) };
             self.first.get_or_init(|| first.id);
         }
@@ -409,7 +409,7 @@ impl Tables {
 /// At least `wanted` groups for rows. The first one is the first of the cluster.
 pub(crate) async fn found_groups(host: &dyn Host, wanted: u32) -> Result<Vec<GroupId>, String> {
     let since = Command::Commit(Commit::default()).needs().feature_level;
-    let kind = GroupKind { code: rows::CODE, since };
+    let kind = GroupKind { code: sql_rows::CODE, since };
     let founded = tasks::found_groups(host, kind, wanted, CLUSTER_TIMEOUT).await;
     founded.map_err(|error| format!("tables cannot be created now: {error}"))
 }

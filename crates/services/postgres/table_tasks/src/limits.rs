@@ -71,7 +71,7 @@ pub(crate) const SETTLING_ROUNDS: u64 = 6;
 /// Moves by size in one round.
 pub(crate) const STEPS_PER_ROUND: u32 = 16;
 /// Entries of a group's shard table at which splits end. The rest is for merges and operators.
-pub(crate) const SIZE_SHARDS_MAX: usize = rows::limits::SHARDS_MAX / 4 * 3;
+pub(crate) const SIZE_SHARDS_MAX: usize = sql_rows::limits::SHARDS_MAX / 4 * 3;
 /// Bytes of rows that one read measures.
 pub(crate) const MEASURED_BYTES: u64 = 1 << 20;
 /// Rounds after which a range of a storage that is being written is measured again: a day.
@@ -121,8 +121,9 @@ pub(crate) const RELAY_REST: Duration = Duration::from_millis(5);
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 const _: () = assert!(2 * (RENEWALS_UNHELD + 1) <= HOLD_RENEWALS);
-const _: () =
-    assert!(rows::limits::RETENTION.as_secs() / 2 < SETTLING_ROUNDS * SPREAD_INTERVAL.as_secs());
+const _: () = assert!(
+    sql_rows::limits::RETENTION.as_secs() / 2 < SETTLING_ROUNDS * SPREAD_INTERVAL.as_secs()
+);
 const _: () = assert!(RECALL_WAIT.as_millis() < LOCK_CALL.as_millis());
 const _: () = assert!(LOCK_SILENCE.as_secs() + LOCK_CALL.as_secs() < WRITER_PATIENCE.as_secs());
 const _: () = assert!(2 * PART_BYTES < replica::COMMAND_BYTES);

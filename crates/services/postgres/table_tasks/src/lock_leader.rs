@@ -15,7 +15,12 @@ use crate::locks::call_member;
 use crate::{CaughtUp, Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic, NodeId, Term};
-use rows::{Command, Commit, Direction, Outcome, Read, Reader, Span, Timestamp, Write};
+use sql_rows::{Command, Commit, Direction, Outcome, Read, Reader, Span, Timestamp, Write};
+use sql_transactions::{
+    Admission, Delegations, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Grant, LockAnswer, LockAsk,
+    LockCall, LockKeeper, LockName, Locked, Patience, Route, SessionReport, Wakes, WantedLock,
+    guard_key,
+};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
@@ -23,11 +28,6 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 use tasks::join::all;
 use tasks::{Host, Pending, SharedHost};
-use transactions::{
-    Admission, Delegations, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Grant, LockAnswer, LockAsk,
-    LockCall, LockKeeper, LockName, Locked, Patience, Route, SessionReport, Wakes, WantedLock,
-    guard_key,
-};
 
 #[derive(Default)]
 pub(crate) struct Keeper(Mutex<Option<Leading>>);
@@ -178,7 +178,7 @@ fn read_guards(host: &dyn Host, first: GroupId) -> Result<(Timestamp, Guards), S
     let rows = reader.scan(&all, Direction::Ascending, usize::MAX, reader.clock());
     let number = |bytes: &[u8]| bytes.last_chunk().map_or(0, |number| u64::from_be_bytes(*number));
     let rows = rows.map_err(|error| match error {
-        rows::ReadError::Failed(failure) => failure.to_string(),
+        sql_rows::ReadError::Failed(failure) => failure.to_string(),
         _ => "the guards cannot be read now".to_owned(),
     })?;
     let guards = rows.iter().map(|(key, value)| (NodeId(number(key)), number(value)));

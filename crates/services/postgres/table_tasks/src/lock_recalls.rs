@@ -9,11 +9,11 @@ use crate::limits::{LOCK_INTERVAL, LOCK_SILENCE};
 use crate::lock_leader::{Leading, Reach, wake};
 use crate::locks::call_member;
 use clocks::{NodeId, Term};
+use sql_transactions::{FreedLocks, Handover, LockAnswer, LockCall, Recall, Wakes};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
 use tasks::SharedHost;
-use transactions::{FreedLocks, Handover, LockAnswer, LockCall, Recall, Wakes};
 
 /// The recalls that are under way.
 #[derive(Default)]

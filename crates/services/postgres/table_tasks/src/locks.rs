@@ -12,17 +12,17 @@ use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, NodeId, Term};
 use mutants::{Bug, planted};
-use rows::Timestamp;
+use sql_rows::Timestamp;
+use sql_transactions::{
+    FreedLocks, Given, GivenEnd, Grant, Handover, LockAnswer, LockAsk, LockCall, LockName,
+    Patience, Recall, Scope, SessionLock, SessionReport, WantedLock, is_advisory,
+};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Poll, Waker};
 use tasks::{Host, Pending, SharedHost};
-use transactions::{
-    FreedLocks, Given, GivenEnd, Grant, Handover, LockAnswer, LockAsk, LockCall, LockName,
-    Patience, Recall, Scope, SessionLock, SessionReport, WantedLock, is_advisory,
-};
 
 /// Locks that a session wants.
 #[derive(Clone, Debug)]

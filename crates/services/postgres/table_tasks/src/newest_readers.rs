@@ -12,7 +12,7 @@
 use crate::lock;
 use clocks::{GroupId, LogIndex};
 use mutants::{Bug, planted};
-use rows::Reader;
+use sql_rows::Reader;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use store::{Engine, StoreFailure};

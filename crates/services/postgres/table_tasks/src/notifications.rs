@@ -10,7 +10,7 @@ use crate::limits::{
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
 use outbox::{NOTIFICATION_STORAGE, Notification, REMOVED_NOTIFICATIONS};
-use rows::{Command, Commit, Feed, FeedPosition, Reader, Timestamp, Write};
+use sql_rows::{Command, Commit, Feed, FeedPosition, Reader, Timestamp, Write};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use store::StoreFailure;
@@ -43,7 +43,7 @@ fn read(reader: &Reader, after: &FeedPosition) -> Result<Feed, StoreFailure> {
 /// Up to when notifications were removed.
 fn removed(reader: &Reader) -> Result<Timestamp, StoreFailure> {
     let row = match reader.get(&REMOVED_NOTIFICATIONS, reader.clock()) {
-        Err(rows::ReadError::Failed(failure)) => return Err(failure),
+        Err(sql_rows::ReadError::Failed(failure)) => return Err(failure),
         read => read.ok().flatten(),
     };
     let at = row.and_then(|value| value.first_chunk().copied());

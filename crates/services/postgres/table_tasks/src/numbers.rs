@@ -2,10 +2,10 @@
 
 use crate::{Attempts, Ending, MetObstacle, Tables};
 use bytes::Bytes;
-use rows::{Commit, Read, Span, Write};
+use sql_rows::{Commit, Read, Span, Write};
+use sql_transactions::{RowView, Unready};
 use std::sync::Arc;
 use tasks::SharedHost;
-use transactions::{RowView, Unready};
 
 /// The row with the last number. It stays in the first group.
 const LAST_NUMBER: Bytes = Bytes::from_static(&[0, 0, 0, 13]);

@@ -7,10 +7,10 @@ use crate::balancer::read;
 use crate::limits::{MEASURED_BYTES, MEASUREMENT_ROUNDS};
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::{Reader, Span};
+use sql_rows::{Reader, Span};
+use sql_transactions::{SizeBalance, detach, is_detached};
 use std::collections::BTreeMap;
 use tasks::Host;
-use transactions::{SizeBalance, detach, is_detached};
 
 /// The last measurement of each detached range that needed one.
 #[derive(Default)]

@@ -11,7 +11,7 @@ use crate::stage_care::OrphanedStages;
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::{Command, Committed, Holder, Outcome, Place, Reader, ShardCommand, Span, Timestamp};
+use sql_rows::{Command, Committed, Holder, Outcome, Place, Reader, ShardCommand, Span, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use store::{Engine, StoreFailure};

@@ -10,7 +10,7 @@ use clocks::{GroupId, LogIndex, Monotonic, Term};
 use outbox::limits::{FEED_PATIENCE, PATIENCE};
 use outbox::{Errand, Failures, Lane, Relay, Shipment, Topic};
 use replica::RequestError;
-use rows::Reader;
+use sql_rows::Reader;
 use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
@@ -129,7 +129,7 @@ async fn record(
     host: &dyn Host,
     tables: &Tables,
     (outbox, lane): (GroupId, Lane),
-    command: rows::Command,
+    command: sql_rows::Command,
     failures: Option<Failures>,
 ) -> Result<(), Interrupted> {
     // No trace of these is left afterwards, so a report too many is better than none.
@@ -138,8 +138,9 @@ async fn record(
     }
     let command = Proposal::from(command);
     let outcome =
-        host.write_within::<rows::Command>(None, outbox, command, DELIVERY_TIMEOUT).await?;
-    if let (rows::Outcome::Committed(_), Some(Failures::DeadLetters(reasons))) = (outcome, failures)
+        host.write_within::<sql_rows::Command>(None, outbox, command, DELIVERY_TIMEOUT).await?;
+    if let (sql_rows::Outcome::Committed(_), Some(Failures::DeadLetters(reasons))) =
+        (outcome, failures)
     {
         tables.undelivered.on_dead_letters(lane, &reasons);
     }

@@ -1,6 +1,6 @@
 //! Repair: makes the groups agree after `quorate revive` has cut off the logs of some.
 //!
-//! 1. All groups are fenced (`rows`, fence) and compared. The first group stores the plan.
+//! 1. All groups are fenced (`sql_rows`, fence) and compared. The first group stores the plan.
 //! 2. Prepared transactions and stages end, and rows in doubt get one owner.
 //! 3. If a transaction is torn, the rows that changed after the last consistent timestamp get their
 //!    old values as new versions. So clocks only advance, and no cache has to be told.
@@ -19,7 +19,7 @@ use bytes::Bytes;
 use clocks::GroupId;
 use plan::Plan;
 use replica::RequestError;
-use rows::{Command, Fence, Outcome, Reader, RepairCommand};
+use sql_rows::{Command, Fence, Outcome, Reader, RepairCommand};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -190,7 +190,7 @@ impl Repair<'_> {
         barrier(GroupId::CONSISTENT_CORE).await?;
         let founded = self.host.cluster()?.groups()?.into_values();
         let mut groups: Vec<GroupId> =
-            founded.filter(|group| group.kind == rows::CODE).map(|group| group.id).collect();
+            founded.filter(|group| group.kind == sql_rows::CODE).map(|group| group.id).collect();
         // Without the first group there are no definitions, and so no tables.
         let has_first = groups.first().is_some_and(|first| !self.options.lost.contains(first));
         groups.retain(|group| has_first && !self.options.lost.contains(group));

@@ -6,7 +6,7 @@
 use crate::limits::{DISTANT_INTERVAL, PATIENCE, SHARD_INTERVAL};
 use crate::{Tables, lock, unread};
 use clocks::GroupId;
-use rows::{Command, Holder, Outcome, Reader, Reservation, StageHolder, Timestamp};
+use sql_rows::{Command, Holder, Outcome, Reader, Reservation, StageHolder, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,15 +1,15 @@
-//! Shard Moves: has rows moved to another group (`transactions`, shard mover).
+//! Shard Moves: has rows moved to another group (`sql_transactions`, shard mover).
 
 use crate::limits::{CLUSTER_TIMEOUT, OPENING_INTERVAL, RETRY_INTERVAL};
 use crate::{Tables, found_groups, unread};
 use clocks::GroupId;
-use rows::limits::MOVES_LEVEL;
-use rows::{Reader, Span};
+use sql_rows::limits::MOVES_LEVEL;
+use sql_rows::{Reader, Span};
+use sql_transactions::{Errand, Route, Routes, ShardMover};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use store::{Engine, StoreFailure};
 use tasks::Host;
-use transactions::{Errand, Route, Routes, ShardMover};
 
 /// Why rows did not move.
 #[derive(Clone, Debug, PartialEq, Eq)]

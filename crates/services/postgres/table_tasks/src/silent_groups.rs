@@ -7,7 +7,7 @@ use crate::limits::{CLUSTER_TIMEOUT, LISTENING_INTERVAL, SILENCE};
 use crate::{Tables, lock, unread};
 use clocks::GroupId;
 use replica::RequestError;
-use rows::Timestamp;
+use sql_rows::Timestamp;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tasks::join::all;

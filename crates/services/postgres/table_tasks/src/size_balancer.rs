@@ -1,4 +1,4 @@
-//! Size Balancer: carries out the splits and merges that `transactions::SizeBalance` decides.
+//! Size Balancer: carries out the splits and merges that `sql_transactions::SizeBalance` decides.
 //!
 //! At rest it reads the groups' counts and placements, and logs nothing. It reads the catalog only
 //! after a definition has changed.
@@ -12,13 +12,13 @@ use crate::found_groups;
 use crate::limits::{SETTLING_ROUNDS, SIZE_SHARDS_MAX, STEPS_PER_ROUND};
 use crate::range_sizes::{RangeSizes, split_off};
 use clocks::{GroupId, NodeId};
-use rows::limits::FIXED_STORAGES;
-use rows::{Place, Reader, Span, Timestamp};
-use std::collections::{BTreeMap, BTreeSet};
-use store::StoreFailure;
-use transactions::{
+use sql_rows::limits::FIXED_STORAGES;
+use sql_rows::{Place, Reader, Span, Timestamp};
+use sql_transactions::{
     GroupSize, KeyRange, Route, Routes, SizeBalance, SizeStep, StepKind, is_detached, united,
 };
+use std::collections::{BTreeMap, BTreeSet};
+use store::StoreFailure;
 
 /// The nodes of each group of tables; none if all nodes have it.
 type Placements = BTreeMap<GroupId, BTreeSet<NodeId>>;
@@ -195,7 +195,7 @@ impl SizeBalancer {
 
 fn placements(balancer: &Balancer) -> Result<Placements, StoreFailure> {
     let groups = balancer.host.cluster()?.groups()?.into_values();
-    let of_tables = groups.filter(|group| group.kind == rows::CODE);
+    let of_tables = groups.filter(|group| group.kind == sql_rows::CODE);
     Ok(of_tables.map(|group| (group.id, group.placement.into_iter().collect())).collect())
 }
 

@@ -14,13 +14,13 @@ use crate::{Snapshots, Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
 use mutants::{Bug, planted};
-use rows::{PackedRows, ReadError, Reader, RowCount, Span, Timestamp, is_shared};
+use sql_rows::{PackedRows, ReadError, Reader, RowCount, Span, Timestamp, is_shared};
+use sql_transactions::{Direction, Route, Row, RowView, Unready};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use store::StoreFailure;
 use tasks::SharedHost;
-use transactions::{Direction, Route, Row, RowView, Unready};
 
 /// What an error of this member's engine begins with if a file is damaged.
 const DAMAGED: &str = "damaged data: ";

@@ -1,4 +1,4 @@
-//! Staging: logs the bulk of a large transaction, one entry at a time (`rows`, stages).
+//! Staging: logs the bulk of a large transaction, one entry at a time (`sql_rows`, stages).
 //!
 //! A stage holds its keys, so two of them can wait for each other. The older one waits; the younger
 //! one discards all that it has first (wait-die; Rosenkrantz et al. 1978). The keys can be read
@@ -16,19 +16,19 @@ use clocks::GroupId;
 use mutants::Threshold;
 use outbox::NOTIFICATION_STORAGE;
 use replica::RequestError;
-use rows::limits::{STAGED_BYTES, STAGED_KEYS};
-use rows::{
+use sql_rows::limits::{STAGED_BYTES, STAGED_KEYS};
+use sql_rows::{
     Command, Commit, Outcome, Read, Reader, Reservation, Span, StageCommand, StageEntry,
     StageHolder, StagedKey, Timestamp,
 };
+use sql_transactions::spill::SpillError;
+use sql_transactions::{Bulk, KeyStream, Phase, Progress, Route};
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::sync::Arc;
 use store::Proposal;
 use tasks::limits::CLUSTER_TIMEOUT;
 use tasks::{Host, SharedHost};
-use transactions::spill::SpillError;
-use transactions::{Bulk, KeyStream, Phase, Progress, Route};
 
 /// The bulk of one transaction on its way to the log. Dropping it discards what is not committed.
 pub struct Staging {

@@ -8,12 +8,12 @@
 use crate::attempts::Attempts;
 use crate::limits::CLUSTER_TIMEOUT;
 use crate::{Tables, lock};
-use rows::limits::RESERVATIONS_LEVEL;
-use rows::{Reader, Span};
+use sql_rows::limits::RESERVATIONS_LEVEL;
+use sql_rows::{Reader, Span};
+use sql_transactions::Route;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tasks::{Host, SharedHost};
-use transactions::Route;
 
 impl Tables {
     /// Reserves the rows of all tables that a transaction has locked by now. A view that is opened

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use rows::{Read, Span, StagedKey};
+use sql_rows::{Read, Span, StagedKey};
 
 use crate::spill::SpillError;
 

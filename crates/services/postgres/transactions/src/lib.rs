@@ -1,7 +1,7 @@
 //! Transactions over rows: snapshot, own writes, savepoints, and what is checked at commit.
 //!
-//! Sans-IO and synchronous: rows come from a [`RowView`], and the result is a [`rows::Commit`] that
-//! the host sends. May not know SQL, sockets, clocks or the log.
+//! Sans-IO and synchronous: rows come from a [`RowView`], and the result is a [`sql_rows::Commit`]
+//! that the host sends. May not know SQL, sockets, clocks or the log.
 #![forbid(unsafe_code)]
 
 mod bulk;

@@ -5,7 +5,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{NodeId, Term};
-use rows::Timestamp;
+use sql_rows::Timestamp;
 use store::DecodeError;
 use store::codec::{get_bytes, get_flags, get_u8, get_u32, get_u64, put_bytes, put_count};
 

@@ -314,7 +314,7 @@ impl LockKeeper {
 mod tests {
     use super::*;
     use crate::LockName;
-    use rows::Timestamp;
+    use sql_rows::Timestamp;
 
     const ROWS: [Bytes; 3] =
         [Bytes::from_static(b"a"), Bytes::from_static(b"b"), Bytes::from_static(b"c")];

@@ -8,8 +8,8 @@
 //! a storage with long rows must not begin with [`BEHIND_ROWS`].
 
 use bytes::{BufMut, Bytes, BytesMut};
-use rows::Span;
-use rows::limits::STORAGE_BYTES;
+use sql_rows::Span;
+use sql_rows::limits::STORAGE_BYTES;
 use store::after_prefix;
 use store::codec::{get_u32, get_u64};
 

@@ -7,7 +7,7 @@
 //! Not here, where transactions are staged: single keys (`transaction::key_reads`).
 
 use mutants::Threshold;
-use rows::{Read, Span, Timestamp, is_shared};
+use sql_rows::{Read, Span, Timestamp, is_shared};
 
 /// Most spans of a transaction.
 const SPANS_MAX: usize = 4096;

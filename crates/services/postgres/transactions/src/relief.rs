@@ -6,7 +6,7 @@
 //! half the work on either side, if there is one.
 
 use bytes::Bytes;
-use rows::Span;
+use sql_rows::Span;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Rows that one transaction has changed.

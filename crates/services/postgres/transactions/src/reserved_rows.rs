@@ -2,7 +2,7 @@
 //!
 //! A transaction that was refused for a change runs again. One that takes long is refused each
 //! time if others change its rows meanwhile. So after [`REFUSALS`] in a row, it reserves what it
-//! has read (`rows`, reservations) and runs once more. Others wait before they write there.
+//! has read (`sql_rows`, reservations) and runs once more. Others wait before they write there.
 //!
 //! A transaction that meets the reservation of another one first gives these rows back. So none
 //! waits for each other.
@@ -13,8 +13,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clocks::GroupId;
-use rows::limits::RESERVED_SPANS_MAX;
-use rows::{Command, Commit, Parts, Read, ShardCommand, Span, Timestamp, is_shared};
+use sql_rows::limits::RESERVED_SPANS_MAX;
+use sql_rows::{Command, Commit, Parts, Read, ShardCommand, Span, Timestamp, is_shared};
 
 use crate::read_set::ReadSet;
 use crate::{Route, Routes};

@@ -9,7 +9,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::{Commit, Place, Read, ShardTable, Span, Staged, Write, is_shared};
+use sql_rows::{Commit, Place, Read, ShardTable, Span, Staged, Write, is_shared};
 
 /// Where a row is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! `RowView`: the committed rows at one moment.
 
 use bytes::Bytes;
-use rows::{PackedRows, RowCount, Span, Timestamp};
+use sql_rows::{PackedRows, RowCount, Span, Timestamp};
 
-pub use rows::{Direction, Row};
+pub use sql_rows::{Direction, Row};
 
 /// Why a row cannot be read now. The statement is undone.
 #[derive(Clone, Debug, PartialEq, Eq)]

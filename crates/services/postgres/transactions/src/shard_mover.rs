@@ -1,4 +1,4 @@
-//! Shard Mover: brings the rows of a span from one group to another (`rows`, shard move).
+//! Shard Mover: brings the rows of a span from one group to another (`sql_rows`, shard move).
 //!
 //! The mover may die at any time. Another one begins again, and the groups take care that only one
 //! of them succeeds.
@@ -12,8 +12,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex};
 use mutants::{Bug, Threshold, planted};
-use rows::limits::{MOVED_CHANGES_MAX, MOVES_LEVEL};
-use rows::{
+use sql_rows::limits::{MOVED_CHANGES_MAX, MOVES_LEVEL};
+use sql_rows::{
     Command, Holder, MovedRow, Outcome, Place, Reader, ShardCommand, ShardCount, Span, Timestamp,
 };
 use store::StoreFailure;

@@ -17,8 +17,8 @@ use crate::relief::Weights;
 use bytes::Bytes;
 use clocks::{GroupId, NodeId};
 use mutants::{Bug, planted};
-use rows::Span;
-use rows::limits::{FIXED_STORAGES, STORAGE_BYTES};
+use sql_rows::Span;
+use sql_rows::limits::{FIXED_STORAGES, STORAGE_BYTES};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 

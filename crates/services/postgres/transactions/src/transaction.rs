@@ -26,8 +26,8 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
-use rows::limits::STAGES_LEVEL;
-use rows::{Commit, PackedRows, Read, RowCount, Span, Timestamp};
+use sql_rows::limits::STAGES_LEVEL;
+use sql_rows::{Commit, PackedRows, Read, RowCount, Span, Timestamp};
 
 use self::block::Record;
 use self::gaps::Gaps;

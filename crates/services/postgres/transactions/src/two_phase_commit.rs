@@ -1,14 +1,14 @@
 //! Two-Phase Commit: commits a transaction over several groups, or none of it (Gray 1978).
 //!
 //! The coordinator keeps nothing that others need. If it dies, the next transaction that meets a
-//! prepared part asks the group that decides (`rows`, participant). Two transactions that wait for
-//! each other are told apart by their age: the older one waits, the younger one lets go of all its
-//! parts first.
+//! prepared part asks the group that decides (`sql_rows`, participant). Two transactions that wait
+//! for each other are told apart by their age: the older one waits, the younger one lets go of all
+//! its parts first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use clocks::GroupId;
-use rows::{Command, Commit, Holder, Outcome, Timestamp};
+use sql_rows::{Command, Commit, Holder, Outcome, Timestamp};
 
 /// How the attempt has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

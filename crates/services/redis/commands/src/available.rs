@@ -1,4 +1,4 @@
-//! Commands in available databases, which each member runs alone (`merging`).
+//! Commands in available databases, which each member runs alone (`crdt_merging`).
 //!
 //! A command works there if its results can be merged later. All others are refused, so nothing has
 //! another meaning than in a database with one order of all writes. The exception is chosen for
@@ -26,9 +26,9 @@ use crate::state::State;
 use crate::surroundings::Surroundings;
 use bytes::Bytes;
 use clocks::WallTime;
-use leaderless::Dot;
-use merging::limits::REMOVED_AT_ONCE;
-use merging::{Kind, Merger, Reader, Removal};
+use crdt_leaderless::Dot;
+use crdt_merging::limits::REMOVED_AT_ONCE;
+use crdt_merging::{Kind, Merger, Reader, Removal};
 use mutants::Threshold;
 use std::ops::Range;
 use store::StoreFailure;

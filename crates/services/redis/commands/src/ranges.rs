@@ -13,7 +13,8 @@
 //! Each range has a clock of its own, since times are stored within values and cannot be converted.
 //! It stops at the fence and goes on in the new group. So do the stamps for WATCH.
 //!
-//! Not here: which group has a range (`cluster::SlotMap`), and who takes the steps (`slot_tasks`).
+//! Not here: which group has a range (`cluster::SlotMap`), and who takes the steps
+//! (`redis_slot_tasks`).
 
 mod deadlines;
 mod journal;

@@ -12,8 +12,8 @@ use crate::connection::Connection;
 use crate::own_commands::{error, text, wrong_number};
 use crate::structure_group::now;
 use bytes::Bytes;
-use commands::Answer;
 use node::Access;
+use redis_commands::Answer;
 
 fn status(text: &'static str) -> Answer {
     Answer::Status(Bytes::from_static(text.as_bytes()))

@@ -5,7 +5,8 @@
 //!               ▲
 //!               └─ gossip: one task for each other member
 //! ```
-//! Not here: what the keeper decides (the crate `available`), and gossip (`available_tasks`).
+//! Not here: what the keeper decides (the crate `crdt_available`), and gossip
+//! (`crdt_available_tasks`).
 
 mod backup_part;
 mod catching_up;
@@ -21,14 +22,16 @@ mod salvage;
 pub(crate) use gossip_host::{OtherMember, gossip};
 pub use other_services::AvailableDatabases;
 
-use available::refusals::{MENDING, NO_COPY};
-use available::{Ran, Urgent};
-use available_tasks::{HELD, Notice, Reach};
 use clocks::GroupId;
-use commands::{AvailableProgram, Call, Conditions, Declared, Ending, Surroundings, ViewProgram};
+use crdt_available::refusals::{MENDING, NO_COPY};
+use crdt_available::{Ran, Urgent};
+use crdt_available_tasks::{HELD, Notice, Reach};
+use crdt_leaderless::{Scope, Vector};
 use keeper_thread::NodeHost;
-use leaderless::{Scope, Vector};
 use node::{NodeHandle, processor_time, random_bytes, wall_now};
+use redis_commands::{
+    AvailableProgram, Call, Conditions, Declared, Ending, Surroundings, ViewProgram,
+};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -54,8 +57,8 @@ const WRITES_ALL: u16 = 1 << 13;
 const CONDITIONS: u16 = 1 << 14;
 const REGIONAL: u16 = 1 << 15;
 
-const _: () = assert!(commands::limits::DATABASES as u16 <= SHOWN + 1);
-const _: () = assert!(commands::limits::ALL_COPIES == cluster::ALL_COPIES);
+const _: () = assert!(redis_commands::limits::DATABASES as u16 <= SHOWN + 1);
+const _: () = assert!(redis_commands::limits::ALL_COPIES == cluster::ALL_COPIES);
 
 /// What the threads of a node share.
 pub(crate) struct Available {
@@ -71,13 +74,13 @@ pub(crate) struct Available {
     /// A random number of this process, which names its log to other members.
     log: u64,
     /// See [`COPIES`].
-    declared: [AtomicU16; commands::limits::DATABASES as usize],
+    declared: [AtomicU16; redis_commands::limits::DATABASES as usize],
     /// Questions that quorum calls have.
     urgent: mpsc::UnboundedSender<Urgent>,
     urgent_waiting: tokio::sync::Mutex<mpsc::UnboundedReceiver<Urgent>>,
     /// Which other members answer.
     reach: Reach,
-    archiving: Arc<available_tasks::Archiving>,
+    archiving: Arc<crdt_available_tasks::Archiving>,
 }
 
 /// What a client has written: its last change, which other members get after all earlier ones. A
@@ -93,7 +96,7 @@ enum Message {
     Stop,
 }
 
-type Input = available::Input<NodeHost>;
+type Input = crdt_available::Input<NodeHost>;
 
 impl Default for Available {
     fn default() -> Available {
@@ -328,13 +331,13 @@ impl Available {
         if self.is_mending.load(Ordering::Acquire) {
             return Ok(Err(MENDING.to_owned()));
         }
-        let reader = merging::Reader::open(node.own_engine(), node.expiry_now())?;
+        let reader = crdt_merging::Reader::open(node.own_engine(), node.expiry_now())?;
         if !reader.is_ready {
             return Ok(Err(NO_COPY.to_owned()));
         }
         let (wall_ms, seed) = (wall_now().0, RandomState::new().build_hasher().finish());
         let beside = Surroundings { wall_ms, seed, stop: Some(stop), ..Surroundings::default() };
-        commands::read_available(&reader, calls, &beside).map(Ok)
+        redis_commands::read_available(&reader, calls, &beside).map(Ok)
     }
 }
 

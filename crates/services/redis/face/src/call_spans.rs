@@ -1,7 +1,7 @@
 //! What traces say of Redis' commands: their names, never their arguments.
 
-use commands::{Answer, Command, Ending};
 use node::CallSummary;
+use redis_commands::{Answer, Command, Ending};
 
 /// Of one command with its answer.
 pub(crate) fn of_command(name: &str, database: u8, answer: &Answer) -> CallSummary {

@@ -4,8 +4,8 @@
 //! leaves the metrics alone, because those must only grow.
 
 use crate::limits::ERROR_CODES_MAX;
-use commands::{Answer, Command};
 use node::{CallMeters, CallTotals};
+use redis_commands::{Answer, Command};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -19,7 +19,7 @@ pub(crate) async fn listen(node: &NodeHandle, shared: &Arc<Shared>) -> Result<bo
     }
     let group = shared.group.caught_up(node).await?;
     let next =
-        Reader::open(node.engine(), group).and_then(|reader| commands::next_message(&reader));
+        Reader::open(node.engine(), group).and_then(|reader| redis_commands::next_message(&reader));
     let next = next.map_err(|error| format!("ERR {error}"))?;
     let heard = shared.subscriptions.begin([(group, next)].into());
     begin(node, shared);
@@ -51,7 +51,7 @@ async fn watch(node: NodeHandle, shared: Arc<Shared>, group: GroupId) {
         let (looking, engine) = (Arc::clone(&shared), Arc::clone(node.engine()));
         let look = move || {
             let reader = Reader::open(&engine, group)?;
-            looking.waiting.call(|look| commands::found(&reader, look))?;
+            looking.waiting.call(|look| redis_commands::found(&reader, look))?;
             looking.subscriptions.deliver(group, &reader)
         };
         // Another member's state is waited for, and patterns or many keys can take long.

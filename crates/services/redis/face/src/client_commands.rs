@@ -6,7 +6,7 @@ use crate::connection::Connection;
 use crate::limits::CLIENT_NAME_BYTES_MAX;
 use crate::own_commands::{error, text, wrong_number};
 use bytes::Bytes;
-use commands::Answer;
+use redis_commands::Answer;
 use std::sync::Arc;
 
 /// Which answers a client wants.

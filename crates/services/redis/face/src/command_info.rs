@@ -2,7 +2,7 @@
 
 use crate::own_table::{OWN, OwnCommand};
 use bytes::Bytes;
-use commands::{Access, Answer, Command, Docs, KeyPlaces, all, find, fits, keys_in};
+use redis_commands::{Access, Answer, Command, Docs, KeyPlaces, all, find, fits, keys_in};
 
 fn text(text: &'static str) -> Answer {
     Answer::Text(Bytes::from_static(text.as_bytes()))

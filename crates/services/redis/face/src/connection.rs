@@ -30,10 +30,10 @@ use crate::when_woken::WhenWoken;
 use crate::wire::reply_writer::{self, Protocol};
 use crate::wire::request_reader::{ReadError, Received, RequestReader};
 use bytes::{Buf, Bytes, BytesMut};
-use commands::ranges::Route;
-use commands::{Access, Answer, Call, Command, Ending, Merging, Program, named};
 use memory::Share;
 use node::{Access as _, NodeHandle, SecureStream};
+use redis_commands::ranges::Route;
+use redis_commands::{Access, Answer, Call, Command, Ending, Merging, Program, named};
 use std::io;
 use std::ops::Range;
 use std::pin::{Pin, pin};
@@ -84,7 +84,7 @@ pub(crate) struct Session {
     /// Name and version of the client's library, as it tells them.
     pub(crate) library: [Bytes; 2],
     pub(crate) transaction: Transaction,
-    /// See `commands::ranges::Stamp::since`.
+    /// See `redis_commands::ranges::Stamp::since`.
     pub(crate) watched_since: u64,
     pub(crate) replies: Replies,
     /// While the client keeps copies of keys.

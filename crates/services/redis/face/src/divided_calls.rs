@@ -4,8 +4,8 @@
 //! atomic as any call, and other clients get their turn between two of them.
 
 use crate::structure_group::{Failed, StructureGroup, wall_ms};
-use commands::{Answer, Call, Ending, Program};
 use node::NodeHandle;
+use redis_commands::{Answer, Call, Ending, Program};
 
 impl StructureGroup {
     /// Runs a call that was too large, if it can be divided.

@@ -82,7 +82,7 @@ impl Shared {
         node: &NodeHandle,
         mut start: impl FnMut(NodeHandle, Arc<Shared>) -> F + Send + 'static,
     ) -> Pending<()> {
-        let service = if self.slots.is_some() { slot_tasks::FACE } else { FACE };
+        let service = if self.slots.is_some() { redis_slot_tasks::FACE } else { FACE };
         let shared = Arc::clone(self);
         node.supervise(service, move |node| Box::pin(start(node, Arc::clone(&shared))))
     }
@@ -96,13 +96,13 @@ impl Shared {
     pub(crate) fn new(available: Arc<Available>, port: Port) -> Shared {
         let budget = RequestBudget::new(budget_units());
         // Commands on keys come first, so that they are counted by their numbers.
-        let names = commands::all().iter().map(|command| command.name);
+        let names = redis_commands::all().iter().map(|command| command.name);
         let names: Vec<_> = names.chain(OWN.iter().map(|own| own.name)).collect();
         let (calls, sentinel, slots) = match port {
             Port::Plain => (CallStatistics::new(FACE, &names), None, None),
             Port::Sentinel(known) => (CallStatistics::new("sentinel", &[]), Some(known), None),
             Port::Cluster => {
-                (CallStatistics::new(slot_tasks::FACE, &names), None, Some(Slots::default()))
+                (CallStatistics::new(redis_slot_tasks::FACE, &names), None, Some(Slots::default()))
             }
         };
         Shared {

@@ -7,8 +7,8 @@ use crate::structure_group::{Stored, now};
 use crate::subscriptions::Topic;
 use crate::wire::reply_writer::Protocol;
 use bytes::Bytes;
-use commands::{Answer, Keyspace, REDIS_VERSION};
 use node::{Gauge, NodeHandle, process_gauges};
+use redis_commands::{Answer, Keyspace, REDIS_VERSION};
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 

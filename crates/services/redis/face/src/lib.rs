@@ -6,7 +6,7 @@
 //!                                            ├─▶ slots: the same on the port of the cluster
 //!                                            └─▶ available::group: the same without a leader
 //! ```
-//! Any node serves all keys. Not here: what commands do (`commands`).
+//! Any node serves all keys. Not here: what commands do (`redis_commands`).
 #![forbid(unsafe_code)]
 
 mod administration;

@@ -167,7 +167,7 @@ pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 const _: () = assert!(SHARED_CALLS_BYTES <= SHARED_PROGRAM_BYTES);
 const _: () = assert!(LONG_READS < node::BLOCKING_THREADS);
 const _: () = assert!(REQUEST_BYTES_MAX < replica::COMMAND_BYTES);
-const _: () = assert!(commands::limits::STRING_BYTES_MAX < REQUEST_BYTES_MAX);
+const _: () = assert!(redis_commands::limits::STRING_BYTES_MAX < REQUEST_BYTES_MAX);
 const _: () = assert!(REQUEST_BYTES_MAX <= REQUEST_BUDGET_BYTES / 2);
 /// How long INFO waits for a majority.
 pub(crate) const INFORMED_WITHIN: Duration = Duration::from_secs(1);

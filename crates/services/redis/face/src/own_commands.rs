@@ -16,10 +16,10 @@ use crate::tracking::Together;
 use crate::transaction::Queued;
 use crate::wire::reply_writer::Protocol;
 use bytes::Bytes;
-use commands::{
+use memory::Share;
+use redis_commands::{
     Answer, Call, Ending, Program, Watched, find, limits::DATABASES, named, needs_one_order,
 };
-use memory::Share;
 use std::sync::Arc;
 use tokio::time::Instant;
 

@@ -2,7 +2,7 @@
 
 use crate::own_table::Flag::{Fast, Loading, NoAuth, NoScript};
 use crate::subscribing::is_subscription;
-use commands::Docs;
+use redis_commands::Docs;
 
 pub(crate) struct OwnCommand {
     /// In lower case.
@@ -214,6 +214,6 @@ mod tests {
     fn the_names_are_sorted_and_no_other_commands_have_them() {
         assert!(OWN.is_sorted_by(|one, next| one.name < next.name));
         assert!(OWN.iter().all(|own| !own.docs.summary.is_empty()));
-        assert!(OWN.iter().all(|own| commands::find(own.name.as_bytes()).is_err()));
+        assert!(OWN.iter().all(|own| redis_commands::find(own.name.as_bytes()).is_err()));
     }
 }

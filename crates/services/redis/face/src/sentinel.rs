@@ -12,8 +12,8 @@ use crate::own_commands::{error, text, wrong_number};
 use crate::subscriptions::Missed;
 use bytes::Bytes;
 use clocks::NodeId;
-use commands::{Answer, Message, MessageKind};
 use node::{ClientPort, Face, NodeHandle, Serving};
+use redis_commands::{Answer, Message, MessageKind};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -250,7 +250,7 @@ impl Connection {
         let mut out = format!(
             "# Server\r\nredis_version:{}\r\nredis_mode:sentinel\r\n\r\n# Sentinel\r\n\
              sentinel_masters:{}\r\n",
-            commands::REDIS_VERSION,
+            redis_commands::REDIS_VERSION,
             servers.len().min(1),
         );
         if let Some(Place { host, port, is_connected, .. }) = servers.first() {

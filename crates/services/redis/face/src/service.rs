@@ -6,11 +6,11 @@ use crate::console::CONSOLE;
 use crate::front_end::RedisFace;
 use crate::sentinel::SentinelFace;
 use clocks::GroupId;
-use commands::Clocks;
 use node::{
     Agreement, BackupRules, NewCluster, Protocol, Service, Turn, monotonic_now, processor_time,
     wall_now,
 };
+use redis_commands::Clocks;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::{Decider, Engine, Parcel, StoreFailure};
@@ -20,7 +20,7 @@ use structures::{RestoredClock, RestoredFrom};
 pub const PROTOCOLS: &[Protocol] = &[
     Protocol { name: "redis", usual_port: 6379 },
     Protocol { name: "sentinel", usual_port: 26379 },
-    Protocol { name: slot_tasks::FACE, usual_port: 7000 },
+    Protocol { name: redis_slot_tasks::FACE, usual_port: 7000 },
 ];
 
 /// Redis' keys, served through its protocol and that of Sentinel.
@@ -49,7 +49,9 @@ pub fn service_with(AvailableDatabases(available): AvailableDatabases) -> Servic
 
 fn decider() -> Box<dyn Decider> {
     let clocks = Clocks { monotonic: monotonic_now, processor: processor_time };
-    RestoredClock::before(commands::decider_with_clocks(clocks), wall_now, |_, _| Ok(Vec::new()))
+    RestoredClock::before(redis_commands::decider_with_clocks(clocks), wall_now, |_, _| {
+        Ok(Vec::new())
+    })
 }
 
 /// The group of the databases refers to no other one.

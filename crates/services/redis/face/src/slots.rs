@@ -1,7 +1,7 @@
 //! The port that speaks Redis Cluster. It has keys of its own, in groups with ranges of slots.
 //!
 //! ```text
-//! connection ─▶ redirects (MOVED, or not) ─▶ calls ─▶ slot_tasks::Router ─▶ a group
+//! connection ─▶ redirects (MOVED, or not) ─▶ calls ─▶ redis_slot_tasks::Router ─▶ a group
 //!                                               └─▶ all_ranges: DBSIZE, SCAN, SCRIPT LOAD, …
 //! ```
 //! Any node can run any call. `MOVED` only saves a hop, so a node sends it only when it is sure of
@@ -27,11 +27,11 @@ use crate::front_end::Shared;
 use crate::group_clock::GroupClock;
 use crate::structure_group::{Failed, failed, open_keys, surroundings, wall_ms};
 use clocks::GroupId;
-use commands::ranges::{self, Order, SlotCall, SlotProgram};
-use commands::{Access, Answer, Ending, Surroundings, named};
 use node::NodeHandle;
+use redis_commands::ranges::{self, Order, SlotCall, SlotProgram};
+use redis_commands::{Access, Answer, Ending, Surroundings, named};
+use redis_slot_tasks::{Router, Served, Unserved, catch_up, decide};
 use replica::RequestError;
-use slot_tasks::{Router, Served, Unserved, catch_up, decide};
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -3,7 +3,7 @@
 use crate::limits::{SLOW_ARGUMENT_BYTES, SLOW_ARGUMENTS, SLOW_LOGGED};
 use crate::structure_group::now;
 use bytes::Bytes;
-use commands::Answer;
+use redis_commands::Answer;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

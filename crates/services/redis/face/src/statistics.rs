@@ -1,6 +1,6 @@
 //! Statistics: what INFO tells of this node's work for clients.
 
-use commands::Answer;
+use redis_commands::Answer;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 

@@ -7,11 +7,11 @@ use crate::limits::{INFORMED_WITHIN, LONG_READS, OUTPUT_BYTES, QUICK_READ_FUEL, 
 use crate::thread_share::ThreadShare;
 use bytes::Bytes;
 use clocks::GroupId;
-use commands::{
-    Access, Answer, BROKEN, Call, Ending, Keyspace, Layout, Program, Surroundings, Watched, named,
-};
 use memory::{Share, Shortage};
 use node::{DecidedGroup, NodeHandle, wall_now};
+use redis_commands::{
+    Access, Answer, BROKEN, Call, Ending, Keyspace, Layout, Program, Surroundings, Watched, named,
+};
 use replica::RequestError;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
@@ -50,8 +50,8 @@ pub(crate) struct Stored {
 impl Stored {
     /// Adds the figures of a group, but for its keyspaces.
     pub(crate) fn add(&mut self, reader: &Reader, layout: Layout) -> Result<(), StoreFailure> {
-        let usage = commands::usage(reader, layout)?;
-        self.expired += commands::expired_keys(reader)?;
+        let usage = redis_commands::usage(reader, layout)?;
+        self.expired += redis_commands::expired_keys(reader)?;
         self.applied += reader.applied();
         self.bytes += usage.bytes;
         self.evicted += usage.evicted.values().sum::<u64>();
@@ -212,7 +212,7 @@ impl StructureGroup {
             let (since_applied_ms, stop) =
                 (clock.since_applied_ms(node, group, &reader), Some(stop));
             let beside = Surroundings { since_applied_ms, stop, ..surroundings(is_transaction) };
-            commands::read(&reader, &calls, &beside).map(Ok)
+            redis_commands::read(&reader, &calls, &beside).map(Ok)
         };
         Box::pin(self.answers(node, true, read)).await
     }
@@ -232,7 +232,7 @@ impl StructureGroup {
         let is_long = !node.engine().holds(group);
         let read = move |node: &NodeHandle| {
             let reader = Reader::open(node.engine(), group)?;
-            let mut found = commands::keyspaces(&reader)?;
+            let mut found = redis_commands::keyspaces(&reader)?;
             for (index, count) in available.keys(node)? {
                 found[usize::from(index)] = Keyspace { keys: count.keys, expiring: count.expiring };
             }
@@ -252,8 +252,9 @@ impl StructureGroup {
         let group = self.caught_up(node).await?;
         let keys = keys.to_vec();
         let is_long = !node.engine().holds(group) || keys.len() > WATCHED_AT_ONCE;
-        let read =
-            move |node: &NodeHandle| commands::stamps(&open_keys(node, group)?, database, &keys);
+        let read = move |node: &NodeHandle| {
+            redis_commands::stamps(&open_keys(node, group)?, database, &keys)
+        };
         self.framed(node, is_long, read).await
     }
 

@@ -9,7 +9,7 @@ use crate::sentinel::SWITCHED;
 use crate::subscriptions::{Heard, Topic};
 use crate::wire::reply_writer::{self, Protocol};
 use bytes::Bytes;
-use commands::{Answer, fits_within};
+use redis_commands::{Answer, fits_within};
 
 /// What a command changes, and whether it subscribes.
 fn change(name: &str) -> Option<(Topic, bool)> {

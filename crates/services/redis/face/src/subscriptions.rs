@@ -10,9 +10,9 @@ use crate::limits::{
 };
 use bytes::Bytes;
 use clocks::GroupId;
-use commands::limits::CHANNEL_BYTES_MAX;
-use commands::{Message, MessageKind, fits_within, messages_from};
 use memory::{Pool, Share};
+use redis_commands::limits::CHANNEL_BYTES_MAX;
+use redis_commands::{Message, MessageKind, fits_within, messages_from};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use store::StoreFailure;

@@ -2,7 +2,7 @@
 
 use crate::limits::{ARGUMENT_BYTES, BUDGET_UNIT_BYTES, FREE_BYTES, QUEUED_BYTES_MAX, QUEUED_MAX};
 use bytes::Bytes;
-use commands::{Access, Answer, Call, END_OF_TRANSACTION, Ending, Watched, find};
+use redis_commands::{Access, Answer, Call, END_OF_TRANSACTION, Ending, Watched, find};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -97,7 +97,7 @@ impl Transaction {
 
     /// On the port of the cluster: the slot of the keys that are watched or queued.
     pub(crate) fn slot(&self) -> Option<u16> {
-        let watched = self.watched.first().map(|first| commands::ranges::slot(&first.key));
+        let watched = self.watched.first().map(|first| redis_commands::ranges::slot(&first.key));
         watched.or_else(|| self.queued.as_ref()?.slot)
     }
 

@@ -6,7 +6,7 @@
 //! a client that is still there.
 
 use bytes::Bytes;
-use commands::Call;
+use redis_commands::Call;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use store::StoreFailure;
@@ -83,7 +83,8 @@ impl WaitingLine {
         [line.waiting.len(), of_groups.count()]
     }
 
-    /// Calls clients whose keys have something. `found` tells how much, see `commands::found`.
+    /// Calls clients whose keys have something. `found` tells how much, see
+    /// `redis_commands::found`.
     pub(crate) fn call(
         &self,
         found: impl Fn(&Call) -> Result<usize, StoreFailure>,

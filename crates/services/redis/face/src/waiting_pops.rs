@@ -7,8 +7,8 @@ use crate::limits::{AWAITED_BYTES_MAX, AWAITED_MAX, LEFT_CLIENT};
 use crate::structure_group::wall_ms;
 use crate::waiting_line::Place;
 use bytes::Bytes;
-use commands::{Access, Answer, Call, Ending, Program, find};
 use node::SecureStream;
+use redis_commands::{Access, Answer, Call, Ending, Program, find};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep, sleep_until};
 

@@ -4,7 +4,7 @@
 //! exception is a consumer group, which takes 40 bytes for each pending entry.
 //!
 //! A value is judged by its type, not by the version in front of it: no release has changed the
-//! layout of an existing type. Not here: what becomes of the items (`commands`, `import`).
+//! layout of an existing type. Not here: what becomes of the items (`redis_commands`, `import`).
 
 mod checksum;
 mod error;

@@ -3,8 +3,8 @@
 use crate::limits::{FOLLOWED_FOR, MAP_TIMEOUT};
 use clocks::GroupId;
 use cluster::{Command, SLOTS_KIND, SLOTS_LEVEL, SlotCommand, SlotMap};
-use commands::ranges::{Order, Step, Stepped};
-use commands::{Answer, Ending};
+use redis_commands::ranges::{Order, Step, Stepped};
+use redis_commands::{Answer, Ending};
 use replica::RequestError;
 use std::fmt;
 use store::{Kind, StoreFailure};
@@ -17,7 +17,7 @@ pub const FACE: &str = "redis-cluster";
 pub(crate) const KIND: GroupKind = GroupKind { code: SLOTS_KIND, since: SLOTS_LEVEL };
 pub(crate) const CORE: GroupId = GroupId::CONSISTENT_CORE;
 
-/// The kind of the groups. `decider` returns `commands::range_decider`.
+/// The kind of the groups. `decider` returns `redis_commands::range_decider`.
 #[must_use]
 pub fn kind(decider: NewDecider) -> Kind {
     structures::watched_kind(SLOTS_KIND, Some(FACE), decider)

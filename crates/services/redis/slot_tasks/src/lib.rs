@@ -8,8 +8,8 @@
 //! The map in group 0 is a hint; a range's record in its group decides. Any task can end at any
 //! wait, and the next leader goes on from what is logged.
 //!
-//! Not here: what a step does in a group (`commands::ranges`), the map's record (`cluster`), and
-//! the protocol (`redis`).
+//! Not here: what a step does in a group (`redis_commands::ranges`), the map's record (`cluster`),
+//! and the protocol (`redis`).
 
 #![forbid(unsafe_code)]
 

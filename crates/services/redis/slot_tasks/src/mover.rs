@@ -6,9 +6,10 @@
 //! | Group 0 logs the move with its number. | The next leader finds it. |
 //! | The source begins an attempt, and the target expects it. | A new attempt begins. |
 //! | The mover copies a snapshot, then what has changed, until little is left. | The same. |
-//! | **Fence**: the source stops serving, and records what the target has. | The next mover goes on. |
-//! | The mover sends the rest, and the target owns the range. | Nodes follow the fence. |
-//! | Group 0 switches the map, the source drops its copy, group 0 ends the move. | These are repeated. |
+//! | **Fence**: the source stops serving, and records what the target has. | The next mover goes
+//! on. | | The mover sends the rest, and the target owns the range. | Nodes follow the fence. | |
+//! Group 0 switches the map, the source drops its copy, group 0 ends the move. | These are
+//! repeated. |
 //!
 //! Safety does not rely on there being one mover: each step names its attempt, and groups refuse
 //! late ones. Between fence and takeover the range waits, also for a group without a majority.
@@ -19,10 +20,10 @@ use crate::limits::{LOOK_INTERVAL, PART_BYTES, PASSES_MAX, REST_BYTES};
 use crate::repair::audit;
 use clocks::{GroupId, Term};
 use cluster::{RangeMove, SlotCommand};
-use commands::ranges::{
+use mutants::{Bug, planted};
+use redis_commands::ranges::{
     Attempt, Copied, Order, Pass, Phase, RangeRecord, Step, missing_scripts, missing_settings,
 };
-use mutants::{Bug, planted};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use store::{Engine, StoreFailure};

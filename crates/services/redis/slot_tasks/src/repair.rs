@@ -15,7 +15,7 @@ use crate::groups::{self, CORE, Unserved, catch_up, change_map, slot_groups, tak
 use crate::limits::MAP_TIMEOUT;
 use clocks::GroupId;
 use cluster::{RangePlace, Settled, SlotCommand, SlotMap};
-use commands::ranges::{self, RangeRecord, Step, slots_of};
+use redis_commands::ranges::{self, RangeRecord, Step, slots_of};
 use std::collections::{BTreeMap, BTreeSet};
 use store::StoreFailure;
 use structures::Reader;

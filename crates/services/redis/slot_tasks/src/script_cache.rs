@@ -6,7 +6,7 @@
 use crate::groups::{Unserved, answers, decide};
 use crate::limits::{CACHED_SCRIPT_BYTES, CACHED_SCRIPTS_MAX};
 use clocks::GroupId;
-use commands::ranges::{EvaluatedScript, Order, SlotCall};
+use redis_commands::ranges::{EvaluatedScript, Order, SlotCall};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tasks::Host;

@@ -4,7 +4,7 @@
 //! A chunk consists of up to 256 blocks. A block never changes once it is stored, so any copy of a
 //! group may serve it without asking the leader.
 //!
-//! This crate does not know which file a chunk belongs to (`files`), nor consensus, the log, a
+//! This crate does not know which file a chunk belongs to (`s3_files`), nor consensus, the log, a
 //! clock or a specific engine.
 #![forbid(unsafe_code)]
 

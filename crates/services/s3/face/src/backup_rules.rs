@@ -1,9 +1,9 @@
-//! Files in backups (`file_tasks::backup`). A restore changes nothing in them.
+//! Files in backups (`s3_file_tasks::backup`). A restore changes nothing in them.
 
 use clocks::GroupId;
-use file_tasks::backup::{early_groups, is_whole};
-use files::Reader;
 use node::{Agreement, BackupRules, NewCluster, Snapshots, Turn};
+use s3_file_tasks::backup::{early_groups, is_whole};
+use s3_files::Reader;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::{Engine, EngineError, Parcel, StoreFailure};

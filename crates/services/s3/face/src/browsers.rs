@@ -12,9 +12,9 @@ use crate::refusal::{Result, refuse};
 use crate::virtual_host::Addressing;
 use crate::wire::cors_rules::METHODS;
 use crate::wire::head::Head;
-use files::{Bucket, Code, Cors, CorsRule, Failure, Reader};
 use hyper::{StatusCode, Uri};
 use node::{Access, Surroundings, foreign_page_objection};
+use s3_files::{Bucket, Code, Cors, CorsRule, Failure, Reader};
 
 const ASKED_METHOD: &str = "access-control-request-method";
 const ASKED_HEADERS: &str = "access-control-request-headers";

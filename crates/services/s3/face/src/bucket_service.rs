@@ -11,8 +11,8 @@ use crate::setting_service::set_bucket_acl;
 use crate::wire::head::escape;
 use crate::wire::xml::Element;
 use crate::wire::{acl, dates};
-use files::{Bucket, Reader, exchange};
 use hyper::StatusCode;
+use s3_files::{Bucket, Reader, exchange};
 
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply> {
     let (prefix, after) =

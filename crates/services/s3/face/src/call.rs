@@ -11,10 +11,10 @@ use crate::wire::dates;
 use crate::wire::head::{Head, decode, escape_path};
 use crate::wire::signature::ChunkSigner;
 use clocks::WallTime;
-use file_tasks::FileStore;
-use files::exchange::{self, Answer, Path};
-use files::limits::NAME_BYTES_MAX;
-use files::{Bucket, Failure, Header, PublicRead, ReadCondition, Reader, WriteCondition};
+use s3_file_tasks::FileStore;
+use s3_files::exchange::{self, Answer, Path};
+use s3_files::limits::NAME_BYTES_MAX;
+use s3_files::{Bucket, Failure, Header, PublicRead, ReadCondition, Reader, WriteCondition};
 
 /// The headers that a file keeps, beside the user's metadata.
 pub(crate) const FILE_HEADERS: [&str; 6] = [

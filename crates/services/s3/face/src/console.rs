@@ -3,14 +3,14 @@
 
 use crate::front_end::Shared;
 use crate::limits::LISTED_BYTES;
-use file_tasks::{Error, FileStore};
-use files::listing::Query;
-use files::{Bucket, File, Reader};
 use node::data_page::{PAGE_ROWS, check_read, first_rows, unavailable};
 use node::{
     Answered, ConsolePart, NodeHandle, Page, PageFile, Question, QuestionRule, ReportError,
     Reporting,
 };
+use s3_file_tasks::{Error, FileStore};
+use s3_files::listing::Query;
+use s3_files::{Bucket, File, Reader};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::time::Duration;

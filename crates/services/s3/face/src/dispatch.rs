@@ -18,11 +18,11 @@ use crate::{
     unset_settings, upload_service,
 };
 use clocks::GroupId;
-use files::SettingKind;
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, Version};
 use node::{CallSummary, TraceParent, wall_now};
+use s3_files::SettingKind;
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Instant;

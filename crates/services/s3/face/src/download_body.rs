@@ -12,8 +12,8 @@ use crate::limits::{
 use crate::outgoing::{Outflow, ReplyBody};
 use crate::refusal::Result;
 use bytes::Bytes;
-use file_tasks::Download;
-use files::File;
+use s3_file_tasks::Download;
+use s3_files::File;
 use std::ops::Range;
 use std::time::Duration;
 

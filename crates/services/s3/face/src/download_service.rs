@@ -7,11 +7,11 @@ use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::head::{Head, escape};
 use crate::wire::{dates, tags};
-use file_tasks::Error;
-use files::checksum::Checksum;
-use files::{Failure, File, Part, Reader, Unmet};
 use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
+use s3_file_tasks::Error;
+use s3_files::checksum::Checksum;
+use s3_files::{Failure, File, Part, Reader, Unmet};
 use std::ops::Range;
 
 /// Quorate's own headers. A request with [`COPIES`] is told in it which members hold most of the

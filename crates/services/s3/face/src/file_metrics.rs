@@ -3,9 +3,9 @@
 
 use crate::front_end::Shared;
 use crate::limits::{CENSUS_INTERVAL, METERED_BUCKETS, RECLAIMED_BYTES};
-use file_tasks::Blocks;
-use files::{Bucket, Reader};
 use node::{Counter, LabelledGauge, NodeHandle};
+use s3_file_tasks::Blocks;
+use s3_files::{Bucket, Reader};
 use std::cmp::Reverse;
 use std::fmt::Write;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -14,10 +14,10 @@ use crate::wire::form::{Fields, FormReader, malformed};
 use crate::wire::head::{Head, escape};
 use crate::wire::signature::FORM_FIELDS;
 use crate::wire::{acl, checksums, form_policy, tags};
-use file_tasks::Writer;
-use files::checksum::Checksum;
 use hyper::StatusCode;
 use hyper::header::{HeaderName, HeaderValue};
+use s3_file_tasks::Writer;
+use s3_files::checksum::Checksum;
 use std::ops::RangeInclusive;
 use tokio::time::Instant;
 

@@ -10,7 +10,6 @@ use crate::operations::OPERATIONS;
 use crate::refusal::{Refusal, Result, refuse};
 use crate::virtual_host::VirtualHosts;
 use crate::{console, dispatch};
-use file_tasks::{FileStore, Limits, SharedStore};
 use grpc::{Answer, BoxedBody, HttpConnection};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -19,6 +18,7 @@ use node::{
     CallMeters, ClientConnection, ClientPort, Face, NodeConfig, NodeHandle, Pending, Question,
     Reporting, SecureStream, Serving, WebConfig,
 };
+use s3_file_tasks::{FileStore, Limits, SharedStore};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};

@@ -2,12 +2,12 @@
 //!
 //! `dispatch` finds a request's row in `operations`, which says what the call may carry and which
 //! right it needs. `browsers` judges the page that calls, and `login` the signature. A service then
-//! asks `file_tasks`. Bodies stream through `incoming` and `outgoing`, so no file is ever in memory
-//! as a whole.
+//! asks `s3_file_tasks`. Bodies stream through `incoming` and `outgoing`, so no file is ever in
+//! memory as a whole.
 //!
 //! Invariant: an `x-amz-` header, or a parameter that S3 gives a meaning, is obeyed or refused.
 //!
-//! Not here: the rules for names (`files`), and other protocols.
+//! Not here: the rules for names (`s3_files`), and other protocols.
 #![forbid(unsafe_code)]
 
 mod backup_rules;

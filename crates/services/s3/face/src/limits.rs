@@ -1,4 +1,4 @@
-//! All limits of this crate. Those of names, files and parts are in `files::limits`.
+//! All limits of this crate. Those of names, files and parts are in `s3_files::limits`.
 
 use std::time::Duration;
 

@@ -11,10 +11,10 @@ use crate::wire::xml::Xml;
 use crate::wire::{checksums, dates, tags};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use files::checksum::{Scheme, hex};
-use files::limits::PAGE_ENTRIES_MAX;
-use files::listing::{Page, Query};
-use files::{File, Header, Id, Lifecycle, Part, Reader};
+use s3_files::checksum::{Scheme, hex};
+use s3_files::limits::PAGE_ENTRIES_MAX;
+use s3_files::listing::{Page, Query};
+use s3_files::{File, Header, Id, Lifecycle, Part, Reader};
 
 /// What all listings of a bucket take.
 struct Listing {

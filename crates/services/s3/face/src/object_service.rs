@@ -9,12 +9,12 @@ use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::xml::{Element, malformed};
 use crate::wire::{acl, checksums, dates, tags};
-use files::checksum::hex;
-use files::exchange::{self, CopyFile, Delete, Deletion, Purpose, Put};
-use files::limits::{CONTENT_BYTES_MAX, NAME_BYTES_MAX, PAGE_ENTRIES_MAX};
-use files::{File, Id};
 use hyper::StatusCode;
 use node::archive::Archive;
+use s3_files::checksum::hex;
+use s3_files::exchange::{self, CopyFile, Delete, Deletion, Purpose, Put};
+use s3_files::limits::{CONTENT_BYTES_MAX, NAME_BYTES_MAX, PAGE_ENTRIES_MAX};
+use s3_files::{File, Id};
 
 /// What a request says about the file that it writes at once.
 pub(crate) struct NewFile(Put);

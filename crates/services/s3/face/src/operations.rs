@@ -7,7 +7,7 @@ use crate::wire::checksums;
 use crate::wire::head::Head;
 use Level::{Bucket, Object, Service};
 use Right::{Both, Either, Login, Read, Write};
-use files::PublicRead;
+use s3_files::PublicRead;
 
 macro_rules! operations {
     ($($name:ident: $method:literal $level:ident $selectors:expr, $right:ident, $takes:expr;)*) => {

@@ -1,9 +1,9 @@
 //! S3's errors: a code that clients act on, a status, and a sentence for people.
 
-use file_tasks::Error;
-use files::Code;
 use hyper::StatusCode;
 use replica::RequestError;
+use s3_file_tasks::Error;
+use s3_files::Code;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
@@ -62,8 +62,8 @@ impl Refusal {
     }
 }
 
-impl From<files::Refusal> for Refusal {
-    fn from(refusal: files::Refusal) -> Refusal {
+impl From<s3_files::Refusal> for Refusal {
+    fn from(refusal: s3_files::Refusal) -> Refusal {
         let code = match refusal.code() {
             Code::InvalidRequest => "InvalidRequest",
             Code::NoSuchBucket => "NoSuchBucket",

@@ -5,9 +5,9 @@ use crate::console::CONSOLE;
 use crate::file_metrics;
 use crate::front_end::{FACE, S3Face};
 use clocks::GroupId;
-use file_tasks::Limits;
-use files::Failure;
 use node::{Accounting, NodeConfig, NodeHandle, Protocol, Service, processor_time};
+use s3_file_tasks::Limits;
+use s3_files::Failure;
 use std::sync::Arc;
 use store::{StoreFailure, Usage};
 
@@ -40,7 +40,10 @@ pub fn service(config: &NodeConfig) -> Service {
 #[must_use]
 pub fn without_face() -> Service {
     Service {
-        kinds: vec![files::kind_with(|| files::decider(Some(processor_time))), chunks::kind()],
+        kinds: vec![
+            s3_files::kind_with(|| s3_files::decider(Some(processor_time))),
+            s3_chunks::kind(),
+        ],
         is_outside_quota: true,
         accounting: Some(Accounting::rejecting(Some("bucket:"), || Box::new(usage))),
         ..Service::named(NAME)
@@ -50,10 +53,10 @@ pub fn without_face() -> Service {
 /// Objects and unfinished uploads, by bucket. They count in the group that has their names.
 fn usage(node: &NodeHandle, group: GroupId) -> Result<Usage, StoreFailure> {
     let mut usage = Usage::default();
-    if node.cluster()?.groups()?.get(&group).is_none_or(|group| group.kind != files::CODE) {
+    if node.cluster()?.groups()?.get(&group).is_none_or(|group| group.kind != s3_files::CODE) {
         return Ok(usage);
     }
-    let buckets = files::Reader::open(node.own_engine(), group)?.buckets();
+    let buckets = s3_files::Reader::open(node.own_engine(), group)?.buckets();
     let buckets = buckets.map_err(|failure| match failure {
         Failure::Broken(failure) => failure,
         Failure::Refused(_) => StoreFailure::CorruptState { group, record: "a bucket" },

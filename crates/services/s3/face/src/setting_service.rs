@@ -10,9 +10,9 @@ use crate::refusal::{Refusal, Result};
 use crate::wire::xml::Element;
 use crate::wire::{acl, bucket_policy, cors_rules, lifecycle_rules, tags};
 use bytes::Bytes;
-use files::exchange::{self, Configure, SetPublic, SetTags};
-use files::{BucketTags, PublicAccessBlock, Setting, SettingKind};
 use hyper::StatusCode;
+use s3_files::exchange::{self, Configure, SetPublic, SetTags};
+use s3_files::{BucketTags, PublicAccessBlock, Setting, SettingKind};
 
 /// Terraform waits until it reads back what it has sent. No object is ever moved.
 const TRANSITION_HEADER: &str = "x-amz-transition-default-minimum-object-size";

@@ -11,17 +11,17 @@ use crate::wire::checksums::{self, COMPOSITE, FULL_OBJECT};
 use crate::wire::signature::from_hex;
 use crate::wire::xml::{Element, malformed};
 use crate::wire::{acl, dates, tags};
-use file_tasks::Writer;
-use files::checksum::{Algorithm, Scheme, hex};
-use files::exchange::{self, BeginUpload, ChosenPart, Complete, Purpose, PutPart, UploadPath};
-use files::limits::PARTS_MAX;
-use files::{Id, Part};
 use hyper::StatusCode;
+use s3_file_tasks::Writer;
+use s3_files::checksum::{Algorithm, Scheme, hex};
+use s3_files::exchange::{self, BeginUpload, ChosenPart, Complete, Purpose, PutPart, UploadPath};
+use s3_files::limits::PARTS_MAX;
+use s3_files::{Id, Part};
 use std::ops::Range;
 
 pub(crate) fn upload_path(call: &Call<'_>) -> Result<UploadPath> {
     let id = call.head.parameter("uploadId").and_then(Id::parse);
-    Ok(UploadPath { path: call.path(), id: id.ok_or_else(files::Refusal::no_upload)? })
+    Ok(UploadPath { path: call.path(), id: id.ok_or_else(s3_files::Refusal::no_upload)? })
 }
 
 pub(crate) async fn create(call: &Call<'_>) -> Result<Reply> {

@@ -8,9 +8,9 @@
 use crate::front_end::Connection;
 use crate::refusal::{Refusal, Result};
 use crate::wire::head::Head;
-use files::{Bucket, Code, Failure, Reader};
 use hyper::Method;
 use hyper::http::uri::Authority;
+use s3_files::{Bucket, Code, Failure, Reader};
 use std::net::IpAddr;
 
 /// A domain of every node. Names below `localhost` resolve without any setup (RFC 6761).

@@ -6,8 +6,8 @@
 
 use crate::error::Error;
 use clocks::GroupId;
-use files::Reader;
 use mutants::{Bug, planted};
+use s3_files::Reader;
 
 /// The groups whose snapshots are taken before the others.
 #[must_use]

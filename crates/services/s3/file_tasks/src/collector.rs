@@ -8,11 +8,11 @@ use crate::error::Error;
 use crate::file_store::{CHUNK_GROUPS, FileStore};
 use crate::limits::{DROPPED_AT_ONCE, GROUP_TIMEOUT, SWEPT_AT_ONCE};
 use bytes::Bytes;
-use chunks::{ChunkId, Command};
 use clocks::GroupId;
-use files::exchange::{Call, Collect, Collected, Forget};
-use files::{Failure, Reader};
 use mutants::{Bug, Threshold, planted};
+use s3_chunks::{ChunkId, Command};
+use s3_files::exchange::{Call, Collect, Collected, Forget};
+use s3_files::{Failure, Reader};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tasks::known_groups;
@@ -79,8 +79,9 @@ impl FileStore {
     async fn sweep(&self, group: GroupId) -> Result<(), Error> {
         let (mut after, most) = (None, Threshold::SweptChunks.of(SWEPT_AT_ONCE));
         loop {
-            let listed = self
-                .look(move |engine| Ok(chunks::Reader::open(engine, group)?.chunks(after, most)?));
+            let listed = self.look(move |engine| {
+                Ok(s3_chunks::Reader::open(engine, group)?.chunks(after, most)?)
+            });
             let listed = listed.await?;
             Threshold::SweptChunks.crossed_if(listed.len() == most);
             after = listed.last().copied();

@@ -1,7 +1,7 @@
 //! Why work on files fails, by what the client does next.
 
-use files::{Failure, Refusal};
 use replica::RequestError;
+use s3_files::{Failure, Refusal};
 use std::fmt;
 use store::StoreFailure;
 

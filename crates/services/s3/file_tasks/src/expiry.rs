@@ -1,7 +1,7 @@
 //! Expiry: scans buckets for the files and uploads that their lifecycle rules have made due.
 //!
 //! The leader of the names does the work, by its own wall clock. A scan only proposes
-//! (`files::Lifecycle`), so it can end anywhere and a new leader begins again.
+//! (`s3_files::Lifecycle`), so it can end anywhere and a new leader begins again.
 //!
 //! A scan reads all keys under the rules' prefixes. The pause after it grows with the keys that it
 //! has left, so a large bucket costs no larger share of the time than a small one.
@@ -10,10 +10,10 @@ use crate::error::Error;
 use crate::file_store::FileStore;
 use crate::limits::{EXPIRY_INTERVALS_MAX, SCANNED_AT_ONCE, SCANNED_PER_INTERVAL};
 use clocks::Monotonic;
-use files::exchange::{Call, ExpireFiles, Path, UploadPath};
-use files::listing::Query;
-use files::{Lifecycle, Reader};
 use mutants::Threshold;
+use s3_files::exchange::{Call, ExpireFiles, Path, UploadPath};
+use s3_files::listing::Query;
+use s3_files::{Lifecycle, Reader};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -4,17 +4,19 @@ use crate::error::Error;
 use crate::limits::{GROUP_AVOIDED, GROUP_TIMEOUT, GROUPS_KNOWN, Limits};
 use crate::window::Window;
 use clocks::{GroupId, Monotonic};
-use files::exchange::{Answer, Ask, Call};
-use files::{Code, Failure, Reader, Refusal};
 use prost::Message;
 use replica::RequestError;
+use s3_files::exchange::{Answer, Ask, Call};
+use s3_files::{Code, Failure, Reader, Refusal};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use store::Engine;
 use tasks::{DecidedGroup, GroupKind, Host, SharedHost, found_groups, known_groups};
 
-pub const NAME_GROUPS: GroupKind = GroupKind { code: files::CODE, since: chunks::FEATURE_LEVEL };
-pub const CHUNK_GROUPS: GroupKind = GroupKind { code: chunks::CODE, since: chunks::FEATURE_LEVEL };
+pub const NAME_GROUPS: GroupKind =
+    GroupKind { code: s3_files::CODE, since: s3_chunks::FEATURE_LEVEL };
+pub const CHUNK_GROUPS: GroupKind =
+    GroupKind { code: s3_chunks::CODE, since: s3_chunks::FEATURE_LEVEL };
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -154,7 +156,7 @@ impl FileStore {
         let groups = known_groups(self.host(), CHUNK_GROUPS)?;
         let sum = move |engine: &Arc<dyn Engine>| {
             let own = groups.into_iter().filter(|group| engine.holds(*group));
-            own.map(|group| Ok(chunks::Reader::open(engine, group)?.bytes()?)).sum()
+            own.map(|group| Ok(s3_chunks::Reader::open(engine, group)?.bytes()?)).sum()
         };
         self.look(sum).await
     }

@@ -6,9 +6,9 @@
 use crate::error::Error;
 use crate::file_store::FileStore;
 use crate::limits::{CHECKED_BYTES, CHECKED_FILES};
-use files::File;
-use files::exchange::Path;
-use files::listing::Query;
+use s3_files::File;
+use s3_files::exchange::Path;
+use s3_files::listing::Query;
 
 /// Where a check goes on: within a file if `offset` is above zero, and otherwise after it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

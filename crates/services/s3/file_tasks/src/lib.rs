@@ -1,7 +1,7 @@
 //! The work on files that spans groups or waits: writes, reads, collection and expiry.
 //!
-//! A write opens a content at the names (`files`), sends its blocks to groups of `chunks`, and
-//! commits it once all are acknowledged. A task can end at any wait: what it has opened then
+//! A write opens a content at the names (`s3_files`), sends its blocks to groups of `s3_chunks`,
+//! and commits it once all are acknowledged. A task can end at any wait: what it has opened then
 //! expires, and the collector drops the blocks.
 //!
 //! Not here: S3's wire format, checksums of bodies and rights (`s3`).

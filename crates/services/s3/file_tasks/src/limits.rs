@@ -1,6 +1,6 @@
 //! All limits of this crate.
 
-use files::Shape;
+use s3_files::Shape;
 use std::time::Duration;
 
 const MINUTE: Duration = Duration::from_secs(60);

@@ -9,8 +9,8 @@ use crate::file_store::FileStore;
 use crate::limits::{GROUP_TIMEOUT, PARTS_AT_ONCE};
 use bytes::Bytes;
 use clocks::GroupId;
-use files::{Content, Failure, File, Id, Reader};
 use mutants::Threshold;
+use s3_files::{Content, Failure, File, Id, Reader};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
@@ -104,7 +104,7 @@ impl Download {
         let last = first + (count - 1) as u8;
         let fetch = || {
             self.store.look(move |engine| {
-                let blocks = chunks::Reader::open(engine, group)?.blocks(chunk, first..=last)?;
+                let blocks = s3_chunks::Reader::open(engine, group)?.blocks(chunk, first..=last)?;
                 Ok(blocks.map(|bytes| Blocks { bytes, is_local: engine.holds(group) }))
             })
         };

@@ -1,7 +1,7 @@
 //! The master of a distributed file system: the names of files, and S3's rules for them.
 //!
 //! All names lie in one group, as at GFS's master (Ghemawat et al., 2003); the bytes lie in groups
-//! of `chunks`. The group's leader decides each request before it is logged (`structures`), so
+//! of `s3_chunks`. The group's leader decides each request before it is logged (`structures`), so
 //! these rules can be corrected in any release.
 //!
 //! A write first *opens* a [`Content`], which allots its chunks. Once all blocks are stored, one
@@ -9,7 +9,7 @@
 //! more reference to the same content. A content without references is *garbage*, and its chunks
 //! are dropped after a delay.
 //!
-//! Not here: sending and reading blocks (`file_tasks`), and S3's wire format (`s3`).
+//! Not here: sending and reading blocks (`s3_file_tasks`), and S3's wire format (`s3`).
 #![forbid(unsafe_code)]
 
 mod buckets;

@@ -1,7 +1,7 @@
 //! Lifecycle rules: when files expire, and when unfinished uploads are aborted.
 //!
-//! A task looks for what is due (`file_tasks`), on a state that may be old. Invariant: the leader
-//! tests each file again, with the rules of that moment, in the decision that deletes it.
+//! A task looks for what is due (`s3_file_tasks`), on a state that may be old. Invariant: the
+//! leader tests each file again, with the rules of that moment, in the decision that deletes it.
 
 use crate::exchange::{Answer, ExpireFiles, Path, UploadPath};
 use crate::limits::PAGE_ENTRIES_MAX;

@@ -4,9 +4,9 @@
 
 use crate::checksum::{Checksum, Scheme};
 use bytes::Bytes;
-use chunks::ChunkId;
 use clocks::GroupId;
 use prost::Message;
+use s3_chunks::ChunkId;
 use std::fmt;
 
 /// Names a content or an upload after the decision that made it. A restored cluster begins in a

@@ -5,12 +5,14 @@ use std::ffi::OsString;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
-use batch::BatchError;
-use batch::cluster::{Addresses, Cluster};
-use batch::submission::definition::{Definition, JobOptions, MapReduce, Rules, TextOptions};
-use batch::submission::local::{self, Crew, JobDirectory, PrivateNode};
-use batch::submission::{self, attach, cancel, init};
-use batch::worker::{Private, WorkerSettings};
+use mapreduce_batch::BatchError;
+use mapreduce_batch::cluster::{Addresses, Cluster};
+use mapreduce_batch::submission::definition::{
+    Definition, JobOptions, MapReduce, Rules, TextOptions,
+};
+use mapreduce_batch::submission::local::{self, Crew, JobDirectory, PrivateNode};
+use mapreduce_batch::submission::{self, attach, cancel, init};
+use mapreduce_batch::worker::{Private, WorkerSettings};
 use node::{Node, Settings};
 
 use super::{Binary, Failure, say};
@@ -75,7 +77,7 @@ pub(super) fn worker(options: WorkerOptions) -> Result<(), Failure> {
             token: text(token),
         }),
     };
-    wait_for(batch::worker::run(cluster(&options.at)?, settings))
+    wait_for(mapreduce_batch::worker::run(cluster(&options.at)?, settings))
 }
 
 fn run_job(

@@ -4,9 +4,9 @@
 //! they have an engine of their own, and another number in the archive.
 
 use archive::{ChangePage, Chunks, Leaderless};
-use available_tasks::Archiving;
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic, WallTime};
+use crdt_available_tasks::Archiving;
 use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

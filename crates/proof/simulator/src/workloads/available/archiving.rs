@@ -8,11 +8,11 @@ use super::{documents, judge, keeper_host};
 use crate::cluster::network::Slot;
 use crate::cluster::task_host::world_link::Responder;
 use crate::cluster::world::World;
-use available_tasks::Host;
 use clocks::NodeId;
+use crdt_available_tasks::Host;
+use crdt_leaderless::Vector;
+use crdt_merging::{Backup, inspection};
 use determinism::{Instant, MILLISECOND};
-use leaderless::Vector;
-use merging::{Backup, inspection};
 use store::{Engine, MemEngine};
 
 /// Nanoseconds between two looks at the coordinator's copy, and how many there are.

@@ -10,15 +10,15 @@ use crate::cluster::judges::Judges;
 use crate::cluster::witness::Violation;
 use crate::cluster::world::World;
 use crate::mark::Mark;
-use available::Ran;
-use available_tasks::Host;
 use bytes::Bytes;
 use checkers::history::OperationId;
 use clocks::{GroupId, NodeId};
 use cluster::{Command, QuorumView};
-use commands::{Answer, AvailableProgram, Call, ViewProgram};
+use crdt_available::Ran;
+use crdt_available_tasks::Host;
+use crdt_leaderless::Scope;
 use determinism::{Chance, Instant, MILLISECOND, Rng, SECOND};
-use leaderless::Scope;
+use redis_commands::{Answer, AvailableProgram, Call, ViewProgram};
 use store::Parcel;
 
 /// Databases with all commands. A write needs one copy, or two.

@@ -13,8 +13,8 @@ mod word_judge;
 use super::judge::{Checked, require};
 use crate::cluster::world::World;
 use clocks::NodeId;
+use crdt_documents::limits::Sizes;
 use determinism::Seed;
-use documents::limits::Sizes;
 use editor::Editor;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ pub(super) fn check_final(
 /// A comparison with a member that is gone may have brought only a part of a compaction.
 fn can_be_judged(world: &mut World, copies: &BTreeMap<NodeId, Arc<dyn Engine>>) -> bool {
     let is_whole = |engine: &Arc<dyn Engine>| {
-        merging::inspection::is_whole(&*engine.snapshot()).expect("memory does not fail")
+        crdt_merging::inspection::is_whole(&*engine.snapshot()).expect("memory does not fail")
     };
     !super::judge(world).has_lost_changes && copies.values().all(is_whole)
 }

@@ -1,4 +1,4 @@
-//! A simulated process as the host of gossip (`available_tasks`).
+//! A simulated process as the host of gossip (`crdt_available_tasks`).
 //!
 //! These tasks do not run on `task_host`: they read no group, so they go on while the copies of all
 //! groups are out of reach. A task leaves orders, which the world carries out once the task waits.
@@ -9,10 +9,10 @@ use super::questions;
 use crate::cluster::network::Slot;
 use crate::cluster::world::{Phase, World};
 use crate::feature::Feature;
-use available_tasks::{Clock, Host, Pending, Reach, Watched};
 use bytes::Bytes;
 use clocks::{Monotonic, NodeId};
-use merging::limits::ANSWER_BYTES;
+use crdt_available_tasks::{Clock, Host, Pending, Reach, Watched};
+use crdt_merging::limits::ANSWER_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Wake, Waker};

@@ -8,11 +8,11 @@ use super::judge::{Checked, require};
 use bytes::Bytes;
 use checkers::history::{History, Input, OperationId, Output};
 use checkers::linearizability::{Verdict, check};
-use commands::Answer;
+use crdt_leaderless::{Dot, Vector};
+use crdt_merging::Kind;
+use crdt_merging::inspection::{self, ElementContents, LoggedChange, LoggedEntry};
 use determinism::{Instant, MILLISECOND};
-use leaderless::{Dot, Vector};
-use merging::Kind;
-use merging::inspection::{self, ElementContents, LoggedChange, LoggedEntry};
+use redis_commands::Answer;
 use std::collections::{BTreeMap, BTreeSet};
 use store::EngineSnapshot;
 

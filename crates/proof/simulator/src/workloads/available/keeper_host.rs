@@ -1,4 +1,4 @@
-//! A simulated process as the host of its keeper (`available`), with a journal and an engine.
+//! A simulated process as the host of its keeper (`crdt_available`), with a journal and an engine.
 //!
 //! A batch takes effect at the end of its sync. A crash in the middle of a step may hit the sync
 //! instead: the keeper then stands still in it while the tasks go on, and the batch is durable or
@@ -14,13 +14,13 @@ use crate::cluster::world::{Phase, World};
 use crate::feature::Feature;
 use crate::mark::Mark;
 use crate::workloads::available::archived_copy::ArchivedCopy;
-use available::{Electorate, Keeper, KeyChanges, Limits, Salvage, Urgent};
-use available_tasks::{Host, Notice};
 use bytes::Bytes;
 use clocks::{LogIndex, Monotonic, NodeId, WallTime};
+use crdt_available::{Electorate, Keeper, KeyChanges, Limits, Salvage, Urgent};
+use crdt_available_tasks::{Host, Notice};
+use crdt_leaderless::{Origin, Vector};
+use crdt_merging::Start;
 use determinism::{Chance, MILLISECOND};
-use leaderless::{Origin, Vector};
-use merging::Start;
 use replica::LogEvent;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ const CRASHES: Chance = Chance::percent(70);
 /// Mean nanoseconds of a sync that a crash ends.
 const LAST_SYNC: u64 = 30 * MILLISECOND;
 
-pub(super) type Input = available::Input<KeeperHost>;
+pub(super) type Input = crdt_available::Input<KeeperHost>;
 
 /// What outlives the processes of a member.
 #[derive(Clone, Default)]
@@ -92,11 +92,11 @@ impl KeeperThread {
         let disk = world.workloads.of::<Disks>().current.entry(member).or_default();
         disk.engine = disk.engine.crash(world.rng.index(disk.engine.unflushed() + 1));
         for batch in &disk.journal {
-            merging::replay(&disk.engine, batch.clone()).expect("the journal is whole");
+            crdt_merging::replay(&disk.engine, batch.clone()).expect("the journal is whole");
         }
         let engine = disk.engine.clone();
         let wall = world.nodes[slot].clock.wall(world.heap.now());
-        merging::advance_restored_clock(&engine, wall).expect("memory does not fail");
+        crdt_merging::advance_restored_clock(&engine, wall).expect("memory does not fail");
         let mut limits = match world.swarm.features.contains(&Feature::SHORT_LOGS) {
             true => Limits {
                 log_bytes: world.rng.pick(&[0, 1 << 10, 4 << 10, 64 << 10]),
@@ -280,7 +280,7 @@ fn pass_on(world: &mut World, slot: Slot) {
     let (gossip, host) = (&member.host, member.keeper.keeper.host());
     gossip.set_version(host.version);
     for urgent in host.urgent.drain(..) {
-        gossip.spawn(Box::pin(available_tasks::ask_at_once(gossip.clone(), urgent)));
+        gossip.spawn(Box::pin(crdt_available_tasks::ask_at_once(gossip.clone(), urgent)));
     }
     for settled in std::mem::take(&mut host.settled) {
         world.tell(slot, settled);
@@ -288,7 +288,7 @@ fn pass_on(world: &mut World, slot: Slot) {
     run_tasks(world, slot);
 }
 
-impl available::Host for KeeperHost {
+impl crdt_available::Host for KeeperHost {
     type Reply<T> = oneshot::Sender<T>;
 
     fn reply<T>(to: oneshot::Sender<T>, answer: T) {

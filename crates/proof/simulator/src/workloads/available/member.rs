@@ -8,11 +8,11 @@ use super::keeper_host::KeeperThread;
 use crate::cluster::network::Slot;
 use crate::cluster::world::World;
 use crate::mark::Mark;
-use available::Electorate;
-use available_tasks::{Host, Release};
 use bytes::Bytes;
 use clocks::NodeId;
 use cluster::AvailableDatabases;
+use crdt_available::Electorate;
+use crdt_available_tasks::{Host, Release};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::Engine;
@@ -42,7 +42,8 @@ pub(super) fn follow_core(world: &mut World, slot: Slot) {
     let table = core.member_table().expect("memory does not fail");
     let Some(table) = table.filter(|_| !databases.is_empty()) else { return };
     let listed = core.listed_members().expect("memory does not fail");
-    let electorate = available_tasks::electorate(id, &listed, &table.regions, table.changed_at);
+    let electorate =
+        crdt_available_tasks::electorate(id, &listed, &table.regions, table.changed_at);
     let checked = judge(world).on_voters(core.applied().index, &electorate.voters);
     world.check(checked);
     let members = electorate.members.iter().copied().collect();
@@ -63,7 +64,7 @@ fn open(world: &mut World, slot: Slot, databases: AvailableDatabases, electorate
     let keeper = KeeperThread::open(world, slot, is_founder, electorate);
     let host = GossipHost::new(world, slot, Arc::new(keeper.engine.clone()));
     host.set_version(keeper.version());
-    host.spawn(Box::pin(available_tasks::gossip(host.clone())));
+    host.spawn(Box::pin(crdt_available_tasks::gossip(host.clone())));
     *world.process(slot).workloads.of() = Some(Member {
         databases,
         keeper,
@@ -90,9 +91,9 @@ pub(super) fn is_released(world: &mut World, via: Slot, leaver: NodeId) -> bool 
     let host = member.host.clone();
     member.host.spawn(Box::pin(async move {
         let was_listed = host.members().value.contains(&leaver);
-        let release = available_tasks::release_member(&host, leaver).await;
+        let release = crdt_available_tasks::release_member(&host, leaver).await;
         if release == Release::Unfinished {
-            available_tasks::keep_member(&host, leaver).await;
+            crdt_available_tasks::keep_member(&host, leaver).await;
         }
         host.order(move |world, slot| {
             member_at(world, slot).expect("it runs").releases.insert(leaver, Some(release));

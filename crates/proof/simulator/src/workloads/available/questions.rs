@@ -10,11 +10,11 @@ use crate::cluster::network::{Packet, Slot};
 use crate::cluster::world::{Phase, World};
 use crate::faults::fault_kind::FaultKind;
 use crate::mark::Mark;
-use available_tasks::Host;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use clocks::NodeId;
+use crdt_available_tasks::Host;
+use crdt_leaderless::Answer;
 use determinism::{Chance, Instant, MILLISECOND, SECOND};
-use leaderless::Answer;
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
@@ -105,7 +105,7 @@ pub(super) fn receive(world: &mut World, packet: &Packet) {
         if kind == QUESTION {
             let host = member.host.clone();
             member.host.spawn(Box::pin(async move {
-                let answer = available_tasks::answer(&host, content).await;
+                let answer = crdt_available_tasks::answer(&host, content).await;
                 let answer = answer.expect("the question and the engine are sound");
                 host.order(move |world, slot| send_answer(world, slot, from, number, &answer));
             }));

@@ -14,7 +14,7 @@ use crate::mark::Mark;
 use crate::workloads::available::archived_copy::AVAILABLE;
 use archive::{Archiver, Cut, Error, Manifest, ObjectStore, Stream};
 use clocks::{GroupId, LogIndex};
-use leaderless::Vector;
+use crdt_leaderless::Vector;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -124,7 +124,7 @@ pub(super) fn refound(restore: &Restore<'_>, new: &NewCluster) -> Result<(), Sto
                 let partitions = own.map(|place| place.id).collect();
                 Parcel::new(topics::Refounding { cluster: cut.number, partitions })
             }
-            rows::CODE => Parcel::new(rows::Refounding::default()),
+            sql_rows::CODE => Parcel::new(sql_rows::Refounding::default()),
             structures::CODE | cluster::SLOTS_KIND => Parcel::new(restored_from(cut, group)),
             _ => Parcel::new(()),
         })?;

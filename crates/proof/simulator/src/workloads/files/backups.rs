@@ -5,11 +5,11 @@ use super::file_calls::Told;
 use super::file_contents::{Stored, WHOLE};
 use super::{BUCKET, LIMITS};
 use clocks::{GroupId, Monotonic, Term};
-use file_tasks::backup::{early_groups, is_whole};
-use file_tasks::{CHUNK_GROUPS, Error, FileStore};
-use files::Reader;
-use files::exchange::{Answer, Ask, Call, Open, Path, Purpose};
 use prost::Message;
+use s3_file_tasks::backup::{early_groups, is_whole};
+use s3_file_tasks::{CHUNK_GROUPS, Error, FileStore};
+use s3_files::Reader;
+use s3_files::exchange::{Answer, Ask, Call, Open, Path, Purpose};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use store::{Proposable, StateView};
@@ -51,7 +51,7 @@ pub(super) async fn back_up(
     {
         return Ok(Told::Undone);
     }
-    let chunks = chunks.into_iter().map(|group| (group, chunks::Reader::of(&views[&group])));
+    let chunks = chunks.into_iter().map(|group| (group, s3_chunks::Reader::of(&views[&group])));
     Ok(judge(&Stored { names: saved, chunks: chunks.collect() }, &views[&names]))
 }
 
@@ -68,7 +68,7 @@ fn judge(saved: &Stored, names: &StateView) -> Told {
     let open = Open { purpose, bytes: 1, shape: LIMITS.shape, groups: vec![0], lifetime_ms: 1 };
     let body = Ask { date_ms: 0, call: Some(Call::Open(open)) }.encode_to_vec().into();
     let (request, mut decider) =
-        (Request { takes_space: true, body }.to_bytes(), files::decider(None));
+        (Request { takes_space: true, body }.to_bytes(), s3_files::decider(None));
     decider.begin(INHERITED_TERM);
     let stored = saved.chunk_ids();
     for _ in 0..FIRST_WRITES {

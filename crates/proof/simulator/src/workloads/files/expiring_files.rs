@@ -14,9 +14,9 @@ use crate::cluster::world::World;
 use crate::mark::Mark;
 use clocks::GroupId;
 use determinism::{Chance, Instant, MILLISECOND, Rng, SECOND};
-use file_tasks::{Error, FileStore};
-use files::exchange::{self, BeginUpload, Purpose, Put, SetTags};
-use files::{Code, File, Lifecycle, LifecycleRule, Setting, Tag};
+use s3_file_tasks::{Error, FileStore};
+use s3_files::exchange::{self, BeginUpload, Purpose, Put, SetTags};
+use s3_files::{Code, File, Lifecycle, LifecycleRule, Setting, Tag};
 use store::Parcel;
 
 /// How often a client moves on to a new name.

@@ -8,13 +8,13 @@ use crate::cluster::task_host::Lifetime;
 use crate::cluster::world::World;
 use bytes::Bytes;
 use determinism::SECOND;
-use file_tasks::{Error, FileStore, Writer};
-use files::exchange::{
+use s3_file_tasks::{Error, FileStore, Writer};
+use s3_files::exchange::{
     self, BeginUpload, ChosenPart, Complete, CopyFile, Delete, Deletion, Path, Purpose, Put,
     PutPart, UploadPath,
 };
-use files::listing::Query;
-use files::{Code, File, Part, ReadCondition, WriteCondition};
+use s3_files::listing::Query;
+use s3_files::{Code, File, Part, ReadCondition, WriteCondition};
 use std::ops::Range;
 use std::time::Duration;
 use store::Parcel;
@@ -42,7 +42,7 @@ impl Version {
 
     pub(super) fn etag(self) -> String {
         if self.is_multipart {
-            files::multipart_etag(&self.parts())
+            s3_files::multipart_etag(&self.parts())
         } else {
             self.number.to_string()
         }

@@ -9,11 +9,11 @@ use super::file_calls::{FileCall, Told, Version};
 use crate::cluster::witness::{Violation, violation};
 use checkers::history::{History, Input, OperationId, Output};
 use checkers::linearizability::{self, Verdict};
-use chunks::ChunkId;
 use clocks::GroupId;
 use determinism::{Instant, SECOND};
-use files::listing::Query;
-use files::{Content, File, Id, Reader};
+use s3_chunks::ChunkId;
+use s3_files::listing::Query;
+use s3_files::{Content, File, Id, Reader};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::Engine;
@@ -202,7 +202,7 @@ pub(super) fn check_collected(engine: &Arc<dyn Engine>) -> Result<(), Violation>
 /// The groups of files, each at some moment.
 pub(super) struct Stored {
     pub(super) names: Reader,
-    pub(super) chunks: BTreeMap<GroupId, chunks::Reader>,
+    pub(super) chunks: BTreeMap<GroupId, s3_chunks::Reader>,
 }
 
 const MEMORY: &str = "memory does not fail";
@@ -212,9 +212,9 @@ impl Stored {
         let groups = cluster::Reader::open(engine).and_then(|core| core.groups()).expect(MEMORY);
         let of_kind =
             |kind| groups.values().filter(move |group| group.kind == kind).map(|group| group.id);
-        let names = Reader::open(engine, of_kind(files::CODE).next()?).expect(MEMORY);
-        let open = |group| (group, chunks::Reader::open(engine, group).expect(MEMORY));
-        Some(Stored { names, chunks: of_kind(chunks::CODE).map(open).collect() })
+        let names = Reader::open(engine, of_kind(s3_files::CODE).next()?).expect(MEMORY);
+        let open = |group| (group, s3_chunks::Reader::open(engine, group).expect(MEMORY));
+        Some(Stored { names, chunks: of_kind(s3_chunks::CODE).map(open).collect() })
     }
 
     pub(super) fn files(&self) -> BTreeMap<String, File> {

@@ -9,7 +9,7 @@ use crate::mark::Mark;
 use checkers::history::OperationId;
 use clocks::GroupId;
 use determinism::{Chance, Instant, MILLISECOND, Rng};
-use files::WriteCondition;
+use s3_files::WriteCondition;
 use std::time::Duration;
 
 /// How often a writer stands still for about as long as its content lives.

@@ -6,9 +6,9 @@
 
 use super::random_job::{Job, Line, command, input_line};
 use crate::cluster::witness::Violation;
-use jobs::attempt::AttemptId;
-use jobs::location::Location;
-use jobs::plan::{Plan, Source};
+use mapreduce_jobs::attempt::AttemptId;
+use mapreduce_jobs::location::Location;
+use mapreduce_jobs::plan::{Plan, Source};
 use std::collections::BTreeMap;
 use temporal_api::history::v1::HistoryEvent;
 use temporal_api::history::v1::history_event::Attributes as Event;

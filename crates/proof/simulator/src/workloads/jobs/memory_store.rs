@@ -2,9 +2,9 @@
 //! sealed is lost with the machine that wrote it.
 
 use super::random_job::Line;
-use jobs::attempt::{AttemptError, AttemptId, Part};
-use jobs::commit::{Draft, Manifest, Occupant, Piece, Store};
-use jobs::location::{Location, Place};
+use mapreduce_jobs::attempt::{AttemptError, AttemptId, Part};
+use mapreduce_jobs::commit::{Draft, Manifest, Occupant, Piece, Store};
+use mapreduce_jobs::location::{Location, Place};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Lines of one transaction.

@@ -6,11 +6,11 @@
 use super::job_output::End;
 use super::memory_store::Files;
 use determinism::{Chance, Rng};
-use jobs::attempt::AttemptId;
-use jobs::graph::{Graph, Stage};
-use jobs::location::{Location, RawPath};
-use jobs::plan::Plan;
-use jobs::splits::{Extent, InputFile};
+use mapreduce_jobs::attempt::AttemptId;
+use mapreduce_jobs::graph::{Graph, Stage};
+use mapreduce_jobs::location::{Location, RawPath};
+use mapreduce_jobs::plan::Plan;
+use mapreduce_jobs::splits::{Extent, InputFile};
 use std::collections::{BTreeMap, BTreeSet};
 
 const KEYS: u64 = 7;

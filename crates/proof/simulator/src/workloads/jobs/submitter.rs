@@ -9,8 +9,8 @@ use crate::cluster::judges::Judges;
 use crate::cluster::witness::Violation;
 use crate::mark::Mark;
 use determinism::{Chance, Instant, MILLISECOND, Rng};
-use jobs::driver::start_request;
-use jobs::outline::Outline;
+use mapreduce_jobs::driver::start_request;
+use mapreduce_jobs::outline::Outline;
 use temporal_api::workflowservice::v1::RequestCancelWorkflowExecutionRequest;
 use workflows::{Ask, Call};
 

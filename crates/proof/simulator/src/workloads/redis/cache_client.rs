@@ -11,8 +11,8 @@ use crate::cluster::witness::Violation;
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
 use cluster::Command;
-use commands::{Answer, Call, Ending, Layout, Program, Surroundings, Upkeep, used_keys};
 use determinism::{Instant, MILLISECOND, Rng};
+use redis_commands::{Answer, Call, Ending, Layout, Program, Surroundings, Upkeep, used_keys};
 use store::{Allowance, Decider, EvictionPolicy, GroupBudget, Parcel, StateView, StoreFailure};
 use structures::{Outcome, Reader};
 
@@ -23,7 +23,7 @@ const KEYS: u64 = 24;
 
 /// Redis' decider with the budget that a node would give it.
 pub(super) fn cache_decider() -> Box<dyn Decider> {
-    Box::new(Budgeted(commands::decider()))
+    Box::new(Budgeted(redis_commands::decider()))
 }
 
 struct Budgeted(Box<dyn Decider>);
@@ -89,7 +89,7 @@ impl CacheClient {
 
     fn check(&self, reader: &Reader) -> Result<(), Violation> {
         let look = [call(&format!("exists {}", self.lasting))];
-        let found = commands::read(reader, &look, &Surroundings::default());
+        let found = redis_commands::read(reader, &look, &Surroundings::default());
         if found.expect("memory does not fail") != Ending::Done(vec![Answer::Integer(1)]) {
             let detail = format!("{:?} has no deadline, and is gone", self.lasting);
             return Err(Violation { invariant: "only what the policy allows is evicted", detail });

@@ -14,8 +14,8 @@ use bytes::Bytes;
 use checkers::tally::Tally;
 use clocks::GroupId;
 use cluster::Command;
-use commands::{Answer, BROKEN, Call, Ending, Program, Surroundings};
 use determinism::{Chance, Instant, MILLISECOND, Rng};
+use redis_commands::{Answer, BROKEN, Call, Ending, Program, Surroundings};
 use std::collections::BTreeSet;
 use structures::{Outcome, Reader};
 
@@ -145,8 +145,8 @@ fn look_for(state: &State, group: GroupId, key: &str) -> (Seen, bool) {
         let arguments = words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes()));
         Call { database: 0, arguments: arguments.collect() }
     });
-    let read =
-        commands::read(&reader, &calls, &Surroundings::default()).expect("memory does not fail");
+    let read = redis_commands::read(&reader, &calls, &Surroundings::default())
+        .expect("memory does not fail");
     let Ending::Done(answers) = read else { panic!("there is little to read") };
     let number = |answer: &Answer| match answer {
         Answer::Text(text) => std::str::from_utf8(text).ok()?.parse().ok(),

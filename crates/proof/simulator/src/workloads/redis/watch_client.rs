@@ -13,8 +13,8 @@ use crate::workloads::tallies::tally_violation;
 use bytes::Bytes;
 use clocks::GroupId;
 use cluster::Command;
-use commands::{Answer, Call, Ending, Program, Surroundings, Watched};
 use determinism::{Chance, Instant, MILLISECOND, Rng};
+use redis_commands::{Answer, Call, Ending, Program, Surroundings, Watched};
 use structures::{Outcome, Reader};
 
 const COUNTER: &str = "watched";
@@ -75,7 +75,7 @@ fn call(arguments: &[&str]) -> Call {
 /// What a member has counted.
 pub(crate) fn sum(state: &State, group: GroupId) -> u64 {
     let reader = Reader::open(&state.0, group).expect("memory does not fail");
-    let read = commands::read(&reader, &[call(&["get", COUNTER])], &Surroundings::default());
+    let read = redis_commands::read(&reader, &[call(&["get", COUNTER])], &Surroundings::default());
     match read.expect("memory does not fail") {
         Ending::Done(answers) => match &answers[..] {
             [Answer::Text(sum)] => {
@@ -126,7 +126,8 @@ impl Client for WatchClient {
             Response::Looked(group, state) => {
                 let reader = Reader::open(&state.0, group).expect("memory does not fail");
                 let keys = [Bytes::from_static(COUNTER.as_bytes())];
-                let watched = commands::stamps(&reader, 0, &keys).expect("memory does not fail");
+                let watched =
+                    redis_commands::stamps(&reader, 0, &keys).expect("memory does not fail");
                 let found = sum(&state, group);
                 self.read = Some((found, watched));
                 let tally = &mut judges.of::<RedisJudge>().groups.entry(group).or_default().watched;

@@ -10,7 +10,7 @@ use crate::cluster::world::World;
 use clocks::GroupId;
 use cluster::{Command, SlotCommand};
 use determinism::{Instant, MILLISECOND, Rng, SECOND};
-use slot_tasks::{Unserved, move_range, slot_groups, want};
+use redis_slot_tasks::{Unserved, move_range, slot_groups, want};
 use std::time::Duration;
 use tasks::SharedHost;
 use tasks::join::first_of;

@@ -9,9 +9,9 @@ use crate::workloads::backups::restored_member::restored_from;
 use crate::workloads::redis::check_bytes;
 use checkers::ownership::{self, Contents, Ownership};
 use clocks::GroupId;
-use commands::Layout;
-use commands::ranges::{self, Phase, RangeRecord};
 use consensus::{Entry, Payload};
+use redis_commands::Layout;
+use redis_commands::ranges::{self, Phase, RangeRecord};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::{

@@ -10,8 +10,8 @@ use crate::workloads::tables::table_client::{Next, Script, Statement, Stop};
 use bytes::Bytes;
 use checkers::serializability::Isolation;
 use determinism::{MILLISECOND, Rng};
-use rows::Span;
-use transactions::{Check, Row, Transaction, Unready};
+use sql_rows::Span;
+use sql_transactions::{Check, Row, Transaction, Unready};
 
 pub(crate) const ACCOUNTS: u32 = 103;
 const ACCOUNT_COUNT: u64 = 6;

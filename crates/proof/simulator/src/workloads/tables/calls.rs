@@ -8,7 +8,8 @@ use crate::feature::Feature;
 use crate::workloads::tables::lists::{ELEMENTS, INDEX, WHOLE_LISTS};
 use crate::workloads::tables::sums::{ADDED_ROWS, HOT_ROWS};
 use determinism::{Chance, Rng, SECOND};
-use rows::{Commit, Span};
+use sql_rows::{Commit, Span};
+use sql_transactions::{Bulk, RowView};
 use std::fmt;
 use std::sync::Arc;
 use store::Parcel;
@@ -17,7 +18,6 @@ use table_tasks::{
     Staging, Tables, Unstaged,
 };
 use tasks::SharedHost;
-use transactions::{Bulk, RowView};
 
 /// For how many of a client's timeouts a call may go on, and for how many nanoseconds a move.
 const CALL_PATIENCE: u64 = 4;

@@ -19,9 +19,9 @@ use cluster::TopicCommand;
 use determinism::{Chance, Instant, MILLISECOND, Rng, SECOND};
 use keyspace::range::{KeyRange, Range, Revision};
 use outbox::Effect;
+use sql_transactions::{Check, Direction};
 use std::collections::{BTreeMap, BTreeSet};
 use topics::HEADER_BYTES;
-use transactions::{Check, Direction};
 
 /// One row for each transaction: its client, and its number there.
 pub(crate) const EFFECTS: u32 = 107;
@@ -189,7 +189,7 @@ impl Client for TopicFounder {
 pub(crate) fn are_delivered(groups: &TableGroups) -> bool {
     let (_, first) = &groups.readers()[0];
     WAITING.into_iter().all(|storage| {
-        let waiting = rows::Span::prefix(&storage.to_be_bytes());
+        let waiting = sql_rows::Span::prefix(&storage.to_be_bytes());
         let found = first.scan(&waiting, Direction::Ascending, 1, first.clock());
         found.is_ok_and(|found| found.is_empty())
     })
@@ -200,7 +200,7 @@ impl Effects {
     pub(crate) fn check(
         &self,
         state: &State,
-        rows: &[rows::Row],
+        rows: &[sql_rows::Row],
         marks: &mut Marks,
     ) -> Result<(), Violation> {
         let violation = |detail| Err(Violation { invariant: "effects take place once", detail });

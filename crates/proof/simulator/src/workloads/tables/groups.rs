@@ -2,8 +2,8 @@
 
 use crate::client::State;
 use clocks::GroupId;
-use rows::{Place, Reader, Timestamp};
-use transactions::Routes;
+use sql_rows::{Place, Reader, Timestamp};
+use sql_transactions::Routes;
 
 /// Snapshots of all groups.
 pub(crate) struct TableGroups {
@@ -17,7 +17,7 @@ impl TableGroups {
     pub(crate) fn open(state: &State) -> Option<TableGroups> {
         let core = cluster::Reader::open(&state.0).expect("memory does not fail");
         let groups = core.groups().expect("memory does not fail");
-        let first = groups.values().find(|group| group.kind == rows::CODE)?.id;
+        let first = groups.values().find(|group| group.kind == sql_rows::CODE)?.id;
         let open = |group| Reader::open(&state.0, group).expect("memory does not fail");
         let reader = open(first);
         let others = reader.groups().to_vec();

@@ -16,9 +16,9 @@ use crate::workloads::tables::lists::{
 use crate::workloads::tables::sums::{ADDED_ROWS, Added, HOT_ROWS, SUMS};
 use checkers::serializability::{self, Element, Isolation, List, Operation, Outcome, Transaction};
 use clocks::GroupId;
-use rows::{Direction, Place, ReadError, Reader, Row, Span, Timestamp};
+use sql_rows::{Direction, Place, ReadError, Reader, Row, Span, Timestamp};
+use sql_transactions::Route;
 use std::collections::BTreeMap;
-use transactions::Route;
 
 /// What clients were told of tables.
 #[derive(Default)]

@@ -12,9 +12,9 @@ use checkers::serializability::{
     Element, Isolation, List, Operation, Outcome, Transaction as Recorded,
 };
 use determinism::{Chance, Instant, Rng, SECOND};
-use rows::Span;
+use sql_rows::Span;
+use sql_transactions::{Check, Direction, Row, Transaction, Unready};
 use std::collections::BTreeMap;
-use transactions::{Check, Direction, Row, Transaction, Unready};
 
 /// Storages: lists in one row, lists of several rows, and the index. All groups take part in
 /// changes of the shared ones.

@@ -31,9 +31,9 @@ impl ShardMover {
     }
 
     /// A storage, or a part of it.
-    fn draw_span(&mut self, now: Instant) -> rows::Span {
+    fn draw_span(&mut self, now: Instant) -> sql_rows::Span {
         let storage = self.rng.pick(self.storages);
-        let whole = rows::Span::prefix(&key(storage, &[]));
+        let whole = sql_rows::Span::prefix(&key(storage, &[]));
         let middle = match storage {
             WHOLE_LISTS | ELEMENTS => now.0 / LIFETIME * LISTS + self.rng.below(LISTS),
             // Elements begin with the number of their client.
@@ -43,8 +43,8 @@ impl ShardMover {
         let middle = key(storage, &[middle]);
         match self.rng.below(3) {
             0 => whole,
-            1 => rows::Span { start: whole.start, end: middle },
-            _ => rows::Span { start: middle, end: whole.end },
+            1 => sql_rows::Span { start: whole.start, end: middle },
+            _ => sql_rows::Span { start: middle, end: whole.end },
         }
     }
 }
@@ -74,7 +74,7 @@ impl Client for ShardMover {
             Response::Looked(_, state) => {
                 let core = cluster::Reader::open(&state.0).expect("memory does not fail");
                 let groups = core.groups().expect("memory does not fail").into_values();
-                let with_rows = groups.filter(|group| group.kind == rows::CODE);
+                let with_rows = groups.filter(|group| group.kind == sql_rows::CODE);
                 self.groups = with_rows.map(|group| group.id.0).collect();
             }
 

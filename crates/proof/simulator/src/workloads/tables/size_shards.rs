@@ -11,11 +11,11 @@ use crate::workloads::Committed;
 use bytes::Bytes;
 use clocks::GroupId;
 use determinism::SECOND;
-use rows::{Command, ShardCommand, Span, Timestamp};
+use sql_rows::{Command, ShardCommand, Span, Timestamp};
+use sql_transactions::is_detached;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use table_tasks::SpreadLimits;
-use transactions::is_detached;
 
 /// Rows move by themselves to other groups much sooner than in production.
 const BY_LOAD: SpreadLimits =

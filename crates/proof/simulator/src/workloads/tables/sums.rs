@@ -10,7 +10,7 @@ use crate::workloads::tables::lists::{key, number, numbers};
 use crate::workloads::tables::table_client::{Next, Script, Statement, Stop};
 use checkers::serializability::{Isolation, Outcome};
 use determinism::{Instant, MILLISECOND, Rng};
-use transactions::Check;
+use sql_transactions::Check;
 
 /// Storages: rows that all clients change, and rows that are added.
 pub(crate) const HOT_ROWS: u32 = 105;

@@ -1,5 +1,5 @@
-//! Clients of tables: transactions over rows, run by the production code (`transactions`, `tasks`),
-//! at one member after the other.
+//! Clients of tables: transactions over rows, run by the production code (`sql_transactions`,
+//! `tasks`), at one member after the other.
 //!
 //! At SERIALIZABLE a transaction goes on with its first view, at READ COMMITTED each statement has
 //! a new one. Not here: what the statements do (`lists`, `accounts`, `sums`), moves
@@ -14,12 +14,12 @@ use crate::workloads::tables::judge::TableJudge;
 use checkers::serializability::{Isolation, Outcome};
 use clocks::GroupId;
 use determinism::{Chance, Instant, MILLISECOND, Rng, SECOND};
-use rows::Timestamp;
+use sql_rows::Timestamp;
+use sql_transactions::spill::TempSpace;
+use sql_transactions::{Check, RowView, Transaction, Unready};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use table_tasks::{Ending, MetObstacle, Obstacle};
-use transactions::spill::TempSpace;
-use transactions::{Check, RowView, Transaction, Unready};
 
 /// How long members keep replaced versions. Short, so that some transactions are too old.
 pub(crate) const RETENTION: Duration = Duration::from_secs(6);

@@ -16,8 +16,8 @@ use crate::workloads::topics::records::{committed, encode};
 use crate::workloads::topics::{TopicJudge, log_violation};
 use checkers::record_log::{Record, RecordLogs};
 use cluster::PartitionPlace;
-use coordinators::{TransactionError, TransactionRequest};
 use determinism::{Chance, Instant, MILLISECOND, Rng, SECOND};
+use kafka_coordinators::{TransactionError, TransactionRequest};
 use std::collections::BTreeSet;
 use topics::{Append, BatchHeader, Command, CommittedOffset, Outcome, Producer, Refusal};
 

@@ -5,7 +5,9 @@ use crate::client::{Call, Response, Sent};
 use crate::cluster::task_host::Lifetime;
 use crate::cluster::world::World;
 use bytes::Bytes;
-use coordinators::{GroupError, Join, Joined, MemberName, TransactionError, TransactionRequest};
+use kafka_coordinators::{
+    GroupError, Join, Joined, MemberName, TransactionError, TransactionRequest,
+};
 use std::sync::Arc;
 use store::Parcel;
 use tasks::Host;

@@ -4,7 +4,7 @@ use crate::client::State;
 use crate::cluster::network::Slot;
 use crate::cluster::world::World;
 use crate::feature::Feature;
-use coordinators::{Transaction, TransactionCall, TransactionPhase};
+use kafka_coordinators::{Transaction, TransactionCall, TransactionPhase};
 use std::sync::Arc;
 use std::time::Duration;
 use tasks::SharedHost;

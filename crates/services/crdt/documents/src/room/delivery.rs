@@ -16,7 +16,7 @@ use crate::outbox::{Seat, Waiting};
 use crate::state_vector::StateVector;
 use crate::wire::{EMPTY_UPDATE, Message, place_in_order};
 use bytes::Bytes;
-use merging::ChangedKey;
+use crdt_merging::ChangedKey;
 use mutants::{Bug, Threshold, planted};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

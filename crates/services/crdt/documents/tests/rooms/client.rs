@@ -2,8 +2,8 @@
 
 use crate::member::{DATABASE, Member};
 use bytes::Bytes;
-use documents::wire::{Access, Message};
-use documents::{Admission, Closing, Conversation, DocumentId, Gate, Reason, Rooms};
+use crdt_documents::wire::{Access, Message};
+use crdt_documents::{Admission, Closing, Conversation, DocumentId, Gate, Reason, Rooms};
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};

@@ -3,7 +3,7 @@
 //! Not here: edits of such content with Yjs itself (`cargo xtask deep documents`).
 
 use bytes::Bytes;
-use documents::{Job, JobKind, JobOutput};
+use crdt_documents::{Job, JobKind, JobOutput};
 
 /// Documents as Yjs 13.6 encodes them.
 const CONTENTS: [&[u8]; 7] = [

@@ -8,11 +8,11 @@ mod member;
 
 use bytes::Bytes;
 use client::{Client, NAME, PlainTickets, saved};
-use commands::Answer;
-use documents::limits::Sizes;
-use documents::wire::{Access, EMPTY_UPDATE, Message};
-use documents::{Admission, Closing, Conversation, DocumentId, Gate, JobKind, Reason, Rooms};
+use crdt_documents::limits::Sizes;
+use crdt_documents::wire::{Access, EMPTY_UPDATE, Message};
+use crdt_documents::{Admission, Closing, Conversation, DocumentId, Gate, JobKind, Reason, Rooms};
 use member::{DATABASE, Member};
+use redis_commands::Answer;
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -245,7 +245,7 @@ fn a_fatal_update_fails_alone_though_it_is_checked_with_others() {
 
 #[test]
 fn a_document_stays_readable_if_its_rebuild_or_every_merge_is_fatal() {
-    let rebuilds: fn(&documents::Job) -> bool = |job| job.kind == JobKind::Rebuild;
+    let rebuilds: fn(&crdt_documents::Job) -> bool = |job| job.kind == JobKind::Rebuild;
     for (is_fatal, fields) in [(rebuilds, 1), (|job| job.kind != JobKind::Check, 2)] {
         let scene = scene();
         scene.0.state().is_fatal = is_fatal;
@@ -306,7 +306,7 @@ fn a_full_document_takes_only_deletions_and_stays_readable() {
 
 #[test]
 fn a_writer_may_return_if_only_a_failed_job_keeps_its_edit_from_fitting() {
-    let differences: fn(&documents::Job) -> bool = |job| job.kind == JobKind::Difference;
+    let differences: fn(&crdt_documents::Job) -> bool = |job| job.kind == JobKind::Difference;
     for is_fatal in [differences, |job| matches!(job.kind, JobKind::Rebuild | JobKind::Join)] {
         let scene = Member::start(Sizes { document_bytes: 1000, ..Sizes::default() });
         let (mut ann, long) = (writer(&scene, 1), "x".repeat(600));

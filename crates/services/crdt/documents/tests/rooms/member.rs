@@ -1,13 +1,13 @@
-//! One member with its rooms, on a clock that tests move. Its keys are those of `merging`.
+//! One member with its rooms, on a clock that tests move. Its keys are those of `crdt_merging`.
 
-use available_tasks::{Clock, Databases, Notice, Pending, Words, check_answers};
 use clocks::{Monotonic, NodeId, WallTime};
-use commands::{Answer, AvailableProgram, Call, Ending, Surroundings};
-use documents::limits::Sizes;
-use documents::{DocumentId, Event, Host, Job, JobFailure, JobOutput, Rooms, StartTask};
-use leaderless::Origin;
+use crdt_available_tasks::{Clock, Databases, Notice, Pending, Words, check_answers};
+use crdt_documents::limits::Sizes;
+use crdt_documents::{DocumentId, Event, Host, Job, JobFailure, JobOutput, Rooms, StartTask};
+use crdt_leaderless::Origin;
+use crdt_merging::{Merger, Reader, Start};
 use memory::Pool;
-use merging::{Merger, Reader, Start};
+use redis_commands::{Answer, AvailableProgram, Call, Ending, Surroundings};
 use std::future::{poll_fn, ready};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -115,7 +115,7 @@ impl Member {
     pub(crate) fn answer(&self, arguments: Words) -> Answer {
         let reader = Reader::open(&self.engine, Monotonic(0)).expect("memory works");
         let calls = [Call { database: DATABASE, arguments }];
-        match commands::read_available(&reader, &calls, &Surroundings::default()) {
+        match redis_commands::read_available(&reader, &calls, &Surroundings::default()) {
             Ok(Ending::Done(mut answers)) => answers.remove(0),
             other => panic!("{other:?}"),
         }

@@ -9,7 +9,7 @@ use crate::groups::group_access::{CONSUMER, new_member_id};
 use crate::limits::PATTERN_SEARCH;
 use crate::wire::assigned_group_messages::*;
 use crate::wire::group_messages::ListedGroup;
-use coordinators::{
+use kafka_coordinators::{
     AssignedDescription, AssignedError, AssignedMember, Assignor, Beat, HEARTBEAT_INTERVAL, Heard,
     Partitions, TopicPattern,
 };

@@ -12,7 +12,7 @@ use crate::error_code::ErrorCode;
 use crate::wire::{Input, Output, Wire};
 use bytes::Bytes;
 use clocks::Monotonic;
-use coordinators::MemberName;
+use kafka_coordinators::MemberName;
 use keyspace::command::PermissionKind;
 use std::collections::BTreeSet;
 use std::time::Duration;

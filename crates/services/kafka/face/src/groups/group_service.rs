@@ -9,7 +9,7 @@ use crate::wire::group_messages::*;
 use bytes::Bytes;
 use clocks::GroupId;
 use cluster::Topic;
-use coordinators::{Description, GroupError, GroupRecord, Join, Joined, MemberName, Phase};
+use kafka_coordinators::{Description, GroupError, GroupRecord, Join, Joined, MemberName, Phase};
 use keyspace::command::PermissionKind;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -725,7 +725,7 @@ fn state(phase: Phase) -> &'static str {
 }
 
 fn describe(group_id: String, error: ErrorCode, known: Option<Description>) -> DescribedGroup {
-    let member = |member: coordinators::MemberDescription| DescribedMember {
+    let member = |member: kafka_coordinators::MemberDescription| DescribedMember {
         member_id: member.name.id,
         group_instance_id: member.name.instance,
         client_id: member.client_id,

@@ -9,7 +9,7 @@ use crate::limits::CALL_TIMEOUT;
 use crate::settings::broker_settings::idle_group_hours;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use clocks::{GroupId, Monotonic, Term};
-use coordinators::GroupRecord;
+use kafka_coordinators::GroupRecord;
 use node::{NodeHandle, monotonic_now};
 use replica::RequestError;
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,7 +8,7 @@ use crate::front_end::Shared;
 use crate::limits::CALL_TIMEOUT;
 use crate::transactions::transaction_service::RECORDS;
 use clocks::{GroupId, Term};
-use coordinators::Transaction;
+use kafka_coordinators::Transaction;
 use node::NodeHandle;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -16,7 +16,7 @@ use crate::wire::operator_messages::{
     ProducersOfTopic,
 };
 use cluster::{PartitionPlace, Topic};
-use coordinators::{Transaction, TransactionPhase};
+use kafka_coordinators::{Transaction, TransactionPhase};
 use keyspace::command::PermissionKind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

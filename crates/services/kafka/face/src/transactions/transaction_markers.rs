@@ -2,7 +2,7 @@
 //! does with one that hangs.
 //!
 //! Not here: the markers of coordinators, which go to the partitions directly
-//! (`coordinators::TransactionCall`).
+//! (`kafka_coordinators::TransactionCall`).
 
 use crate::directory::Directory;
 use crate::dispatch::{Dispatch, Identity};

@@ -15,7 +15,7 @@ use crate::wire::group_messages::{
     TransactionResponse, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 use bytes::Bytes;
-use coordinators::{MemberName, Transaction, TransactionCall, TransactionRequest};
+use kafka_coordinators::{MemberName, Transaction, TransactionCall, TransactionRequest};
 use keyspace::command::PermissionKind;
 use node::Access;
 use std::collections::BTreeSet;

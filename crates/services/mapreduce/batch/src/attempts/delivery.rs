@@ -9,10 +9,10 @@ use std::io;
 use std::path::Path;
 
 use clients::sql_connection::{SqlConnection, SqlError, quoted};
-use jobs::commit::Piece;
-use jobs::location::{DEFAULT_DATABASE, Location};
-use sorting::copy_text::bytea_arrays;
-use sorting::pieces::read_piece;
+use mapreduce_jobs::commit::Piece;
+use mapreduce_jobs::location::{DEFAULT_DATABASE, Location};
+use mapreduce_sorting::copy_text::bytea_arrays;
+use mapreduce_sorting::pieces::read_piece;
 use tokio::runtime::Handle;
 
 use crate::cluster::{Cluster, patiently};

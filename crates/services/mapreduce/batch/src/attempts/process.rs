@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use sorting::standard_error::Heard;
+use mapreduce_sorting::standard_error::Heard;
 
 use super::cancellation::Cancellation;
 use super::standard_error::Listener;

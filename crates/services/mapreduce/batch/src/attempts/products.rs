@@ -7,9 +7,9 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use jobs::attempt::{AttemptId, Report};
-use jobs::plan;
-use sorting::{Buffer, LineSink, Scratch, Sorter, WholeLines};
+use mapreduce_jobs::attempt::{AttemptId, Report};
+use mapreduce_jobs::plan;
+use mapreduce_sorting::{Buffer, LineSink, Scratch, Sorter, WholeLines};
 
 use super::Attempt;
 use super::cancellation::Cancellation;

@@ -5,11 +5,11 @@
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Read, Write};
 
-use jobs::graph::TextOptions;
-use jobs::splits::Split;
-use sorting::decompression;
-use sorting::file_format::{self, HEAD_BYTES};
-use sorting::line_filter::{LineFilter, Start, Warning};
+use mapreduce_jobs::graph::TextOptions;
+use mapreduce_jobs::splits::Split;
+use mapreduce_sorting::decompression;
+use mapreduce_sorting::file_format::{self, HEAD_BYTES};
+use mapreduce_sorting::line_filter::{LineFilter, Start, Warning};
 
 use crate::error::permanent;
 use crate::limits::CHUNK_BYTES;

@@ -1,13 +1,13 @@
 //! Reads a command's standard error on a thread of its own.
 //!
-//! Not here: what the lines mean (`sorting::standard_error`).
+//! Not here: what the lines mean (`mapreduce_sorting::standard_error`).
 
 use std::io::{self, Read};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use sorting::standard_error::Heard;
+use mapreduce_sorting::standard_error::Heard;
 
 use super::process::WriteWith;
 

@@ -5,10 +5,10 @@
 use std::io::{self, Write};
 
 use admin::topic_reader::Position;
-use jobs::attempt::Part;
-use jobs::splits::Records;
-use sorting::copy_text::RecordWriter;
-use sorting::pieces::LineCount;
+use mapreduce_jobs::attempt::Part;
+use mapreduce_jobs::splits::Records;
+use mapreduce_sorting::copy_text::RecordWriter;
+use mapreduce_sorting::pieces::LineCount;
 use tokio::time::{Instant, sleep};
 
 use super::Attempt;

@@ -5,9 +5,9 @@
 use std::io;
 
 use clients::s3_connection::S3Response;
-use jobs::location::RawPath;
-use jobs::splits::{InputFile, ObjectVersion, Split};
-use sorting::file_format::{self, HEAD_BYTES};
+use mapreduce_jobs::location::RawPath;
+use mapreduce_jobs::splits::{InputFile, ObjectVersion, Split};
+use mapreduce_sorting::file_format::{self, HEAD_BYTES};
 
 use super::{Buckets, COPIES, Listed, Object, for_good};
 use crate::error::{about, permanent};

@@ -7,8 +7,8 @@ use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use jobs::splits::ObjectVersion;
-use sorting::ReadAt;
+use mapreduce_jobs::splits::ObjectVersion;
+use mapreduce_sorting::ReadAt;
 
 use super::{Buckets, COPIES, MEMBER, Object};
 use crate::error::permanent;

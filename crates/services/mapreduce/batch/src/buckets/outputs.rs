@@ -6,7 +6,7 @@
 
 use std::io;
 
-use jobs::commit::{Manifest, Occupant, SUCCESS};
+use mapreduce_jobs::commit::{Manifest, Occupant, SUCCESS};
 
 use super::{Buckets, Object, for_good, if_there};
 use crate::error::permanent;

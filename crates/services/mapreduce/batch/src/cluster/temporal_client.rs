@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clients::client_access::{ClientAccess, ConnectError};
 use clients::temporal_connection::{Call, TemporalConnection};
-use jobs::assignment::{PRESENCE_QUEUE, Worker};
-use jobs::driver::queue;
-use jobs::payload;
+use mapreduce_jobs::assignment::{PRESENCE_QUEUE, Worker};
+use mapreduce_jobs::driver::queue;
+use mapreduce_jobs::payload;
 use temporal_api::common::v1::WorkflowExecution;
 use temporal_api::enums::v1::TaskQueueType;
 use temporal_api::workflowservice::v1 as service;

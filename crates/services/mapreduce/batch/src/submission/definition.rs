@@ -5,9 +5,9 @@ use std::ffi::{OsStr, OsString};
 use std::io::Read;
 use std::path::{Component, Path, PathBuf};
 
-pub use jobs::graph::TextOptions;
-use jobs::graph::{Graph, Stage};
-use jobs::location::{Location, Place, RawPath};
+pub use mapreduce_jobs::graph::TextOptions;
+use mapreduce_jobs::graph::{Graph, Stage};
+use mapreduce_jobs::location::{Location, Place, RawPath};
 
 use crate::buckets::Object;
 use crate::input_files::{path_of, raw};

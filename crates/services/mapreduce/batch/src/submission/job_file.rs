@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use jobs::graph::{Stage, TextOptions};
+use mapreduce_jobs::graph::{Stage, TextOptions};
 use serde::Deserialize;
 
 use super::definition::{Definition, JobOptions, locate};

@@ -14,11 +14,11 @@ use std::process::{ExitStatus, Stdio};
 
 use clients::client_access::ClientAccess;
 use clients::local_certificates::LocalCertificates;
-use jobs::assignment::{ROSTER_SIGNAL, Roster, Worker};
-use jobs::location::Location;
-use jobs::payload;
-use jobs::plan::{Plan, Source};
-use jobs::splits::InputFile;
+use mapreduce_jobs::assignment::{ROSTER_SIGNAL, Roster, Worker};
+use mapreduce_jobs::location::Location;
+use mapreduce_jobs::payload;
+use mapreduce_jobs::plan::{Plan, Source};
+use mapreduce_jobs::splits::InputFile;
 use temporal_api::workflowservice::v1::SignalWorkflowExecutionRequest;
 use tokio::process::Command;
 use tokio::task::JoinSet;

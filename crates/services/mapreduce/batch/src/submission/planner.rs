@@ -10,13 +10,13 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 use clients::sql_connection::quoted;
-use jobs::driver::start_request;
-use jobs::job_state::Ending;
-use jobs::location::{Location, Place, RawPath, Table};
-use jobs::outline::{Outline, StageOutline, TaskKind};
-use jobs::payload;
-use jobs::plan::{Plan, Source};
-use jobs::splits::{Extent, InputFile, Records};
+use mapreduce_jobs::driver::start_request;
+use mapreduce_jobs::job_state::Ending;
+use mapreduce_jobs::location::{Location, Place, RawPath, Table};
+use mapreduce_jobs::outline::{Outline, StageOutline, TaskKind};
+use mapreduce_jobs::payload;
+use mapreduce_jobs::plan::{Plan, Source};
+use mapreduce_jobs::splits::{Extent, InputFile, Records};
 
 use super::definition::Definition;
 use super::progress::Progress;

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-use jobs::job_state::{Ending, JobState, Repetition, Winner};
-use jobs::outline::TaskKind;
-use jobs::plan::{Plan, Source};
+use mapreduce_jobs::job_state::{Ending, JobState, Repetition, Winner};
+use mapreduce_jobs::outline::TaskKind;
+use mapreduce_jobs::plan::{Plan, Source};
 use temporal_api::workflowservice::v1::GetWorkflowExecutionHistoryRequest;
 use tonic::Code;
 

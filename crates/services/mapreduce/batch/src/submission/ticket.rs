@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use jobs::location::is_name;
+use mapreduce_jobs::location::is_name;
 use serde::{Deserialize, Serialize};
 
 use crate::buckets::Object;

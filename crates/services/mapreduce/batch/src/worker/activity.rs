@@ -8,10 +8,10 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use jobs::attempt::{AttemptError, Order};
-use jobs::limits::PATIENCE_MS;
-use jobs::location::is_name;
-use jobs::payload;
+use mapreduce_jobs::attempt::{AttemptError, Order};
+use mapreduce_jobs::limits::PATIENCE_MS;
+use mapreduce_jobs::location::is_name;
+use mapreduce_jobs::payload;
 use temporal_api::common::v1::Payloads;
 use temporal_api::workflowservice::v1::{
     PollActivityTaskQueueResponse, RecordActivityTaskHeartbeatRequest,

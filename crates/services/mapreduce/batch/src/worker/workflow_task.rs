@@ -1,6 +1,6 @@
 //! Passes a workflow task to the driver, and its decision to the server.
 
-use jobs::driver::Receipt;
+use mapreduce_jobs::driver::Receipt;
 use temporal_api::history::v1::HistoryEvent;
 use temporal_api::workflowservice::v1::{
     GetWorkflowExecutionHistoryRequest, PollWorkflowTaskQueueResponse,

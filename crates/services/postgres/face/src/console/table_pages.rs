@@ -141,7 +141,7 @@ impl TablePages {
         read: impl Fn(Arc<SnapshotView>) -> Result<T, Unread> + Send + Sync + 'static,
     ) -> Result<Option<T>, ReportError> {
         let groups = self.node.cluster().and_then(|core| core.groups()).map_err(unavailable)?;
-        if groups.values().all(|group| group.kind != rows::CODE) {
+        if groups.values().all(|group| group.kind != sql_rows::CODE) {
             return Ok(None);
         }
         let (host, read): (SharedHost, _) = (Arc::new(self.node.clone()), Arc::new(read));

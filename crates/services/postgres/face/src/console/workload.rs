@@ -9,10 +9,10 @@ use node::data_page::{first_rows, read_apart, unavailable};
 use node::{NodeHandle, ReportError};
 use serde_json::{Value, json};
 use sql::{Activity, ClusterActivity, StatementCost};
+use sql_transactions::is_advisory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use transactions::is_advisory;
 
 /// The most expensive statements, and the sessions that have been busy longest.
 const STATEMENTS_MAX: usize = 100;

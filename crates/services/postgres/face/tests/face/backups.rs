@@ -20,7 +20,7 @@ fn services() -> Vec<Service> {
 }
 
 /// An engine with a group of tables, and what gives it its next entry.
-fn tables() -> (Arc<dyn Engine>, impl FnMut(rows::Command)) {
+fn tables() -> (Arc<dyn Engine>, impl FnMut(sql_rows::Command)) {
     let engine: Arc<dyn Engine> = Arc::new(MemEngine::new());
     let machine = |group, kind| {
         StateMachine::open(Arc::clone(&engine), group, kind, StoreLimits::default()).expect("new")
@@ -38,7 +38,7 @@ fn tables() -> (Arc<dyn Engine>, impl FnMut(rows::Command)) {
     let mut core = machine(GroupId::CONSISTENT_CORE, cluster::kind());
     let directory_id = 7;
     let member = Member { id: MEMBER, directory_id, feature_level: 3, ..Member::default() };
-    let found = cluster::Command::FoundGroup { kind: rows::CODE, wanted: 1, since: 3 };
+    let found = cluster::Command::FoundGroup { kind: sql_rows::CODE, wanted: 1, since: 3 };
     let founders = vec![member.clone()];
     let table = cluster::Command::Membership(cluster::MembershipCommand::Found { founders });
     let register = cluster::Command::RegisterMember(member).to_bytes();
@@ -49,15 +49,18 @@ fn tables() -> (Arc<dyn Engine>, impl FnMut(rows::Command)) {
     enter(&mut machine(GroupId::KEYSPACE, keyspace::kind()), session_opened.clone());
     let groups = cluster::Reader::open(&engine).and_then(|core| core.groups());
     let group = *groups.expect("readable").keys().next().expect("a group was founded");
-    let mut rows = machine(group, rows::kind());
+    let mut rows = machine(group, sql_rows::kind());
     enter(&mut rows, session_opened);
-    (engine, move |command: rows::Command| enter(&mut rows, command.to_bytes()))
+    (engine, move |command: sql_rows::Command| enter(&mut rows, command.to_bytes()))
 }
 
-fn commit(storage: u32, value: u8) -> rows::Command {
+fn commit(storage: u32, value: u8) -> sql_rows::Command {
     let key = [storage.to_be_bytes(), 7_u32.to_be_bytes()].concat().into();
-    let write = rows::Write { key, value: Some(vec![value].into()) };
-    rows::Command::Commit(rows::Commit { writes: vec![write], ..rows::Commit::default() })
+    let write = sql_rows::Write { key, value: Some(vec![value].into()) };
+    sql_rows::Command::Commit(sql_rows::Commit {
+        writes: vec![write],
+        ..sql_rows::Commit::default()
+    })
 }
 
 /// It could answer at once, with rows that are older than its keys.
@@ -100,7 +103,7 @@ fn a_member_that_is_behind_catches_up_before_a_backup() {
     node.close();
     answering.join().expect("only barriers are asked for");
     let mut groups = writer.description().groups.iter();
-    let tables = groups.find(|group| group.kind == rows::CODE).expect("it has rows");
+    let tables = groups.find(|group| group.kind == sql_rows::CODE).expect("it has rows");
     assert_eq!(tables.position.index, 3, "a session and two commits");
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use clocks::{GroupId, LogPosition, NodeId, Term};
 use outbox::limits::ENVELOPE_LEVEL;
 use outbox::{DeadLetter, Effect, Errand, Failures, Lane, Message, Relay, Shipment, Topic};
-use rows::{Commit, Write};
+use sql_rows::{Commit, Write};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::{
@@ -118,7 +118,7 @@ impl World {
 
     pub(crate) fn of_level(level: u32) -> World {
         World {
-            rows: Group::new(ROWS, rows::kind(), level),
+            rows: Group::new(ROWS, sql_rows::kind(), level),
             topics: GROUPS.map(|id| (id, Group::new(id, topics::kind(), level))).into(),
             keys: Group::new(GroupId::KEYSPACE, keyspace::kind(), level),
             starts: (0, Vec::new()),
@@ -148,7 +148,7 @@ impl World {
     fn write(&mut self, writes: Vec<(Bytes, Bytes)>) {
         let write = |(key, value)| Write { key, value: Some(value) };
         let writes = writes.into_iter().map(write).collect();
-        self.rows.enter(&rows::Command::Commit(Commit { writes, ..Commit::default() }));
+        self.rows.enter(&sql_rows::Command::Commit(Commit { writes, ..Commit::default() }));
         self.session -= 1;
     }
 
@@ -170,7 +170,7 @@ impl World {
             Write { key: DeadLetter::key(id), value: None },
             Write { key, value: Some(value) },
         ];
-        self.rows.enter(&rows::Command::Commit(Commit { writes, ..Commit::default() }));
+        self.rows.enter(&sql_rows::Command::Commit(Commit { writes, ..Commit::default() }));
         self.session -= 1;
     }
 
@@ -214,7 +214,8 @@ impl World {
     }
 
     pub(crate) fn next(&self, worker: &mut Worker) -> Errand {
-        let reader = rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
+        let reader =
+            sql_rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
         worker.relay.next(&reader, 1000).expect("memory does not fail")
     }
 
@@ -233,7 +234,7 @@ impl World {
                 topics.into_iter().for_each(|id| worker.relay.describe(id, self.topic(id)));
             }
             Errand::Record(command) => {
-                let rows::Command::Commit(commit) = &command else { panic!("it is a commit") };
+                let sql_rows::Command::Commit(commit) = &command else { panic!("it is a commit") };
                 self.most_changes = self.most_changes.max(commit.writes.len());
                 assert!(command.to_bytes().len() < 2 << 20, "a round writes too much at once");
                 if let Some(Failures::Dropped(reasons)) = worker.relay.take_failures() {
@@ -392,7 +393,8 @@ impl World {
     /// Each transaction of [`World::commit`] has a record for a deleted topic.
     fn check_dead_letters(&self, what: &str) {
         let mut expected = Vec::new();
-        let reader = rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
+        let reader =
+            sql_rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
         if reader.feature_level() >= ENVELOPE_LEVEL {
             let all = || 1..=self.transactions;
             expected.extend(all().map(|_| "the topic was deleted".to_owned()));
@@ -412,8 +414,9 @@ impl World {
 
     /// In the order of their ids.
     pub(crate) fn dead_letters(&self) -> Vec<DeadLetter> {
-        let reader = rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
-        let (span, direction) = (DeadLetter::span(), rows::Direction::Ascending);
+        let reader =
+            sql_rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
+        let (span, direction) = (DeadLetter::span(), sql_rows::Direction::Ascending);
         let rows = reader.scan(&span, direction, 100_000, reader.clock()).expect("it is settled");
         let letter = |(key, value)| DeadLetter::decode(key, value).expect("it is a dead letter");
         rows.into_iter().map(letter).collect()
@@ -421,7 +424,8 @@ impl World {
 
     /// The number of effects that wait.
     pub(crate) fn waiting(&self) -> u64 {
-        let reader = rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
+        let reader =
+            sql_rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
         let count = |storage| reader.count(storage).expect("memory does not fail").rows;
         STORAGES.map(count).into_iter().sum()
     }

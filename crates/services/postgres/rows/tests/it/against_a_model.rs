@@ -3,7 +3,7 @@
 use crate::support::{Group, key, read, write};
 use bytes::Bytes;
 use proptest::prelude::*;
-use rows::{Command, Direction, Outcome, Read, RowCount, Span, Timestamp};
+use sql_rows::{Command, Direction, Outcome, Read, RowCount, Span, Timestamp};
 use std::collections::BTreeMap;
 
 /// Some keys begin with others, and some hold zero bytes.
@@ -49,7 +49,7 @@ impl Model {
         self.states.len() as u64 - 1
     }
 
-    fn commit(&mut self, reads: &[Read], writes: &[rows::Write]) -> Outcome {
+    fn commit(&mut self, reads: &[Read], writes: &[sql_rows::Write]) -> Outcome {
         if reads.iter().any(|read| read.since.0 < self.horizon) {
             return Outcome::TooOld;
         }
@@ -62,7 +62,7 @@ impl Model {
         }
         let mut state = self.states.last().expect("there is a first one").clone();
         let mut changed = Vec::new();
-        for rows::Write { key, value } in writes {
+        for sql_rows::Write { key, value } in writes {
             let before = match value {
                 Some(value) => state.insert(key.clone(), value.clone()),
                 None => state.remove(key),
@@ -125,7 +125,7 @@ proptest! {
                         };
                         read(span, model.clock().saturating_sub(age))
                     }).collect();
-                    let writes: Vec<rows::Write> = writes
+                    let writes: Vec<sql_rows::Write> = writes
                         .into_iter()
                         .map(|(row, value)| write(&key(KEYS[row]), value))
                         .collect();

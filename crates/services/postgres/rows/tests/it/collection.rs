@@ -2,8 +2,8 @@
 
 use crate::support::{Group, key, write};
 use clocks::GroupId;
-use rows::limits::ABANDONED_STORAGES;
-use rows::{Command, ShardCommand, Span, Timestamp};
+use sql_rows::limits::ABANDONED_STORAGES;
+use sql_rows::{Command, ShardCommand, Span, Timestamp};
 
 const ROWS: usize = 2_000;
 
@@ -54,7 +54,7 @@ fn lists_without_marks_are_collected_after_an_upgrade() {
         let removed = 2 * (records - member.records()) / ROWS;
         assert_eq!(removed, 4, "the first versions and the deletions");
         let (reader, all) = (member.reader(), Span::prefix(b"t000"));
-        let left = reader.scan(&all, rows::Direction::Ascending, ROWS, reader.clock());
+        let left = reader.scan(&all, sql_rows::Direction::Ascending, ROWS, reader.clock());
         assert_eq!(left.map(|rows| rows.len()), Ok(ROWS / 2));
     }
 }
@@ -116,7 +116,7 @@ fn parts_that_are_left_behind_are_not_read_again_and_again() {
     let mut group = Group::new();
     for (transaction, number) in (0..9).flat_map(|one| (0..20).map(move |number| (one, number))) {
         let value = Some(vec![0; BYTES].into());
-        let writes = vec![rows::Write { key: key("t0001"), value }];
+        let writes = vec![sql_rows::Write { key: key("t0001"), value }];
         group.enter(&Command::Part { transaction, number, writes });
     }
     let before = group.engine.bytes_read();

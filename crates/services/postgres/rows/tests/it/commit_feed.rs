@@ -4,7 +4,7 @@ use crate::support::{Group, read};
 use bytes::Bytes;
 use clocks::GroupId;
 use proptest::prelude::*;
-use rows::{Command, Commit, Feed, FeedPosition, Lookahead, Outcome, Span, Write};
+use sql_rows::{Command, Commit, Feed, FeedPosition, Lookahead, Outcome, Span, Write};
 use std::collections::BTreeMap;
 
 const STORAGE: u32 = 6;

@@ -4,8 +4,8 @@ use crate::support::{Group, write};
 use bytes::Bytes;
 use clocks::GroupId;
 use proptest::prelude::*;
-use rows::limits::{RUN_BYTES, RUN_MARKS, RUN_ROWS_MIN};
-use rows::{
+use sql_rows::limits::{RUN_BYTES, RUN_MARKS, RUN_ROWS_MIN};
+use sql_rows::{
     Command, Commit, DeletedRuns, Direction, PackedRows, Reader, ShardCommand, Span, Timestamp,
     Write,
 };

@@ -3,8 +3,8 @@
 use crate::support::{Group, key, read, write};
 use clocks::NodeId;
 use mutants::{Assertions, Bug, plant};
-use rows::limits::STAGES_LEVEL;
-use rows::{Command, Outcome, ReadError, Refounding, Span, Timestamp};
+use sql_rows::limits::STAGES_LEVEL;
+use sql_rows::{Command, Outcome, ReadError, Refounding, Span, Timestamp};
 use store::Proposable;
 
 fn hold(member: u64, at: Option<u64>) -> Command {
@@ -84,12 +84,12 @@ fn on_a_short_disk_a_hold_can_only_end_or_serve_a_deletion() {
 #[test]
 fn on_a_short_disk_tables_can_be_dropped_and_the_outbox_drains() {
     let takes_space = |storages: &[u8]| {
-        let put = |storage: &u8| rows::Write {
+        let put = |storage: &u8| sql_rows::Write {
             key: vec![0, 0, 0, *storage].into(),
             value: Some("v".into()),
         };
         let writes = storages.iter().map(put).collect();
-        Command::Commit(rows::Commit { writes, ..Default::default() }).needs().takes_space
+        Command::Commit(sql_rows::Commit { writes, ..Default::default() }).needs().takes_space
     };
     assert!(!takes_space(&[1, 3, 5]) && !takes_space(&[8]));
     assert!(takes_space(&[1, 3]) && takes_space(&[1, 5, 20]) && takes_space(&[6, 8]));

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::Direction;
+use sql_rows::Direction;
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

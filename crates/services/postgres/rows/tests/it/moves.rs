@@ -3,7 +3,7 @@
 use crate::support::{Group, key, read, write};
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::{Command, Direction, Outcome, Place, ShardCommand, Span, Timestamp};
+use sql_rows::{Command, Direction, Outcome, Place, ShardCommand, Span, Timestamp};
 
 const NEW: GroupId = GroupId(17);
 
@@ -47,7 +47,7 @@ fn moved_rows_keep_their_versions_and_take_transactions_at_one_group_only() {
 
     // Transactions go on meanwhile, and one of them is still prepared when the rows depart.
     old.commit(vec![], vec![write(&rows[6], None), write(&rows[7], Some(9))]);
-    let commit = rows::Commit { writes: vec![write(&rows[8], Some(8))], ..Default::default() };
+    let commit = sql_rows::Commit { writes: vec![write(&rows[8], Some(8))], ..Default::default() };
     let (decided_in, participants) = (GroupId(16), vec![]);
     old.enter(&Command::Prepare { transaction: 7, decided_in, participants, commit });
     assert_eq!(shard(&mut old, ShardCommand::Depart { span: table(), to: NEW }), Outcome::Done);
@@ -121,7 +121,7 @@ fn definitions_stay_in_the_first_group_and_change_in_all() {
         transaction: 7,
         decided_in: NEW,
         participants,
-        commit: rows::Commit { writes: writes(), ..Default::default() },
+        commit: sql_rows::Commit { writes: writes(), ..Default::default() },
     };
     assert_eq!(group.enter(&prepare(vec![GroupId(16)])), Outcome::Elsewhere);
     assert_eq!(group.enter(&prepare(vec![GroupId(16), NEW])), Outcome::Prepared(Timestamp(3)));

@@ -2,7 +2,9 @@
 
 use crate::support::{Group, key, read, write};
 use clocks::GroupId;
-use rows::{Command, Commit, Direction, Holder, Outcome, Read, ReadError, Span, Timestamp, Write};
+use sql_rows::{
+    Command, Commit, Direction, Holder, Outcome, Read, ReadError, Span, Timestamp, Write,
+};
 
 const OTHER: GroupId = GroupId(17);
 const OWN: GroupId = GroupId(16);
@@ -133,7 +135,7 @@ fn members_agree_on_old_decisions_and_parts_whatever_they_have_removed() {
     let mut other = group.copied();
     other.collect();
     assert!(other.records() < group.records());
-    let parts = Some(rows::Parts { transaction: 8, count: 1 });
+    let parts = Some(sql_rows::Parts { transaction: 8, count: 1 });
     let late = Command::Commit(Commit { parts, ..Commit::default() });
     for member in [&mut group, &mut other] {
         assert_eq!(member.enter(&decide(7, None)), Outcome::Aborted);

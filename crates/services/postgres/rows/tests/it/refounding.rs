@@ -2,7 +2,7 @@
 
 use crate::support::{Group, key, write};
 use clocks::GroupId;
-use rows::{
+use sql_rows::{
     Command, Commit, Direction, Outcome, Place, Refounding, ShardCommand, Span, Timestamp,
     refounding,
 };
@@ -32,7 +32,7 @@ fn commit_both([one, other]: [&mut Group; 2], transaction: u128, value: u8) {
     other.enter(&Command::Resolve { transaction, at });
 }
 
-fn rows(group: &Group) -> Vec<rows::Row> {
+fn rows(group: &Group) -> Vec<sql_rows::Row> {
     let reader = group.reader();
     let all = Span::prefix(b"t00");
     let rows = reader.scan(&all, Direction::Ascending, usize::MAX, reader.clock());

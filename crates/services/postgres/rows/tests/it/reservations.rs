@@ -2,8 +2,10 @@
 
 use crate::support::{Group, key, read, write};
 use clocks::GroupId;
-use rows::limits::{RESERVATIONS_MAX, RESERVED_SPANS_MAX};
-use rows::{Command, Commit, Outcome, Parts, Reservation, ShardCommand, Span, Timestamp, Write};
+use sql_rows::limits::{RESERVATIONS_MAX, RESERVED_SPANS_MAX};
+use sql_rows::{
+    Command, Commit, Outcome, Parts, Reservation, ShardCommand, Span, Timestamp, Write,
+};
 
 fn reserve(group: &mut Group, transaction: u128, spans: Vec<Span>) -> Outcome {
     group.enter(&Command::Shard(ShardCommand::Reserve { transaction, spans }))

@@ -11,7 +11,7 @@ use crate::support::{Group, read};
 use bytes::Bytes;
 use clocks::GroupId;
 use goldenscript::ArgumentConsumer;
-use rows::{
+use sql_rows::{
     Command, Commit, Direction, Holder, Outcome, Parts, Place, ReadError, ShardCommand, Span,
     Timestamp, Write,
 };

@@ -5,8 +5,8 @@ mod random_stages;
 use crate::support::{Group, read, write};
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::limits::{STAGED_BYTES, STAGED_KEYS, STAGES_LEVEL, STAGES_MAX};
-use rows::{
+use sql_rows::limits::{STAGED_BYTES, STAGED_KEYS, STAGES_LEVEL, STAGES_MAX};
+use sql_rows::{
     Command, Commit, DeletedRuns, Direction, FeedPosition, Intent, Outcome, Refounding,
     ShardCommand, Span, StageCommand, StageEntry, Staged, StagedKey, Timestamp,
 };

@@ -3,7 +3,7 @@
 use crate::metered_engine::MeteredEngine;
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, NodeId, Term};
-use rows::{Command, Commit, Outcome, Read, Reader, Span, Timestamp, Write};
+use sql_rows::{Command, Commit, Outcome, Read, Reader, Span, Timestamp, Write};
 use std::sync::Arc;
 use store::{
     Content, Engine, Envelope, FrameCommand, Parcel, Proposable, SessionId, StateMachine,
@@ -51,7 +51,7 @@ impl Group {
 
     fn on(engine: MeteredEngine) -> Group {
         let limits = StoreLimits { snapshot_chunk_bytes: 256, ..StoreLimits::default() };
-        let machine = StateMachine::open(Arc::new(engine.clone()), GROUP, rows::kind(), limits);
+        let machine = StateMachine::open(Arc::new(engine.clone()), GROUP, sql_rows::kind(), limits);
         Group { engine, machine: machine.expect("the state is readable"), sequence: 0 }
     }
 
@@ -89,7 +89,7 @@ impl Group {
     }
 
     /// Makes it a group of a new cluster.
-    pub(crate) fn refound(&mut self, how: rows::Refounding) {
+    pub(crate) fn refound(&mut self, how: sql_rows::Refounding) {
         self.machine.refound(&Parcel::new(how)).expect("memory does not fail");
         self.apply(FrameCommand::OpenSession.encode());
     }

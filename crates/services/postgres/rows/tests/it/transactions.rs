@@ -3,8 +3,8 @@
 use crate::support::{Group, key, read, write};
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::limits::{ABANDONED_STORAGES, CHANGES_PER_PART, KEY_BYTES_MAX};
-use rows::{Command, Commit, Direction, Outcome, Parts, ReadError, RowCount, Span, Timestamp};
+use sql_rows::limits::{ABANDONED_STORAGES, CHANGES_PER_PART, KEY_BYTES_MAX};
+use sql_rows::{Command, Commit, Direction, Outcome, Parts, ReadError, RowCount, Span, Timestamp};
 
 fn committed(at: u64) -> Outcome {
     Outcome::Committed(Timestamp(at))

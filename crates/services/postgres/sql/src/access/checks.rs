@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sql_transactions::Check;
 use sql_types::error::{Error, state};
-use transactions::Check;
 
 use super::accounts::NoAccounts;
 use super::{

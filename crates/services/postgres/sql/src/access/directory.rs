@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use sql_transactions::{Check, Transaction};
 use sql_types::error::state;
-use transactions::{Check, Transaction};
 
 use super::Access;
 use crate::catalog::{damaged, descriptor_key, encode};

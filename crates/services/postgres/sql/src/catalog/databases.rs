@@ -8,8 +8,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use sql_transactions::{Check, Transaction};
 use sql_types::error::state;
-use transactions::{Check, Transaction};
 
 use super::collations::Locale;
 use super::storage::{FIRST_STORAGE, Root, damaged, descriptor_key, encode, root_key};

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rows::limits::LEVEL_4_STORAGE;
-use rows::{Span, Timestamp};
 use serde::{Deserialize, Serialize};
+use sql_rows::limits::LEVEL_4_STORAGE;
+use sql_rows::{Span, Timestamp};
+use sql_transactions::{Check, Direction, Row, RowView, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::value::bits::is_bits;
 use sql_types::value::data_type::{element_of, oid};
 use sql_types::value::range;
-use transactions::{Check, Direction, Row, RowView, Transaction};
 
 use super::collations::{Collation, keep_byte_order, keep_byte_order_in};
 use super::databases::{DEFAULT_DATABASE, TEMPLATE_DATABASE};
@@ -26,7 +26,7 @@ use crate::temporary;
 
 /// The first four bytes of a key name the storage that the row lies in.
 const DESCRIPTOR_STORAGE: u32 = 1;
-pub(crate) const SEQUENCE_STORAGE: u32 = rows::limits::SEQUENCE_STORAGE;
+pub(crate) const SEQUENCE_STORAGE: u32 = sql_rows::limits::SEQUENCE_STORAGE;
 /// Holds the numbers of storages that nothing uses any more.
 pub(crate) const ABANDONED_STORAGE: u32 = 5;
 /// Storages of tables and indexes begin here.

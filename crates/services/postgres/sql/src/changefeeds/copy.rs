@@ -9,10 +9,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use outbox::PendingCopy;
-use rows::Span;
-use rows::limits::STORAGE_BYTES;
+use sql_rows::Span;
+use sql_rows::limits::STORAGE_BYTES;
+use sql_transactions::{Check, Direction};
 use sql_types::error::{Error, state};
-use transactions::{Check, Direction};
 
 use super::capture::send;
 use super::envelope::{self, RowChange};

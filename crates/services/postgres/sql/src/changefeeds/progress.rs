@@ -14,10 +14,10 @@ use std::collections::BTreeSet;
 
 use bytes::{Buf, Bytes};
 use mutants::{Bug, planted};
-use rows::Span;
-use rows::limits::STORAGE_BYTES;
+use sql_rows::Span;
+use sql_rows::limits::STORAGE_BYTES;
+use sql_transactions::Check;
 use sql_types::error::{Error, state};
-use transactions::Check;
 
 use super::Changefeed;
 use crate::context::Context;

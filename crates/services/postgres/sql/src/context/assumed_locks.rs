@@ -11,9 +11,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use rows::Timestamp;
+use sql_rows::Timestamp;
+use sql_transactions::{LockMode, Patience, WantedLock};
 use sql_types::error::{Error, state};
-use transactions::{LockMode, Patience, WantedLock};
 
 use super::{Context, LazyMap};
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS, UNUSED_REQUESTS};

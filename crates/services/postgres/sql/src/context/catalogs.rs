@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use sql_transactions::Check;
 use sql_types::error::{Error, state};
-use transactions::Check;
 
 use super::Context;
 use crate::catalog::databases::{Databases, TEMPLATE_DATABASE, refuse_if_renamed};

@@ -4,7 +4,7 @@
 //! check of a foreign key share it. So changes of other columns and new references pass each other.
 
 use bytes::Bytes;
-use transactions::{LockMode, LockName};
+use sql_transactions::{LockMode, LockName};
 
 use super::{Claim, Context, Isolation};
 use crate::catalog::Relation;

@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rows::{Span, Timestamp};
+use sql_rows::{Span, Timestamp};
+use sql_transactions::RowView;
 use sql_types::error::{Error, state};
-use transactions::RowView;
 
 use super::{Context, Isolation};
 use crate::catalog::footprint::Footprint;

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use transactions::{LockMode, Patience, is_advisory};
+use sql_transactions::{LockMode, Patience, is_advisory};
 
 use super::postponed_advisory_locks::PostponedAdvisoryLocks;
 use super::{Claim, Context, is_interruption};

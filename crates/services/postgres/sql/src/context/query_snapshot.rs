@@ -5,9 +5,9 @@
 use std::mem::swap;
 use std::sync::Arc;
 
-use rows::Span;
-use rows::limits::STAGES_LEVEL;
-use transactions::{Snapshot, Unready};
+use sql_rows::Span;
+use sql_rows::limits::STAGES_LEVEL;
+use sql_transactions::{Snapshot, Unready};
 
 use super::{Context, Isolation};
 use crate::catalog::Catalog;

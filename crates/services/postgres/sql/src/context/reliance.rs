@@ -9,8 +9,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rows::{Read, Span};
-use transactions::{ReadMark, Transaction};
+use sql_rows::{Read, Span};
+use sql_transactions::{ReadMark, Transaction};
 
 use super::{Context, TableUse};
 use crate::catalog::{Relation, descriptor_key};

@@ -4,8 +4,8 @@
 //! unless the lock is delegated to the node (`assumed_locks`, `shared_locks`).
 
 use bytes::Bytes;
+use sql_transactions::{LockMode, Patience, WantedLock};
 use sql_types::error::{Error, state};
-use transactions::{LockMode, Patience, WantedLock};
 
 use super::{Claim, Context, Isolation};
 use crate::limits::LOCKED_ROWS;

@@ -1,6 +1,6 @@
 //! Savepoint: a place in a transaction to which it can go back.
 
-use transactions::{Savepoint as Written, Transaction};
+use sql_transactions::{Savepoint as Written, Transaction};
 
 use super::Context;
 use crate::write::{AfterMark, DeferredMark};

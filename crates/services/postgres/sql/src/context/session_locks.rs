@@ -4,8 +4,8 @@
 //! as they were before its first run, but the session has them all the time.
 
 use bytes::Bytes;
+use sql_transactions::is_advisory;
 use sql_types::error::state;
-use transactions::is_advisory;
 
 use super::Context;
 use super::postponed_advisory_locks::Grant;

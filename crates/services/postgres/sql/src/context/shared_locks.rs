@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use rows::Timestamp;
+use sql_rows::Timestamp;
+use sql_transactions::{Check, LockMode, LockName, Patience, Scope, WantedLock, is_advisory};
 use sql_types::error::{Error, state};
-use transactions::{Check, LockMode, LockName, Patience, Scope, WantedLock, is_advisory};
 
 use super::{Context, LazySet};
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};

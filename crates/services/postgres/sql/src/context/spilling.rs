@@ -1,8 +1,8 @@
 //! Spilling: keeps what a transaction and its statement have written within their memory.
 
 use bytes::Bytes;
+use sql_transactions::{Bulk, KeySet, Phase, Transaction};
 use sql_types::error::{Error, state};
-use transactions::{Bulk, KeySet, Phase, Transaction};
 
 use super::{Context, Isolation};
 use crate::limits::{EARLY_SPILL_BYTES, REPORTED_ROWS, UNCOMMITTED_BYTES};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_transactions::{KeySet, ReadMark, Savepoint};
 use sql_types::error::Error;
-use transactions::{KeySet, ReadMark, Savepoint};
 
 use super::Run;
 use super::assumed_locks::AssumedLocks;

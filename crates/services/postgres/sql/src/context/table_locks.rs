@@ -21,9 +21,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mutants::{Bug, planted};
-use rows::{Span, Timestamp};
+use sql_rows::{Span, Timestamp};
+use sql_transactions::{Check, LockMode, LockName, Patience, is_advisory};
 use sql_types::error::{Error, state};
-use transactions::{Check, LockMode, LockName, Patience, is_advisory};
 
 pub(crate) use self::changed_rows::ChangedRows;
 use super::{Claim, Context, Isolation, LazyMap, LazySet};

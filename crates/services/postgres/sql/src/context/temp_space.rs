@@ -1,7 +1,7 @@
 //! Where a statement puts what exceeds its memory.
 
 use mutants::Threshold;
-use transactions::spill::{Purpose, TempSpace};
+use sql_transactions::spill::{Purpose, TempSpace};
 
 use super::Context;
 use crate::outcome::Result;

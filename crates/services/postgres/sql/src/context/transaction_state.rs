@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use transactions::Transaction;
+use sql_transactions::Transaction;
 
 use super::other_changes::Base;
 use super::reliance::Reliance;

@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sql_transactions::Transaction;
 use sql_types::error::{Error, state};
 use sql_types::value::datum::Datum;
-use transactions::Transaction;
 
 use super::Context;
 use crate::outcome::Result;

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
+use sql_transactions::Savepoint as Written;
 use sql_types::value::datum::Datum;
-use transactions::Savepoint as Written;
 
 use super::{Context, Isolation};
 use crate::outcome::Result;

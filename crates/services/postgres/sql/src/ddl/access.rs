@@ -171,7 +171,7 @@ fn not_member(role: &str) -> Error {
 /// The roles as that database has them.
 pub(crate) fn roles_in(context: &mut Context, database: &str) -> Result<Roles> {
     let found =
-        Databases::load(context.transaction()?, transactions::Check::Never)?.named(database);
+        Databases::load(context.transaction()?, sql_transactions::Check::Never)?.named(database);
     match found {
         Some(oid) => Ok(context.roles()?.in_database(oid, database)),
         None => refuse(state::INVALID_DATABASE, format!("database \"{database}\" does not exist")),

@@ -1,7 +1,7 @@
 //! CREATE, ALTER and DROP DATABASE.
 
+use sql_transactions::Check;
 use sql_types::error::{Error, state};
-use transactions::Check;
 
 use super::{access, rebuild, skipping};
 use crate::access::Principal;

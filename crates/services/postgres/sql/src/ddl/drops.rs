@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use rows::Span;
+use sql_rows::Span;
+use sql_transactions::{Check, Direction};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{relation_of_rows, row_type};
 use sqlparser::ast::{CascadeOption, ObjectName, ObjectType, Truncate, TruncateIdentityOption};
-use transactions::{Check, Direction};
 
 use super::inheritance::children;
 use super::objects::changefeeds;

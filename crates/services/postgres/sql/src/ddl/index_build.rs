@@ -17,11 +17,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
-use rows::Span;
-use rows::limits::{STAGED_BYTES, STAGED_KEYS};
+use sql_rows::Span;
+use sql_rows::limits::{STAGED_BYTES, STAGED_KEYS};
+use sql_transactions::{Check, Direction, Phase, Pieces};
 use sql_types::error::{Error, state};
 use sqlparser::ast::CreateIndex;
-use transactions::{Check, Direction, Phase, Pieces};
 
 use super::constraints::create_index;
 use super::{rebuild, reindex};

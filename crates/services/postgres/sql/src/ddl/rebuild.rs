@@ -12,10 +12,10 @@ use mutants::Threshold;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rows::Span;
+use sql_rows::Span;
+use sql_transactions::{Check, Direction, Phase, RowSorter};
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
-use transactions::{Check, Direction, Phase, RowSorter};
 
 use super::objects::changefeeds;
 use crate::catalog::{

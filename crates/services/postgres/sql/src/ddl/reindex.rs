@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use rows::limits::STAGES_LEVEL;
+use sql_rows::limits::STAGES_LEVEL;
 use sql_types::collation::VERSION;
 use sql_types::error::{Error, state};
 use sqlparser::ast::ObjectName;

@@ -1,7 +1,7 @@
 //! Moves rows of a table to another group. The host does it, while other transactions go on.
 
-use rows::Span;
-use rows::limits::KEY_BYTES_MAX;
+use sql_rows::Span;
+use sql_rows::limits::KEY_BYTES_MAX;
 use sql_types::error::{Error, state};
 use sql_types::value::key_encoding;
 use sqlparser::ast::Expr;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rows::limits::STAGES_LEVEL;
+use sql_rows::limits::STAGES_LEVEL;
 use sql_types::error::{Error, SqlState, state};
 use sqlparser::ast::{Ident, ObjectName};
 

@@ -6,8 +6,8 @@
 
 use bytes::Bytes;
 use outbox::{DeadLetter, Effect};
+use sql_transactions::Check;
 use sql_types::error::{Error, state};
-use transactions::Check;
 
 use super::{Outside, StoredStart};
 use crate::catalog::databases::DEFAULT_DATABASE;

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use sql_transactions::Check;
 use sql_types::value::datum::Datum;
-use transactions::Check;
 
 use super::sort::order;
 use super::{Cursor, Demand, Row, keys_of, open_for};

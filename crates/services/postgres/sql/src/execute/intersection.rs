@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use mutants::Threshold;
-use rows::Span;
-use transactions::{Check, Direction};
+use sql_rows::Span;
+use sql_transactions::{Check, Direction};
 
 use super::scan::Reader;
 use crate::context::Context;

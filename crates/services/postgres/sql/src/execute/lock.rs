@@ -15,9 +15,9 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use sql_transactions::{LockMode, LockName, Patience};
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
-use transactions::{LockMode, LockName, Patience};
 
 use super::locked_rows::LockedRows;
 use super::{Cursor, Demand, open_for};

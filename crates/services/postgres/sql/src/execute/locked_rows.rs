@@ -15,12 +15,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rows::Span;
+use sql_rows::Span;
+use sql_transactions::Check;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{is_integer, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::key_encoding::encode;
-use transactions::Check;
 
 use super::stored_row;
 use crate::catalog::{ConstraintKind, Index, Relation, storage_prefix};

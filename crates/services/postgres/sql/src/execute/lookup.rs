@@ -10,9 +10,9 @@
 
 use std::sync::Arc;
 
+use sql_transactions::Savepoint;
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
-use transactions::Savepoint;
 
 use super::evaluate::with_outer;
 use super::row_map::{Alternative, RowMap};

@@ -1,9 +1,9 @@
 //! MERGE. All rows are found before the first one is written.
 
 use bytes::Bytes;
+use sql_transactions::{KeySet, Phase};
 use sql_types::error::{Error, state};
 use sql_types::value::datum::Datum;
-use transactions::{KeySet, Phase};
 
 use super::writes::{Written, assign, set_columns};
 use super::{RowSpool, evaluate_all, is_true, open as open_node};
@@ -28,7 +28,7 @@ pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
         rows.add(row, context)?;
     }
     drop(source);
-    context.lock_changed(changed, transactions::LockMode::Exclusive)?;
+    context.lock_changed(changed, sql_transactions::LockMode::Exclusive)?;
     for (number, row) in rows.into_items().enumerate() {
         let row = row?;
         context.burn(4)?;

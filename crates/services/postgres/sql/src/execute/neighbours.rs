@@ -3,11 +3,11 @@
 //! A get costs as much as eight scanned rows. Keys that end in an integer show whether rows are
 //! close. For other keys, a small trial scan finds out: the next one is larger if it succeeds, and
 //! comes later if it fails. Rows are still taken by gets, so results, their order, fuel and the
-//! reads that a commit checks are the same either way (`transactions::ReadAhead`).
+//! reads that a commit checks are the same either way (`sql_transactions::ReadAhead`).
 
 use mutants::Threshold;
-use rows::Span;
-use transactions::ReadAhead;
+use sql_rows::Span;
+use sql_transactions::ReadAhead;
 
 use super::row_key;
 use crate::catalog::Relation;

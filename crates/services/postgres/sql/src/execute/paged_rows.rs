@@ -8,10 +8,10 @@ use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
 use mutants::Threshold;
+use sql_transactions::spill::{BlockFile, SpillError};
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::{decode_exact_first, encode_exact};
 use sql_types::work::footprint;
-use transactions::spill::{BlockFile, SpillError};
 
 use crate::context::Context;
 use crate::outcome::Result;

@@ -6,10 +6,10 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use mutants::Threshold;
+use sql_transactions::spill::{Records, Spool};
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::{decode_exact, encode_exact};
 use sql_types::work::footprint;
-use transactions::spill::{Records, Spool};
 
 use super::{Cursor, RowQueue};
 use crate::context::Context;

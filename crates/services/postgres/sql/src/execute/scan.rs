@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
-use rows::{PackedRows, Span};
+use sql_rows::{PackedRows, Span};
+use sql_transactions::{Check, Direction, Pieces};
 use sql_types::error::{Error, state};
 use sql_types::value::composite::name_fields;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::{decode_columns, decode_row};
-use transactions::{Check, Direction, Pieces};
 
 use super::intersection::{self, Intersection, Method, is_element};
 use super::neighbours::Neighbours;

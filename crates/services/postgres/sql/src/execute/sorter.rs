@@ -9,11 +9,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use mutants::Threshold;
+use sql_transactions::spill::{BLOCK_BYTES, Records, Spool};
+use sql_transactions::{Phase, Progress};
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::{decode_exact, encode_exact};
 use sql_types::work::footprint;
-use transactions::spill::{BLOCK_BYTES, Records, Spool};
-use transactions::{Phase, Progress};
 
 use super::Cursor;
 use super::sort::{burn_for, order_of_values};

@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 
-use rows::Span;
+use sql_rows::Span;
 use sql_types::matcher::beginning_of_matches;
 use sql_types::value::cast::{Strictness, cast};
 use sql_types::value::data_type::{DataType, category, is_integer, oid};
@@ -22,7 +22,7 @@ use crate::outcome::Result;
 use crate::plan::{Access, Comparison, ElementSearch, KeyBound, KeyPart, KeyRange, Pattern};
 use crate::planner::unless_refused;
 
-/// How the keys of [`transactions::Pieces`] go on behind their storage. No row's key does.
+/// How the keys of [`sql_transactions::Pieces`] go on behind their storage. No row's key does.
 const PIECES: [u8; 8] = [0xff; 8];
 
 pub(crate) struct Spans {

@@ -7,10 +7,10 @@
 
 use bytes::Bytes;
 use mutants::Threshold;
+use sql_transactions::{Check, KeySet, LockMode, Phase};
 use sql_types::error::state;
 use sql_types::value::datum::Datum;
 use sql_types::work::footprint;
-use transactions::{Check, KeySet, LockMode, Phase};
 
 use super::{Row, RowSpool, evaluate, evaluate_all, is_true, merge, open as open_node, stored_row};
 use crate::catalog::TriggerEvent;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use transactions::Direction;
+use sql_transactions::Direction;
 
 use crate::execute::Measure;
 use crate::plan::{

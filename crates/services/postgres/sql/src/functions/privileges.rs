@@ -223,7 +223,7 @@ fn on_column(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
 
 fn on_database(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
     let (role, arguments) = subject(context, arguments, 2)?;
-    let databases = Databases::load(context.transaction()?, transactions::Check::Never)?;
+    let databases = Databases::load(context.transaction()?, sql_transactions::Check::Never)?;
     let name = match arguments[0].as_int() {
         Some(number) => databases.all().find(|(oid, _)| i64::from(*oid) == number).unzip().1,
         None => Some(arguments[0].as_text()),

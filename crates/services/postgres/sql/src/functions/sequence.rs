@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use sql_transactions::Check;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::oid::*;
 use sql_types::value::datum::{Datum, Record};
-use transactions::Check;
 
 use super::{Function, function};
 use crate::access::Privileges;

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
+use sql_transactions::Direction;
 use sql_types::value::datum::Datum;
-use transactions::Direction;
 
 use super::{Comparison, Covering, Expr, SortKey};
 use crate::catalog::Relation;

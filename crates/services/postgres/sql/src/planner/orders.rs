@@ -2,8 +2,8 @@
 //!
 //! Keys that equalities fix do not count. Entries with equal keys follow the primary key.
 
+use sql_transactions::Direction;
 use sql_types::value::key_encoding::keeps_order;
-use transactions::Direction;
 
 use super::rewrites::rejects_null;
 use crate::catalog::Relation;

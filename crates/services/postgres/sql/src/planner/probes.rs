@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use rows::Span;
+use sql_rows::Span;
+use sql_transactions::{Check, Direction, Pieces, Row};
 use sql_types::error::{Error, state};
 use sql_types::value::datum::{self, Datum};
 use sql_types::value::key_encoding;
-use transactions::{Check, Direction, Pieces, Row};
 
 use super::Planner;
 use super::costs::{UNKNOWN_ELEMENTS, UNKNOWN_ROWS};

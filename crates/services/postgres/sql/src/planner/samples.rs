@@ -6,9 +6,9 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use rows::Span;
+use sql_rows::Span;
+use sql_transactions::{Direction, Pieces};
 use sql_types::value::datum::Row;
-use transactions::{Direction, Pieces};
 
 use super::Planner;
 use super::costs::selectivity_of_all;
@@ -64,7 +64,7 @@ impl Planner<'_> {
         Ok(self.statistics.samples.entry(table.storage).or_insert(rows.into()).clone())
     }
 
-    fn spread_rows(&mut self, storage: u32) -> Result<Vec<transactions::Row>> {
+    fn spread_rows(&mut self, storage: u32) -> Result<Vec<sql_transactions::Row>> {
         let all = Span::prefix(&storage_prefix(storage));
         if self.row_bytes_in(storage)? > SAMPLED_ROW_BYTES {
             return Ok(Vec::new());
@@ -77,7 +77,7 @@ impl Planner<'_> {
             ends.extend(self.read(&all, direction, 1)?.into_iter().flatten());
         }
         let [(first, _), (last, _)] = &ends[..] else { return Ok(Vec::new()) };
-        let mut rows: Vec<transactions::Row> = Vec::new();
+        let mut rows: Vec<sql_transactions::Row> = Vec::new();
         for place in 0..PLACES {
             // Where keys are sparse, several places lie before the same rows.
             let behind = rows.last().map(|(key, _)| Span::key(key).end);

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use rows::Timestamp;
-use transactions::Transaction;
+use sql_rows::Timestamp;
+use sql_transactions::Transaction;
 
 use crate::access::DirectoryCache;
 use crate::catalog::{Catalog, Root, root_key};

@@ -3,9 +3,9 @@
 //! A large transaction takes two steps. Its bulk is staged first, which may take minutes. Only then
 //! does it look at the catalog again, so it relies on the catalog's root for a moment only.
 
-use rows::Commit;
+use sql_rows::Commit;
+use sql_transactions::Phase;
 use sql_types::error::state;
-use transactions::Phase;
 
 use super::Session;
 use super::transaction_block::End;

@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
+use sql_transactions::{Check, RowView, Transaction};
 use sql_types::error::{Error, state};
-use transactions::{Check, RowView, Transaction};
 
 use super::Session;
 use crate::catalog::{Sequence, databases, load_sequence};
@@ -52,7 +52,7 @@ enum Change {
 
 /// What an errand has come to.
 enum Work {
-    Commit(rows::Commit),
+    Commit(sql_rows::Commit),
     Seen(SequenceState),
     Nothing,
 }

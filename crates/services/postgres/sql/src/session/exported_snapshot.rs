@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use rows::Timestamp;
+use sql_rows::Timestamp;
+use sql_transactions::RowView;
 use sql_types::error::{Error, state};
-use transactions::RowView;
 
 use super::Session;
 use crate::context::{Context, Isolation};

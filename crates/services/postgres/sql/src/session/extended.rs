@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_transactions::RowView;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::{binary_form, text_form};
-use transactions::RowView;
 
 use super::formats::Formats;
 use super::portal::Portal;

@@ -4,10 +4,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use rows::{Reader, Span};
+use sql_rows::{Reader, Span};
+use sql_transactions::{Check, RowView, Transaction};
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::oid;
-use transactions::{Check, RowView, Transaction};
 
 use super::Unread;
 use crate::catalog::databases::{Databases, unused_numbers};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sql_transactions::spill::TempSpace;
 use sql_types::value::datum::Row;
-use transactions::spill::TempSpace;
 
 use super::Queue;
 use super::event::Event;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use sql_transactions::Check;
 use sql_types::value::datum::{Datum, Row};
-use transactions::Check;
 
 use super::{Change, Queue, TableWriter};
 use crate::catalog::{Catalog, Relation, TriggerEvent};

@@ -5,9 +5,9 @@
 //! all nodes pass the index by until REINDEX. So nodes with different versions can work together.
 
 use bytes::Bytes;
+use sql_transactions::Check;
 use sql_types::collation::VERSION;
 use sql_types::error::{Error, state};
-use transactions::Check;
 
 use crate::catalog::{Index, storage_prefix};
 use crate::context::Context;

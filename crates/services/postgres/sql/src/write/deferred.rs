@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use sql_transactions::spill::TempSpace;
 use sql_types::error::state;
-use transactions::spill::TempSpace;
 
 use super::after::TransitionTables;
 use super::event::{Event, Subject};

@@ -5,12 +5,12 @@
 //! its own, because the rows lie in its order. An inverted index has one for each element.
 
 use bytes::Bytes;
+use sql_transactions::Check;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::key_encoding::{self, is_same};
 use sql_types::value::text_form::to_text;
-use transactions::Check;
 
 use super::{Change, TableWriter, evaluate_stored};
 use crate::bind::{Dependence, bind_over};

@@ -1,6 +1,6 @@
 //! Event: a check or trigger that waits for the end of its statement or transaction.
 
-use transactions::Check;
+use sql_transactions::Check;
 
 use super::after::TransitionTables;
 use super::key_checks::KeyCheck;

@@ -6,13 +6,13 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_transactions::{Check, KeySet, LockMode};
 use sql_types::error::{Error, state};
 use sql_types::value::cast::{Strictness, cast};
 use sql_types::value::data_type::is_integer;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::key_encoding::encode;
 use sql_types::value::text_form::to_text;
-use transactions::{Check, KeySet, LockMode};
 
 use super::event::{Event, Subject};
 use super::keys::is_witnessed;
@@ -326,7 +326,7 @@ fn is_there(
     let entry = Bytes::from(entry);
     if matches!(check.kind, CheckKind::Refers) && !context.transaction()?.writes(&entry) {
         let place = match index.primary {
-            true => Some(entry.slice(rows::limits::STORAGE_BYTES..)),
+            true => Some(entry.slice(sql_rows::limits::STORAGE_BYTES..)),
             false => context.get(&entry, Check::Never)?,
         };
         if let Some(place) = place {

@@ -11,13 +11,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mutants::Threshold;
-use rows::Span;
-use rows::limits::STORAGE_BYTES;
+use sql_rows::Span;
+use sql_rows::limits::STORAGE_BYTES;
+use sql_transactions::{Check, Direction};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::key_encoding::{encode, keeps_order};
 use sql_types::value::range;
-use transactions::{Check, Direction};
 
 use super::entries::{IndexWriter, violation};
 use super::event::Event;
@@ -219,7 +219,7 @@ impl KeyCheck {
         check: Check,
         context: &mut Context,
     ) -> Result<Option<Member>> {
-        let among = |entries: &[transactions::Row], context: &mut Context| -> Result<_> {
+        let among = |entries: &[sql_transactions::Row], context: &mut Context| -> Result<_> {
             for (_, place) in entries.iter().filter(|(entry, _)| *entry != self.entry) {
                 let other = self.key.member(table, place, check, context)?;
                 if self.key.comparison.conflicts(values, &other.values, context)? {
@@ -233,7 +233,7 @@ impl KeyCheck {
             // Writers wait for each other, and so get the constraint's own error.
             let gap = before.as_ref().map_or(&self.group, |(entry, _)| entry);
             context.lock(
-                &transactions::LockName::GapBehind(gap).key(),
+                &sql_transactions::LockName::GapBehind(gap).key(),
                 Strength::Exclusive,
                 true,
             )?;
@@ -258,7 +258,7 @@ impl KeyCheck {
         direction: Direction,
         check: Check,
         context: &mut Context,
-    ) -> Result<Option<transactions::Row>> {
+    ) -> Result<Option<sql_transactions::Row>> {
         if self.key.comparison.range.is_none() {
             return Ok(None);
         }

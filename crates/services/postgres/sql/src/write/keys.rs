@@ -13,9 +13,9 @@
 //! | nothing       | does not exist, or is older than the storage: `lacks_witnesses` |
 
 use bytes::Bytes;
-use rows::limits::STORAGE_BYTES;
+use sql_rows::limits::STORAGE_BYTES;
+use sql_transactions::Check;
 use sql_types::value::datum::Datum;
-use transactions::Check;
 
 use super::TableWriter;
 use crate::catalog::{Index, Relation, storage_prefix};

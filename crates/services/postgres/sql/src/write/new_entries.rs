@@ -4,9 +4,9 @@
 //! neighbours in the sorted entries.
 
 use bytes::Bytes;
-use rows::limits::STORAGE_BYTES;
+use sql_rows::limits::STORAGE_BYTES;
+use sql_transactions::{Check, Phase, Row, RowSorter};
 use sql_types::value::datum::Datum;
-use transactions::{Check, Phase, Row, RowSorter};
 
 use super::TableWriter;
 use crate::context::Context;

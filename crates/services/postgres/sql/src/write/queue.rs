@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
 use mutants::Threshold;
+use sql_transactions::spill::{Records, SpillError, Spool, TempSpace};
 use sql_types::value::datum::Row;
 use sql_types::value::row_encoding::{decode_exact, encode_exact};
 use sql_types::work::footprint;
-use transactions::spill::{Records, SpillError, Spool, TempSpace};
 
 use crate::context::Context;
 use crate::limits::QUEUED_BYTES;

@@ -4,9 +4,9 @@
 //! conditions can call functions that write: none runs while a row lacks entries.
 
 use bytes::Bytes;
+use sql_transactions::Phase;
 use sql_types::error::state;
 use sql_types::value::datum::Row;
-use transactions::Phase;
 
 use super::{Queue, Queued, TableWriter};
 use crate::catalog::TriggerEvent;

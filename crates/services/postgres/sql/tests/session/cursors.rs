@@ -230,7 +230,7 @@ fn a_cursor_whose_snapshot_is_held_reads_nothing_ahead() {
 
 fn without_holds() -> MemoryHost {
     let host = MemoryHost::default();
-    host.set_feature_level(rows::limits::STAGES_LEVEL - 1);
+    host.set_feature_level(sql_rows::limits::STAGES_LEVEL - 1);
     host
 }
 

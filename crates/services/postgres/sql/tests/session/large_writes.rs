@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{ShrunkThresholds, Threshold};
 use sql::{Need, Outcome, Request, Step};
-use transactions::spill::{MemoryScratch, Purpose, Scratch, ScratchFile, SpillError};
+use sql_transactions::spill::{MemoryScratch, Purpose, Scratch, ScratchFile, SpillError};
 
 use crate::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};

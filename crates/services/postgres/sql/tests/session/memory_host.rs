@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use rows::{Commit, Read, RowCount, Span, Timestamp};
 use sql::{
     Activity, Attempt, DataRow, Error, GivenLocks, Guard, Interrupt, LockAnswer, LockRequest,
     Locks, Login, Need, Outcome, Outside, Owner, Request, Session, StatementCost, Step, Strength,
     WorkflowStart, state,
 };
-use transactions::{
+use sql_rows::{Commit, Read, RowCount, Span, Timestamp};
+use sql_transactions::{
     Bulk, Direction, FreedLocks, GivenEnd, LockAsk, LockKeeper, LockMode, LockName, LockTable,
     Patience, Row, RowView, Scope, Unready, Wakes, WantedLock, guard_key,
 };
@@ -44,12 +44,14 @@ fn with_bulk(mut commit: Commit, bulk: Option<Bulk>) -> Commit {
     let Some(Bulk { keys, ranges }) = bulk else { return commit };
     commit.reads.extend(ranges);
     for staged in keys.within(&Span { start: Bytes::new(), end: vec![0xff; 5].into() }) {
-        let rows::StagedKey { key, since, intent } = staged.unwrap();
+        let sql_rows::StagedKey { key, since, intent } = staged.unwrap();
         commit.reads.extend(since.map(|since| Read { span: Span::key(&key), since }));
         match intent {
-            rows::Intent::Put(value) => commit.writes.push(rows::Write { key, value: Some(value) }),
-            rows::Intent::Delete => commit.writes.push(rows::Write { key, value: None }),
-            rows::Intent::Rely => {}
+            sql_rows::Intent::Put(value) => {
+                commit.writes.push(sql_rows::Write { key, value: Some(value) })
+            }
+            sql_rows::Intent::Delete => commit.writes.push(sql_rows::Write { key, value: None }),
+            sql_rows::Intent::Rely => {}
         }
     }
     commit
@@ -84,7 +86,7 @@ impl Store {
         for write in commit.writes {
             let is_there = self.rows.get(&write.key).and_then(|versions| versions.last());
             let is_absent = is_there.is_none_or(|(_, value)| value.is_none());
-            if is_absent && write.value.is_none() && !rows::is_shared(&write.key) {
+            if is_absent && write.value.is_none() && !sql_rows::is_shared(&write.key) {
                 continue;
             }
             self.rows.entry(write.key).or_default().push((now, write.value));
@@ -139,7 +141,7 @@ impl RowView for View {
     fn shared_since(&self) -> Option<Timestamp> {
         let store = self.store.lock().unwrap();
         let shared = store.rows.iter().take_while(|(key, _)| !is_of_table(key));
-        let shared = shared.filter(|(key, _)| rows::is_shared(key));
+        let shared = shared.filter(|(key, _)| sql_rows::is_shared(key));
         let changes = shared.flat_map(|(_, versions)| versions).map(|(written, _)| *written);
         changes.filter(|written| *written <= self.at).max()
     }
@@ -238,9 +240,9 @@ impl Locks for SharedLocks {
     fn lock(&self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
         let exclusive = strength == Strength::Exclusive;
         match self.table.lock().unwrap().lock(owner.0, key, exclusive, waits) {
-            transactions::Attempt::Taken => Attempt::Taken,
-            transactions::Attempt::Held => Attempt::Held,
-            transactions::Attempt::Deadlock => Attempt::Deadlock,
+            sql_transactions::Attempt::Taken => Attempt::Taken,
+            sql_transactions::Attempt::Held => Attempt::Held,
+            sql_transactions::Attempt::Deadlock => Attempt::Deadlock,
         }
     }
 
@@ -411,7 +413,7 @@ impl MemoryHost {
 
     /// Whether a commit had something that members below feature level 4 cannot read.
     pub(crate) fn needs_level_4(&self) -> bool {
-        let mark = rows::limits::LEVEL_4_STORAGE.to_be_bytes();
+        let mark = sql_rows::limits::LEVEL_4_STORAGE.to_be_bytes();
         self.locks.store.lock().unwrap().rows.contains_key(&mark[..])
     }
 

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use mutants::{ShrunkThresholds, Threshold};
 use sql::Interrupt;
-use transactions::Phase;
-use transactions::spill::{Purpose, Scratch, ScratchFile, SpillError};
+use sql_transactions::Phase;
+use sql_transactions::spill::{Purpose, Scratch, ScratchFile, SpillError};
 
 use crate::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};

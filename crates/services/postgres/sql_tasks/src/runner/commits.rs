@@ -12,14 +12,14 @@ use crate::limits::{DEADLOCK_LOOKS, DEADLOCK_PAUSE, LOCK_WAIT, REFUSALS_UNSHARED
 use crate::table_answers;
 use bytes::Bytes;
 use clocks::WallTime;
-use rows::{Commit, Span, Timestamp};
 use sql::{CommitKind, Error, Outcome, Session, state};
+use sql_rows::{Commit, Span, Timestamp};
+use sql_transactions::{LockMode, Patience, WantedLock};
 use std::sync::Arc;
 use table_tasks::{
     Attempts, Blocked, Blocker, LockEnding, LockWish, Obstacle, Staging, is_notification,
 };
 use tasks::SharedHost;
-use transactions::{LockMode, Patience, WantedLock};
 
 pub(super) struct Commits {
     /// Of the request that is being answered, or of a transaction that has locked tables.

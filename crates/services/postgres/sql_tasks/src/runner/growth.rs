@@ -9,11 +9,11 @@ use super::waits::Limits;
 use crate::client::Client;
 use crate::limits::{BOOKKEEPING_BYTES, BOOKKEEPING_ROWS};
 use bytes::Bytes;
-use rows::limits::FIXED_STORAGES;
-use rows::{Commit, Intent, Span, StagedKey, Write};
 use sql::{Outcome, Session};
+use sql_rows::limits::FIXED_STORAGES;
+use sql_rows::{Commit, Intent, Span, StagedKey, Write};
+use sql_transactions::{Bulk, RowView};
 use std::sync::Arc;
-use transactions::{Bulk, RowView};
 
 impl SessionRunner {
     pub(super) async fn check_commit_growth(

@@ -9,11 +9,11 @@ use super::waits::Limits;
 use crate::client::{Client, Right};
 use crate::limits::{DEADLOCK_LOOKS, DEADLOCK_PAUSE};
 use crate::table_answers;
-use rows::Commit;
 use sql::{Error, Outcome, Session, state};
+use sql_rows::Commit;
+use sql_transactions::Bulk;
 use table_tasks::{Blocker, Ending, Obstacle, Refused, Staging, Unstaged};
 use tasks::limits::CLUSTER_TIMEOUT;
-use transactions::Bulk;
 
 impl SessionRunner {
     pub(super) async fn stage(

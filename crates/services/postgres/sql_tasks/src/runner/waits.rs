@@ -9,6 +9,7 @@ use sql::{
     Error, GivenLocks, Guard, Interrupt, Interrupter, LockAnswer, LockRequest, Session, SqlState,
     Timeout,
 };
+use sql_transactions::{Patience, guard_key};
 use std::pin::pin;
 use std::time::Duration;
 use table_tasks::limits::LOCK_CALL;
@@ -16,7 +17,6 @@ use table_tasks::{LockEnding, LockWish};
 use tasks::Host;
 use tasks::join::first_of;
 use tokio::sync::oneshot;
-use transactions::{Patience, guard_key};
 
 const NO_LEADER: SqlState = SqlState("53000");
 

@@ -32,7 +32,7 @@ impl LoneMember {
         let engine = Arc::new(MeteredEngine::default());
         let lone = LoneMember { engine, machines: Mutex::default(), random: AtomicU64::new(1) };
         lone.open(GroupId::CONSISTENT_CORE, cluster::kind());
-        lone.open(ROWS, rows::kind());
+        lone.open(ROWS, sql_rows::kind());
         let founder = cluster::Member {
             id: MEMBER,
             name: "n1".to_owned(),

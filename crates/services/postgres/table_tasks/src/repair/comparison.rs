@@ -11,11 +11,11 @@ use crate::silent_groups::COMMITS_UNHEARD_MAX;
 use bytes::Bytes;
 use clocks::GroupId;
 use mutants::{Bug, planted};
-use rows::{LostTail, Place, Reader, ShardTable, Span, Timestamp};
+use sql_rows::{LostTail, Place, Reader, ShardTable, Span, Timestamp};
+use sql_transactions::{Route, Routes};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use store::StoreFailure;
-use transactions::{Route, Routes};
 
 /// More than the lost end of a log has added to a clock, with its leaps over silent groups.
 const TIMESTAMPS_SKIPPED: u64 = COMMITS_UNHEARD_MAX << 8;
@@ -118,7 +118,7 @@ fn tails(groups: &[(GroupId, Reader)], pieces: &[Piece]) -> Result<Vec<LostTail>
         own.all(|(_, reader)| reader.horizon() > Timestamp(0))
     };
     let (mut tails, unused): (Vec<_>, Vec<_>) =
-        rows::lost_tails(groups)?.into_iter().partition(has_begun);
+        sql_rows::lost_tails(groups)?.into_iter().partition(has_begun);
     // A revived group may have forgotten that it has sent rows.
     let forgotten = tails.iter().map(|tail| tail.complete_until).min();
     let mut held = Vec::new();

@@ -3,7 +3,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
-use rows::{Span, Timestamp};
+use sql_rows::{Span, Timestamp};
 use std::collections::BTreeMap;
 use store::DecodeError;
 use store::codec::{get_bytes, get_flags, get_u32, get_u64, get_u128, put_bytes, put_count};

@@ -5,8 +5,8 @@ use super::{Repair, RepairError, Repaired, open};
 use crate::stage_care::fold_all;
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::limits::{FIXED_STORAGES, SEQUENCE_STORAGE, STAGED_BYTES, STAGED_KEYS};
-use rows::{
+use sql_rows::limits::{FIXED_STORAGES, SEQUENCE_STORAGE, STAGED_BYTES, STAGED_KEYS};
+use sql_rows::{
     ChangeList, Place, Reader, RepairCommand, RepairStep, Rollback, Span, Timestamp, Write,
     is_shared,
 };

@@ -4,13 +4,13 @@ use crate::client::{Client, addition, row, storage};
 use crate::cluster::{Cluster, FIRST, SECOND};
 use bytes::Bytes;
 use clocks::{GroupId, NodeId};
-use rows::limits::MOVES_LEVEL;
+use sql_rows::limits::MOVES_LEVEL;
+use sql_transactions::{Route, RowView};
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 use table_tasks::{Ending, Families, SpreadLimits, leader_tasks};
-use transactions::{Route, RowView};
 
 const APART: Families = |_| Some([20, 30, 40].map(|storage| [storage].into()).to_vec());
 const RELATED: Families = |_| Some(vec![[20, 30].into(), [40].into()]);
@@ -162,7 +162,7 @@ fn two_halves(rows: &[Bytes]) -> Cluster {
     let mut cluster = Cluster::new(6);
     write(&mut cluster, rows, VALUE);
     for number in 0..6 {
-        let found = cluster::Command::FoundGroup { kind: rows::CODE, wanted: 6, since: 3 };
+        let found = cluster::Command::FoundGroup { kind: sql_rows::CODE, wanted: 6, since: 3 };
         cluster.enter(GroupId::CONSISTENT_CORE, found);
         let placement = (1..=3).map(|at| NodeId(u64::from(number % 2 * 3 + at))).collect();
         let place = cluster::Command::PlaceGroup { id: GroupId(FIRST.0 + number), placement };
@@ -237,16 +237,16 @@ fn large_tables_stay_if_all_members_keep_all_groups() {
 
 #[test]
 fn nothing_moves_while_a_snapshot_is_held() {
-    let mut cluster = Cluster::of_level(3, rows::limits::STAGES_LEVEL);
+    let mut cluster = Cluster::of_level(3, sql_rows::limits::STAGES_LEVEL);
     let rows = storages();
     for row in &rows {
         begin_adding(&mut cluster, vec![vec![row.clone()]], SECOND / 100);
     }
     begin_balancing(&mut cluster, APART, BUSY);
     cluster.pass(SECOND / 2);
-    for (at, expected) in [(Some(rows::Timestamp(1)), 1), (None, 2)] {
+    for (at, expected) in [(Some(sql_rows::Timestamp(1)), 1), (None, 2)] {
         let member = NodeId(2);
-        cluster.enter(FIRST, rows::Command::Hold { member, at, frees_space: false });
+        cluster.enter(FIRST, sql_rows::Command::Hold { member, at, frees_space: false });
         cluster.pass(5 * SECOND);
         assert_eq!(BTreeSet::from_iter(places(&mut cluster, &rows)).len(), expected);
     }

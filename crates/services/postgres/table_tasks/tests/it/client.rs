@@ -4,11 +4,11 @@
 //! changed together are equal at every moment.
 
 use bytes::Bytes;
-use rows::{Commit, Read, Span, Timestamp, Write};
+use sql_rows::{Commit, Read, Span, Timestamp, Write};
+use sql_transactions::{RowView, Unready};
 use std::sync::{Arc, PoisonError};
 use table_tasks::{Attempts, Ending, MetObstacle, Obstacle, SnapshotView, Tables};
 use tasks::SharedHost;
-use transactions::{RowView, Unready};
 
 use crate::cluster::Cluster;
 

@@ -37,7 +37,7 @@ const FOLLOW: Duration = Duration::from_millis(3);
 /// How often a request is sent again to a group that does not answer.
 const REPEAT: Duration = Duration::from_millis(50);
 const JOB: Duration = Duration::from_micros(100);
-const LEVEL: u32 = rows::limits::MOVES_LEVEL;
+const LEVEL: u32 = sql_rows::limits::MOVES_LEVEL;
 const SESSION: SessionId = SessionId { member: NodeId(1), incarnation: 1 };
 /// No task has to wait for longer.
 const RUN_MAX: Duration = Duration::from_secs(600);
@@ -144,7 +144,7 @@ fn poll<F: Future + ?Sized>(future: Pin<&mut F>, ready: &Arc<Ready>) -> Poll<F::
 
 fn kind_of(code: u8) -> Kind {
     match code {
-        rows::CODE => rows::kind(),
+        sql_rows::CODE => sql_rows::kind(),
         topics::CODE => topics::kind(),
         code => panic!("no test uses groups of kind {code}"),
     }
@@ -490,11 +490,11 @@ impl Cluster {
     }
 
     /// The commands that groups of rows were sent so far.
-    pub(crate) fn written(&self) -> Vec<(GroupId, rows::Command)> {
+    pub(crate) fn written(&self) -> Vec<(GroupId, sql_rows::Command)> {
         let state = self.state();
         let written = state.written.iter();
         written
-            .filter_map(|(group, sent)| Some((*group, sent.of::<rows::Command>()?.clone())))
+            .filter_map(|(group, sent)| Some((*group, sent.of::<sql_rows::Command>()?.clone())))
             .collect()
     }
 
@@ -504,8 +504,8 @@ impl Cluster {
         self.host(0).engine()
     }
 
-    pub(crate) fn reader(&mut self, group: GroupId) -> rows::Reader {
-        rows::Reader::open(&self.engine(group), group).expect("the state is readable")
+    pub(crate) fn reader(&mut self, group: GroupId) -> sql_rows::Reader {
+        sql_rows::Reader::open(&self.engine(group), group).expect("the state is readable")
     }
 
     /// From now on, the member believes that it leads all groups. The first one does from the
@@ -730,7 +730,7 @@ impl Cluster {
     /// Founds a group of rows for each of these storages but the first, and moves it there.
     pub(crate) fn spread(&mut self, storages: &[u32]) {
         let client = Client::of(self, 0);
-        let (kind, since) = (rows::CODE, LEVEL);
+        let (kind, since) = (sql_rows::CODE, LEVEL);
         for (number, storage) in storages.iter().enumerate().skip(1) {
             let wanted = number as u32 + 1;
             let found = cluster::Command::FoundGroup { kind, wanted, since };

@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, FIRST, Fate, SECOND, STORAGES, three_groups};
 use bytes::Bytes;
 use clocks::GroupId;
 use replica::{Ask, RequestError};
-use rows::{Command, Commit, Read, Write};
+use sql_rows::{Command, Commit, Read, Write};
 use std::sync::Arc;
 use store::{Proposable, Refusal};
 use table_tasks::limits::TRANSACTION_BYTES_MAX;

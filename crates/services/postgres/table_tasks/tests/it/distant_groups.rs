@@ -5,10 +5,10 @@ use crate::cluster::{Cluster, FIRST, Fate, SECOND, three_groups};
 use crate::commits::is_decision;
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::Timestamp;
+use sql_rows::Timestamp;
+use sql_transactions::{RowView, Unready};
 use std::time::Duration;
 use table_tasks::{Obstacle, leader_tasks};
-use transactions::{RowView, Unready};
 
 const SOON: Duration = Duration::from_millis(50);
 

@@ -61,7 +61,7 @@ async fn commit(client: &Client, number: u64, is_outdated: bool) {
     let put = Effect::Put { key: key(number), value: key(number) };
     for (place, effect) in (0..).zip([send, put]) {
         let (key, value) = effect.row(number, place);
-        commit.writes.push(rows::Write { key, value: Some(value) });
+        commit.writes.push(sql_rows::Write { key, value: Some(value) });
     }
     commit.writes.sort_by(|one, other| one.key.cmp(&other.key));
     let ending = client.commit(commit).await;

@@ -3,8 +3,8 @@
 use crate::client::Client;
 use crate::cluster::{Cluster, FIRST, SECOND, three_groups};
 use clocks::GroupId;
-use rows::limits::STAGES_LEVEL;
-use rows::{Command, Timestamp};
+use sql_rows::limits::STAGES_LEVEL;
+use sql_rows::{Command, Timestamp};
 use std::sync::Arc;
 use table_tasks::{HoldLimits, MetObstacle, SnapshotUse, Tables};
 
@@ -89,7 +89,7 @@ fn on_a_short_disk_only_the_snapshot_of_a_delete_is_renewed() {
     used.set_frees_space(true);
     for _ in 0..3 {
         let so_far = logged(&cluster);
-        cluster.pass(rows::limits::SHORT_RETENTION / 2);
+        cluster.pass(sql_rows::limits::SHORT_RETENTION / 2);
         assert!(logged(&cluster) > so_far);
         assert_eq!(holds(&mut cluster), [Some(at); 3]);
     }

@@ -4,13 +4,13 @@ use crate::client::{Client, row};
 use crate::cluster::{Cluster, SECOND};
 use bytes::Bytes;
 use clocks::Term;
-use rows::Timestamp;
+use sql_rows::Timestamp;
+use sql_transactions::{
+    Grant, LockMode, Patience, Recall, RowView, SessionLock, WantedLock, guard_key,
+};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use table_tasks::{LockEnding, LockOwners, LockWish};
-use transactions::{
-    Grant, LockMode, Patience, Recall, RowView, SessionLock, WantedLock, guard_key,
-};
 
 const STORAGE: u32 = 20;
 /// No row has this key.

@@ -6,14 +6,14 @@ use crate::slot::Slot;
 use bytes::Bytes;
 use clocks::GroupId;
 use replica::Ask;
-use rows::Command;
-use rows::limits::MOVES_LEVEL;
+use sql_rows::Command;
+use sql_rows::limits::MOVES_LEVEL;
+use sql_transactions::Route;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 use store::Refusal;
 use table_tasks::{NotMoved, leader_tasks};
-use transactions::Route;
 
 const OTHER: GroupId = GroupId(FIRST.0 + 1);
 const MOVES: u32 = 30;

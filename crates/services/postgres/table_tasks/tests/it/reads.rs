@@ -4,10 +4,10 @@ use crate::client::{Client, addition, row};
 use crate::cluster::{Cluster, FIRST, Fate, SECOND, STORAGES, three_groups};
 use clocks::GroupId;
 use replica::Ask;
-use rows::Timestamp;
+use sql_rows::Timestamp;
+use sql_transactions::{RowView, Unready};
 use std::time::Duration;
 use table_tasks::Ending;
-use transactions::{RowView, Unready};
 
 const SECOND_GROUP: GroupId = GroupId(FIRST.0 + 1);
 const THIRD_GROUP: GroupId = GroupId(FIRST.0 + 2);

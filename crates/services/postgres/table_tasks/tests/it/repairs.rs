@@ -11,12 +11,12 @@ use crate::stages::{commit, staging_of, tiny};
 use bytes::Bytes;
 use clocks::GroupId;
 use mutants::{Assertions, Bug, plant};
-use rows::limits::{ABANDONED_STORAGES, REPAIR_LEVEL, STAGED_KEYS};
-use rows::{Command, RepairCommand};
+use sql_rows::limits::{ABANDONED_STORAGES, REPAIR_LEVEL, STAGED_KEYS};
+use sql_rows::{Command, RepairCommand};
+use sql_transactions::RowView;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use table_tasks::{Ending, Findings, MetObstacle, Repair, RepairOptions, TornTransactions};
-use transactions::RowView;
 
 /// The first three lie in one group each, and the others in the first group.
 const STORAGES: [u32; 5] = [20, 30, 40, 50, 60];
@@ -70,7 +70,7 @@ impl World {
         };
         world.add(&STORAGES);
         world.cluster.spread(&STORAGES[..3]);
-        let found = cluster::Command::FoundGroup { kind: rows::CODE, wanted: 4, since: 4 };
+        let found = cluster::Command::FoundGroup { kind: sql_rows::CODE, wanted: 4, since: 4 };
         world.cluster.enter(GroupId::CONSISTENT_CORE, found);
         world.add(&STORAGES);
         world
@@ -352,7 +352,7 @@ fn a_group_loses_nothing_if_all_its_rows_have_left_again() {
 #[test]
 fn a_lost_decision_is_noticed_after_all_rows_have_left_its_group() {
     let (mut world, fifth) = (World::new(0), GroupId(20));
-    let found = cluster::Command::FoundGroup { kind: rows::CODE, wanted: 5, since: 4 };
+    let found = cluster::Command::FoundGroup { kind: sql_rows::CODE, wanted: 5, since: 4 };
     world.cluster.enter(GroupId::CONSISTENT_CORE, found);
     world.cluster.pass(SECOND);
     let (client, entries) = (world.client(), world.cluster.entries(GROUPS[3]));

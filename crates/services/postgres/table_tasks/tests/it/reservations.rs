@@ -6,7 +6,7 @@ use crate::commits::command;
 use bytes::Bytes;
 use clocks::GroupId;
 use replica::Ask;
-use rows::{Command, ShardCommand};
+use sql_rows::{Command, ShardCommand};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -5,13 +5,13 @@ use crate::cluster::{Cluster, FIRST, SECOND, STORAGES, three_groups};
 use bytes::Bytes;
 use clocks::GroupId;
 use mutants::{ShrunkThresholds, Threshold};
-use rows::limits::{SHORT_RETENTION, STAGES_LEVEL, STAGES_MAX};
-use rows::{Command, Commit, Intent, StageCommand, StageEntry, Staged, StagedKey};
+use sql_rows::limits::{SHORT_RETENTION, STAGES_LEVEL, STAGES_MAX};
+use sql_rows::{Command, Commit, Intent, StageCommand, StageEntry, Staged, StagedKey};
+use sql_transactions::Bulk;
 use std::sync::Arc;
 use table_tasks::{
     Attempts, Blocker, Ending, Obstacle, SnapshotUse, Staging, Unstaged, leader_tasks,
 };
-use transactions::Bulk;
 
 const ROWS: u32 = 3;
 
@@ -29,7 +29,7 @@ fn cluster() -> (Cluster, Vec<Bytes>) {
 
 pub(crate) async fn staging_of(client: &Client, rows: &[Bytes]) -> Staging {
     let numbers = client.read(rows).await;
-    let staged = |write: rows::Write| {
+    let staged = |write: sql_rows::Write| {
         let intent = Intent::Put(write.value.expect("it adds"));
         StagedKey { key: write.key, since: Some(numbers.0), intent }
     };

@@ -4,11 +4,11 @@ use crate::client::{Client, addition, row, storage};
 use crate::cluster::{Cluster, Fate, SECOND, three_groups};
 use crate::commits::command;
 use bytes::Bytes;
-use rows::limits::RESERVATIONS_MAX;
-use rows::{Command, Span};
+use sql_rows::limits::RESERVATIONS_MAX;
+use sql_rows::{Command, Span};
+use sql_transactions::Route;
 use std::sync::Arc;
 use table_tasks::{Attempts, Ending};
-use transactions::Route;
 
 fn table_of(row: &Bytes) -> Span {
     Span::prefix(&row[..4])

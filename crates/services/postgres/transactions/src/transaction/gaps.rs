@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use rows::Span;
-use rows::limits::STORAGE_BYTES;
+use sql_rows::Span;
+use sql_rows::limits::STORAGE_BYTES;
 
 use crate::{Direction, RowView, Unready};
 

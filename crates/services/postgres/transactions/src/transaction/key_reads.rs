@@ -3,7 +3,7 @@
 //! They are numbered and spilled as writes are. The value of a record is the read's timestamp.
 
 use bytes::Bytes;
-use rows::{Read, Span, Timestamp};
+use sql_rows::{Read, Span, Timestamp};
 
 use super::block::Record;
 use super::numbering::Dead;

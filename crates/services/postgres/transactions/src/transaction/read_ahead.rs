@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Weak};
 
-use rows::Span;
+use sql_rows::Span;
 
 use super::Transaction;
 use crate::{Direction, Row, RowView};

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use rows::Span;
+use sql_rows::Span;
 
 use super::block::{Block, BlockBuilder, BlockHandle, OpenFile, Record};
 use super::filter::Filter;

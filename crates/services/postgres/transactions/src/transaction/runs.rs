@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
-use rows::Span;
+use sql_rows::Span;
 
 use super::block::{BlockCache, BlockHandle, OpenFile, Record};
 use super::merge::{Merge, OwnedSource, Source};

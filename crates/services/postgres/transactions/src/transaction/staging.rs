@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
-use rows::limits::{FIXED_STORAGES, STAGED_BYTES, STAGED_KEYS};
-use rows::{Intent, Read, Span, StagedKey, Timestamp};
+use sql_rows::limits::{FIXED_STORAGES, STAGED_BYTES, STAGED_KEYS};
+use sql_rows::{Intent, Read, Span, StagedKey, Timestamp};
 
 use super::Transaction;
 use super::block::Record;

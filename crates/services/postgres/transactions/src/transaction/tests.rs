@@ -1,7 +1,7 @@
 //! Tests of a transaction that stays in memory.
 
 use super::*;
-use rows::Write;
+use sql_rows::Write;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 

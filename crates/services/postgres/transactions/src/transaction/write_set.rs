@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use rows::{Span, Write};
+use sql_rows::{Span, Write};
 
 use super::block::Record;
 use super::merge::Merge;

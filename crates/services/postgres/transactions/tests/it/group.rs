@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, NodeId, Term};
-use rows::{Command, Outcome, Reader};
+use sql_rows::{Command, Outcome, Reader};
 use store::{
     Content, Engine, Envelope, FrameCommand, Proposable, SessionId, StateMachine, StoreLimits,
     ToApply,
@@ -34,7 +34,7 @@ pub(crate) struct Group {
 
 fn open(engine: &Arc<MeteredEngine>, group: GroupId) -> StateMachine {
     let engine = Arc::clone(engine);
-    let machine = StateMachine::open(engine, group, rows::kind(), StoreLimits::default());
+    let machine = StateMachine::open(engine, group, sql_rows::kind(), StoreLimits::default());
     machine.expect("the state is readable")
 }
 

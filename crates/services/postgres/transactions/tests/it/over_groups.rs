@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::{
+use sql_rows::{
     Command, Commit, Holder, Outcome, Place, Read, Shard, ShardTable, Span, Timestamp, Write,
 };
-use transactions::{Route, Routes, TwoPhaseCommit, Verdict};
+use sql_transactions::{Route, Routes, TwoPhaseCommit, Verdict};
 
 const FIRST: GroupId = GroupId(16);
 const SECOND: GroupId = GroupId(17);

@@ -18,12 +18,12 @@ use std::panic::catch_unwind;
 
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex};
-use rows::limits::MOVES_LEVEL;
-use rows::{
+use sql_rows::limits::MOVES_LEVEL;
+use sql_rows::{
     Command, Commit, Outcome, Place, Read, ReadError, Reader, ShardCommand, ShardTable, Span,
     Timestamp, Write,
 };
-use transactions::{Errand, Route, Routes, ShardMover};
+use sql_transactions::{Errand, Route, Routes, ShardMover};
 
 use crate::group::{Group, MEMBERS};
 

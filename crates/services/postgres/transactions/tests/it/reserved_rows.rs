@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::limits::RESERVATIONS_LEVEL;
-use rows::{Command, Commit, Outcome, Read, Span, Write};
-use transactions::{ReservedRows, Routes};
+use sql_rows::limits::RESERVATIONS_LEVEL;
+use sql_rows::{Command, Commit, Outcome, Read, Span, Write};
+use sql_transactions::{ReservedRows, Routes};
 
 use crate::group::Group;
 

@@ -13,16 +13,16 @@
 use crate::group::Group;
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::limits::MOVES_LEVEL;
-use rows::{Command, Holder, Outcome, Reader, RowCount, ShardCommand, Span, Timestamp};
+use sql_rows::limits::MOVES_LEVEL;
+use sql_rows::{Command, Holder, Outcome, Reader, RowCount, ShardCommand, Span, Timestamp};
+use sql_transactions::{
+    Check, Direction, Errand, LONG_ROWS_LEVEL, LockTable, Route, Routes, Row, RowView, Savepoint,
+    ShardMover, Transaction, TwoPhaseCommit, Unready, Verdict,
+};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Write;
 use std::sync::Arc;
-use transactions::{
-    Check, Direction, Errand, LONG_ROWS_LEVEL, LockTable, Route, Routes, Row, RowView, Savepoint,
-    ShardMover, Transaction, TwoPhaseCommit, Unready, Verdict,
-};
 
 type Answer = Result<String, Box<dyn Error>>;
 

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use clocks::GroupId;
-use rows::limits::MOVES_LEVEL;
-use rows::{
+use sql_rows::limits::MOVES_LEVEL;
+use sql_rows::{
     Command, Commit, Direction, Outcome, Read, Reader, ShardCommand, Span, Timestamp, Write,
 };
+use sql_transactions::{Errand, ShardMover};
 use store::Proposable;
-use transactions::{Errand, ShardMover};
 
 use crate::group::{Group, MEMBERS};
 

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use clocks::{GroupId, NodeId};
 use proptest::collection::vec;
 use proptest::prelude::*;
-use rows::Span;
-use std::collections::{BTreeMap, BTreeSet};
-use transactions::{
+use sql_rows::Span;
+use sql_transactions::{
     GroupSize, KeyRange, OUTBOX_STORAGES, SizeBalance, SizeStep, StepKind, detach, is_detached,
 };
+use std::collections::{BTreeMap, BTreeSet};
 
 const UNIT: u64 = 6_400;
 const ROW_BYTES: u64 = 100;

@@ -6,7 +6,7 @@ use crate::limits::{
     SETTINGS_FEATURE_LEVEL,
 };
 use bytes::Bytes;
-use leaderless::Scope;
+use crdt_leaderless::Scope;
 use std::fmt;
 
 pub(crate) const DATABASE: &str = "database-";

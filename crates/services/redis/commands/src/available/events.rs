@@ -7,7 +7,7 @@
 use crate::notifications::events::{self, Notices};
 use crate::notifications::messages::{Kind as MessageKind, Message};
 use bytes::Bytes;
-use merging::{ChangedKey, Kind};
+use crdt_merging::{ChangedKey, Kind};
 
 /// The messages for clients that keep copies of keys, and for those that hear of events.
 #[must_use]

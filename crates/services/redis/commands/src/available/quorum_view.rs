@@ -17,8 +17,8 @@ use crate::program::Call;
 use crate::value::key_name;
 use bytes::Bytes;
 use clocks::WallTime;
-use leaderless::{Dot, Vector};
-use merging::Merger;
+use crdt_leaderless::{Dot, Vector};
+use crdt_merging::Merger;
 use store::StoreFailure;
 
 /// Whether a command works in the database `index`, which shows the keys of another one.
@@ -57,7 +57,7 @@ fn keys(call: &Call) -> Option<impl Iterator<Item = &Bytes>> {
     Some(call.arguments[1..].iter().step_by(step).take(most))
 }
 
-/// The keys of a call, by their names in `merging`.
+/// The keys of a call, by their names in `crdt_merging`.
 fn stored_keys(call: &Call) -> Option<impl Iterator<Item = Bytes>> {
     let keys = keys(call)?.filter(|key| key.len() <= NAME_BYTES_MAX);
     Some(keys.map(|key| key_of(&key_name(u32::from(call.index()), key))))

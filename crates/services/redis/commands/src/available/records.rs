@@ -5,14 +5,14 @@ use crate::limits::{DATABASES, NAME_BYTES_MAX};
 use crate::records::{Pairs, Source};
 use crate::value::{DatabaseRecord, KeyRecord, Structure, Value};
 use bytes::Bytes;
-use merging::{Direction, Keys, Kind, ShownKey};
+use crdt_merging::{Direction, Keys, Kind, ShownKey};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use store::{EngineError, StoreFailure};
 use structures::Space;
 
-/// The name of a key's record goes on so behind the parts that `merging` leaves out: the space, and
-/// a database number of one byte.
+/// The name of a key's record goes on so behind the parts that `crdt_merging` leaves out: the
+/// space, and a database number of one byte.
 const KEY_AT: usize = 4;
 /// Space, database, structure.
 const STRUCTURE_END: usize = 13;
@@ -40,7 +40,7 @@ fn broken(failure: StoreFailure) -> EngineError {
     }
 }
 
-/// The key in the name of its record, as `merging` calls it.
+/// The key in the name of its record, as `crdt_merging` calls it.
 pub(crate) fn key_of(name: &Bytes) -> Bytes {
     name.slice(KEY_AT..)
 }

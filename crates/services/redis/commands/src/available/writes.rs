@@ -8,7 +8,7 @@ use crate::limits::{AVAILABLE_VALUE_BYTES_MAX, NAME_BYTES_MAX};
 use crate::records::Source;
 use crate::value::{KeyRecord, Value};
 use bytes::Bytes;
-use merging::{Action, Deadline, KeyWrite, Kind, Removal, ShownKey};
+use crdt_merging::{Action, Deadline, KeyWrite, Kind, Removal, ShownKey};
 use std::collections::BTreeMap;
 use structures::{Change, Space};
 

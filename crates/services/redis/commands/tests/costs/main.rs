@@ -5,8 +5,8 @@
 
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, Monotonic, NodeId, Term};
-use commands::{Answer, Call, Ending, KeyReader, ProgramWriter, Surroundings};
 use costs::{MeteredAllocator, MeteredEngine, check_table, count_entry, measure};
+use redis_commands::{Answer, Call, Ending, KeyReader, ProgramWriter, Surroundings};
 use std::sync::Arc;
 use store::{
     Content, Engine, Envelope, FrameCommand, Outcome, Proposable, SessionId, StateMachine,
@@ -30,7 +30,7 @@ struct Member {
 impl Member {
     fn new() -> Member {
         let engine: Arc<dyn Engine> = Arc::new(MeteredEngine::default());
-        let kind = structures::kind(commands::decider);
+        let kind = structures::kind(redis_commands::decider);
         let machine = StateMachine::open(Arc::clone(&engine), GROUP, kind, StoreLimits::default());
         let mut member = Member { engine, machine: machine.expect("it is empty"), sequence: 0 };
         let rules = FrameCommand::RaiseRules { level: 6 };

@@ -3,12 +3,12 @@
 use super::scripts::{blocks, scripts, show, sorted, words};
 use super::{Answer, Bytes, Call, Ending, Program, Server, Surroundings, text};
 use clocks::{Monotonic, NodeId, WallTime};
-use commands::{
+use crdt_leaderless::{Exchange, Origin};
+use crdt_merging::{Merger, Reader, Start};
+use redis_commands::{
     AvailableProgram, Conditions, Merging, ViewProgram, check_available, check_view, find,
     read_available,
 };
-use leaderless::{Exchange, Origin};
-use merging::{Merger, Reader, Start};
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Write;
 use std::sync::Arc;
@@ -109,7 +109,8 @@ impl Member {
         self.merger.pass_time(self.now);
         while !self.merger.seen().covers(from.merger.seen()) {
             let question = self.exchange.question(from.id, self.merger.seen(), self.now);
-            let answer = merging::answer(&from.engine, from.id.0, &question).expect("memory works");
+            let answer =
+                crdt_merging::answer(&from.engine, from.id.0, &question).expect("memory works");
             let step = self.exchange.on_answer(from.id, answer, 0, self.now);
             assert!(self.merger.take(from.id, step).expect("memory works"), "it is of use");
             self.publish();
@@ -223,7 +224,7 @@ fn options_are_chosen_only_once_all_members_know_them() {
         (5, "available w=all", "have been upgraded"),
         (6, "available w=all", "OK"),
     ] {
-        let mut server = Server::on(Arc::new(MemEngine::new()), commands::decider, level);
+        let mut server = Server::on(Arc::new(MemEngine::new()), redis_commands::decider, level);
         let words = ["config", "set", "database-8", kind];
         let calls = vec![Call { database: 0, arguments: words.map(Bytes::from).into() }];
         let answer = format!("{:?}", server.answer(&Program { calls, ..Program::default() }));
@@ -534,12 +535,12 @@ fn deleted_keys_stay_deleted_however_long_a_member_is_away() {
     }
     let answer = |member: &Member, of: &Member| {
         let question = of.exchange.question(member.id, of.merger.seen(), of.now);
-        merging::answer(&member.engine, member.id.0, &question).expect("memory works")
+        crdt_merging::answer(&member.engine, member.id.0, &question).expect("memory works")
     };
-    assert!(matches!(answer(&one, &three), leaderless::Answer::Trimmed { .. }));
+    assert!(matches!(answer(&one, &three), crdt_leaderless::Answer::Trimmed { .. }));
     three.exchange.on_answer(one.id, answer(&one, &three), 0, three.now);
     three.pass(Duration::from_secs(3));
-    assert!(matches!(answer(&one, &three), leaderless::Answer::State { .. }));
+    assert!(matches!(answer(&one, &three), crdt_leaderless::Answer::State { .. }));
     three.learn(&one);
     exchange(&mut one, &mut three);
     two.learn(&one);

@@ -7,7 +7,7 @@ use store::{CountingEngine, Gaps};
 
 fn counting_server() -> (Server, Arc<CountingEngine>) {
     let engine = Arc::new(CountingEngine::new(Some(Gaps::default())));
-    (Server::on(Arc::clone(&engine) as _, commands::decider, 5), engine)
+    (Server::on(Arc::clone(&engine) as _, redis_commands::decider, 5), engine)
 }
 
 /// Runs the lines for 5,000 jobs, whose numbers stand for `#`. The last ones must cost little.

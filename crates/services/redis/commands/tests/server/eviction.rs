@@ -2,7 +2,7 @@
 
 use super::sizes::count_some;
 use super::{GROUP, Server, call, text};
-use commands::{Call, END_OF_TRANSACTION, Ending, Layout, Program, Upkeep, used_keys};
+use redis_commands::{Call, END_OF_TRANSACTION, Ending, Layout, Program, Upkeep, used_keys};
 use std::ops::Range;
 use std::time::Duration;
 use store::EvictionPolicy::{self, *};
@@ -35,7 +35,7 @@ impl Server {
 
     pub(super) fn usage(&self) -> Usage {
         let reader = Reader::open(&self.engine, GROUP).expect("it is readable");
-        commands::usage(&reader, Layout::Databases).expect("it is readable")
+        redis_commands::usage(&reader, Layout::Databases).expect("it is readable")
     }
 
     fn together(&mut self, database: u8, lines: &[&str]) -> String {

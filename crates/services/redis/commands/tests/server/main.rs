@@ -19,8 +19,8 @@ mod watched_keys;
 
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, Monotonic, NodeId, Term};
-use commands::{Answer, Call, Ending, Program, Surroundings, Watched, float_text};
 use proptest::prelude::*;
+use redis_commands::{Answer, Call, Ending, Program, Surroundings, Watched, float_text};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +45,7 @@ struct Server {
 
 impl Server {
     fn new() -> Server {
-        Server::with(commands::decider)
+        Server::with(redis_commands::decider)
     }
 
     fn with(decider: structures::NewDecider) -> Server {
@@ -133,7 +133,7 @@ impl Server {
         let reader = Reader::open(&self.engine, GROUP).expect("it is readable");
         let since_applied_ms = self.now.since(self.applied_at).as_millis() as u64;
         let beside = Surroundings { since_applied_ms, ..Surroundings::default() };
-        let read = commands::read(&reader, &[call(line)], &beside).expect("the engine works");
+        let read = redis_commands::read(&reader, &[call(line)], &beside).expect("the engine works");
         let Ending::Done(answers) = read else { panic!("{line}: {read:?}") };
         text(&answers[0])
     }
@@ -368,7 +368,8 @@ fn a_watched_key_has_changed_if_its_database_was_exchanged() {
     let both = Program { wall_ms: 1, watched: vec![], calls: vec![call("set a old"), second] };
     assert!(matches!(server.run(&both), Ending::Done(_)));
     let reader = Reader::open(&server.engine, GROUP).expect("it is readable");
-    let watched = commands::stamps(&reader, 0, &[Bytes::from("a")]).expect("the engine works");
+    let watched =
+        redis_commands::stamps(&reader, 0, &[Bytes::from("a")]).expect("the engine works");
     let program = Program { wall_ms: 1, watched, calls: vec![call("get a")] };
     assert!(matches!(server.run(&program), Ending::Done(_)));
     server.expect(&[("swapdb 0 1", "OK"), ("get a", "new")]);
@@ -381,7 +382,7 @@ fn a_watched_key_that_has_changed_stops_a_transaction() {
     server.expect(&[("set a 1", "OK")]);
     let reader = Reader::open(&server.engine, GROUP).expect("it is readable");
     let keys = [Bytes::from("a"), Bytes::from("b")];
-    let watched = commands::stamps(&reader, 0, &keys).expect("the engine works");
+    let watched = redis_commands::stamps(&reader, 0, &keys).expect("the engine works");
     let program = |watched: &[Watched]| Program {
         wall_ms: 1,
         watched: watched.to_vec(),
@@ -519,7 +520,7 @@ fn clients_hear_of_all_keys_that_expire_together() {
     }
     server.expect(&[("dbsize", "0")]);
     let reader = Reader::open(&server.engine, GROUP).expect("it is readable");
-    let (_, messages) = commands::messages_from(&reader, 1).expect("the engine works");
+    let (_, messages) = redis_commands::messages_from(&reader, 1).expect("the engine works");
     let told: Vec<&Bytes> = messages.iter().map(|message| &message.text).collect();
     assert_eq!(told, ["k0", "k1", "k2", "k3", "k4", "k5", "k6", "k7"]);
 }
@@ -537,9 +538,9 @@ proptest! {
         }
         let reader = Reader::open(&server.engine, GROUP).expect("it is readable");
         let (mut next, mut found) = (0, Vec::new());
-        while next < commands::next_message(&reader).expect("the engine works") {
+        while next < redis_commands::next_message(&reader).expect("the engine works") {
             let page;
-            (next, page) = commands::messages_from(&reader, next).expect("the engine works");
+            (next, page) = redis_commands::messages_from(&reader, next).expect("the engine works");
             found.extend(page.iter().map(|message| message.text.len()));
         }
         prop_assert_eq!(found, sizes);

@@ -20,7 +20,7 @@ fn are_cheap(prepare: impl Fn(&mut Server), said: &[(&str, &str)]) {
 
 pub(super) fn take_fewer_looks(most: usize, prepare: impl Fn(&mut Server), said: &[(&str, &str)]) {
     let engine = Arc::new(CountingEngine::new(None));
-    let mut server = Server::on(Arc::clone(&engine) as _, commands::decider, 5);
+    let mut server = Server::on(Arc::clone(&engine) as _, redis_commands::decider, 5);
     prepare(&mut server);
     while server.machine.background_step(1000).expect("the engine works") {}
     for (line, answer) in said {

@@ -18,8 +18,8 @@ fn run(server: &mut Server, call: &Call) -> (Answer, usize) {
     server.decide(Program::encode(1_000_000, &[], std::slice::from_ref(call)));
     let logged = server.logged.iter().map(|entry| entry.len()).sum();
     let Some(structures::Outcome::Done(ending)) = server.apply() else { panic!("nothing is lost") };
-    match commands::Ending::decode(ending).expect("it was encoded") {
-        commands::Ending::Done(mut answers) => (answers.remove(0), logged),
+    match redis_commands::Ending::decode(ending).expect("it was encoded") {
+        redis_commands::Ending::Done(mut answers) => (answers.remove(0), logged),
         other => panic!("{other:?}"),
     }
 }
@@ -42,7 +42,7 @@ fn small_changes_of_a_long_string_log_little() {
 
 #[test]
 fn members_of_level_4_get_no_pieces() {
-    let mut server = Server::on(Arc::new(MemEngine::new()), commands::decider, 4);
+    let mut server = Server::on(Arc::new(MemEngine::new()), redis_commands::decider, 4);
     run(&mut server, &with_bytes("append s", LONG));
     assert!(run(&mut server, &call("append s x")).1 > LONG);
 }
@@ -95,7 +95,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(8))]
     #[test]
     fn pieces_answer_as_whole_strings_do(calls in proptest::collection::vec(any_call(), 60)) {
-        let whole = Server::on(Arc::new(MemEngine::new()), commands::decider, 4);
+        let whole = Server::on(Arc::new(MemEngine::new()), redis_commands::decider, 4);
         let mut servers = [whole, Server::new()];
         for call in [call("rpush list s")].iter().chain(&calls).chain([&call("get s")]) {
             let [whole, pieces] = servers.each_mut().map(|server| run(server, call).0);

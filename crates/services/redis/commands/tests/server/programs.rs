@@ -1,12 +1,12 @@
 //! Calls that share a program, and with it what it remembers of keys and databases.
 
 use crate::{Server, call, text};
-use commands::{Call, Ending, Program};
 use proptest::prelude::*;
+use redis_commands::{Call, Ending, Program};
 
 /// MSET is refused halfway, since its second key is too long.
 fn lines() -> Vec<String> {
-    let refused = format!("mset a 7 {} 8", "k".repeat(commands::limits::NAME_BYTES_MAX + 1));
+    let refused = format!("mset a 7 {} 8", "k".repeat(redis_commands::limits::NAME_BYTES_MAX + 1));
     let lines = [
         "set a 1",
         "incr a",

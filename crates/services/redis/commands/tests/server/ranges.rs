@@ -5,11 +5,11 @@ use super::sizes::{count_some, random_line};
 use super::{GROUP, Server, call, text};
 use bytes::Bytes;
 use clocks::GroupId;
-use commands::ranges::{
+use proptest::prelude::*;
+use redis_commands::ranges::{
     self, Attempt, Copied, Order, Pass, Phase, RangeRecord, SlotCall, SlotProgram, Step, Stepped,
 };
-use commands::{Answer, Ending, Layout, find_miscount, usage};
-use proptest::prelude::*;
+use redis_commands::{Answer, Ending, Layout, find_miscount, usage};
 use std::time::Duration;
 use structures::{Outcome, Reader, Space};
 
@@ -25,7 +25,7 @@ struct Group(Server);
 
 impl Group {
     fn new() -> Group {
-        Group(Server::with(|| commands::range_decider(None)))
+        Group(Server::with(|| redis_commands::range_decider(None)))
     }
 
     fn with_range() -> Group {
@@ -332,7 +332,7 @@ fn bytes_move_with_a_range_that_is_being_counted_and_evicts() {
         (0..100).for_each(|key| drop(source.say(&format!("set {{t}}{key} old ex 999"))));
         work(&mut source);
         [&mut source, &mut target].into_iter().for_each(|group| group.0.raise_level(6));
-        source.0.limit(&[budget(commands::CLUSTER_PORT_BUDGET, 3000, policy)]);
+        source.0.limit(&[budget(redis_commands::CLUSTER_PORT_BUDGET, 3000, policy)]);
         let mut moving = Move::begin(2, &mut source, &mut target);
         for _ in 0..2 {
             moving.pass(&source, &mut target);

@@ -31,7 +31,7 @@ fn ranks_in_the_middle_take_few_looks() {
 #[test]
 fn writes_give_an_older_set_its_counts_bit_by_bit() {
     let engine = Arc::new(CountingEngine::new(None));
-    let mut server = Server::on(Arc::clone(&engine) as _, commands::decider, 4);
+    let mut server = Server::on(Arc::clone(&engine) as _, redis_commands::decider, 4);
     fill(&mut server, "zadd z", 30_000, |at| format!("{at} m{at}"));
     let looks = |server: &Server| {
         engine.take_looks();
@@ -164,7 +164,7 @@ proptest! {
         course in proptest::collection::vec((change(), any::<[usize; 3]>()), 14),
         older in 0..4_usize,
     ) {
-        let mut server = Server::on(Arc::new(MemEngine::new()), commands::decider, 4);
+        let mut server = Server::on(Arc::new(MemEngine::new()), redis_commands::decider, 4);
         let mut scores = BTreeMap::new();
         for (step, (change, places)) in course.iter().enumerate() {
             if step == older {

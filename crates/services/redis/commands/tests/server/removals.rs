@@ -6,10 +6,10 @@
 use super::near_the_ends::fill;
 use super::sizes::count_some;
 use super::{Answer, Bytes, Call, Ending, GROUP, Program, Server, call, text};
-use commands::{Layout, find_miscount};
 use determinism::{Rng, Seed};
 use mutants::Threshold::{DeletedElements, NodeParts, ShiftedElements, SpanElements, SweptRecords};
 use mutants::{ShrunkThresholds, Threshold};
+use redis_commands::{Layout, find_miscount};
 use std::sync::Arc;
 use std::time::Duration;
 use store::MemEngine;
@@ -48,7 +48,7 @@ fn for_each_seed(crossed: &[Threshold], run: impl Fn(&mut Rng)) {
 
 impl Server {
     fn with_tombstones() -> Server {
-        let mut server = Server::on(Arc::new(MemEngine::new()), commands::decider, 6);
+        let mut server = Server::on(Arc::new(MemEngine::new()), redis_commands::decider, 6);
         while count_some(&mut server, 1 << 20) {}
         server
     }
@@ -272,7 +272,7 @@ fn a_sweep_keeps_new_entries_with_trimmed_ids_and_does_not_abort_a_transaction()
     ]);
     assert_eq!(server.stored(Space::Elements), 9);
     let reader = Reader::open(&server.engine, GROUP).expect("it is readable");
-    let watched = commands::stamps(&reader, 0, &["s".into()]).expect("it is readable");
+    let watched = redis_commands::stamps(&reader, 0, &["s".into()]).expect("it is readable");
     server.sweep_all();
     let found = server.answer(&Program { wall_ms: 0, watched, calls: vec![call("xrange s - +")] });
     assert_eq!((&*text(&found), server.stored(Space::Elements)), ("[[1-4 [f new]]]", 1));

@@ -2,7 +2,7 @@
 
 use super::{Answer, Bytes, Call, Ending, GROUP, Program, Server, text};
 use clocks::Monotonic;
-use commands::{Clocks, Surroundings};
+use redis_commands::{Clocks, Surroundings};
 use std::sync::atomic::{AtomicU64, Ordering};
 use structures::Reader;
 
@@ -25,9 +25,9 @@ fn a_script_is_limited_by_cpu_time_and_survives_a_pause() {
     const PAUSED: Clocks = Clocks { monotonic: fast, processor: || Monotonic(0) };
     const BUSY: Clocks = Clocks { monotonic: fast, processor: fast };
     let script = eval("for i = 1, 1.2e6 do end return 7");
-    let mut paused = Server::with(|| commands::decider_with_clocks(PAUSED));
+    let mut paused = Server::with(|| redis_commands::decider_with_clocks(PAUSED));
     assert_eq!(answer(&mut paused, script.clone()), Answer::Integer(7));
-    let mut busy = Server::with(|| commands::decider_with_clocks(BUSY));
+    let mut busy = Server::with(|| redis_commands::decider_with_clocks(BUSY));
     assert!(matches!(answer(&mut busy, script), Answer::Error(why) if why.contains("too long")));
 }
 
@@ -35,7 +35,7 @@ fn a_script_is_limited_by_cpu_time_and_survives_a_pause() {
 #[test]
 fn a_script_that_takes_too_much_is_stopped_and_changes_nothing() {
     const CLOCKS: Clocks = Clocks { monotonic: fast, processor: fast };
-    let mut server = Server::with(|| commands::decider_with_clocks(CLOCKS));
+    let mut server = Server::with(|| redis_commands::decider_with_clocks(CLOCKS));
     for endless in [
         "while true do end",
         "while true do pcall(function() while true do end end) end",
@@ -119,7 +119,7 @@ fn comparisons_of_texts_burn_the_fuel_of_their_program() {
 #[test]
 fn processor_time_ends_a_program_that_burns_little_fuel() {
     const CLOCKS: Clocks = Clocks { monotonic: || Monotonic(0), processor: fast };
-    let mut server = Server::with(|| commands::decider_with_clocks(CLOCKS));
+    let mut server = Server::with(|| redis_commands::decider_with_clocks(CLOCKS));
     let calls = vec![eval("redis.call('set', 'a', 1) for i = 1, 9e7 do end")];
     assert_eq!(server.run(&Program { wall_ms: 0, watched: vec![], calls }), Ending::TooLarge);
     server.expect(&[("exists a", "0")]);
@@ -158,7 +158,7 @@ fn scripts_are_known_to_every_member_and_the_last_ones_that_ran_stay() {
     let reader = Reader::open(&server.engine, GROUP).expect("it is readable");
     let arguments = vec!["evalsha_ro".into(), Bytes::from(loaded.clone()), "0".into()];
     let call = Call { database: 0, arguments };
-    let read = commands::read(&reader, &[call], &Surroundings::default());
+    let read = redis_commands::read(&reader, &[call], &Surroundings::default());
     assert_eq!(read.expect("it works"), Ending::Done(vec![Answer::Text("loaded".into())]));
     drop(reader);
     // A new leader has no interpreter yet.
@@ -294,7 +294,7 @@ fn a_script_can_ask_for_the_version_and_the_keys() {
     let mut server = Server::new();
     server.expect(&[("set a 1", "OK")]);
     let version = "return string.match(redis.call('INFO', 'SERVER'), 'redis_version:([%d.]+)')";
-    assert_eq!(text(&answer(&mut server, eval(version))), commands::REDIS_VERSION);
+    assert_eq!(text(&answer(&mut server, eval(version))), redis_commands::REDIS_VERSION);
     let keyspace = text(&answer(&mut server, eval("return redis.call('info', 'keyspace')")));
     assert_eq!(keyspace, "# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n");
 }

@@ -1,8 +1,8 @@
 //! Operations on several sets, compared with the standard library's sets.
 
 use super::{Bytes, Call, Ending, GROUP, Program, Server, call, text};
-use commands::Surroundings;
 use proptest::prelude::*;
+use redis_commands::Surroundings;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -93,7 +93,7 @@ fn a_read_whose_client_has_left_ends() {
     let reader = Reader::open(&server.engine, GROUP).expect("it is readable");
     let stop = Arc::new(AtomicBool::new(false));
     let beside = Surroundings { stop: Some(&stop), ..Surroundings::default() };
-    let read = || commands::read(&reader, &[call("smembers a")], &beside).expect("it works");
+    let read = || redis_commands::read(&reader, &[call("smembers a")], &beside).expect("it works");
     assert!(matches!(read(), Ending::Done(_)));
     stop.store(true, std::sync::atomic::Ordering::Relaxed);
     assert_eq!(read(), Ending::TooLarge);

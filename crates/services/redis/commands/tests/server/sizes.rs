@@ -3,8 +3,8 @@
 use super::eviction::budget;
 use super::{Decided, GROUP, Server, call};
 use bytes::Bytes;
-use commands::{Call, END_OF_TRANSACTION, Layout, Program, Upkeep, Upkept, find_miscount};
 use determinism::{Rng, Seed};
+use redis_commands::{Call, END_OF_TRANSACTION, Layout, Program, Upkeep, Upkept, find_miscount};
 use std::time::Duration;
 use store::EvictionPolicy;
 use structures::Reader;

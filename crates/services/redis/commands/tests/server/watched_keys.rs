@@ -9,14 +9,15 @@ use structures::Reader;
 /// Watches the key `job` of database 0. Returns the transaction.
 fn watch(server: &Server) -> Program {
     let reader = Reader::open(&server.engine, GROUP).expect("it is readable");
-    let watched = commands::stamps(&reader, 0, &[Bytes::from("job")]).expect("the engine works");
+    let watched =
+        redis_commands::stamps(&reader, 0, &[Bytes::from("job")]).expect("the engine works");
     Program { wall_ms: 1, watched, calls: vec![call("dbsize")] }
 }
 
 /// Whether the transaction runs after these steps, each with its database. `elect` changes the
 /// leader.
 fn runs(level: u32, steps: &[(u8, &str)]) -> bool {
-    let mut server = Server::on(Arc::new(MemEngine::new()), commands::decider, level);
+    let mut server = Server::on(Arc::new(MemEngine::new()), redis_commands::decider, level);
     server.expect(&[("set old 1", "OK")]);
     let transaction = watch(&server);
     for &(database, line) in steps {
@@ -56,7 +57,7 @@ fn a_leader_that_does_not_know_the_past_says_so() {
     let mut server = Server::new();
     let transaction = watch(&server);
     server.expect(&[("set other 1", "OK")]);
-    let (engine, kind) = (Arc::clone(&server.engine), structures::kind(commands::decider));
+    let (engine, kind) = (Arc::clone(&server.engine), structures::kind(redis_commands::decider));
     let restarted = StateMachine::open(engine, GROUP, kind, StoreLimits::default());
     (server.machine, server.term) = (restarted.expect("it was written"), Term(2));
     assert_eq!(server.run(&transaction), Ending::Unsure);

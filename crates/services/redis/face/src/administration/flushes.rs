@@ -2,7 +2,7 @@
 
 use crate::connection::Connection;
 use clocks::WallTime;
-use commands::{Answer, Call};
+use redis_commands::{Answer, Call};
 use tokio::time::Instant;
 
 impl Connection {

@@ -6,12 +6,12 @@ use crate::front_end::Shared;
 use crate::limits::{INFORMED_WITHIN, UPKEEP_RETRY, UPKEEP_TIMEOUT};
 use crate::structure_group::failed;
 use clocks::GroupId;
-use commands::limits::{DATABASES, UPKEEP_BYTES};
-use commands::{
+use node::{Accounting, NodeHandle};
+use redis_commands::limits::{DATABASES, UPKEEP_BYTES};
+use redis_commands::{
     Answer, CLUSTER_PORT_BUDGET, Call, Ending, Layout, PORT_BUDGET, Upkeep, budget_set_by,
     show_budget,
 };
-use node::{Accounting, NodeHandle};
 use replica::RequestError;
 use store::{Budget, EvictionPolicy, StoreFailure, Usage};
 use structures::Reader;
@@ -35,7 +35,7 @@ pub(super) fn usage_of(
     group: GroupId,
     layout: Layout,
 ) -> Result<Usage, StoreFailure> {
-    commands::usage(&Reader::open(node.own_engine(), group)?, layout)
+    redis_commands::usage(&Reader::open(node.own_engine(), group)?, layout)
 }
 
 /// The database that a budget is named after.

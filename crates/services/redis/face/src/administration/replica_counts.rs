@@ -9,7 +9,7 @@ use crate::own_commands::error;
 use crate::waiting_pops::left;
 use bytes::Bytes;
 use clocks::NodeId;
-use commands::Answer;
+use redis_commands::Answer;
 use std::time::Duration;
 use store::StoreFailure;
 

@@ -7,9 +7,9 @@ use crate::limits::{
     REPORT_INTERVAL, REPORTED_READS_MAX, UPKEEP_INTERVAL, UPKEEP_RETRY, UPKEEP_TIMEOUT,
 };
 use clocks::GroupId;
-use commands::limits::{SIZES_FEATURE_LEVEL, UPKEEP_BYTES};
-use commands::{Call, Layout, Upkeep, Upkept, counts_uses, used_keys};
 use node::NodeHandle;
+use redis_commands::limits::{SIZES_FEATURE_LEVEL, UPKEEP_BYTES};
+use redis_commands::{Call, Layout, Upkeep, Upkept, counts_uses, used_keys};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use clocks::{LogPosition, Term};
-use merging::{Backup, Page};
+use crdt_merging::{Backup, Page};
 use node::{BackupPart, monotonic_now};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ struct AvailablePart {
 pub(super) fn open(engine: &Arc<dyn Engine>) -> Result<Option<Box<dyn BackupPart>>, StoreFailure> {
     let Some(backup) = Backup::open(engine)? else { return Ok(None) };
     // Read afterwards: a write in between makes it too short, and no key expires early.
-    let idle = Duration::from_millis(merging::clock_unsaved_ms(&**engine, monotonic_now())?);
+    let idle = Duration::from_millis(crdt_merging::clock_unsaved_ms(&**engine, monotonic_now())?);
     Ok(Some(Box::new(AvailablePart { backup, idle, number: 0, from: Bytes::new() })))
 }
 
@@ -64,5 +64,5 @@ pub(super) fn restored(number: u64, mut chunk: &[u8]) -> Result<WriteBatch, Stri
     if stored != Some(checksum(number, chunk)) {
         return Err("the chunk is damaged".to_owned());
     }
-    merging::restored(Bytes::copy_from_slice(chunk)).map_err(|error| error.0.to_owned())
+    crdt_merging::restored(Bytes::copy_from_slice(chunk)).map_err(|error| error.0.to_owned())
 }

@@ -1,9 +1,9 @@
 //! Before a backup or a report, this member gets what the others have acknowledged alone.
 
 use super::Available;
+use crdt_leaderless::{Answer, Question, ReadUpTo, Vector};
+use crdt_merging::Reader;
 use diagnosis::AvailableReport;
-use leaderless::{Answer, Question, ReadUpTo, Vector};
-use merging::Reader;
 use node::{MemberList, NodeHandle, monotonic_now};
 use std::time::{Duration, Instant};
 use store::StoreFailure;
@@ -69,7 +69,7 @@ impl Available {
     /// What this member has. `None` while it opens, copies or compares its keys.
     async fn merged(&self, node: &NodeHandle) -> Result<Option<Vector>, StoreFailure> {
         let is_open = self.is_open().await;
-        let backup = merging::Backup::open(node.own_engine())?.filter(|_| is_open);
+        let backup = crdt_merging::Backup::open(node.own_engine())?.filter(|_| is_open);
         backup.map_or(Ok(None), |backup| backup.has())
     }
 

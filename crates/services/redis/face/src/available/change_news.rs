@@ -2,9 +2,9 @@
 
 use crate::front_end::Shared;
 use crate::subscriptions::Missed;
-use available_tasks::Notice;
-use commands::{Notices, messages_of, notices_now};
+use crdt_available_tasks::Notice;
 use node::NodeHandle;
+use redis_commands::{Notices, messages_of, notices_now};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use structures::Reader;

@@ -1,10 +1,10 @@
-//! The node as the host of gossip (`available_tasks`).
+//! The node as the host of gossip (`crdt_available_tasks`).
 
 use super::keeper_thread::NodeHost;
 use super::{Available, Input};
-use available_tasks::{Clock, Host, Reach, Reached, Watched};
 use bytes::Bytes;
 use clocks::{Monotonic, NodeId};
+use crdt_available_tasks::{Clock, Host, Reach, Reached, Watched};
 use node::{NodeHandle, Pending, monotonic_now};
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,11 +35,11 @@ pub(crate) async fn gossip(available: Arc<Available>, node: NodeHandle) {
     let mut urgent = host.available.urgent_waiting.lock().await;
     let asking_at_once = async {
         while let Some(question) = urgent.recv().await {
-            host.spawn(Box::pin(available_tasks::ask_at_once(host.clone(), question)));
+            host.spawn(Box::pin(crdt_available_tasks::ask_at_once(host.clone(), question)));
         }
     };
     tokio::select! {
-        () = available_tasks::gossip(host.clone()) => {}
+        () = crdt_available_tasks::gossip(host.clone()) => {}
         () = asking_at_once => {}
         () = host.node.stopping() => {}
     }

@@ -4,8 +4,10 @@ use crate::available::Available;
 use crate::connection::Connection;
 use crate::structure_group::Failed;
 use bytes::Bytes;
-use commands::{Answer, Call, Command, Ending, Merging, declared_by, find, named, needs_one_order};
 use node::NodeHandle;
+use redis_commands::{
+    Answer, Call, Command, Ending, Merging, declared_by, find, named, needs_one_order,
+};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -38,10 +40,10 @@ impl Connection {
             return Ok(());
         }
         match self.shared.available.shown_by(database) {
-            Some(shown) => commands::check_view(command, arguments, (database, shown)),
+            Some(shown) => redis_commands::check_view(command, arguments, (database, shown)),
             None => {
                 let conditions = self.shared.available.conditions(database);
-                commands::check_available(command, arguments, database, conditions)
+                redis_commands::check_available(command, arguments, database, conditions)
             }
         }
     }

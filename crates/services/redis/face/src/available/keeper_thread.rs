@@ -1,13 +1,13 @@
-//! The thread that runs the keeper (`available`), with the node's clocks, journal and channel.
+//! The thread that runs the keeper (`crdt_available`), with the node's clocks, journal and channel.
 
 use super::node_hooks::SERVICE;
 use super::salvage::{self, open_journal};
 use super::{Available, Input, Message};
-use available::{Electorate, Host, Keeper, KeyChanges, Limits, Urgent};
 use bytes::Bytes;
 use clocks::{LogIndex, Monotonic, NodeId, WallTime};
-use leaderless::{Origin, Vector};
-use merging::Start;
+use crdt_available::{Electorate, Host, Keeper, KeyChanges, Limits, Urgent};
+use crdt_leaderless::{Origin, Vector};
+use crdt_merging::Start;
 use node::{Journal, Journals, MemberList, NodeHandle, monotonic_now, random_bytes, wall_now};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -117,7 +117,7 @@ fn serve(
 }
 
 fn electorate(list: &MemberList, own: NodeId) -> Electorate {
-    available_tasks::electorate(own, &list.members, &list.regions, list.changed_at)
+    crdt_available_tasks::electorate(own, &list.members, &list.regions, list.changed_at)
 }
 
 impl NodeHost {

@@ -5,8 +5,8 @@ use super::gossip_host::GossipHost;
 use super::{Available, Message, backup_part, keeper_thread, salvage};
 use bytes::Bytes;
 use clocks::{NodeId, WallTime};
+use crdt_merging::salvage::may_be_batch;
 use diagnosis::AvailableReport;
-use merging::salvage::may_be_batch;
 use node::{
     ANSWER_BYTES_MAX, Accounting, BackupPart, Journals, LeaderlessState, MemberList, NodeHandle,
     Pending, Release, StatePlace, monotonic_now, wall_now,
@@ -26,12 +26,12 @@ const STOP_INTERVAL: Duration = Duration::from_millis(1);
 
 impl LeaderlessState for Available {
     fn place(&self) -> StatePlace {
-        StatePlace { name: SERVICE, group: merging::GROUP, code: merging::CODE }
+        StatePlace { name: SERVICE, group: crdt_merging::GROUP, code: crdt_merging::CODE }
     }
 
     fn accounting(&self) -> Accounting {
         Accounting::rejecting(Some("database:"), || {
-            let mut sizes = merging::DatabaseSizes::default();
+            let mut sizes = crdt_merging::DatabaseSizes::default();
             Box::new(move |node, _| sizes.step(&*node.own_engine().snapshot()))
         })
     }
@@ -44,7 +44,7 @@ impl LeaderlessState for Available {
     fn run(self: Arc<Self>, node: NodeHandle, journals: Journals) -> Result<(), String> {
         // For a clone, no time has passed since the backup.
         let now = if node.is_frozen() { WallTime(0) } else { wall_now() };
-        let advanced = merging::advance_restored_clock(&**node.own_engine(), now);
+        let advanced = crdt_merging::advance_restored_clock(&**node.own_engine(), now);
         advanced.map_err(|failure| failure.to_string())?;
         keeper_thread::run(self, node, journals)
     }
@@ -59,7 +59,7 @@ impl LeaderlessState for Available {
     fn answer(self: Arc<Self>, node: NodeHandle, question: Bytes) -> Pending<Option<Bytes>> {
         Box::pin(async move {
             let host = GossipHost { available: self, node };
-            let answer = available_tasks::answer(&host, question).await?.encode();
+            let answer = crdt_available_tasks::answer(&host, question).await?.encode();
             let bytes = answer.len();
             if bytes > ANSWER_BYTES_MAX {
                 tracing::warn!("a member cannot get {bytes} bytes of an available database");
@@ -71,7 +71,7 @@ impl LeaderlessState for Available {
 
     fn has_copy(&self, node: &NodeHandle) -> bool {
         let declared = node.cluster().and_then(|core| core.available_databases());
-        let copy = || merging::Reader::open(node.own_engine(), monotonic_now());
+        let copy = || crdt_merging::Reader::open(node.own_engine(), monotonic_now());
         declared.is_ok_and(|all| all.is_empty() || copy().is_ok_and(|copy| copy.is_ready))
     }
 
@@ -89,10 +89,10 @@ impl LeaderlessState for Available {
                 return Release::HandedOver;
             }
             let host = GossipHost { available: self, node };
-            match available_tasks::release_member(&host, member).await {
-                available_tasks::Release::HandedOver => Release::HandedOver,
-                available_tasks::Release::Down => Release::Down,
-                available_tasks::Release::Unfinished => Release::Unfinished,
+            match crdt_available_tasks::release_member(&host, member).await {
+                crdt_available_tasks::Release::HandedOver => Release::HandedOver,
+                crdt_available_tasks::Release::Down => Release::Down,
+                crdt_available_tasks::Release::Unfinished => Release::Unfinished,
             }
         })
     }
@@ -100,7 +100,8 @@ impl LeaderlessState for Available {
     fn keep(self: Arc<Self>, node: NodeHandle, member: NodeId) -> Pending<()> {
         Box::pin(async move {
             if self.is_any_declared() {
-                available_tasks::keep_member(&GossipHost { available: self, node }, member).await;
+                crdt_available_tasks::keep_member(&GossipHost { available: self, node }, member)
+                    .await;
             }
         })
     }
@@ -125,7 +126,7 @@ impl LeaderlessState for Available {
     }
 
     fn date_restored(&self, engine: &dyn Engine, date: WallTime) -> Result<(), StoreFailure> {
-        merging::date_restored(engine, date)
+        crdt_merging::date_restored(engine, date)
     }
 
     fn archiving(&self) -> Arc<dyn node::archive::Leaderless> {

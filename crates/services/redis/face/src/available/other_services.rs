@@ -1,10 +1,10 @@
 //! The available databases as other services of the node use them, without a connection.
 
 use super::{Available, Written};
-use available_tasks::{Databases, Notice, Words, check_answers};
-use commands::{Answer, AvailableProgram, Call, Ending};
-use leaderless::Vector;
+use crdt_available_tasks::{Databases, Notice, Words, check_answers};
+use crdt_leaderless::Vector;
 use node::{NodeHandle, Pending};
+use redis_commands::{Answer, AvailableProgram, Call, Ending};
 use std::sync::Arc;
 use tokio::sync::broadcast;
 

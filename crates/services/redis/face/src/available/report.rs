@@ -1,8 +1,8 @@
 //! What the available databases of this member hold, for INFO and `/metrics`.
 
 use super::Available;
-use merging::KeyCount;
-use merging::limits::LOG_BYTES_MAX;
+use crdt_merging::KeyCount;
+use crdt_merging::limits::LOG_BYTES_MAX;
 use node::{LabelledGauge, NodeHandle, monotonic_now};
 use std::time::Duration;
 use store::StoreFailure;
@@ -13,19 +13,20 @@ impl Available {
     /// # Errors
     /// If the engine fails.
     pub(crate) fn keys(&self, node: &NodeHandle) -> Result<Vec<(u8, KeyCount)>, StoreFailure> {
-        let declared = (0..commands::limits::DATABASES).filter(|index| self.is_available(*index));
+        let declared =
+            (0..redis_commands::limits::DATABASES).filter(|index| self.is_available(*index));
         let declared: Vec<u8> = declared.collect();
         if declared.is_empty() {
             return Ok(Vec::new());
         }
-        let reader = merging::Reader::open(node.own_engine(), node.expiry_now())?;
+        let reader = crdt_merging::Reader::open(node.own_engine(), node.expiry_now())?;
         declared.into_iter().map(|index| Ok((index, reader.keys().count(index)?))).collect()
     }
 
     pub(crate) fn render(&self, node: &NodeHandle, text: &mut String) {
         // A node whose engine fails stops by itself.
         let keys = self.keys(node).unwrap_or_default();
-        let log = merging::Backup::open(node.own_engine()).ok().flatten();
+        let log = crdt_merging::Backup::open(node.own_engine()).ok().flatten();
         let log_bytes = log.map_or(0, |log| log.log_bytes());
         let help = "Keys of databases that each member writes alone.";
         let mut gauge = LabelledGauge::begin(text, "quorate_available_keys", help);

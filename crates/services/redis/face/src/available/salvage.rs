@@ -3,7 +3,7 @@
 //! After damage in the journal, the member goes on from the last batch before it, as from an older
 //! disk. After damage in its tables, it begins without keys and copies them like a new member. In
 //! both cases the others bring what they have, and the salvaged entries add what only this member
-//! had (`merging::salvage`).
+//! had (`crdt_merging::salvage`).
 //!
 //! ```text
 //! available/salvaged/  a journal of the entries that wait
@@ -11,9 +11,9 @@
 //! ```
 //! Invariant: the entries are durable there before the files that they came from are removed.
 
-use available::{SALVAGED_AT_ONCE, Salvage};
 use bytes::{Bytes, BytesMut};
-use merging::salvage::{behind_gap, entry_keys, may_be_batch};
+use crdt_available::{SALVAGED_AT_ONCE, Salvage};
+use crdt_merging::salvage::{behind_gap, entry_keys, may_be_batch};
 use node::{Journal, Journals, readable_pairs};
 use std::collections::VecDeque;
 use std::io::Error;
@@ -34,7 +34,7 @@ pub(super) fn open_journal(
 ) -> Result<(Journal, Salvage), String> {
     let (mut behind, mut has_gap) = (Vec::new(), false);
     let mut replay = |batch: Bytes| match behind_gap(engine, batch.clone())? {
-        None => merging::replay(engine, batch),
+        None => crdt_merging::replay(engine, batch),
         Some(entries) => {
             has_gap = true;
             behind.extend(entries);

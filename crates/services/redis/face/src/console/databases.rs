@@ -1,7 +1,7 @@
 //! What all viewers share of Redis' databases: their sizes, and whether the available ones agree.
 
 use crate::front_end::Shared;
-use merging::limits::LOG_BYTES_MAX;
+use crdt_merging::limits::LOG_BYTES_MAX;
 use node::data_page::unavailable;
 use node::{NodeHandle, ReportError};
 use serde_json::{Value, json};
@@ -16,8 +16,10 @@ pub(super) fn space(node: &NodeHandle, shared: &Shared) -> Result<Value, ReportE
     let (mut counts, mut bytes) = (BTreeMap::new(), BTreeMap::new());
     if let Some(group) = shared.group.known(node) {
         let reader = structures::Reader::open(node.engine(), group).map_err(unavailable)?;
-        let strong = commands::keyspaces(&reader).map_err(unavailable)?;
-        bytes = commands::usage(&reader, commands::Layout::Databases).map_err(unavailable)?.named;
+        let strong = redis_commands::keyspaces(&reader).map_err(unavailable)?;
+        bytes = redis_commands::usage(&reader, redis_commands::Layout::Databases)
+            .map_err(unavailable)?
+            .named;
         counts.extend((0..).zip(strong.iter().map(|keyspace| keyspace.keys)));
     }
     let available = shared.available.keys(node).map_err(unavailable)?;
@@ -40,7 +42,7 @@ pub(super) fn findings(node: &NodeHandle, shared: &Shared) -> Result<Value, Repo
     let mut silent = shared.available.silences(node);
     silent.retain(|(_, silence)| *silence >= SILENT_AFTER);
     let silent: Vec<String> = silent.into_iter().map(|(name, _)| name).collect();
-    let log = merging::Backup::open(node.own_engine()).map_err(unavailable)?;
+    let log = crdt_merging::Backup::open(node.own_engine()).map_err(unavailable)?;
     let kept_kib = log.map_or(0, |log| log.log_bytes()).div_ceil(1 << 10);
     let kept = match kept_kib >> 10 {
         0 => format!("{kept_kib} KiB"),

@@ -4,12 +4,12 @@
 
 use crate::front_end::Shared;
 use bytes::Bytes;
-use commands::limits::DATABASES;
-use commands::{Answer, Call, Ending, Surroundings};
 use node::data_page::{
     DataPage, EXCERPT_BYTES, check_read, excerpt, excerpt_of, from_hex, to_hex, unavailable,
 };
 use node::{NodeHandle, Question, ReportError, wall_now};
+use redis_commands::limits::DATABASES;
+use redis_commands::{Answer, Call, Ending, Surroundings};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -212,7 +212,7 @@ impl KeyPages {
                     stop: Some(stop),
                     ..Surroundings::default()
                 };
-                commands::read(&reader, &calls, &beside).map(Ok)
+                redis_commands::read(&reader, &calls, &beside).map(Ok)
             };
             group.answers(&self.node, true, read).await
         };

@@ -11,10 +11,10 @@ use crate::own_commands::text;
 use crate::structure_group::surroundings;
 use bytes::Bytes;
 use clocks::GroupId;
-use commands::ranges::{Route, SlotCall, slots_of};
-use commands::{Answer, Call, Ending};
 use node::NodeHandle;
-use slot_tasks::{Router, Served, Unserved, catch_up, slot_groups};
+use redis_commands::ranges::{Route, SlotCall, slots_of};
+use redis_commands::{Answer, Call, Ending};
+use redis_slot_tasks::{Router, Served, Unserved, catch_up, slot_groups};
 use std::collections::BTreeSet;
 use tasks::join;
 

@@ -1,13 +1,14 @@
 //! Slots in backups and restores. A range that moves can be missing from all snapshots: its
 //! target's was taken too early, and its source's too late. Such a backup is taken again.
 //!
-//! A new cluster repairs all ranges when it starts (`slot_tasks`), so no range is changed here.
+//! A new cluster repairs all ranges when it starts (`redis_slot_tasks`), so no range is changed
+//! here.
 
 use super::topology::listed;
 use crate::service::restored_dates;
 use clocks::GroupId;
 use node::{Agreement, BackupRules, NewCluster, Snapshots, Turn};
-use slot_tasks::without_copy;
+use redis_slot_tasks::without_copy;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::{Engine, EngineError, Parcel, StoreFailure};

@@ -6,9 +6,11 @@ use crate::structure_group::{Failed, Stored, may_share, wall_ms};
 use crate::transaction::Queued;
 use bytes::Bytes;
 use clocks::GroupId;
-use commands::ranges::{self, CROSS_SLOT, Order, Route, SlotCall, SlotProgram, Stamp};
-use commands::{Access, Answer, Call, Command, Ending, Keyspace, Layout, Watched, find, named};
-use slot_tasks::{Served, Unserved, decide, slot_groups};
+use redis_commands::ranges::{self, CROSS_SLOT, Order, Route, SlotCall, SlotProgram, Stamp};
+use redis_commands::{
+    Access, Answer, Call, Command, Ending, Keyspace, Layout, Watched, find, named,
+};
+use redis_slot_tasks::{Served, Unserved, decide, slot_groups};
 use store::StoreFailure;
 use structures::Reader;
 

@@ -9,9 +9,9 @@ use crate::connection::Connection;
 use crate::own_commands::{error, text, wrong_number};
 use bytes::Bytes;
 use clocks::GroupId;
-use commands::Answer;
-use commands::ranges::{RANGE_SLOTS, SLOTS, SlotCall, range_of, slot};
-use slot_tasks::Served;
+use redis_commands::Answer;
+use redis_commands::ranges::{RANGE_SLOTS, SLOTS, SlotCall, range_of, slot};
+use redis_slot_tasks::Served;
 use std::fmt::Write;
 
 /// What a subcommand needs.
@@ -83,7 +83,7 @@ impl Connection {
             "groups" => text(report::groups(&self.node).await?.to_string()),
             "countkeysinslot" | "getkeysinslot" => return self.keys_in_slot(rest).await,
             "moveslots" => return self.move_slots(rest).await,
-            _ => slot_tasks::acknowledge_losses(&self.node).await.map(|()| Answer::OK)?,
+            _ => redis_slot_tasks::acknowledge_losses(&self.node).await.map(|()| Answer::OK)?,
         })
     }
 
@@ -125,7 +125,8 @@ impl Connection {
                 "ERR slots move in ranges of {RANGE_SLOTS}: say {low}-{high}, not {first}-{last}"
             )));
         }
-        slot_tasks::want(&self.node, range_of(first)..=range_of(last), GroupId(group)).await?;
+        redis_slot_tasks::want(&self.node, range_of(first)..=range_of(last), GroupId(group))
+            .await?;
         Ok(Answer::OK)
     }
 }

@@ -15,8 +15,8 @@ use crate::limits::{REDIRECT_KEPT, REDIRECTED_WITHIN};
 use crate::wire::request_reader::Received;
 use bytes::Bytes;
 use clocks::GroupId;
-use commands::ranges::{CROSS_SLOT, Route, range_of, slot};
-use commands::{Command, named};
+use redis_commands::ranges::{CROSS_SLOT, Route, range_of, slot};
+use redis_commands::{Command, named};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 

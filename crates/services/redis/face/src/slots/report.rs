@@ -5,10 +5,10 @@ use super::topology::listed;
 use crate::limits::REPORTED_WITHIN;
 use clocks::GroupId;
 use cluster::{RangePlace, SlotMap};
-use commands::ranges::{self, Counts};
 use node::{LabelledGauge, NodeHandle, shown_name};
+use redis_commands::ranges::{self, Counts};
+use redis_slot_tasks::{Unserved, slot_groups};
 use serde_json::{Value, json};
-use slot_tasks::{Unserved, slot_groups};
 use store::StoreFailure;
 use structures::Reader;
 use tasks::join;
@@ -86,7 +86,7 @@ pub(super) async fn groups(node: &NodeHandle) -> Result<Value, Unserved> {
 pub(super) fn space(node: &NodeHandle, groups: &Value) -> Value {
     let all = groups["groups"].as_array().into_iter().flatten();
     let keys: u64 = all.filter_map(|group| group["keys"].as_u64()).sum();
-    let bytes = node.used_bytes(commands::CLUSTER_PORT_BUDGET);
+    let bytes = node.used_bytes(redis_commands::CLUSTER_PORT_BUDGET);
     let item = json!({
         "kind": "Redis Cluster", "name": "slots", "bytes": bytes, "count": keys, "needs": NEEDS,
     });

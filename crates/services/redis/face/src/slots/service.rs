@@ -5,13 +5,13 @@ use super::report;
 use crate::administration::maxmemory::SLOT_ACCOUNTING;
 use crate::administration::upkeep::keep_up;
 use crate::front_end::{Port, Shared, serve_port};
-use commands::{Clocks, ranges};
 use node::data_page::{read_apart, unavailable};
 use node::{
     Answered, ClientPort, ConsolePart, Face, NodeHandle, Page, PageFile, Pending, Question,
     QuestionRule, Reporting, Service, Serving, monotonic_now, processor_time, wall_now,
 };
-use slot_tasks::{FACE, PartSizes};
+use redis_commands::{Clocks, ranges};
+use redis_slot_tasks::{FACE, PartSizes};
 use std::sync::Arc;
 use std::time::Duration;
 use store::{Caller, Decider};
@@ -41,7 +41,7 @@ pub fn cluster_service() -> Service {
     let shared = Arc::new(Shared::new(Arc::default(), Port::Cluster));
     Service {
         holds: "slots",
-        kinds: vec![slot_tasks::kind(decider)],
+        kinds: vec![redis_slot_tasks::kind(decider)],
         faces: vec![Arc::new(ClusterFace { shared })],
         backup: Some(Box::new(SlotRules)),
         metrics: Some(Box::new(report::render)),
@@ -53,10 +53,16 @@ pub fn cluster_service() -> Service {
 
 fn decider() -> Box<dyn Decider> {
     let clocks = Clocks { monotonic: monotonic_now, processor: processor_time };
-    RestoredClock::before(commands::range_decider(Some(clocks)), wall_now, |reader, age_ms| {
-        let all = ranges::records(reader)?.into_iter();
-        Ok(all.filter_map(|(range, record)| record.advance_stopped_clock(range, age_ms)).collect())
-    })
+    RestoredClock::before(
+        redis_commands::range_decider(Some(clocks)),
+        wall_now,
+        |reader, age_ms| {
+            let all = ranges::records(reader)?.into_iter();
+            Ok(all
+                .filter_map(|(range, record)| record.advance_stopped_clock(range, age_ms))
+                .collect())
+        },
+    )
 }
 
 struct ClusterFace {
@@ -76,8 +82,8 @@ impl Face for ClusterFace {
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
         vec![
             Box::pin(keep_up(node.clone(), Arc::clone(&self.shared))),
-            Box::pin(slot_tasks::control(Arc::new(node.clone()))),
-            Box::pin(slot_tasks::move_ranges(Arc::new(node), PartSizes::default())),
+            Box::pin(redis_slot_tasks::control(Arc::new(node.clone()))),
+            Box::pin(redis_slot_tasks::move_ranges(Arc::new(node), PartSizes::default())),
         ]
     }
 

@@ -6,9 +6,9 @@
 use crate::connection::Connection;
 use clocks::{GroupId, NodeId};
 use cluster::SlotMap;
-use commands::ranges::slots_of;
 use node::NodeHandle;
-use slot_tasks::{FACE, Unserved};
+use redis_commands::ranges::slots_of;
+use redis_slot_tasks::{FACE, Unserved};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;

@@ -6,7 +6,7 @@
 
 use crate::limits::READER_KEPT;
 use clocks::LogIndex;
-use commands::KeyReader;
+use redis_commands::KeyReader;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use store::StoreFailure;
 use structures::Reader;

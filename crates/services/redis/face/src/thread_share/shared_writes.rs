@@ -12,7 +12,7 @@ use super::batch_queue::BatchQueue;
 use crate::limits::{SHARED_CALLS_BYTES, SHARED_PROGRAM_BYTES};
 use crate::structure_group::{Failed, wall_ms};
 use bytes::Bytes;
-use commands::{Answer, BROKEN, Call, Ending, ProgramWriter};
+use redis_commands::{Answer, BROKEN, Call, Ending, ProgramWriter};
 use tokio::sync::oneshot;
 
 /// What came of a connection's calls. `None`: nothing has happened, and they have to run apart.
@@ -37,7 +37,7 @@ pub(super) struct Writer {
 }
 
 impl SharedWrites {
-    /// Runs calls that are all plain ([`commands::Command::is_plain`]).
+    /// Runs calls that are all plain ([`redis_commands::Command::is_plain`]).
     pub(crate) async fn run(&self, takes_space: bool, calls: &[Call]) -> Outcome {
         let weight = calls.iter().map(Call::weight).sum::<usize>();
         if weight > SHARED_CALLS_BYTES {
@@ -102,7 +102,7 @@ pub(super) fn answer(writers: Vec<Writer>, ending: Result<Ending, Failed>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use commands::Program;
+    use redis_commands::Program;
     use std::sync::Arc;
     use tokio::sync::mpsc;
     use tokio::task::JoinHandle;

@@ -1,7 +1,7 @@
 //! Writes answers in either version of the protocol.
 
 use bytes::{BufMut, BytesMut};
-use commands::{Answer, float_text};
+use redis_commands::{Answer, float_text};
 
 /// The version that a client has chosen by HELLO.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use crate::limits::{
 };
 use crate::wire::short_request;
 use bytes::{Buf, Bytes, BytesMut};
-use commands::Command;
+use redis_commands::Command;
 use std::collections::VecDeque;
 use std::io;
 use std::pin::pin;
@@ -34,7 +34,7 @@ pub(crate) struct Received {
 impl Received {
     /// Whether many such requests can run together while other clients wait.
     fn is_cheap(&self) -> bool {
-        let command = self.arguments.first().and_then(|name| commands::named(name));
+        let command = self.arguments.first().and_then(|name| redis_commands::named(name));
         self.arguments.len() <= CHEAP_ARGUMENTS_MAX && !command.is_some_and(Command::is_scripting)
     }
 }

@@ -120,7 +120,7 @@ fn every_command_needs_a_right() {
     guard(&server, &[("ann", "topic:a", PermissionKind::ReadWrite)]);
     let mut ann = server.connect();
     assert_eq!(ann.say("auth ann ann"), "+OK");
-    for command in commands::all() {
+    for command in redis_commands::all() {
         let arguments = " 1".repeat(usize::from(command.arity.unsigned_abs()) - 1);
         let answer = ann.say(&format!("{}{arguments}", command.name));
         assert!(answer.starts_with("-NOPERM"), "{}: {answer}", command.name);

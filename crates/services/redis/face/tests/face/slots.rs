@@ -3,8 +3,8 @@
 
 use crate::client::{Client, PATIENCE, Server, typed};
 use crate::logins::guard;
-use commands::ranges::{EvaluatedScript, range_of, slot, slots_of};
 use keyspace::command::PermissionKind;
+use redis_commands::ranges::{EvaluatedScript, range_of, slot, slots_of};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

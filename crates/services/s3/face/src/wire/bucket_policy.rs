@@ -6,7 +6,7 @@
 use crate::limits::POLICY_BYTES_MAX;
 use crate::refusal::{Refusal, Result};
 use bytes::Bytes;
-use files::Policy;
+use s3_files::Policy;
 use serde_json::{Map, Value};
 
 const ARN: &str = "arn:aws:s3:::";
@@ -166,7 +166,7 @@ fn malformed(text: impl Into<String>) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use files::PublicRead::{File, Listing, Location};
+    use s3_files::PublicRead::{File, Listing, Location};
     use serde_json::json;
 
     fn reading() -> Value {

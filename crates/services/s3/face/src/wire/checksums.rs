@@ -4,7 +4,7 @@ use super::head::Head;
 use crate::refusal::{Refusal, Result, refuse};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use files::checksum::{Algorithm, Checksum};
+use s3_files::checksum::{Algorithm, Checksum};
 
 pub(crate) const COMPOSITE: &str = "COMPOSITE";
 pub(crate) const FULL_OBJECT: &str = "FULL_OBJECT";

@@ -3,7 +3,7 @@
 use super::xml::{Element, malformed};
 use crate::limits::{CORS_BYTES_MAX, CORS_RULES_MAX};
 use crate::refusal::{Result, refuse};
-use files::{Cors, CorsRule};
+use s3_files::{Cors, CorsRule};
 
 pub(crate) const METHODS: [&str; 5] = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 

@@ -6,8 +6,8 @@
 use crate::limits::FORM_FIELDS_BYTES_MAX;
 use crate::refusal::{Refusal, Result, refuse};
 use bytes::{Buf, Bytes, BytesMut};
-use files::limits::NAME_BYTES_MAX;
 use memchr::memmem::find;
+use s3_files::limits::NAME_BYTES_MAX;
 use std::collections::BTreeMap;
 
 /// RFC 2046, section 5.1.1.

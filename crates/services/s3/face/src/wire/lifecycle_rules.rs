@@ -7,7 +7,7 @@ use super::xml::{Element, malformed};
 use super::{dates, tags};
 use crate::limits::{FILE_TAGS_MAX, LIFECYCLE_RULES_MAX, RULE_ID_CHARS_MAX};
 use crate::refusal::{Refusal, Result, refuse};
-use files::{Lifecycle, LifecycleRule};
+use s3_files::{Lifecycle, LifecycleRule};
 use std::collections::BTreeSet;
 
 const ACTIONS: [&str; 3] =

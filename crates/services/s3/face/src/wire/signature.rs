@@ -12,10 +12,10 @@ use crate::operations::is_subresource;
 use crate::refusal::{Refusal, Result, refuse};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use files::checksum::hex;
 use hyper::Method;
 use ring::digest::{SHA256, digest};
 use ring::hmac;
+use s3_files::checksum::hex;
 use std::collections::BTreeSet;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";

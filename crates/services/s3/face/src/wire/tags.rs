@@ -4,7 +4,7 @@ use super::head::{Head, decode, escape};
 use super::xml::{Element, Xml, malformed};
 use crate::limits::{FILE_TAGS_MAX, TAG_KEY_CHARS_MAX, TAG_VALUE_CHARS_MAX};
 use crate::refusal::{Refusal, Result, refuse};
-use files::Tag;
+use s3_files::Tag;
 
 pub(crate) const HEADER: &str = "x-amz-tagging";
 

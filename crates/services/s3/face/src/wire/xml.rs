@@ -3,10 +3,10 @@
 use super::checksums;
 use crate::limits::{XML_DEPTH_MAX, XML_ELEMENTS_MAX};
 use crate::refusal::{Refusal, Result};
-use files::checksum::Checksum;
 use quick_xml::Reader;
 use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::Event;
+use s3_files::checksum::Checksum;
 use std::fmt::{Display, Write};
 use std::str::FromStr;
 

@@ -1,5 +1,5 @@
-//! A simulated process as the host of rooms (`documents`). Reads and jobs take time, so that other
-//! things happen between the steps of a room.
+//! A simulated process as the host of rooms (`crdt_documents`). Reads and jobs take time, so that
+//! other things happen between the steps of a room.
 
 use super::super::gossip_host::GossipHost;
 use super::super::keeper_host::Input;
@@ -7,16 +7,16 @@ use super::super::member::member_at;
 use crate::cluster::network::Slot;
 use crate::cluster::world::World;
 use crate::mark::Mark;
-use available_tasks::{Clock, Databases, Host as _, Notice, Pending, Words, check_answers};
 use clocks::{Monotonic, NodeId};
-use commands::{Answer, AvailableProgram, Call, Ending, Surroundings};
-use determinism::MILLISECOND;
-use documents::wire::Access;
-use documents::{
+use crdt_available_tasks::{Clock, Databases, Host as _, Notice, Pending, Words, check_answers};
+use crdt_documents::wire::Access;
+use crdt_documents::{
     Admission, Closing, DocumentId, Event, Gate, Host, Job, JobFailure, JobKind, JobOutput, Rooms,
     StartTask,
 };
+use determinism::MILLISECOND;
 use memory::Pool;
+use redis_commands::{Answer, AvailableProgram, Call, Ending, Surroundings};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -91,11 +91,11 @@ impl RoomHost {
 }
 
 pub(super) fn read(engine: &Arc<dyn Engine>, now: Monotonic, call: Call) -> Result<Answer, String> {
-    let reader = merging::Reader::open(engine, now).expect("memory does not fail");
+    let reader = crdt_merging::Reader::open(engine, now).expect("memory does not fail");
     if !reader.is_ready {
-        return Err(available::refusals::NO_COPY.to_owned());
+        return Err(crdt_available::refusals::NO_COPY.to_owned());
     }
-    match commands::read_available(&reader, &[call], &Surroundings::default()) {
+    match redis_commands::read_available(&reader, &[call], &Surroundings::default()) {
         Ok(Ending::Done(mut answers)) => Ok(answers.remove(0)),
         other => unreachable!("a small read ends with {other:?}"),
     }

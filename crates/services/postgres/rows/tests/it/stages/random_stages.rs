@@ -9,8 +9,8 @@ use clocks::GroupId;
 use mutants::{Assertions, Bug, ShrunkThresholds, Threshold, plant};
 use proptest::prelude::Rng;
 use proptest::test_runner::{RngAlgorithm, TestRng};
-use rows::limits::STAGES_LEVEL;
-use rows::{
+use sql_rows::limits::STAGES_LEVEL;
+use sql_rows::{
     Command, Commit, Direction, Intent, Outcome, Read, ReadError, Span, StageCommand, Staged,
     StagedKey, Timestamp, Write,
 };

@@ -15,7 +15,7 @@ pub(super) fn time(since_1970: i64) -> Datum {
 /// Of `pg_stat_activity`.
 pub(super) fn sessions(context: &mut Context, table: &mut Table) -> Result<()> {
     let activity = context.cluster_activity()?;
-    let databases = Databases::load(context.transaction()?, transactions::Check::Never)?;
+    let databases = Databases::load(context.transaction()?, sql_transactions::Check::Never)?;
     let waits: Vec<_> = activity.locks.iter().filter(|lock| !lock.is_granted).collect();
     for session in context.concealed(activity.sessions.clone()) {
         let mut values = vec![

@@ -1,7 +1,7 @@
 //! `quorate_changefeeds`: the changefeeds of the database, and how far each has come.
 
+use sql_transactions::Check;
 use sql_types::value::datum::Datum;
-use transactions::Check;
 
 use super::{Table, optional};
 use crate::catalog::Catalog;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use outbox::{DeadLetter, Effect, Envelope, Partitioning, RecordHeader};
-use rows::Span;
+use sql_rows::Span;
+use sql_transactions::{Check, Direction};
 use sql_types::error::{Error, state};
 use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
 use sql_types::value::datum::Datum;
 use sql_types::value::json::Json;
-use transactions::{Check, Direction};
 
 use super::{Table, number, optional};
 use crate::catalog::databases::Databases;

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use sql_transactions::{Check, LockName, Scope, SessionLock};
 use sql_types::value::datum::Datum;
-use transactions::{Check, LockName, Scope, SessionLock};
 
 use super::activity::time;
 use super::{Table, number};
@@ -107,7 +107,7 @@ impl Rows<'_> {
         if self.session.transaction_since.is_some() {
             self.add("virtualxid", "ExclusiveLock", true, vec![("virtualxid", self.virtual_id())]);
         }
-        if own.iter().any(|lock| lock.is_granted && !transactions::is_advisory(&lock.key)) {
+        if own.iter().any(|lock| lock.is_granted && !sql_transactions::is_advisory(&lock.key)) {
             let id = Datum::Int(i64::from(self.session.process_id));
             self.add("transactionid", "ExclusiveLock", true, vec![("transactionid", id)]);
         }

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rows::RowCount;
+use sql_rows::RowCount;
+use sql_transactions::RowView;
 use sql_types::value::data_type::{self, DataType, builtin, element_of, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::Forms;
-use transactions::RowView;
 
 use super::dependencies::{PG_PROC, PG_TRIGGER};
 use super::{

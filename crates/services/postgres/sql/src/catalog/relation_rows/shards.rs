@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use rows::Span;
+use sql_rows::Span;
+use sql_transactions::{Check, Direction};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::to_text;
-use transactions::{Check, Direction};
 
 use super::{Table, number};
 use crate::catalog::{Catalog, Relation, storage_prefix};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use sql_transactions::Check;
 use sql_types::value::datum::Datum;
-use transactions::Check;
 
 use super::relations::size;
 use super::{Table, number};

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use mutants::Threshold;
-use rows::Span;
+use sql_rows::Span;
+use sql_transactions::{LockMode, Patience};
 use sql_types::error::state;
-use transactions::{LockMode, Patience};
 
 use super::leader_lock;
 use crate::context::Context;

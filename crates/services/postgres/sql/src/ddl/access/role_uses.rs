@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use transactions::Check;
+use sql_transactions::Check;
 
 use crate::access::Securable;
 use crate::catalog::databases::Databases;

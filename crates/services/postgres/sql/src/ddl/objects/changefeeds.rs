@@ -6,12 +6,12 @@
 use std::sync::Arc;
 
 use outbox::PendingCopy;
+use sql_transactions::Check;
 use sql_types::error::{Error, state};
 use sql_types::value::composite::relation_within;
 use sql_types::value::data_type::{DataType, builtin, display_name, element_of};
 use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::encode_row;
-use transactions::Check;
 
 use crate::access::{Principal, Privileges};
 use crate::bind::column_of;

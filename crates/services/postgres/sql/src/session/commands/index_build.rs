@@ -3,7 +3,7 @@
 //! The portal starts the statement once for each step, so a step waits and is cancelled as any
 //! statement is. Not here: what the steps do (`ddl::index_build`).
 
-use rows::limits::STAGES_LEVEL;
+use sql_rows::limits::STAGES_LEVEL;
 use sql_types::error::state;
 use sqlparser::ast::Statement;
 

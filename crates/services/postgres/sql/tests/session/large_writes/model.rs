@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mutants::{Assertions, Bug, ShrunkThresholds, Threshold, plant};
-use rows::{Intent, RowCount, Span, Timestamp};
-use transactions::spill::TempSpace;
-use transactions::{
+use sql_rows::{Intent, RowCount, Span, Timestamp};
+use sql_transactions::spill::TempSpace;
+use sql_transactions::{
     Check, Direction, ReadMark, Row, RowView, Savepoint, Snapshot, Transaction, Unready,
 };
 
@@ -52,7 +52,7 @@ impl RowView for View {
     }
 
     fn feature_level(&self) -> u32 {
-        rows::limits::STAGES_LEVEL
+        sql_rows::limits::STAGES_LEVEL
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
@@ -189,7 +189,7 @@ impl Pair {
         same("scan", transaction.scan(&span, way, limit, Check::Never), wanted(&self.writes))?;
         let earlier = wanted(self.earlier.as_ref().unwrap_or(&self.writes));
         let found = transaction.scan_earlier(&span, way, limit, Check::Never);
-        same("earlier scan", found.map(rows::PackedRows::into_rows), earlier)?;
+        same("earlier scan", found.map(sql_rows::PackedRows::into_rows), earlier)?;
         let Some((snapshot, writes)) = &mut self.snapshot else { return Ok(()) };
         transaction.swap_snapshot(snapshot);
         let got = transaction.scan(&span, way, limit, Check::Never);
