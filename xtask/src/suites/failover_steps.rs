@@ -17,9 +17,6 @@ const LOST: &str = "acknowledged write lost";
 /// busy machine gets some more.
 type Form = (&'static str, &'static [&'static str], &'static str);
 
-const SMOKE: Form =
-    ("killed leaders under power loss", &["--seconds", "45", "--power-loss"], "600");
-
 const FORMS: [Form; 6] = [
     ("two minutes of killed leaders", &["--seconds", "120"], "600"),
     (
@@ -48,9 +45,13 @@ pub(super) fn run(context: &Context, tally: &mut Tally) {
     });
 }
 
-/// The one form of the gate.
+/// The one form of the gate, which may run on a busy machine and so limits no time.
 pub(super) fn smoke(context: &Context, tally: &mut Tally) {
-    check(context, tally, &SMOKE);
+    tally.check("failover: killed leaders under power loss", || {
+        let said = failover(context, &["--seconds", "45", "--power-loss"])?;
+        print!("{}", said.stdout);
+        if said.success { Ok(()) } else { Err(said.stderr) }
+    });
 }
 
 fn check(context: &Context, tally: &mut Tally, (name, options, median_max): &Form) {

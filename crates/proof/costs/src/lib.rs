@@ -3,7 +3,7 @@
 //! A test drives shipped code on one thread, over a [`MeteredEngine`] and with the
 //! [`MeteredAllocator`]. It [`measure`]s each load, and [`check_table`] compares the counts with a
 //! committed table. A count that has grown fails the test. So does one that has fallen, so that the
-//! table keeps the gain.
+//! table keeps the gain. The few tests that must read a clock use [`time_limit`].
 //!
 //! Not here: the loads, which belong to the tests of each service.
 
@@ -11,8 +11,10 @@ mod meter;
 mod metered_allocator;
 mod metered_engine;
 mod table;
+mod time_limit;
 
 pub use meter::{Costs, count_entry, measure};
 pub use metered_allocator::MeteredAllocator;
 pub use metered_engine::MeteredEngine;
 pub use table::check_table;
+pub use time_limit::time_limit;

@@ -12,7 +12,7 @@ use crate::plain_clients::ask_redis_in;
 use crate::running::{PATIENCE, Running, Scratch};
 
 const FOUNDERS: u16 = 3;
-/// A member that does not answer counts as down after this at most. Tests share their processors.
+/// A member that does not answer counts as down after this at most.
 const DOWN_WITHIN: Duration = Duration::from_secs(6);
 
 struct World {
@@ -101,7 +101,7 @@ impl World {
     }
 
     fn until_state(&self, other: &str, expected: &str) {
-        let give_up = Instant::now() + DOWN_WITHIN;
+        let give_up = Instant::now() + costs::time_limit(DOWN_WITHIN);
         while self.state(0, other) != expected {
             assert!(Instant::now() < give_up, "{other} is not {expected}");
             std::thread::sleep(Duration::from_millis(20));

@@ -22,18 +22,18 @@ const ADDRESSES_MAX: usize = 16;
 pub(super) async fn connect(address: &str) -> io::Result<TcpStream> {
     let looking = timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(address)).await;
     let found = looking.map_err(|_| io::Error::other("name servers do not answer"))??;
-    first_of(found.take(ADDRESSES_MAX).collect()).await
+    first_of(found.take(ADDRESSES_MAX).collect(), CONNECT_TIMEOUT).await
 }
 
-async fn first_of(places: Vec<SocketAddr>) -> io::Result<TcpStream> {
+async fn first_of(places: Vec<SocketAddr>, attempt_timeout: Duration) -> io::Result<TcpStream> {
     let mut calls = JoinSet::new();
     let mut places = places.into_iter();
     let mut failure = io::Error::other("the name has no address");
     loop {
         let next = places.next();
-        let patience = if next.is_some() { HEAD_START } else { CONNECT_TIMEOUT };
+        let patience = if next.is_some() { HEAD_START } else { attempt_timeout };
         if let Some(place) = next {
-            calls.spawn(timeout(CONNECT_TIMEOUT, TcpStream::connect(place)));
+            calls.spawn(timeout(attempt_timeout, TcpStream::connect(place)));
         }
         match timeout(patience, calls.join_next()).await {
             Ok(None) => return Err(failure),
@@ -71,10 +71,12 @@ mod tests {
         let refusing = { tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port") };
         let refused = refusing.local_addr().expect("bound");
         drop(refusing);
-        let begun = tokio::time::Instant::now();
-        let stream = first_of(vec![dead, refused, dead, living]).await.expect("one lives");
+        // The attempts at the dead address outlast the test.
+        let connecting = first_of(vec![dead, refused, dead, living], Duration::from_secs(3600));
+        let stream = timeout(costs::time_limit(CONNECT_TIMEOUT), connecting).await;
+        let stream = stream.expect("it does not wait for them").expect("one lives");
         assert_eq!(stream.peer_addr().expect("connected"), living);
-        assert!(begun.elapsed() < CONNECT_TIMEOUT, "{:?}", begun.elapsed());
+        let first_of = |places| first_of(places, CONNECT_TIMEOUT);
         assert!(first_of(vec![refused, refused]).await.is_err());
         assert_eq!(first_of(vec![dead]).await.expect_err("silent").kind(), io::ErrorKind::TimedOut);
         assert!(first_of(Vec::new()).await.is_err());

@@ -255,7 +255,7 @@ fn messages_flow_both_ways_and_a_stop_is_heard_at_once() {
     second.stop();
     first.expect_disconnected(SECOND);
     // The end must be noticed long before the TCP timeout.
-    assert!(stopped_at.elapsed() < PATIENCE / 2, "{:?}", stopped_at.elapsed());
+    assert!(stopped_at.elapsed() < costs::time_limit(PATIENCE / 2), "{:?}", stopped_at.elapsed());
     first.network.send(SECOND, round(9));
     assert!(first.meters.peer("2").dropped.get() >= 1, "nothing is kept for the absent");
 
@@ -288,7 +288,10 @@ fn a_member_that_was_given_up_for_a_while_is_called_when_it_knocks() {
             drop(second.accept().await.expect("the first member calls"));
         }
         let took = begun.elapsed();
-        assert!(took < 20 * BACKOFF_MAX / 2, "the knocks were not heard: {took:?}");
+        assert!(
+            took < costs::time_limit(20 * BACKOFF_MAX / 2),
+            "the knocks were not heard: {took:?}"
+        );
     });
 }
 

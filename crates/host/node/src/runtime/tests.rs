@@ -127,11 +127,15 @@ fn http_get(address: SocketAddr, path: &str) -> String {
 #[test]
 fn a_single_node_serves_at_once_and_remembers() {
     // With this timeout, the test fails if the node waits for an election.
-    let plan = Plan::new([24_000]).with("election-ms = 30000");
+    let plan = Plan::new([24_000]).with("election-ms = 50000");
     let begun = Instant::now();
     let node = plan.start(0);
     write(&node, "key", "first");
-    assert!(begun.elapsed() < Duration::from_secs(15), "{:?} to the first write", begun.elapsed());
+    assert!(
+        begun.elapsed() < costs::time_limit(Duration::from_secs(15)),
+        "{:?} to the first write",
+        begun.elapsed()
+    );
     assert_eq!(read(&node, "key").as_deref(), Some("first"));
     assert_eq!(read(&node, "other"), None);
     node.stop().expect("stops in good order");
@@ -232,7 +236,7 @@ fn three_nodes_serve_on_every_member_and_survive_the_end_of_one() {
     let survivors: Vec<&Node> = nodes.iter().flatten().collect();
     write(survivors[0], "after", "failover");
     let took = stopped.elapsed();
-    assert!(took < Duration::from_secs(15), "the first write took {took:?}");
+    assert!(took < costs::time_limit(Duration::from_secs(15)), "the first write took {took:?}");
     assert_ne!(leader(&survivors), first);
     assert_eq!(read(survivors[1], "after").as_deref(), Some("failover"));
 

@@ -45,7 +45,7 @@ use crate::verdicts::verdict::{self, Outcome, Verdict};
 /// How long members may take to recover.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The run ends if no member answers for this long.
+/// The run ends if no member of a foreign cluster answers for this long.
 const DEAD_AFTER: Duration = Duration::from_secs(5);
 
 /// How often a condition is checked that the run waits for.
@@ -407,17 +407,21 @@ impl ChaosRun<'_> {
         self.complaints.push(complaint);
     }
 
-    /// Waits. Fails if a foreign cluster stops answering meanwhile.
+    /// Waits. Fails if the cluster stops answering meanwhile.
     async fn calm(&self, load: &ChaosLoad, time: Duration) -> Result<(), String> {
+        let dead_after = match self.stage.injector.subject {
+            Subject::Own { .. } => RECOVERY_TIMEOUT,
+            Subject::Attached { .. } => DEAD_AFTER,
+        };
         let until = tokio::time::Instant::now() + time;
         while tokio::time::Instant::now() < until {
             let next = until.min(tokio::time::Instant::now() + Duration::from_secs(1));
             tokio::time::sleep_until(next).await;
-            if load.is_dead_for(DEAD_AFTER) {
+            if load.is_dead_for(dead_after) {
                 let endpoints = self.stage.endpoints.join(", ");
                 return Err(format!(
                     "none of {endpoints} has served anything for {} s: the run was given up",
-                    DEAD_AFTER.as_secs()
+                    dead_after.as_secs()
                 ));
             }
         }

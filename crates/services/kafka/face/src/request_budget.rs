@@ -184,9 +184,9 @@ mod tests {
             let memory = memory.expect("it arrives");
             assert_eq!((received.len(), memory.is_some()), (length, length > FREE_REQUEST_BYTES));
             let is_small = length <= SMALL_REQUEST_BYTES;
-            assert!(!is_small || begun.elapsed() < Duration::from_secs(1), "it waited");
+            assert!(!is_small || !stalled.is_finished(), "it waited for the stalled one");
         }
-        assert!(begun.elapsed() < 2 * ARRIVAL_CHECK, "{:?}", begun.elapsed());
+        assert!(begun.elapsed() < costs::time_limit(2 * ARRIVAL_CHECK), "{:?}", begun.elapsed());
         let error = stalled.await.expect("it ends").expect("its share was needed");
         assert!(error.to_string().contains("while others waited"), "{error}");
     }

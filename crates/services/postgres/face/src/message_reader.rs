@@ -302,9 +302,9 @@ mod tests {
             let next = reader.next(&mut &sent[..], most).await.expect("it is right");
             assert!(next.is_some());
             let is_small = length <= SMALL_MESSAGE_BYTES;
-            assert!(!is_small || begun.elapsed() < Duration::from_secs(1), "it waited");
+            assert!(!is_small || !stalled.is_finished(), "it waited for the stalled one");
         }
-        assert!(begun.elapsed() < 2 * ARRIVAL_CHECK, "{:?}", begun.elapsed());
+        assert!(begun.elapsed() < costs::time_limit(2 * ARRIVAL_CHECK), "{:?}", begun.elapsed());
         let error = stalled.await.expect("it ends");
         assert!(matches!(error, Some(ReadError::Malformed(_))), "{error:?}");
     }

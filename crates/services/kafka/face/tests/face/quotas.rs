@@ -50,8 +50,12 @@ fn a_producer_over_its_quota_is_told_to_wait_and_not_heard_meanwhile() {
     let throttled = client.ask(produce("orders", batch(ANYONE, &[&value]))).throttle_time_ms;
     assert!((400..700).contains(&throttled), "{throttled}");
     let begun = Instant::now();
-    other.values("orders", 0);
-    assert!(begun.elapsed() < Duration::from_millis(300), "reading has no quota");
+    let read = other.ask(fetch("orders", 0));
+    assert_eq!((read.responses[0].partitions[0].error_code, read.throttle_time_ms), (0, 0));
+    assert!(
+        begun.elapsed() < costs::time_limit(Duration::from_millis(300)),
+        "reading has no quota"
+    );
     assert_eq!(client.fetch("orders", 1).error_code, 0);
     assert!(sent.elapsed() >= Duration::from_millis(400), "it was heard at once");
     assert_eq!(set_quota(&mut client, "test", 0.0), 0);

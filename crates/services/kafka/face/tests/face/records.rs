@@ -51,13 +51,14 @@ fn a_consumer_that_waits_gets_the_next_record_at_once() {
     let patient = |wait| fetch("orders", 0).with_max_wait_ms(wait).with_min_bytes(1);
     assert_eq!(values(&reader.ask(patient(300)).responses[0].partitions[0]), [""; 0]);
     assert!(begun.elapsed() >= Duration::from_millis(300), "it waits for records");
-    reader.send(&patient(20_000));
+    // Longer than the client waits for its answer.
+    reader.send(&patient(600_000));
     std::thread::sleep(Duration::from_millis(200));
     producer.produce(produce("orders", batch(ANYONE, &["a"])));
     let begun = Instant::now();
     let read = reader.receive::<kafka_protocol::messages::FetchRequest>();
     assert_eq!(values(&read.responses[0].partitions[0]), ["a"]);
-    assert!(begun.elapsed() < Duration::from_secs(10), "no longer than it must");
+    assert!(begun.elapsed() < costs::time_limit(Duration::from_secs(10)), "no longer than it must");
 }
 
 #[test]

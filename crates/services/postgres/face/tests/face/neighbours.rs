@@ -32,7 +32,12 @@ fn a_long_statement_stops_nobody_and_can_be_stopped() {
     std::thread::sleep(Duration::from_millis(100));
     let begun = Instant::now();
     assert_eq!(observer.query("select 1"), ["1", "SELECT 1"]);
-    assert!(begun.elapsed() < Duration::from_secs(2), "it waited {:?}", begun.elapsed());
+    assert!(
+        begun.elapsed() < costs::time_limit(Duration::from_secs(2)),
+        "it waited {:?}",
+        begun.elapsed()
+    );
+    assert_eq!(observer.query(ACTIVE), [&process, "SELECT 1"], "the long one still runs");
     let shown =
         observer.query(&format!("select query from pg_stat_activity where pid = {process}"));
     assert_eq!(shown, [ENDLESS, "SELECT 1"]);
@@ -80,7 +85,11 @@ fn one_user_cannot_take_all_threads_and_waiting_statements_can_be_stopped() {
     std::thread::sleep(Duration::from_millis(200));
     observer.query(&format!("select pg_cancel_backend({process})"));
     assert_eq!(kinds_of(&waiting.until(b'Z')), "EZ");
-    assert!(begun.elapsed() < Duration::from_secs(10), "it took {:?}", begun.elapsed());
+    assert!(
+        begun.elapsed() < costs::time_limit(Duration::from_secs(10)),
+        "it took {:?}",
+        begun.elapsed()
+    );
 
     drop(waiting);
     drop(busy);

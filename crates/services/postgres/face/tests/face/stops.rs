@@ -20,7 +20,7 @@ fn assert_ends(observer: &mut Client, process: &str, at_most: Duration) {
     let begun = Instant::now();
     let listed = format!("select 1 from pg_stat_activity where pid = {process}");
     while observer.query(&listed) != ["SELECT 0"] {
-        assert!(begun.elapsed() < at_most, "the session goes on");
+        assert!(begun.elapsed() < costs::time_limit(at_most), "the session goes on");
         std::thread::sleep(Duration::from_millis(50));
     }
 }

@@ -37,7 +37,7 @@ fn reads_end_with_their_clients_and_delay_no_login() {
     }
     let begun = Instant::now();
     assert!(client.say("lrange none 0 -1").starts_with("*["));
-    assert!(begun.elapsed() < PATIENCE / 2, "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < costs::time_limit(PATIENCE / 2), "{:?}", begun.elapsed());
     // One that has only said everything still gets an answer.
     let mut done = server.connect();
     done.write(&typed("smembers none"));

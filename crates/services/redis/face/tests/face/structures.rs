@@ -125,25 +125,30 @@ fn until_gone(client: &mut Client, key: &str) -> Duration {
     begun.elapsed()
 }
 
+/// No time passes between the commands of a transaction, however busy the machine is.
+fn atomically(client: &mut Client, commands: &[&str]) -> String {
+    assert_eq!(client.say("multi"), "+OK");
+    commands.iter().for_each(|command| assert_eq!(client.say(command), "+QUEUED"));
+    client.say("exec")
+}
+
 #[test]
 fn keys_are_gone_after_their_deadline_and_not_before() {
     let server = Server::start();
     let mut client = server.connect();
     let milliseconds = |answer: String| answer[1..].parse::<i64>().expect("a number");
-    assert_eq!(client.say("set short 1 px 400"), "+OK");
     let begun = Instant::now();
-    assert_eq!(client.say("set kept 1 px 400"), "+OK");
-    assert_eq!(client.say("persist kept"), ":1");
-    assert_eq!(client.say("set long 1 ex 100"), "+OK");
-    assert!((1..=400).contains(&milliseconds(client.say("pttl short"))));
-    assert!((90_000..=100_000).contains(&milliseconds(client.say("pttl long"))));
+    let set = ["set short 1 px 400", "pttl short", "set kept 1 px 400", "persist kept"];
+    assert_eq!(atomically(&mut client, &set), "*[+OK :400 +OK :1]");
+    assert_eq!(atomically(&mut client, &["set long 1 ex 100", "pttl long"]), "*[+OK :100000]");
+    assert!((1..=100_000).contains(&milliseconds(client.say("pttl long"))));
     assert_eq!([client.say("ttl kept"), client.say("ttl none")], [":-1", ":-2"]);
     until_gone(&mut client, "short");
     assert!(begun.elapsed() >= Duration::from_millis(390), "{:?}", begun.elapsed());
     assert_eq!([client.say("get kept"), client.say("get long")], ["1", "1"]);
     // The lock of many clients: only one of them gets it, until it expires.
     let take = "set lock ann nx px 300";
-    assert_eq!([client.say(take), client.say(take)], ["+OK", "$-1"]);
+    assert_eq!(atomically(&mut client, &[take, take]), "*[+OK $-1]");
     until_gone(&mut client, "lock");
     assert_eq!(client.say(take), "+OK");
     // A new value has no deadline, unless it takes over the old one's.

@@ -118,7 +118,8 @@ fn scripts_that_take_long_let_others_go_between() {
     assert!((0..20).all(|_| client.answer() == "+QUEUED"));
     let begun = std::time::Instant::now();
     assert!(client.say("exec").starts_with("-ERR too large for one command or transaction"));
-    assert!(begun.elapsed().as_secs() < 10, "{:?}", begun.elapsed());
+    let limit = costs::time_limit(std::time::Duration::from_secs(10));
+    assert!(begun.elapsed() < limit, "{:?}", begun.elapsed());
 }
 
 #[test]

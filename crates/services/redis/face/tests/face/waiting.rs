@@ -43,7 +43,8 @@ fn waiting_ends_with_its_time() {
     let (mut giver, mut client) = (server.connect(), server.connect());
     let begun = Instant::now();
     assert_eq!(client.say("blpop l 0.3"), "*-1");
-    assert!((300..3000).contains(&begun.elapsed().as_millis()), "{:?}", begun.elapsed());
+    let expected = Duration::from_millis(300)..costs::time_limit(Duration::from_secs(3));
+    assert!(expected.contains(&begun.elapsed()), "{:?}", begun.elapsed());
     for wrong in ["blpop l x", "blpop l -1", "blmpop 0 0 l left"] {
         assert!(client.say(wrong).starts_with("-ERR"), "{wrong}");
     }
@@ -165,7 +166,7 @@ fn long_patterns_hold_up_no_other_client() {
     let begun = Instant::now();
     assert_eq!(speaker.say(&format!("publish {slow}{slow} hello")), ":1");
     assert_eq!(client.answer(), format!("*[pmessage *a {slow}{slow} hello]"));
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < costs::time_limit(Duration::from_secs(5)), "{:?}", begun.elapsed());
 }
 
 fn await_blocked(client: &mut Client, count: usize) {
