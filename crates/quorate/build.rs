@@ -1,11 +1,20 @@
 //! Puts the commit into the version that `quorate --version` shows: `0.6.0 (3ec8a33)`.
 //!
-//! Without git or outside a git checkout, the version has no commit.
+//! Without git or outside a git checkout, the version has no commit. Also tells the code its
+//! profile.
 
 use std::path::Path;
 use std::process::Command;
 
 fn main() {
+    println!("cargo::rustc-check-cfg=cfg(optimised, release_profile)");
+    if std::env::var("OPT_LEVEL").is_ok_and(|level| level != "0") {
+        println!("cargo::rustc-cfg=optimised");
+    }
+    // `dist` inherits from `release`, and counts as it.
+    if std::env::var("PROFILE").is_ok_and(|profile| profile == "release") {
+        println!("cargo::rustc-cfg=release_profile");
+    }
     let version = env!("CARGO_PKG_VERSION");
     // Check that these sources belong to the checkout, and do not just lie in a directory of
     // another one.

@@ -12,11 +12,14 @@ use cli::arguments::StartDevOptions;
 use node::{LogOutput, NodeConfig, Protocol, Service};
 
 /// The version, with the commit of the build if it was a git checkout (`build.rs`).
-const VERSION: &str = if simulator::PLANTED_BUGS_COMPILED_IN {
+const VERSION: &str = if mutants::COMPILED_IN {
     concat!(env!("VERSION_WITH_COMMIT"), ", a test build: planted bugs are compiled in")
 } else {
     env!("VERSION_WITH_COMMIT")
 };
+
+#[cfg(release_profile)]
+const _: () = assert!(!mutants::COMPILED_IN, "planted bugs must not ship");
 
 /// With the allocator of the C library, writes spent a fifth of the server's time there.
 #[global_allocator]
@@ -33,6 +36,10 @@ struct Quorate;
 impl cli::Binary for Quorate {
     fn version(&self) -> &'static str {
         VERSION
+    }
+
+    fn is_optimised(&self) -> bool {
+        cfg!(optimised)
     }
 
     fn protocols(&self) -> Vec<Protocol> {

@@ -5,6 +5,10 @@
 //! Without the feature `planted`, [`planted`] is always `false`, and the compiler removes the bugs.
 //! With it, [`plant`] switches on one bug in the calling thread, which runs a whole simulation.
 //!
+//! `cargo run` shares its features with the tests, and features cannot depend on the profile. So
+//! the feature `server` removes the bugs again, unless this crate has debug assertions. `release`
+//! and `dist` have none.
+//!
 //! The crates of the core use the `assert!` of this crate (`#[macro_use] extern crate mutants`). A
 //! simulation can switch it off. Otherwise an assertion could stop a planted bug before the
 //! checkers see its effect.
@@ -16,12 +20,17 @@
 
 #[cfg(feature = "thresholds")]
 mod threshold;
+#[cfg(all(feature = "planted", any(debug_assertions, not(feature = "server"))))]
+mod with_bugs;
+#[cfg(not(all(feature = "planted", any(debug_assertions, not(feature = "server")))))]
+mod without_bugs;
 
 #[cfg(feature = "thresholds")]
 pub use threshold::{Crossings, ShrunkThresholds, Threshold, Thresholds};
-
-/// Whether bugs are compiled in. `quorate --version` shows it.
-pub const COMPILED_IN: bool = cfg!(feature = "planted");
+#[cfg(all(feature = "planted", any(debug_assertions, not(feature = "server"))))]
+pub use with_bugs::{COMPILED_IN, Planting, asserts, plant, planted};
+#[cfg(not(all(feature = "planted", any(debug_assertions, not(feature = "server")))))]
+pub use without_bugs::{COMPILED_IN, Planting, plant, planted};
 
 /// A mistake that the core avoids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -472,122 +481,4 @@ pub enum Assertions {
     On,
     /// Assertions are ignored, so that the checkers see the effect of a bug.
     Off,
-}
-
-#[cfg(not(feature = "planted"))]
-mod switch {
-    use super::{Assertions, Bug};
-
-    /// Always false in this build.
-    #[inline(always)]
-    #[must_use]
-    pub const fn planted(_: Bug) -> bool {
-        false
-    }
-
-    /// Has no effect in this build.
-    #[derive(Debug)]
-    pub struct Planting(());
-
-    /// Does nothing.
-    ///
-    /// # Panics
-    /// If `bug` or `assertions` ask for a change, since this build contains no bugs.
-    #[must_use]
-    pub fn plant(bug: Option<Bug>, assertions: Assertions) -> Planting {
-        core::assert!(
-            bug.is_none() && assertions == Assertions::On,
-            "this build holds no planted bugs: it needs the feature `planted` of `mutants`"
-        );
-        Planting(())
-    }
-}
-
-#[cfg(feature = "planted")]
-mod switch {
-    use super::{Assertions, Bug};
-    use std::cell::Cell;
-
-    thread_local! {
-        static BUG: Cell<Option<Bug>> = const { Cell::new(None) };
-        static ASSERTIONS: Cell<Assertions> = const { Cell::new(Assertions::On) };
-    }
-
-    #[must_use]
-    pub fn planted(bug: Bug) -> bool {
-        BUG.get() == Some(bug)
-    }
-
-    /// Whether a failed assertion panics.
-    #[must_use]
-    pub fn asserts() -> bool {
-        ASSERTIONS.get() == Assertions::On
-    }
-
-    /// Keeps a bug switched on until it is dropped.
-    #[derive(Debug)]
-    pub struct Planting(());
-
-    impl Drop for Planting {
-        fn drop(&mut self) {
-            BUG.set(None);
-            ASSERTIONS.set(Assertions::On);
-        }
-    }
-
-    /// Switches on a bug in this thread until the result is dropped. Only one at a time.
-    #[must_use]
-    pub fn plant(bug: Option<Bug>, assertions: Assertions) -> Planting {
-        BUG.set(bug);
-        ASSERTIONS.set(assertions);
-        Planting(())
-    }
-}
-
-#[cfg(feature = "planted")]
-pub use switch::asserts;
-pub use switch::{Planting, plant, planted};
-
-/// The core's assertion: the same as the standard one.
-#[cfg(not(feature = "planted"))]
-#[macro_export]
-macro_rules! assert {
-    ($($everything:tt)*) => { ::core::assert!($($everything)*) };
-}
-
-/// The core's assertion, which a simulation may switch off.
-#[cfg(feature = "planted")]
-#[macro_export]
-macro_rules! assert {
-    ($condition:expr $(,)?) => {
-        if !$condition && $crate::asserts() {
-            ::core::panic!("assertion failed: {}", ::core::stringify!($condition))
-        }
-    };
-    ($condition:expr, $($text:tt)+) => {
-        if !$condition && $crate::asserts() {
-            ::core::panic!($($text)+)
-        }
-    };
-}
-
-#[cfg(all(test, feature = "planted"))]
-mod tests {
-    use super::{Assertions, Bug, plant, planted};
-
-    #[test]
-    fn a_bug_is_there_while_its_planting_is_kept() {
-        let planting = plant(Some(Bug::VoteBeforeSync), Assertions::Off);
-        core::assert!(planted(Bug::VoteBeforeSync) && !planted(Bug::SlackRemoved));
-        crate::assert!(1 > 2, "passed over");
-        drop(planting);
-        core::assert!(!planted(Bug::VoteBeforeSync));
-    }
-
-    #[test]
-    #[should_panic(expected = "two is not three")]
-    fn assertions_are_on_unless_switched_off() {
-        let two = 2;
-        crate::assert!(two == 3, "{} is not three", "two");
-    }
 }

@@ -25,9 +25,7 @@ pub use faults::fault_schedule::{FaultSchedule, ScheduledFault};
 pub use faults::mutant::Mutant;
 pub use feature::{Feature, FeatureDraw};
 pub use mark::{Mark, Marks, UNREACHED};
-pub use mutants::{
-    Assertions, Bug, COMPILED_IN as PLANTED_BUGS_COMPILED_IN, Crossings, Threshold, Thresholds,
-};
+pub use mutants::{Assertions, Bug, Crossings, Threshold, Thresholds};
 pub use profile::Profile;
 pub use report::failure_page::page as failure_page;
 pub use report::seed_report::{Failure, Least, SeedReport, Totals};

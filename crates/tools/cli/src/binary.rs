@@ -12,6 +12,9 @@ pub trait Binary: Sync {
     /// What `--version` prints.
     fn version(&self) -> &'static str;
 
+    /// False for the build that `cargo run` shares with the tests.
+    fn is_optimised(&self) -> bool;
+
     /// The client protocols beside etcd's.
     fn protocols(&self) -> Vec<Protocol>;
 

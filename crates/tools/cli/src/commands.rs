@@ -82,6 +82,15 @@ fn say(line: impl Display) {
     let _gone = writeln!(std::io::stdout(), "{line}");
 }
 
+/// For commands whose speed matters. They call it once their options are valid.
+fn warn_if_unoptimised(binary: &dyn Binary) {
+    if !binary.is_optimised() {
+        let warning = "this unoptimised build is about ten times slower; for real use, build with \
+                       --release";
+        let _gone = writeln!(std::io::stderr(), "quorate: {warning}");
+    }
+}
+
 /// Parses the command line of this process and runs its command.
 pub fn run(binary: &'static dyn Binary) -> ExitCode {
     let (arguments, notes) = match etcd_command_line::understand(std::env::args_os()) {
@@ -164,10 +173,10 @@ fn run_task(binary: &'static dyn Binary, task: Task, notes: Vec<String>) -> Resu
         Task::Upgrade(options) => upgrade::run(&options),
         Task::Server(options) => server::run(binary, options),
         Task::Sequence(options) => sequence::run(&options),
-        Task::Bench(options) => bench::run(&options),
-        Task::Sim(options) => sim::run(&options),
-        Task::Chaos(options) => chaos::run(&options),
-        Task::Failover(options) => failover::run(&options),
+        Task::Bench(options) => bench::run(binary, &options),
+        Task::Sim(options) => sim::run(binary, &options),
+        Task::Chaos(options) => chaos::run(binary, &options),
+        Task::Failover(options) => failover::run(binary, &options),
         Task::Lab { arguments } => lab::run(&arguments),
         Task::DocumentJobs { memory_bytes } => {
             binary.run_document_jobs(memory_bytes).map_err(Failure::Failed)

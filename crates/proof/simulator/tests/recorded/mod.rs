@@ -3,6 +3,9 @@
 
 use simulator::{Assertions, Mutant, Options, Plan};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const SECOND: u64 = 1_000_000_000;
 
 const PLAN: Plan = Plan { safety: 30 * SECOND, liveness: 15 * SECOND, settle: 30 * SECOND };

@@ -3,3 +3,6 @@
 mod regressions;
 mod seeds;
 mod shrink;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

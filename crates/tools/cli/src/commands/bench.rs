@@ -3,11 +3,13 @@
 use load::bench::Progress;
 
 use super::Failure;
+use crate::Binary;
 use crate::arguments::BenchOptions;
 
 /// Runs the benchmark and prints the result. If no request succeeded, that is a failure.
-pub(super) fn run(options: &BenchOptions) -> Result<(), Failure> {
+pub(super) fn run(binary: &dyn Binary, options: &BenchOptions) -> Result<(), Failure> {
     let plan = options.plan()?;
+    super::warn_if_unoptimised(binary);
     let tell = |progress: Progress| {
         eprintln!(
             "{:>4.0} s  {} answered, {} failed",

@@ -11,13 +11,14 @@ use local_cluster::regions::{Regions, WantedRegions};
 use local_cluster::shell_word;
 
 use super::Failure;
+use crate::Binary;
 use crate::arguments::ChaosOptions;
 
 /// Default directory of the report; a number is added if it exists.
 const REPORT: &str = "chaos-report";
 
 /// Runs the test. A broken promise is a failure.
-pub(super) fn run(options: &ChaosOptions) -> Result<(), Failure> {
+pub(super) fn run(binary: &dyn Binary, options: &ChaosOptions) -> Result<(), Failure> {
     let target = target(options)?;
     let wanted = WantedRegions { count: options.regions, round_trip: options.region_delay };
     let regions = wanted.of_new(options.nodes).map_err(|why| Failure::Usage(why.to_string()))?;
@@ -36,6 +37,7 @@ pub(super) fn run(options: &ChaosOptions) -> Result<(), Failure> {
     };
     plan.validate().map_err(Failure::Usage)?;
     chaos_run::refuse_directory(&plan.directory).map_err(Failure::Usage)?;
+    super::warn_if_unoptimised(binary);
     let outcome =
         super::on_one_thread(chaos_run::run(&plan, &|line| super::say(format_args!("{line}"))))?;
     super::say(&outcome.summary);

@@ -49,6 +49,7 @@ pub(super) fn run(binary: &dyn Binary, options: DevOptions) -> Result<(), Failur
         secure: options.secure,
         break_it: options.enable_faults.then_some(FOREIGN_PAGES),
     };
+    super::warn_if_unoptimised(binary);
     super::on_one_thread(dev_cluster::run(&plan))
 }
 

@@ -10,13 +10,14 @@ use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan;
 
 use super::Failure;
+use crate::Binary;
 use crate::arguments::FailoverOptions;
 
 /// Operations that must succeed for each strike, if the run ends after a number of strikes.
 const COMPLETED_PER_STRIKE: usize = 100;
 
 /// Runs the test. A broken promise is a failure.
-pub(super) fn run(options: &FailoverOptions) -> Result<(), Failure> {
+pub(super) fn run(binary: &dyn Binary, options: &FailoverOptions) -> Result<(), Failure> {
     let addresses = port_plan::plan(options.nodes, options.offset).map_err(Failure::Usage)?;
     if options.data_dir.exists() {
         let path = options.data_dir.display();
@@ -37,6 +38,7 @@ pub(super) fn run(options: &FailoverOptions) -> Result<(), Failure> {
             None => flags.extend(["--test-feature-level".to_owned(), "2".to_owned()]),
         }
     }
+    super::warn_if_unoptimised(binary);
     let mut plan = plan(options, upgrade_to);
     let mut cluster =
         LocalCluster::new(server, addresses, &options.data_dir, Output::LogFile).killed_with_us();

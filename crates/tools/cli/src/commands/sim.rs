@@ -18,6 +18,7 @@ use simulator::{
 
 use super::Failure;
 use super::sim_progress::Progress;
+use crate::Binary;
 use crate::arguments::SimOptions;
 
 /// Default seeds.
@@ -39,7 +40,7 @@ const INTERRUPTED: i32 = 130;
 const TRIES: (u32, u32) = (60, 1_000);
 
 /// Runs the seeds. A violation is a failure; if a planted bug should cause one, its absence is.
-pub(super) fn run(options: &SimOptions) -> Result<(), Failure> {
+pub(super) fn run(binary: &dyn Binary, options: &SimOptions) -> Result<(), Failure> {
     let seeds = match (&options.seeds, options.seed) {
         (Some(seeds), _) => seeds.clone(),
         (None, Some(seed)) => seed..seed.saturating_add(1),
@@ -60,7 +61,11 @@ pub(super) fn run(options: &SimOptions) -> Result<(), Failure> {
         }
         return traced(seeds.start, &how, path, options);
     }
-    let found = run_all(seeds, &how, options)?;
+    if options.jobs == Some(0) {
+        return Err(Failure::Usage("--jobs must be at least 1".to_owned()));
+    }
+    super::warn_if_unoptimised(binary);
+    let found = run_all(seeds, &how, options);
     conclude(found, &how, options)
 }
 
@@ -73,13 +78,10 @@ struct Found {
     differing: Vec<u64>,
 }
 
-fn run_all(seeds: Range<u64>, how: &Options, options: &SimOptions) -> Result<Found, Failure> {
+fn run_all(seeds: Range<u64>, how: &Options, options: &SimOptions) -> Found {
     let jobs = options
         .jobs
         .unwrap_or_else(|| std::thread::available_parallelism().map_or(1, std::num::NonZero::get));
-    if jobs == 0 {
-        return Err(Failure::Usage("--jobs must be at least 1".to_owned()));
-    }
     let single = seeds.end - seeds.start == 1;
     let give_up =
         options.hours.map(|hours| Instant::now() + Duration::from_secs_f64(3600.0 * hours));
@@ -108,7 +110,7 @@ fn run_all(seeds: Range<u64>, how: &Options, options: &SimOptions) -> Result<Fou
     });
     progress.make_way();
     found.totals.failed.sort_unstable();
-    Ok(found)
+    found
 }
 
 /// Becomes true with the first Ctrl-C, so that the run ends with its results. The second one ends

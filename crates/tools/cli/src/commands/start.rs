@@ -30,6 +30,10 @@ pub(super) fn run(
         return stand_by(&config, &services, stop_with_stdin);
     }
     let node = Node::start(&config, services).map_err(|sentence| failure(&config, sentence))?;
+    // Otherwise the process that started this node has warned.
+    if !stop_with_stdin {
+        super::warn_if_unoptimised(binary);
+    }
     node.leave_merges_unfinished();
     serve(node, &config, stop_with_stdin)
 }

@@ -1,0 +1,5 @@
+//! An empty crate whose manifest makes Cargo choose the same features for every command.
+//!
+//! Cargo unifies features over the packages that a command selects, and compiles a library again
+//! for each set of features. `cargo run` and `cargo t` also select this crate, and so share the
+//! build of `cargo test --workspace`. The gate checks that (`xtask/src/suites/gate/features.rs`).
