@@ -13,7 +13,7 @@ import customers
 import shop
 from audit import Audit
 from cluster import PROTOCOLS, Cluster
-from run import listeners
+from run import answers, listeners
 
 ORDERS = 20
 
@@ -26,7 +26,8 @@ The shop serves until Ctrl-C. Try:
 
 
 async def main(binary: str, directory: str, port: str, mode: str) -> int:
-    addresses = {name: listeners(Path(directory), name) for name in PROTOCOLS}
+    # Temporal's client does not start without its node, so nodes that are down are left out.
+    addresses = {it: list(filter(answers, listeners(Path(directory), it))) for it in PROTOCOLS}
     cluster = Cluster(addresses, binary, Path(directory))
     async with shop.running(cluster, int(port), lambda service, key: None) as running:
         keys = [str(uuid.uuid4()) for _ in range(ORDERS)]

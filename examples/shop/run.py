@@ -22,7 +22,7 @@ def options() -> tuple[argparse.Namespace, list[str]]:
         epilog="Other options go to `quorate dev` or `quorate chaos`, such as --regions 3.",
         allow_abbrev=False,
     )
-    parser.add_argument("--quorate", help="the binary [default: target/release, or on PATH]")
+    parser.add_argument("--quorate", help="the binary [default: target/release, PATH, target/debug]")
     parser.add_argument("--python", help="an interpreter that has requirements.txt installed")
     if sys.argv[1:2] != ["chaos"]:
         parser.add_argument("--data-dir", default="quorate-data", help="that of `quorate dev`")
@@ -37,12 +37,10 @@ def options() -> tuple[argparse.Namespace, list[str]]:
 
 
 def find_binary(named: str | None) -> str:
-    built = shutil.which(str(TARGET / "release/quorate"))
-    found = shutil.which(named) if named else built or shutil.which("quorate")
+    usual = [str(TARGET / "release/quorate"), "quorate", str(TARGET / "debug/quorate")]
+    found = next(filter(None, map(shutil.which, [named] if named else usual)), None)
     if not found:
-        sys.exit(
-            f"{named or 'quorate'} is not there: run `cargo build --release`, or say --quorate"
-        )
+        sys.exit(f"{named or 'quorate'} is not there: run `cargo build`, or pass --quorate")
     return os.path.abspath(found)
 
 

@@ -30,6 +30,9 @@ QUIET_SECONDS = 8
 def create_tables(cluster: Cluster) -> None:
     """Idempotent, so it can be retried."""
     with cluster.sql() as sql:
+        taken = "select 1 where to_regclass('orders') is not null and to_regclass('stock') is null"
+        if sql.execute(taken).rowcount:
+            raise SystemExit("another application has a table named orders: pass a new --data-dir")
         sql.execute(Path(__file__).with_name("schema.sql").read_text())
         parts = "insert into totals select generate_series(0, %s::int) on conflict do nothing"
         sql.execute(parts, [PARTITIONS - 1])
