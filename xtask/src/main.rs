@@ -26,6 +26,7 @@ fn main() -> ExitCode {
         ["tidy"] => tidy::run(&root),
         ["ci", "--changed"] => GATE.run_changed(&root, outside(etcd_binary)),
         ["ci", steps @ ..] if GATE.knows(steps) => GATE.run(&root, outside(etcd_binary), steps),
+        ["deep", "--changed"] => suites::deep::needed::list(&root),
         ["deep", "all"] => suites::deep::all::run(&root, &outside(etcd_binary)),
         ["deep", name, steps @ ..] => match deep(name).filter(|suite| suite.knows(steps)) {
             Some(suite) => suite.run(&root, outside(etcd_binary), steps),
@@ -49,6 +50,7 @@ fn usage() -> ExitCode {
     eprintln!("       cargo xtask deep NAME [step…] [--etcd-binary PATH] [--sqllogictests FOLDER]");
     eprintln!("                             [--captures FOLDER] [--regression FOLDER]");
     eprintln!("       cargo xtask deep all [option…]    goes on where it has stopped");
+    eprintln!("       cargo xtask deep --changed        lists the suites that a change needs");
     eprintln!("       cargo xtask package");
     eprintln!("       cargo xtask bench etcd|raft [option…]");
     eprintln!("       cargo xtask bench kafka [--quick] [load…]");

@@ -40,7 +40,6 @@ pub(crate) mod stock_etcd;
 mod tally;
 mod temporal_clients;
 
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
@@ -74,6 +73,7 @@ pub(crate) struct Context {
     captures: Option<PathBuf>,
     regression: Option<PathBuf>,
     scratch: Scratch,
+    priority: Priority,
 }
 
 impl Context {
@@ -82,19 +82,40 @@ impl Context {
         let target = std::env::var_os("CARGO_TARGET_DIR");
         let target = target.map_or_else(|| root.join("target"), PathBuf::from);
         let (root, scratch) = (root.to_path_buf(), Scratch::new(target.join("ci")));
-        Context { root, target, profile, etcd_binary, sqllogictests, captures, regression, scratch }
+        Context {
+            root,
+            target,
+            profile,
+            etcd_binary,
+            sqllogictests,
+            captures,
+            regression,
+            scratch,
+            priority: Priority::Normal,
+        }
     }
 
     /// For steps that run at the same time: each lane removes only its own steps' data.
-    fn beside(&self) -> Context {
+    fn beside(&self, priority: Priority) -> Context {
         let etcd_binary = self.etcd_binary.clone();
-        Context::new(&self.root, self.profile, Outside { etcd_binary, ..Outside::default() })
+        let outside = Outside { etcd_binary, ..Outside::default() };
+        Context { priority, ..Context::new(&self.root, self.profile, outside) }
+    }
+
+    /// A program with the priority of this lane.
+    fn command(&self, program: &Path) -> Command {
+        if self.priority == Priority::Normal {
+            return Command::new(program);
+        }
+        let mut nice = Command::new("nice");
+        nice.args(["-n", "19"]).arg(program);
+        nice
     }
 
     /// Cargo, as if it were called from a shell. Build scripts that look at the variables by which
     /// it describes us (ring's) would otherwise build everything anew.
     pub(crate) fn cargo(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new("cargo");
+        let mut command = self.command(Path::new("cargo"));
         command.args(arguments).current_dir(&self.root);
         let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
         let ours = ["CARGO_PKG_", "CARGO_MANIFEST_"];
@@ -137,19 +158,25 @@ const BUILD: &str = "build";
 pub(crate) struct Suite {
     steps: &'static [Step],
     profile: &'static str,
-    second_lane: Option<SecondLane>,
+    lanes: &'static [Lane],
 }
 
-/// Steps that run on a second thread, once the first has reached the step `from`.
-#[derive(Clone, Copy)]
-struct SecondLane {
+/// Steps that run on a thread of their own, once the others have reached the step `from`.
+struct Lane {
     from: &'static str,
     steps: &'static [&'static str],
+    priority: Priority,
 }
 
-/// What `.ci/run` runs after the tests.
-pub(crate) const GATE: Suite =
-    Suite { steps: gate::STEPS, profile: "debug", second_lane: Some(gate::SECOND_LANE) };
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Priority {
+    Normal,
+    /// Builds and tests get only the processor time that other lanes leave.
+    Background,
+}
+
+/// What `.ci/run` runs after the quick tests.
+pub(crate) const GATE: Suite = Suite { steps: gate::STEPS, profile: "debug", lanes: gate::LANES };
 
 /// What runs when the code that it covers has changed.
 pub(crate) const DEEP: [(&str, Suite); 42] = [
@@ -194,12 +221,12 @@ pub(crate) const DEEP: [(&str, Suite); 42] = [
     ("alerts", Suite::deep(operations_steps::ALERTS)),
     ("deploy", Suite::deep(operations_steps::DEPLOY)),
     ("docs", Suite::deep(deep::DOCS)),
-    ("package", Suite { steps: deep::PACKAGE, profile: "dist", second_lane: None }),
+    ("package", Suite { steps: deep::PACKAGE, profile: "dist", lanes: &[] }),
 ];
 
 impl Suite {
     const fn deep(steps: &'static [Step]) -> Suite {
-        Suite { steps, profile: "release", second_lane: None }
+        Suite { steps, profile: "release", lanes: &[] }
     }
 
     /// Whether each of `names` is a step of this suite.
@@ -232,9 +259,11 @@ impl Suite {
         let (context, mut tally) = (Context::new(root, self.profile, outside), Tally::default());
         match Changes::since_main(&context) {
             Ok(changes) => {
-                tally.step("tests", |tally| changes.test(&context, tally));
+                changes.test(&context, &mut tally);
+                let mut steps = self.step_names();
+                steps.retain(|name| gate::Tier::ALL.iter().all(|tier| tier.name() != *name));
                 let (needed, others): (Vec<_>, Vec<_>) =
-                    self.step_names().into_iter().partition(|name| changes.need(name));
+                    steps.into_iter().partition(|name| changes.need(name));
                 self.run_steps(&context, &needed, &mut tally);
                 others.iter().for_each(|name| println!("== {name}: not affected"));
             }
@@ -244,22 +273,31 @@ impl Suite {
     }
 
     fn run_steps(&self, context: &Context, wanted: &[&str], tally: &mut Tally) {
-        let lane = self.second_lane.unwrap_or(SecondLane { from: "", steps: &[] });
-        let fork = self.steps.iter().position(|(name, _)| *name == lane.from);
-        let fork = fork.unwrap_or(self.steps.len());
-        let run = |context: &Context, tally: &mut Tally, places: Range<usize>, is_second: bool| {
-            let is_in_lane = |at: usize| lane.steps.contains(&self.steps[at].0) == is_second;
-            for at in places.filter(|at| self.runs(*at, wanted) && is_in_lane(*at)) {
+        let run = |context: &Context, tally: &mut Tally, at: usize| {
+            if self.runs(at, wanted) {
                 context.run(&self.steps[at], tally);
             }
         };
-        run(context, tally, 0..fork, false);
-        let (beside, mut second) = (context.beside(), Tally::default());
+        let run_lane = |lane: &Lane| {
+            let (context, mut tally) = (context.beside(lane.priority), Tally::default());
+            let place = |step: &&str| self.steps.iter().position(|(name, _)| name == step);
+            let own = lane.steps.iter().filter_map(place);
+            own.for_each(|at| run(&context, &mut tally, at));
+            tally
+        };
         std::thread::scope(|scope| {
-            scope.spawn(|| run(&beside, &mut second, fork..self.steps.len(), true));
-            run(context, tally, fork..self.steps.len(), false);
+            let mut threads = Vec::new();
+            for (at, (name, _)) in self.steps.iter().enumerate() {
+                let starting = self.lanes.iter().filter(|lane| lane.from == *name);
+                threads.extend(starting.map(|lane| scope.spawn(move || run_lane(lane))));
+                if !self.lanes.iter().any(|lane| lane.steps.contains(name)) {
+                    run(context, tally, at);
+                }
+            }
+            for thread in threads {
+                tally.add(thread.join().expect("no step panics"));
+            }
         });
-        tally.add(second);
     }
 }
 
@@ -282,15 +320,17 @@ mod tests {
     fn each_step_runs_once_in_one_lane() {
         let passes: fn(&Context, &mut Tally) = |_, tally| tally.pass("it ran");
         let steps = Vec::from(["first", "fork", "beside", "last"].map(|name| (name, passes)));
-        let second_lane = Some(SecondLane { from: "fork", steps: &["beside"] });
-        let suite = Suite { steps: steps.leak(), profile: "debug", second_lane };
+        let lanes = &[Lane { from: "fork", steps: &["beside"], priority: Priority::Normal }];
+        let suite = Suite { steps: steps.leak(), profile: "debug", lanes };
         let context = Context::new(&crate::workspace_root(), "debug", Outside::default());
         let mut tally = Tally::default();
         suite.run_steps(&context, &[], &mut tally);
         assert_eq!(tally.step_names(), ["first", "fork", "last", "beside"]);
 
         let names = GATE.step_names();
-        let behind: Vec<_> = names.split(|name| *name == gate::SECOND_LANE.from).collect();
-        assert!(gate::SECOND_LANE.steps.iter().all(|name| behind[1].contains(name)));
+        let built = names.iter().position(|name| *name == BUILD).expect("the gate builds");
+        for lane in gate::LANES {
+            assert!(names[built + 1..].contains(&lane.from) && GATE.knows(lane.steps));
+        }
     }
 }

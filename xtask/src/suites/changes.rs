@@ -5,12 +5,13 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::Value;
 
 use super::Context;
-use super::shell::{output, run_to_end};
+use super::gate::Tier;
+use super::shell::output;
 use super::tally::Tally;
 
 /// These decide how every crate is built.
@@ -18,8 +19,7 @@ const OF_ALL_CRATES: [&str; 2] = ["Cargo.toml", "Cargo.lock"];
 
 /// The steps that run only for some changes: those that affect the crate in the first folder, or
 /// that lie at the second path.
-const NEEDED_BY: [(&str, &str, &str); 12] = [
-    ("simulation", "crates/proof/simulator/", "crates/quorate/"),
+const NEEDED_BY: [(&str, &str, &str); 11] = [
     ("lab", "crates/lab/lab/", "crates/tools/cli/src/commands/lab.rs"),
     ("failover", "crates/services/etcd/face/", "crates/proof/harness/"),
     ("etcdctl", "crates/services/etcd/face/", "xtask/clients/differential/"),
@@ -49,14 +49,8 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    /// Counts commits, uncommitted changes and new files.
     pub(super) fn since_main(context: &Context) -> Result<Changes, String> {
-        let git =
-            |words: &[&str]| output(Command::new("git").args(words).current_dir(&context.root));
-        let changed = git(&["diff", "-z", "--name-only", "--no-renames", "--merge-base", "main"])?;
-        let new = git(&["ls-files", "-z", "--others", "--exclude-standard"])?;
-        let files = changed.split_terminator('\0').chain(new.split_terminator('\0'));
-        Ok(Changes::of(files.map(str::to_owned).collect(), &members(context)?))
+        Ok(Changes::of(changed_files(&context.root)?, &members(context)?))
     }
 
     fn of(files: Vec<String>, members: &[Member]) -> Changes {
@@ -82,29 +76,22 @@ impl Changes {
         })
     }
 
-    /// Runs the tests of the affected crates. They are built with the whole workspace: a choice of
-    /// packages has other features, and would build their dependencies again.
+    /// Runs all tiers of the affected crates.
     pub(super) fn test(&self, context: &Context, tally: &mut Tally) {
-        let mut build = context.cargo(&["test", "--workspace", "--no-run", "--quiet"]);
-        build.args(["--message-format", "json-render-diagnostics"]).stderr(Stdio::inherit());
-        let messages = match build.output() {
-            Ok(built) if built.status.success() => built.stdout,
-            Ok(built) => return tally.fail("the tests build", &built.status.to_string()),
-            Err(error) => return tally.fail("the tests build", &error.to_string()),
-        };
-        for message in serde_json::Deserializer::from_slice(&messages).into_iter().flatten() {
-            let message: Value = message;
-            let Some(program) = message["executable"].as_str() else { continue };
-            let folder = folder_of(&message, &context.root);
-            if message["profile"]["test"] == true && self.crates.contains(&folder) {
-                let mut tests = Command::new(program);
-                tests.arg("--quiet").current_dir(context.root.join(&folder));
-                tests.env("CARGO_MANIFEST_DIR", context.root.join(&folder));
-                let target = message["target"]["name"].as_str().unwrap_or_default();
-                tally.check(&format!("tests of {folder} ({target})"), || run_to_end(&mut tests));
-            }
+        let is_affected = |folder: &Path| self.crates.contains(&relative(folder, &context.root));
+        for tier in Tier::ALL {
+            tally.step(tier.name(), |tally| tier.run(context, tally, &is_affected));
         }
     }
+}
+
+/// The files that differ from `main`: by commits, by uncommitted changes, or as new files.
+pub(super) fn changed_files(root: &Path) -> Result<Vec<String>, String> {
+    let git = |words: &[&str]| output(Command::new("git").args(words).current_dir(root));
+    let changed = git(&["diff", "-z", "--name-only", "--no-renames", "--merge-base", "main"])?;
+    let new = git(&["ls-files", "-z", "--others", "--exclude-standard"])?;
+    let files = changed.split_terminator('\0').chain(new.split_terminator('\0'));
+    Ok(files.map(str::to_owned).collect())
 }
 
 fn members(context: &Context) -> Result<Vec<Member>, String> {
@@ -121,7 +108,7 @@ fn members(context: &Context) -> Result<Vec<Member>, String> {
     Ok(metadata["packages"].as_array().into_iter().flatten().map(member).collect())
 }
 
-/// Of a package or an artifact, as Cargo describes it.
+/// Of a package, as Cargo describes it.
 fn folder_of(described: &Value, root: &Path) -> String {
     let manifest = Path::new(described["manifest_path"].as_str().unwrap_or_default());
     relative(manifest.parent().unwrap_or(manifest), root)

@@ -1,8 +1,9 @@
 //! The deep suites: checks that take too long for the gate. They use the release build.
 //!
-//! CONTRIBUTING.md lists which changes require them.
+//! Not here: which changes require them (`needed`).
 
 pub(crate) mod all;
+pub(crate) mod needed;
 
 use super::gate::no_planted_bugs;
 use super::shell::run_to_end;
@@ -17,6 +18,7 @@ use super::{
 /// Consensus, log, state machines and the simulator.
 pub(super) const CORE: &[Step] = &[
     ("raft-peer", raft_peer),
+    ("time-limits", time_limits),
     ("quiet-worlds", simulation_steps::quiet_worlds),
     ("build", build),
     ("restored-quorum", simulation_steps::restored_quorum),
@@ -251,6 +253,17 @@ pub(super) fn build(context: &Context, tally: &mut Tally) {
 fn instructions(context: &Context, tally: &mut Tally) {
     let check = || crate::bench::instructions::check(context);
     tally.check("requests take as many instructions as the table says", check);
+}
+
+/// The programs whose tests call `costs::time_limit`, with these limits enforced.
+fn time_limits(context: &Context, tally: &mut Tally) {
+    let mut tests = context.cargo(&["t", "node", "-p", "kafka", "-p", "postgres", "-p", "redis"]);
+    let mut processes = context.cargo(&["t", "quorate", "available_views"]);
+    for (name, tests) in [("nodes and faces", &mut tests), ("processes", &mut processes)] {
+        tests.args(["--", "--include-ignored", "--test-threads=1"]).env("TEST_TIME_LIMITS", "1");
+        let name = format!("the tests of {name} keep their time limits");
+        tally.check(&name, || simulation_steps::some_pass(tests));
+    }
 }
 
 /// It uses the core's types, and no command on the workspace compiles it.

@@ -2,7 +2,11 @@
 //!
 //! They run the binary that `cargo test --workspace` has built. Long checks are in `deep`.
 
-mod product_features;
+mod features;
+mod test_programs;
+mod tiers;
+
+pub(super) use tiers::Tier;
 
 use std::path::Path;
 use std::process::Command;
@@ -10,8 +14,8 @@ use std::process::Command;
 use super::shell::{output, run_to_end};
 use super::tally::Tally;
 use super::{
-    Context, SecondLane, Step, etcdctl_suite, failover_steps, kafka_clients, linters, page_samples,
-    postgres_steps, readme_session, redis_clients, simulation_steps, temporal_clients,
+    Context, Lane, Priority, Step, etcdctl_suite, failover_steps, kafka_clients, linters,
+    page_samples, postgres_steps, readme_session, redis_clients, temporal_clients,
 };
 
 pub(super) const STEPS: &[Step] = &[
@@ -20,7 +24,8 @@ pub(super) const STEPS: &[Step] = &[
     ("clippy", clippy),
     ("linters", linters::run),
     ("build", build),
-    ("simulation", simulation_steps::fresh_seeds),
+    ("processes", |context, tally| Tier::Processes.run(context, tally, &|_| true)),
+    ("slow", |context, tally| Tier::Slow.run(context, tally, &|_| true)),
     ("lab", super::lab_steps::quick),
     ("failover", failover_steps::smoke),
     ("etcdctl", etcdctl_suite::debian),
@@ -35,10 +40,13 @@ pub(super) const STEPS: &[Step] = &[
     ("readme", readme),
 ];
 
-/// These run beside the other steps with stock clients. They have ports of their own, and check
-/// no times.
-pub(super) const SECOND_LANE: SecondLane =
-    SecondLane { from: "etcdctl", steps: &["slots", "s3", "batch"] };
+pub(super) const LANES: &[Lane] = &[
+    // These compute, and the steps beside them mostly wait. Clippy comes last, since it holds
+    // Cargo's lock on the build that other steps ask for.
+    Lane { from: "processes", steps: &["slow", "clippy"], priority: Priority::Background },
+    // These have ports of their own.
+    Lane { from: "etcdctl", steps: &["slots", "s3", "batch"], priority: Priority::Normal },
+];
 
 fn format(context: &Context, tally: &mut Tally) {
     let mut command = context.cargo(&["fmt", "--all", "--check"]);
@@ -62,8 +70,9 @@ fn tidy(context: &Context, tally: &mut Tally) {
 
 /// The binary comes with the tests, so that it is not built twice.
 fn build(context: &Context, tally: &mut Tally) {
-    let features = || product_features::check(context);
+    let features = || features::check_product(context);
     tally.check("the product needs no feature that only tests turn on", features);
+    tally.check("cargo run and cargo t share the build", || features::check_shared(context));
     let mut tests = context.cargo(&["test", "--workspace", "--no-run", "--quiet"]);
     tally.check("the binary builds", || run_to_end(&mut tests));
 }

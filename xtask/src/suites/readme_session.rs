@@ -40,13 +40,13 @@ fn session(context: &Context) -> Result<(), String> {
     }
     let written = moved(&written, OFFSET);
     let directory = context.scratch("readme")?;
-    let release = directory.join("target/release");
+    let built = directory.join("target/debug");
     // Where `dev` keeps its nodes, if it is started here.
-    for path in [&release, &directory.join("quorate-data")] {
+    for path in [&built, &directory.join("quorate-data")] {
         std::fs::create_dir_all(path).map_err(|error| error.to_string())?;
     }
     let cluster = start_cluster(context, &context.scratch("samples-data")?)?;
-    let linked = std::os::unix::fs::symlink(context.binary(), release.join("quorate"));
+    let linked = std::os::unix::fs::symlink(context.binary(), built.join("quorate"));
     linked.map_err(|error| error.to_string())?;
     let leader = leader(&cluster)?;
     let mut shell = Command::new("timeout");

@@ -8,9 +8,6 @@ use super::Context;
 use super::shell::{listen, output, run_to_end};
 use super::tally::Tally;
 
-/// Seeds per run of the gate.
-const FRESH_SEEDS: u64 = 15;
-
 /// Seeds per run of a deep suite.
 const MANY_SEEDS: u64 = 500;
 
@@ -25,7 +22,7 @@ const SEED_SPACE: u64 = 1 << 32;
 
 /// The worlds made for planted bugs find nothing without them.
 pub(super) fn quiet_worlds(context: &Context, tally: &mut Tally) {
-    let tests = ["test", "--package", "simulator", "--test", "quiet_worlds"];
+    let tests = ["t", "simulator", "--profile", "slow", "--test", "quiet_worlds"];
     tally.check("without its bug, every world is quiet", || some_pass(&mut context.cargo(&tests)));
 }
 
@@ -38,12 +35,6 @@ pub(super) fn some_pass(tests: &mut Command) -> Result<(), String> {
         (true, 1..) => Ok(()),
         (true, 0) => Err("no test has run".to_owned()),
         (false, _) => Err(said.stdout + &said.stderr),
-    }
-}
-
-pub(super) fn fresh_seeds(context: &Context, tally: &mut Tally) {
-    if let Some(base) = base_seed(context, tally) {
-        keep_every_promise(context, tally, base..base + FRESH_SEEDS, "");
     }
 }
 
@@ -130,7 +121,7 @@ pub(super) fn many_queries(context: &Context, tally: &mut Tally) {
 /// Seeds take the same course in this suite's build and in that of the tests.
 pub(super) fn same_courses(context: &Context, tally: &mut Tally) {
     let Some(base) = base_seed(context, tally) else { return };
-    let mut debug = context.cargo(&["build", "--quiet", "--package", "quorate"]);
+    let mut debug = context.cargo(&["build", "--quiet", "--bin", "quorate"]);
     tally.check("the debug binary builds", || run_to_end(&mut debug));
     for seed in base..base + TRACED_SEEDS {
         let name = format!("seed {seed} takes the same course in both builds");
@@ -154,7 +145,7 @@ fn keep_every_promise(context: &Context, tally: &mut Tally, seeds: Range<u64>, f
 }
 
 /// Derived from the commit, so that a red run can be repeated and the next commit tries others.
-fn base_seed(context: &Context, tally: &mut Tally) -> Option<u64> {
+pub(super) fn base_seed(context: &Context, tally: &mut Tally) -> Option<u64> {
     let seed = || {
         let mut command = Command::new("git");
         let hash = output(command.args(["rev-parse", "HEAD"]).current_dir(&context.root))?;

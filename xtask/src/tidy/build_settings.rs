@@ -8,6 +8,10 @@ use super::source_tree::SourceTree;
 
 const WORKSPACE: &str = "Cargo.toml";
 
+/// All that `dev` may optimise. They are small, and rarely change.
+const OPTIMISED_IN_DEV: [&str; 9] =
+    ["bcrypt", "blowfish", "bytes", "crc", "crc32c", "libmimalloc-sys", "md-5", "memory", "sha2"];
+
 /// Checks the manifests of the crates, and the profiles of the workspace.
 pub(crate) fn check(tree: &SourceTree) -> Vec<Violation> {
     let mut violations = Vec::new();
@@ -20,7 +24,9 @@ pub(crate) fn check(tree: &SourceTree) -> Vec<Violation> {
         violations.extend(skipped_tests(tree, &manifest));
     }
     if let Some(table) = tree.get(WORKSPACE).and_then(|file| file.text.parse().ok()) {
-        violations.extend(unoptimised_packages(&Manifest { path: WORKSPACE, folder: "", table }));
+        let workspace = Manifest { path: WORKSPACE, folder: "", table };
+        violations.extend(unoptimised_packages(&workspace));
+        violations.extend(optimised_packages(&workspace));
     }
     violations
 }
@@ -75,4 +81,14 @@ fn unoptimised_packages(workspace: &Manifest<'_>) -> Vec<Violation> {
     let left = exceptions.into_iter().flat_map(Table::keys).filter(|name| !is_reset(name));
     let message = |name| format!("packages ship {name} unoptimised: reset it in profile.dist");
     left.map(|name| workspace.violation("unoptimised-package", name, message(name))).collect()
+}
+
+/// The first build waits for each of them.
+fn optimised_packages(workspace: &Manifest<'_>) -> Vec<Violation> {
+    let exceptions = workspace.get("profile.dev.package").and_then(Value::as_table);
+    let added = exceptions.into_iter().flatten().filter(|(name, settings)| {
+        settings.get("opt-level").is_some() && !OPTIMISED_IN_DEV.contains(&name.as_str())
+    });
+    let message = |name| format!("dev may not optimise {name}: move its tests to the slow tier");
+    added.map(|(name, _)| workspace.violation("optimised-package", name, message(name))).collect()
 }

@@ -70,7 +70,9 @@ const LIBRARIES: [(&str, &str); 5] = [
 ];
 
 /// Imports that the rules would reject. A new one needs a reason.
-const EXCEPTIONS: [(&str, &str); 11] = [
+const EXCEPTIONS: [(&str, &str); 12] = [
+    // The binary keeps the planted bugs out of its optimised builds.
+    ("quorate", "mutants"),
     // Group 0 says which groups and members exist.
     ("replica", "cluster"),
     // Its services are served on etcd's port, and admitted by etcd's face.

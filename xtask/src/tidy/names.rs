@@ -81,7 +81,7 @@ const BANNED_EVERYWHERE: [(&str, &str); 7] = [
     ("#[allow", "fix the cause"),
     ("#![allow", "fix the cause"),
     ("#[expect", "fix the cause"),
-    ("#[ignore", "a test runs or does not exist"),
+    ("#[ignore]", "name the test's tier, processes or slow, as the reason"),
     ("todo!", "finish it or leave it out"),
     ("unimplemented!", "finish it or leave it out"),
     ("dbg!", "leave debugging out"),

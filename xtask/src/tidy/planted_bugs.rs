@@ -1,6 +1,6 @@
 //! Planted bugs: checks that they stay out of the server. The feature that compiles them in is
 //! turned on only by the simulator, for its tests and examples, by the model tests of a few
-//! crates, and by the lab, which is no default member of the workspace.
+//! crates, by the lab, and by `unify` for the unoptimised build.
 
 use toml::{Table, Value};
 
@@ -11,7 +11,8 @@ use super::source_tree::{SourceFile, SourceTree};
 const FEATURE: &str = "planted";
 
 /// Who may name it, and in which section: the crate that has the bugs, and those that plant them.
-const NAMED_BY: [(&str, &str); 8] = [
+const NAMED_BY: [(&str, &str); 9] = [
+    ("xtask/unify/Cargo.toml", "dependencies"),
     ("crates/core/mutants/Cargo.toml", "features"),
     ("crates/core/replica/Cargo.toml", "dev-dependencies"),
     ("crates/proof/simulator/Cargo.toml", "dev-dependencies"),

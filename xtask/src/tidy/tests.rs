@@ -208,6 +208,13 @@ fn a_package_that_would_ship_unoptimised_is_found() {
 }
 
 #[test]
+fn a_package_that_would_slow_the_first_build_is_found() {
+    let fixture = Fixture::new("dev-profile");
+    fixture.write("Cargo.toml", "[profile.dev.package]\nsha2.opt-level = 3\nsql.opt-level = 1\n");
+    fixture.expect(&["optimised-package Cargo.toml"]);
+}
+
+#[test]
 fn an_alert_that_names_a_missing_page_is_found() {
     let fixture = Fixture::new("pointer");
     fixture.write("packaging/alerts.yaml", "See docs/learn/patterns.md.\nSee docs/gone.md#disk.\n");

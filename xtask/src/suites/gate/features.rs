@@ -1,4 +1,5 @@
-//! Checks that tests build the product's libraries with the product's features.
+//! Checks that tests build the product's libraries with the product's features, and that all
+//! commands share that build.
 //!
 //! Cargo unifies features over the workspace. So the product could rely on a feature that only a
 //! test turns on, and fail to compile alone. Comparing two lists is cheaper than a third build.
@@ -27,27 +28,45 @@ const OF_TESTS: [(&str, &str); 12] = [
     ("zerocopy", "derive zerocopy-derive"),
 ];
 
-pub(super) fn check(context: &Context) -> Result<(), String> {
-    let tree = |choice: &[&str]| {
-        let mut cargo = context.cargo(&["tree", "--locked", "--quiet", "--prefix", "none"]);
-        output(cargo.args(["--format", "{p}|{f}|"]).args(choice))
-    };
-    let product = tree(&["--package", "quorate", "--edges", "normal"])?;
-    let tests = tree(&["--workspace", "--edges", "normal,dev"])?;
+pub(super) fn check_product(context: &Context) -> Result<(), String> {
+    let product = tree(context, "--package quorate --edges normal")?;
+    let tests = tree(context, "--workspace --edges normal,dev")?;
     match unknown_features(&product, &tests).join(", ") {
         unknown if unknown.is_empty() => Ok(()),
         unknown => Err(format!("only tests turn on {unknown}: see {}", file!())),
     }
 }
 
-/// Both are lists of lines such as `tokio v1.54.1|net,rt|`.
-fn unknown_features(product: &str, tests: &str) -> Vec<String> {
-    let product = features(product);
-    let packages: BTreeSet<_> = product.iter().map(|(package, _)| *package).collect();
-    let added = features(tests).into_iter().filter(|pair| !product.contains(pair));
+/// A library with fewer features than in the tests would be built again, with all above it.
+pub(super) fn check_shared(context: &Context) -> Result<(), String> {
+    let tests = tree(context, "--workspace --edges normal,build,dev")?;
+    for choice in ["--edges normal,build", "--package unify --edges normal,build,dev"] {
+        let chosen = tree(context, choice)?;
+        if let Some((package, feature)) = added_features(&chosen, &tests).first() {
+            return Err(format!("xtask/unify/Cargo.toml must turn on {package}/{feature}"));
+        }
+    }
+    Ok(())
+}
+
+/// Returns lines such as `tokio v1.54.1|net,rt|`.
+fn tree(context: &Context, choice: &str) -> Result<String, String> {
+    let mut cargo = context.cargo(&["tree", "--locked", "--quiet", "--prefix", "none"]);
+    output(cargo.args(["--format", "{p}|{f}|"]).args(choice.split(' ')))
+}
+
+/// The features that `tests` adds to the packages of `chosen`, each with its package's name.
+fn added_features<'a>(chosen: &'a str, tests: &'a str) -> Vec<(&'a str, &'a str)> {
+    let chosen = features(chosen);
+    let packages: BTreeSet<_> = chosen.iter().map(|(package, _)| *package).collect();
+    let added = features(tests).into_iter().filter(|pair| !chosen.contains(pair));
     let added =
         added.filter(|(package, feature)| packages.contains(package) && !feature.is_empty());
-    let named = added.map(|(package, feature)| (package.split(' ').next().unwrap_or(""), feature));
+    added.map(|(package, feature)| (package.split(' ').next().unwrap_or(""), feature)).collect()
+}
+
+fn unknown_features(product: &str, tests: &str) -> Vec<String> {
+    let named = added_features(product, tests).into_iter();
     let is_known = |(name, feature): &(&str, &str)| {
         OF_TESTS.iter().any(|(of, known)| of == name && known.split(' ').any(|it| it == *feature))
     };
