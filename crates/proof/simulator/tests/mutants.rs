@@ -24,6 +24,7 @@ fn must_be_caught_by(witnesses: Witnesses, mutant: Mutant, seed: u64, invariant:
 macro_rules! caught {
     ($(fn $name:ident() = $mutant:expr, $seed:expr, $invariant:expr;)*) => {
         $(#[test]
+        #[ignore = "slow"]
         fn $name() {
             must_be_caught($mutant, $seed, $invariant);
         })*
@@ -47,6 +48,12 @@ const PERMISSIONS: &str = "users do what they may";
 
 recorded!(caught);
 
+/// The quick tier's planted bug. A run ends at its first violation, and this one comes early.
+#[test]
+fn a_stale_read_is_caught_in_an_unoptimised_build() {
+    must_be_caught(Mutant::ReadWithoutBarrier, 0, LINEARIZABLE);
+}
+
 #[test]
 fn every_bug_is_recorded_once() {
     for mutant in Mutant::all() {
@@ -57,6 +64,7 @@ fn every_bug_is_recorded_once() {
 
 /// Real processes cannot be observed from inside: what clients were told must suffice.
 #[test]
+#[ignore = "slow"]
 fn a_write_that_every_member_lost_is_missed_by_clients_alone() {
     let lost = "what was acknowledged is on every member";
     must_be_caught_by(Witnesses::Clients, Mutant::NoSync, 6, lost);
@@ -64,6 +72,7 @@ fn a_write_that_every_member_lost_is_missed_by_clients_alone() {
 
 /// Keys by themselves may look right where the revisions that came with them do not.
 #[test]
+#[ignore = "slow"]
 fn a_stale_read_may_show_in_revisions_alone() {
     must_be_caught(Mutant::Core(Bug::ReadBeforeOwnTerm), 5, "revisions order operations");
 }

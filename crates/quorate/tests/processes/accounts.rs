@@ -6,6 +6,7 @@ use crate::terminal::Terminal;
 use std::process::Command;
 
 #[test]
+#[ignore = "processes"]
 fn an_open_cluster_gets_users_and_is_opened_again() {
     let scratch = Scratch::new("accounts");
     let mut dev = Running::start(&["dev", "--json", "--nodes", "1", "--offset", "910"], &scratch.0);
@@ -47,6 +48,7 @@ fn an_open_cluster_gets_users_and_is_opened_again() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_failed_login_at_temporal_s_port_is_logged() {
     let scratch = Scratch::new("accounts-log");
     let [etcd, peer, admin, temporal] = [0, 1, 2, 3].map(|at| format!("127.0.0.1:{}", 26_270 + at));
@@ -87,6 +89,7 @@ fn rights_add_up_and_are_taken_one_by_one(root: &Terminal, ann: &Terminal) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn client_commands_log_in_to_a_secure_cluster_by_variables() {
     let scratch = Scratch::new("accounts-secure");
     // `dev` passes over the variables of clients.

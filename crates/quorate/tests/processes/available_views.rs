@@ -110,6 +110,7 @@ impl World {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_quorum_view_shows_every_node_the_last_write_or_refuses() {
     let world = World::new("available-view", 26_300);
     let nodes = world.found();
@@ -149,6 +150,7 @@ fn a_quorum_view_shows_every_node_the_last_write_or_refuses() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn nodes_that_reach_each_other_only_through_a_third_are_up() {
     let world = World::new("available-detour", 26_500);
     let _nodes = world.found();
@@ -167,6 +169,7 @@ fn nodes_that_reach_each_other_only_through_a_third_are_up() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_node_that_is_cut_off_counts_no_copy_of_its_deletion() {
     let world = World::new("available-cut", 26_540);
     let _nodes = world.found();
@@ -206,6 +209,7 @@ fn count(address: &str, stop: &AtomicBool, unknown: &AtomicU64) -> u64 {
 }
 
 #[test]
+#[ignore = "processes"]
 fn members_join_and_leave_under_load_and_no_acknowledged_write_is_lost() {
     let world = World::new("available-members", 26_400);
     let nodes = world.found();

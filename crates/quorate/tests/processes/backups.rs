@@ -66,6 +66,7 @@ fn files(directory: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_backup_replaces_the_last_one_only_if_it_is_whole() {
     let (scratch, backups) = (Scratch::new("backups-data"), Scratch::new("backups"));
     let mut dev = Running::start(&["dev", "--json", "--nodes", "1", "--offset", "930"], &scratch.0);
@@ -106,6 +107,7 @@ fn a_backup_replaces_the_last_one_only_if_it_is_whole() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_stale_backup_is_named_as_one_and_strict_keeps_the_last_good_file() {
     let mut cluster = Cluster::start_serving("backups-stale", 26_700);
     let rows = "create table t as select generate_series(1, 100) as id";
@@ -158,6 +160,7 @@ fn ask_slots(cluster: &Cluster, command: &str) -> String {
 }
 
 #[test]
+#[ignore = "processes"]
 fn keys_that_have_expired_since_the_backup_stay_expired_at_all_restored_members() {
     const HOUR_MS: u64 = 3_600_000;
     let mut cluster = Cluster::start_serving("backups-ttl", 26_800);

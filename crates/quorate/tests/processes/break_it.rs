@@ -48,6 +48,7 @@ impl Page {
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_page_needs_its_key_and_its_own_host() {
     let page = Page::start();
     assert!(page.address.starts_with("127.0.0.1:"), "{}", page.address);

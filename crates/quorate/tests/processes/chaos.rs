@@ -33,6 +33,7 @@ fn ports_are_free(ports: &[u16]) -> bool {
 }
 
 #[test]
+#[ignore = "processes"]
 fn cut_links_and_rot_break_no_promise() {
     let scratch = Scratch::new("chaos");
     let arguments = ["--for", "12s", "--faults", "partition,corrupt", "--offset", "3150"];
@@ -51,6 +52,7 @@ fn cut_links_and_rot_break_no_promise() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_member_names_and_repairs_rot_in_every_kind_of_file() {
     let scratch = Scratch::new("chaos-rot");
     let arguments = ["--for", "5s", "--faults", "rot", "--offset", "2950"];
@@ -63,6 +65,7 @@ fn a_member_names_and_repairs_rot_in_every_kind_of_file() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn topics_keep_their_records_while_a_node_is_killed() {
     let scratch = Scratch::new("chaos-topics");
     let arguments = ["--for", "6s", "--faults", "kill", "--workload", "topics", "--offset", "3550"];
@@ -76,6 +79,7 @@ fn topics_keep_their_records_while_a_node_is_killed() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_lost_region_is_measured_and_an_own_check_decides() {
     let scratch = Scratch::new("chaos-own");
     let load = r#"(while :; do echo '{"service": "beat", "ok": true}'; sleep 0.1; done) & cat"#;
@@ -107,6 +111,7 @@ fn a_lost_region_is_measured_and_an_own_check_decides() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn without_syncs_a_power_loss_makes_the_report_red() {
     let scratch = Scratch::new("chaos-no-sync");
     let arguments = ["--for", "6s", "--faults", "power-loss", "--no-sync", "--offset", "3250"];
@@ -122,6 +127,7 @@ fn without_syncs_a_power_loss_makes_the_report_red() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_run_that_is_interrupted_or_killed_leaves_nothing_running() {
     for signal in ["-INT", "-KILL"] {
         let scratch = Scratch::new(&format!("chaos{signal}"));
@@ -149,6 +155,7 @@ fn send(signal: &str, to: &Child) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn what_is_in_the_way_is_said_in_one_line() {
     let scratch = Scratch::new("chaos-refused");
     let taken = std::net::TcpListener::bind("127.0.0.1:5832").expect("the port is free");
@@ -194,6 +201,7 @@ fn pretended(admin: &str) -> String {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_fault_of_a_run_that_was_killed_lapses() {
     let scratch = Scratch::new("chaos-lapse");
     let mut node = lone_node(&scratch, 8979);
@@ -223,6 +231,7 @@ fn a_fault_of_a_run_that_was_killed_lapses() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_running_cluster_is_used_and_left_as_it_was() {
     let scratch = Scratch::new("chaos-attached");
     let mut node = lone_node(&scratch, 8879);

@@ -103,6 +103,7 @@ fn start(name: &str, web: u16, options: &str, scratch: &Scratch) -> Running {
 }
 
 #[test]
+#[ignore = "processes"]
 fn foreign_pages_and_bad_requests_are_refused() {
     let scratch = Scratch::new("console-guard");
     let _node = start("n1", 4765, "--advertise-web console.example:443", &scratch);
@@ -143,6 +144,7 @@ fn foreign_pages_and_bad_requests_are_refused() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn users_log_in_and_see_only_what_their_rights_cover() {
     let scratch = Scratch::new("console-rights");
     let mut node = start("n1", 14_765, "--slow-request-ms 100 --bcrypt-cost 4", &scratch);
@@ -194,6 +196,7 @@ fn users_log_in_and_see_only_what_their_rights_cover() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_node_asks_the_others_and_answers_without_a_majority() {
     let scratch = Scratch::new("console-members");
     let mut dev = Running::start(&["dev", "--json", "--offset", "2360"], &scratch.0);
@@ -224,6 +227,7 @@ fn a_node_asks_the_others_and_answers_without_a_majority() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn below_feature_level_5_a_node_shows_itself_and_says_so() {
     let scratch = Scratch::new("console-level");
     let founders = "--initial-cluster n1=127.0.0.1:4770,n2=127.0.0.1:14770";

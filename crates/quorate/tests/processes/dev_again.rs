@@ -43,6 +43,7 @@ async fn until_it_has_the_key(address: &str) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn dev_brings_back_whatever_became_of_its_members() {
     let scratch = Scratch::new("dev-history");
     let Scratch(root) = &scratch;
@@ -93,6 +94,7 @@ fn dev_brings_back_whatever_became_of_its_members() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_member_of_dev_that_is_started_by_hand_is_who_it_was() {
     let scratch = Scratch::new("dev-by-hand");
     let Scratch(root) = &scratch;

@@ -75,6 +75,7 @@ fn refused(arguments: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_lone_survivor_goes_on_and_the_old_cluster_is_fenced_off() {
     let scratch = Scratch::new("force-new-cluster");
     let mut cluster = three(1400, &scratch.0);
@@ -145,6 +146,7 @@ fn restore_all(cluster: &LocalCluster, file: &str, options: &[&str]) -> Vec<Stri
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_backup_becomes_a_new_cluster_and_zombies_stay_out() {
     let scratch = Scratch::new("restore");
     let mut old = three(1500, &scratch.0.join("old"));
@@ -213,6 +215,7 @@ fn a_backup_becomes_a_new_cluster_and_zombies_stay_out() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_damaged_backup_is_refused_before_anything_is_made_and_an_interrupted_restore_does_not_start() {
     let scratch = Scratch::new("bad-backup");
     let place = |name: &str| scratch.0.join(name).display().to_string();

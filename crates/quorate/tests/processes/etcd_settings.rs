@@ -43,6 +43,7 @@ async fn clients(port: u16) -> Vec<MemberClient> {
 }
 
 #[test]
+#[ignore = "processes"]
 fn several_members_of_one_machine_start_with_etcds_flags_alone() {
     let scratch = Scratch::new("etcd-flags");
     let _members = members(13_200, &scratch.0, &[]);
@@ -55,6 +56,7 @@ fn several_members_of_one_machine_start_with_etcds_flags_alone() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn etcds_file_says_all_that_its_flags_could() {
     let scratch = Scratch::new("etcd-file");
     let (file, log) = (scratch.0.join("etcd.yml"), scratch.0.join("etcd.log"));
@@ -90,6 +92,7 @@ async fn held(client: &MemberClient, key: &[u8]) -> Option<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_large_request_is_taken_where_it_is_allowed_and_kept_by_all() {
     const PORT: u16 = 13_300;
     let scratch = Scratch::new("max-request-bytes");

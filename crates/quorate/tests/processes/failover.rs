@@ -69,6 +69,7 @@ fn lose_power(
 
 /// Two of three founders are a majority: they serve all calls without the third.
 #[test]
+#[ignore = "processes"]
 fn a_founder_that_never_started_holds_nothing_back() {
     let path = std::env::temp_dir().join(format!("quorate-two-of-three-{}", std::process::id()));
     drop(std::fs::remove_dir_all(&path));
@@ -93,6 +94,7 @@ fn a_founder_that_never_started_holds_nothing_back() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn power_losses_break_no_promise() {
     let report = lose_power("failover", 1900, &["--test-power-loss"], Protection::None)
         .expect("the run comes to its end");
@@ -101,6 +103,7 @@ fn power_losses_break_no_promise() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn power_losses_break_no_promise_under_tls_and_with_authentication_on() {
     let report = lose_power("failover-tls", 2000, &["--test-power-loss"], Protection::Secure)
         .expect("the run comes to its end");
@@ -109,6 +112,7 @@ fn power_losses_break_no_promise_under_tls_and_with_authentication_on() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn without_syncs_acknowledged_writes_are_lost_and_found_missing() {
     let options = ["--test-power-loss", "--test-no-sync"];
     match lose_power("failover-no-sync", 2100, &options, Protection::None) {

@@ -60,6 +60,7 @@ fn keys_are_written_read_watched_and_deleted_from_a_terminal() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_write_without_a_majority_names_the_cause_and_the_remedy() {
     let scratch = Scratch::new("keys-alone");
     let mut dev =

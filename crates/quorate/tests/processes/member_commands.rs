@@ -11,6 +11,7 @@ fn listed(terminal: &Terminal, name: &str) -> Option<String> {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_learner_is_added_promoted_made_leader_moved_and_removed() {
     let scratch = Scratch::new("member-commands");
     let mut dev = Running::start(&["dev", "--json", "--nodes", "2", "--offset", "940"], &scratch.0);
@@ -56,6 +57,7 @@ fn a_learner_is_added_promoted_made_leader_moved_and_removed() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_history_is_compacted_and_each_member_defragmented() {
     let scratch = Scratch::new("member-upkeep");
     let mut dev = Running::start(&["dev", "--json", "--offset", "880"], &scratch.0);

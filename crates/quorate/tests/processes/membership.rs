@@ -216,6 +216,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 #[test]
+#[ignore = "processes"]
 fn members_come_and_go_for_good_and_nothing_acknowledged_is_lost() {
     let world = World::new("membership", 27_100);
     let list = world.list(&[1, 2, 3]);
@@ -277,6 +278,7 @@ fn members_come_and_go_for_good_and_nothing_acknowledged_is_lost() {
 
 /// As etcdctl's users do it: add, then start with the state "existing".
 #[test]
+#[ignore = "processes"]
 fn a_member_that_was_added_by_hand_finds_its_id_and_strangers_are_refused() {
     let world = World::new("added", 27_200);
     let _n1 = world.run(1, &["start", "--initial-cluster", &world.list(&[1])]);
@@ -355,6 +357,7 @@ async fn move_the_lead(world: &World, members: &[u16]) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_join_that_cannot_work_says_so_in_one_line() {
     let world = World::new("join-refused", 27_300);
     let refused = |words: &[&str], code: i32| {

@@ -239,6 +239,7 @@ async fn write_something(cluster: &LocalCluster) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_scrape_is_well_formed_and_has_what_is_documented() {
     let path = std::env::temp_dir().join(format!("quorate-metrics-{}", std::process::id()));
     std::fs::create_dir_all(&path).expect("the temporary directory is writable");

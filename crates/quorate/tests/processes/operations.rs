@@ -72,6 +72,7 @@ fn noise(seed: u64) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "processes"]
 fn above_the_quota_puts_are_refused_and_come_back_by_themselves() {
     let options = ["--quota-backend-bytes", "6000000"];
     with_one_member("quota", 7800, &options, async |client| {
@@ -105,6 +106,7 @@ fn above_the_quota_puts_are_refused_and_come_back_by_themselves() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn auto_compaction_forgets_what_is_old_enough() {
     let options = ["--auto-compaction-mode", "periodic", "--auto-compaction-retention", "1s"];
     with_one_member("auto-compaction", 7900, &options, async |client| {
@@ -152,6 +154,7 @@ async fn another_put(acknowledged: &AtomicU64) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn members_that_are_restarted_in_turn_answer_all_that_they_were_asked() {
     with_members(3, "restarts", 2300, &[], async |cluster| {
         let done = Arc::new(AtomicBool::new(false));

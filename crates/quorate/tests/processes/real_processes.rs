@@ -28,6 +28,7 @@ async fn put_within_patience(address: &str, key: &[u8]) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn dev_serves_stops_in_order_and_comes_back_with_everything() {
     let scratch = Scratch::new("dev-one");
     let arguments = ["dev", "--json", "--nodes", "1", "--offset", "23100"];
@@ -76,6 +77,7 @@ fn three_nodes_serve_survive_their_leader_and_restart_it() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn commands_for_workflows_log_in() {
     let scratch = Scratch::new("dev-workflows");
     let arguments = ["dev", "--json", "--secure", "--nodes", "1", "--offset", "23700"];
@@ -94,6 +96,7 @@ fn commands_for_workflows_log_in() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_secure_cluster_serves_under_tls_those_who_say_who_they_are() {
     let scratch = Scratch::new("dev-secure");
     let arguments = ["dev", "--json", "--secure", "--offset", "1400"];
@@ -145,6 +148,7 @@ fn a_secure_cluster_serves_under_tls_those_who_say_who_they_are() {
 
 /// Under TLS and with users, which a plain one needs less for.
 #[test]
+#[ignore = "processes"]
 fn a_node_that_joined_comes_back_with_dev_and_one_that_was_removed_does_not() {
     let scratch = Scratch::new("dev-again");
     let mut dev =
@@ -238,6 +242,7 @@ async fn two_members(access: &ClientAccess, address: &str) {
 
 /// As a systemd unit starts etcd: by that name, with its flags, and with a readiness notification.
 #[test]
+#[ignore = "processes"]
 fn a_unit_file_of_etcd_starts_a_node() {
     let scratch = Scratch::new("unit-file");
     let program = scratch.0.join("etcd");
@@ -275,6 +280,7 @@ fn a_unit_file_of_etcd_starts_a_node() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn nodes_end_with_a_parent_that_is_killed() {
     let scratch = Scratch::new("dev-orphan");
     let arguments = ["dev", "--json", "--nodes", "1", "--offset", "23300"];
@@ -290,6 +296,7 @@ fn nodes_end_with_a_parent_that_is_killed() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_directory_in_use_and_a_port_in_use_are_said_plainly() {
     let scratch = Scratch::new("in-use");
     let arguments = ["dev", "--json", "--nodes", "1", "--offset", "23400"];
@@ -320,6 +327,7 @@ fn refused_start(data_dir: &Path, etcd_port: u16) -> String {
 }
 
 #[test]
+#[ignore = "processes"]
 fn each_number_of_a_sequence_is_given_to_one_caller() {
     let scratch = Scratch::new("sequence");
     let arguments = ["dev", "--json", "--nodes", "1", "--offset", "23500"];

@@ -121,6 +121,7 @@ impl Viewer {
 }
 
 #[test]
+#[ignore = "processes"]
 fn data_comes_in_bounded_pages_that_together_have_everything_once() {
     let site = Site::start("1", 2410);
     looking_founds_no_group(&site);
@@ -245,6 +246,7 @@ const QUESTIONS: [&str; 8] = [
 
 /// Trap: a user without the right to a topic, database or namespace sees it in no list.
 #[test]
+#[ignore = "processes"]
 fn a_user_sees_only_what_the_rights_cover() {
     let site = Site::start("1", 2420);
     for team in ["mine", "theirs"] {
@@ -302,6 +304,7 @@ fn a_user_sees_only_what_the_rights_cover() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_statement_sent_to_one_member_is_shown_by_another() {
     let site = Site::start("3", 2430);
     let third = &site.members[2];

@@ -29,6 +29,7 @@ fn slow_the_disk(admin: &str, delay_ms: u64) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_slow_put_says_which_stage_was_slow_and_nothing_of_what_was_put() {
     let path = std::env::temp_dir().join(format!("quorate-slow-{}", std::process::id()));
     std::fs::create_dir_all(&path).expect("the temporary directory is writable");

@@ -72,6 +72,7 @@ impl Ledger {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_queue_hands_out_each_job_once_though_a_node_is_killed() {
     let scratch = Scratch::new("sql-queue");
     let mut dev = Running::start(&["dev", "--json", "--offset", "2890"], &scratch.0);
@@ -121,6 +122,7 @@ fn ask(session: &mut SqlSession, text: &str) -> Result<Vec<String>, String> {
 }
 
 #[test]
+#[ignore = "processes"]
 fn all_nodes_know_the_locks_of_clients() {
     let scratch = Scratch::new("sql-locks");
     let mut dev = Running::start(&["dev", "--json", "--offset", "1700"], &scratch.0);

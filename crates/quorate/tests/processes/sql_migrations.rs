@@ -43,6 +43,7 @@ fn waiting(
 }
 
 #[test]
+#[ignore = "processes"]
 fn writers_of_other_nodes_wait_for_a_migration() {
     let scratch = Scratch::new("sql-migrations");
     let mut dev = Running::start(&["dev", "--json", "--offset", "2920"], &scratch.0);
@@ -110,6 +111,7 @@ fn writers_of_other_nodes_wait_for_a_migration() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_writer_waits_for_one_of_another_node_and_a_third_node_names_that() {
     let scratch = Scratch::new("sql-blockers");
     let mut dev = Running::start(&["dev", "--json", "--offset", "2980"], &scratch.0);

@@ -11,6 +11,7 @@ fn free_port() -> String {
 }
 
 #[test]
+#[ignore = "processes"]
 fn it_serves_what_it_was_told_to_and_leaves_nothing_behind() {
     let port = free_port();
     // No process has this number: the limit is 4194304.

@@ -202,6 +202,7 @@ fn drain(cluster: &Cluster, name: &str) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_slow_or_full_disk_is_named_and_only_its_member_may_be_restarted() {
     let cluster = Cluster::start("status-disk", 3, 27_600);
     drain(&cluster, "n2");
@@ -223,6 +224,7 @@ fn a_slow_or_full_disk_is_named_and_only_its_member_may_be_restarted() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn links_that_are_down_are_named_also_between_followers() {
     let cluster = Cluster::start("status-links", 3, 27_700);
     drain(&cluster, "n1");
@@ -247,6 +249,7 @@ fn links_that_are_down_are_named_also_between_followers() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_stopped_member_forbids_the_restart_of_those_that_share_a_group_with_it() {
     let cluster = Cluster::start("status-stopped", 5, 27_800);
     let voters = |status: &Value| -> Vec<usize> {

@@ -15,6 +15,7 @@ fn topics(etcd: &str, arguments: &[&str]) -> Output {
 }
 
 #[test]
+#[ignore = "processes"]
 fn topics_are_created_changed_and_deleted_by_command() {
     let scratch = Scratch::new("topics");
     let mut dev =
@@ -73,6 +74,7 @@ fn topics_are_created_changed_and_deleted_by_command() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_topic_that_needs_more_replicas_than_it_has_says_so() {
     let scratch = Scratch::new("topics-in-sync");
     let mut dev = Running::start(&["dev", "--json", "--offset", "860"], &scratch.0);
@@ -143,6 +145,7 @@ fn describe_producers(port: u16) -> i16 {
 }
 
 #[test]
+#[ignore = "processes"]
 fn every_replica_describes_the_producers_of_a_partition() {
     let scratch = Scratch::new("topics-producers");
     let mut dev = Running::start(&["dev", "--json", "--offset", "2760"], &scratch.0);

@@ -42,6 +42,7 @@ fn await_upgrade(terminal: &Terminal, is_expected: impl Fn(&Value) -> bool) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_level_waits_for_finalize_and_the_old_build_runs_until_then() {
     let scratch = Scratch::new("finalize");
     let terminal = Terminal::at(&format!("127.0.0.1:{FIRST_PORT}"));

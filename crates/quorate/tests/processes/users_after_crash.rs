@@ -59,6 +59,7 @@ fn is_in_a_table(directory: &Path, text: &str) -> bool {
 }
 
 #[test]
+#[ignore = "processes"]
 fn authentication_is_on_from_the_first_moment_after_a_crash() {
     let scratch = Scratch::new("users-after-crash");
     let nodes = [0, 1, 2].map(|node| start(node, &scratch));

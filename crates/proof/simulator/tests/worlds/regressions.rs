@@ -11,6 +11,7 @@ fn must_pass(seed: u64, features: &'static [Feature]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_snapshot_overtakes_a_read_of_committed_entries() {
     must_pass(49, &[]);
 }
@@ -18,6 +19,7 @@ fn a_snapshot_overtakes_a_read_of_committed_entries() {
 /// The member had left the consistent core before it applied its own removal, and no further
 /// entries reached it.
 #[test]
+#[ignore = "slow"]
 fn a_removed_member_leads_another_group_on_unaware() {
     must_pass(22, &[Feature::OPERATOR]);
 }
@@ -25,6 +27,7 @@ fn a_removed_member_leads_another_group_on_unaware() {
 /// The log was cut again while a snapshot travelled, so that its receiver needed the next one, for
 /// ever.
 #[test]
+#[ignore = "slow"]
 fn a_snapshot_is_followed_by_the_log_from_where_it_ends() {
     must_pass(1005, &[Feature::MEMBERSHIP]);
 }
@@ -32,6 +35,7 @@ fn a_snapshot_is_followed_by_the_log_from_where_it_ends() {
 /// The leader refused, for its caller, what a member had admitted while an older build was a
 /// member, and the request was sent again for ever. Features as the seed draws them.
 #[test]
+#[ignore = "slow"]
 fn what_a_member_admits_its_leader_does_not_refuse() {
     let report = run_seed(276_973_702, &Options::default());
     assert!(report.violation.is_none(), "{report}");
@@ -40,6 +44,7 @@ fn what_a_member_admits_its_leader_does_not_refuse() {
 /// A state salvaged from behind rotten sectors began after the last entry before them, and the next
 /// entry left a gap in the log: the member stopped at every start.
 #[test]
+#[ignore = "slow"]
 fn a_salvaged_state_begins_after_the_last_entry() {
     let world = Some(Mutant::Core(Bug::DamageUnmarked));
     let options = Options { mutant: world, control: true, ..Options::default() };
@@ -53,6 +58,7 @@ fn a_salvaged_state_begins_after_the_last_entry() {
 /// The simulated coordinator began with its first request, unlike the real one. After a change of
 /// leader without requests, a transaction had its marker in one of two partitions only.
 #[test]
+#[ignore = "slow"]
 fn a_coordinator_ends_decided_transactions_unasked() {
     let report = run_seed(7252, &Options::default());
     assert!(report.violation.is_none(), "{report}");
@@ -61,6 +67,7 @@ fn a_coordinator_ends_decided_transactions_unasked() {
 /// A tick of the lease clock waited thirteen seconds for a quorum, and revocation paused for as
 /// long again afterwards.
 #[test]
+#[ignore = "slow"]
 fn leases_end_soon_after_a_quorum_is_back() {
     must_pass(106_851_191, &[Feature::AMBUSHES, Feature::LEASE_STORMS]);
 }
@@ -68,6 +75,7 @@ fn leases_end_soon_after_a_quorum_is_back() {
 /// An old build that was put in place of an old build by mistake was no mistake any more: a fault
 /// of the world.
 #[test]
+#[ignore = "slow"]
 fn an_old_build_put_there_twice_is_refused_twice() {
     must_pass(3_669_242_342, &[Feature::ROLLING_UPGRADE]);
 }
@@ -76,6 +84,7 @@ fn an_old_build_put_there_twice_is_refused_twice() {
 /// it held whenever it was probed, took a refusal that its acknowledgement had overtaken for a log
 /// that was lost, and entries read for an earlier probe for a sign that the log had been cut.
 #[test]
+#[ignore = "slow"]
 fn the_log_is_kept_for_a_member_that_is_probed() {
     const FEATURES: &[Feature] =
         &[Feature::OPERATOR, Feature::AMBUSHES, Feature::COUNTERS, Feature::LEASE_STORMS];
@@ -86,6 +95,7 @@ fn the_log_is_kept_for_a_member_that_is_probed() {
 /// was read from. The fault was in the simulated world, which knew only reported changes. Features
 /// as the seed draws them.
 #[test]
+#[ignore = "slow"]
 fn what_a_crash_keeps_may_be_read() {
     let report = run_seed(2_287_121_176, &Options::default());
     assert!(report.violation.is_none(), "{report}");
@@ -95,6 +105,7 @@ fn what_a_crash_keeps_may_be_read() {
 /// lock, dropped the answer as too old, and asked again without a pause. Features as the seed draws
 /// them.
 #[test]
+#[ignore = "slow"]
 fn a_leader_that_was_replaced_does_not_spin_on_its_own_locks() {
     let report = run_seed(2_258_455_229, &Options::default());
     assert!(report.violation.is_none(), "{report}");
@@ -103,6 +114,7 @@ fn a_leader_that_was_replaced_does_not_spin_on_its_own_locks() {
 /// A coordinator's record of an abort timed out. The next call read the older record and decided to
 /// commit, so offsets were dropped and records counted. Features as the seed draws them.
 #[test]
+#[ignore = "slow"]
 fn a_transaction_is_decided_once_although_its_record_times_out() {
     let report = run_seed(3_803_863_522, &Options::default());
     assert!(report.violation.is_none(), "{report}");
@@ -111,6 +123,7 @@ fn a_transaction_is_decided_once_although_its_record_times_out() {
 /// The first batch that a producer repeated after a restore was in the backup. The simulated
 /// producer then let its third batch overtake the second, which no client does on one connection.
 #[test]
+#[ignore = "slow"]
 fn a_producer_keeps_its_order_until_a_restored_partition_has_taken_a_batch() {
     let report = run_seed(3_821_395_503, &Options::default());
     assert!(report.violation.is_none(), "{report}");
@@ -119,6 +132,7 @@ fn a_producer_keeps_its_order_until_a_restored_partition_has_taken_a_batch() {
 /// A member was removed before it had heard of anyone, and its contacts left too. The run waited
 /// for it to stop by itself.
 #[test]
+#[ignore = "slow"]
 fn a_removed_member_without_contacts_is_switched_off() {
     let report = run_seed(1_919_268_445, &Options::default());
     assert!(report.violation.is_none(), "{report}");
@@ -127,6 +141,7 @@ fn a_removed_member_without_contacts_is_switched_off() {
 /// A member of an old build lost its disk, and the clients ended before it was removed: each look
 /// of the operator is a change, for which available databases catch up. The level could not rise.
 #[test]
+#[ignore = "slow"]
 fn a_lost_member_of_an_old_build_is_removed_in_the_end() {
     let report = run_seed(1_919_268_591, &Options::default());
     assert!(report.violation.is_none(), "{report}");
@@ -135,6 +150,7 @@ fn a_lost_member_of_an_old_build_is_removed_in_the_end() {
 /// One of a group's two voters was removed while they were cut off from each other. A member
 /// without a copy told it to stop, and the group never had a majority again.
 #[test]
+#[ignore = "slow"]
 fn a_member_without_a_copy_stops_no_voter_that_is_needed() {
     let report = run_seed(209_479_621, &Options::default());
     assert!(report.violation.is_none(), "{report}");

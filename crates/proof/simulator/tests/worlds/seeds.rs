@@ -1,10 +1,17 @@
-//! Ten seeds on every `cargo test`: whole clusters under faults, at least a simulated minute each.
-//! More run in `cargo xtask ci`, in `cargo xtask deep seeds` and by `quorate sim`.
+//! The seeds of the gate: whole clusters under faults.
+//! More run in `cargo xtask deep seeds` and by `quorate sim`.
 
-use simulator::{Feature, Mark, Options, Plan, Profile, ThresholdChoice, run_seed, run_seeds};
+use simulator::{
+    Feature, FeatureDraw, Mark, Options, Plan, Profile, ThresholdChoice, run_seed, run_seeds,
+};
 use std::collections::BTreeSet;
 
 const SECOND: u64 = 1_000_000_000;
+
+const FRESH_SEEDS: u64 = 15;
+
+/// As in `quorate sim`, one in so many fresh seeds runs twice.
+const REPEAT_EVERY: u64 = 50;
 
 fn with_thresholds() -> Options {
     Options { thresholds: ThresholdChoice::Drawn, ..Options::default() }
@@ -24,17 +31,36 @@ fn run(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_0_to_4() {
     run(0..5);
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_5_to_9() {
     run(5..10);
 }
 
+/// The gate derives `FIRST_SEED` from the commit, so each commit tries other seeds.
+#[test]
+#[ignore = "slow"]
+fn fresh_seeds() {
+    let first = std::env::var("FIRST_SEED").map_or(0, |seed| seed.parse().expect("a number"));
+    let options = Options { draw: FeatureDraw::All, ..with_thresholds() };
+    for seed in first..first + FRESH_SEEDS {
+        println!("quorate sim --seed {seed}");
+        let report = run_seed(seed, &options);
+        assert!(report.violation.is_none(), "{report}");
+        if seed.is_multiple_of(REPEAT_EVERY) {
+            assert_eq!(report.trace_hash, run_seed(seed, &options).trace_hash, "a second run");
+        }
+    }
+}
+
 /// Members are replaced for good, whatever else a seed draws.
 #[test]
+#[ignore = "slow"]
 fn members_are_replaced_under_load() {
     const MEMBERSHIP: &[Feature] = &[Feature::MEMBERSHIP];
     let options =
@@ -48,6 +74,7 @@ fn members_are_replaced_under_load() {
 
 /// Producers, consumers, transactions and consumer groups, whatever else a seed draws.
 #[test]
+#[ignore = "slow"]
 fn topics_keep_their_records() {
     const TOPICS: &[Feature] = &[Feature::TOPICS, Feature::TRANSACTIONS];
     let options =
@@ -72,6 +99,7 @@ fn topics_keep_their_records() {
 
 /// Lists, transfers and withdrawals in transactions, whatever else a seed draws.
 #[test]
+#[ignore = "slow"]
 fn transactions_over_rows_are_serializable() {
     let features = Some([Feature::TABLES].into_iter().collect());
     let plan = Plan { safety: 20 * SECOND, liveness: 10 * SECOND, settle: 30 * SECOND };
@@ -86,6 +114,7 @@ fn transactions_over_rows_are_serializable() {
 
 /// The same over several groups, between which the rows move.
 #[test]
+#[ignore = "slow"]
 fn transactions_over_groups_are_serializable() {
     let features = Some([Feature::TABLES, Feature::SHARDS].into_iter().collect());
     let plan = Plan { safety: 20 * SECOND, liveness: 10 * SECOND, settle: 30 * SECOND };
@@ -109,6 +138,7 @@ fn transactions_over_groups_are_serializable() {
 
 /// Transactions stay open while the rows that they have read move to another group.
 #[test]
+#[ignore = "slow"]
 fn hot_rows_that_move_lose_no_update() {
     let features =
         Some([Feature::TABLES, Feature::SHARDS, Feature::HOT_ROWS].into_iter().collect());
@@ -122,6 +152,7 @@ fn hot_rows_that_move_lose_no_update() {
 
 /// Writers and migrations as SQL, over several groups. A second run is the same run.
 #[test]
+#[ignore = "slow"]
 fn migrations_lose_no_write() {
     let features = Some([Feature::SQL, Feature::SQL_SHARDS, Feature::RIVAL_MIGRATIONS].into());
     let plan = Plan { safety: 15 * SECOND, liveness: 10 * SECOND, settle: 30 * SECOND };
@@ -145,6 +176,7 @@ fn migrations_lose_no_write() {
 
 /// Available databases, with a quorum view and short logs, while members are replaced.
 #[test]
+#[ignore = "slow"]
 fn copies_of_available_databases_merge() {
     let features =
         [Feature::AVAILABLE, Feature::QUORUM_VIEWS, Feature::SHORT_LOGS, Feature::MEMBERSHIP];
@@ -160,6 +192,7 @@ fn copies_of_available_databases_merge() {
 
 /// Editors go offline and change their members, which compare their states. Twice the same.
 #[test]
+#[ignore = "slow"]
 fn editors_of_a_document_end_with_the_same_text() {
     let features = Some(
         [Feature::AVAILABLE, Feature::SHORT_LOGS, Feature::RESUMPTION, Feature::DOCUMENTS].into(),
@@ -176,6 +209,7 @@ fn editors_of_a_document_end_with_the_same_text() {
 
 /// Workers die and stand still, and jobs complete all the same.
 #[test]
+#[ignore = "slow"]
 fn jobs_equal_sequential_runs() {
     let features = Some([Feature::JOBS].into_iter().collect());
     let plan = Plan { safety: 30 * SECOND, liveness: 15 * SECOND, settle: 30 * SECOND };
@@ -190,6 +224,7 @@ fn jobs_equal_sequential_runs() {
 
 /// Clients and judges go on in a cluster that is restored to a cut of its archive.
 #[test]
+#[ignore = "slow"]
 fn a_restore_is_like_a_loss_of_power() {
     let available =
         [Feature::AVAILABLE, Feature::QUORUM_VIEWS, Feature::RESUMPTION, Feature::OPERATOR];
@@ -209,6 +244,7 @@ fn a_restore_is_like_a_loss_of_power() {
 
 /// They also go on in a standby that is promoted, after a disaster or by plan.
 #[test]
+#[ignore = "slow"]
 fn a_promotion_is_like_a_loss_of_power() {
     let redis = [Feature::STRUCTURES, Feature::CACHES, Feature::HANDOVERS];
     let gaps = [Feature::AVAILABLE, Feature::OLDER_DISKS, Feature::TIGHT_DISKS];
@@ -229,6 +265,7 @@ fn a_promotion_is_like_a_loss_of_power() {
 
 /// Nothing but the seed decides: a second run is the same run, event by event.
 #[test]
+#[ignore = "slow"]
 fn a_seed_repeats_itself() {
     for seed in [1, 6] {
         let first = run_seed(seed, &with_thresholds());
@@ -239,6 +276,7 @@ fn a_seed_repeats_itself() {
 
 /// What is beyond the promises is planted, and found.
 #[test]
+#[ignore = "slow"]
 fn profiles_beyond_the_promises_end_in_a_violation() {
     for (name, profile) in Profile::ALL.into_iter().filter(|(_, kind)| kind.is_beyond_promises()) {
         let options = Options { profile, ..Options::default() };
@@ -256,6 +294,7 @@ fn no_two_features_share_a_number_or_a_name() {
 
 /// Writers die and stand still, and files stay whole until they expire.
 #[test]
+#[ignore = "slow"]
 fn files_stay_whole_and_garbage_goes() {
     let features = Some([Feature::FILES, Feature::LIFECYCLE].into_iter().collect());
     let plan = Plan { safety: 10 * SECOND, liveness: 10 * SECOND, settle: 30 * SECOND };

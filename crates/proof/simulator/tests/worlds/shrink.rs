@@ -14,6 +14,7 @@ fn failing() -> (Options, simulator::SeedReport) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn few_faults_are_left_and_break_the_same_promise() {
     let (options, report) = failing();
     let shrunk = shrink(&options, &report, 60);

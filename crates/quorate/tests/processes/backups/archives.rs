@@ -37,6 +37,7 @@ fn under_load(cluster: &Cluster, first_job: u32, command: &str) -> u32 {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_mark_and_an_encrypted_file_are_each_one_instant_of_all_services() {
     let store = Scratch::new("archives-store");
     let [key, archive, file] =
@@ -94,6 +95,7 @@ fn first_file(folder: &Path) -> PathBuf {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_restore_that_fails_names_the_cause_and_leaves_no_directory() {
     let (scratch, etcd) = (Scratch::new("archives-failures"), "127.0.0.1:28350");
     let (terminal, [key, other, archive, restored]) = (

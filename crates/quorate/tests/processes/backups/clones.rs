@@ -77,6 +77,7 @@ fn until(what: &str, holds: impl Fn() -> bool) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_clone_expires_nothing_until_it_is_thawed() {
     let scratch = Scratch::new("clone-frozen");
     let root = &scratch.0;
@@ -182,6 +183,7 @@ const EVENTS: [&str; 16] = [
 ];
 
 #[test]
+#[ignore = "processes"]
 fn destructive_operations_are_recorded_once_they_take_effect() {
     let scratch = Scratch::new("clone-events");
     let dev = Dev::start(&scratch.0, "source", "--nodes 1 --offset 14180 --archive archive");

@@ -4,6 +4,7 @@ use crate::running::{Running, Scratch};
 use crate::terminal::Terminal;
 
 #[test]
+#[ignore = "processes"]
 fn a_planned_promotion_moves_all_writes_and_fences_the_old_node() {
     let scratch = Scratch::new("standbys");
     let [key, archive, east_data, west_data] =

@@ -30,6 +30,7 @@ fn start(mut command: Command) -> Running {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_graph_joins_a_topic_and_a_table_and_writes_each_row_and_record_once() {
     let folder = JobFolder::new("graph");
     let arguments = ["dev", "--json", "--nodes", "1", "--offset", "2330"];
@@ -92,6 +93,7 @@ fn a_graph_joins_a_topic_and_a_table_and_writes_each_row_and_record_once() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn what_an_earlier_command_has_left_is_checked_before_it_counts() {
     let folder = JobFolder::new("left-over");
     let arguments = ["dev", "--json", "--nodes", "1", "--offset", "2310"];
@@ -141,6 +143,7 @@ fn what_an_earlier_command_has_left_is_checked_before_it_counts() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_job_goes_on_only_with_the_cluster_and_the_topic_that_it_began_with() {
     let folder = JobFolder::new("other-cluster");
     let mut devs = ["2370", "2390"].map(|offset| {
@@ -169,6 +172,7 @@ fn a_job_goes_on_only_with_the_cluster_and_the_topic_that_it_began_with() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn only_users_with_the_right_submit_and_commands_get_no_credentials() {
     let folder = JobFolder::new("batch-rights");
     let arguments = ["dev", "--secure", "--json", "--nodes", "1", "--offset", "2350"];

@@ -23,6 +23,7 @@ fn word_count_equals_the_shells_and_runs_each_mapper_once() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn two_maps_and_two_reducers_see_each_other_running() {
     let folder = JobFolder::new("parallel");
     folder.write_books(2, 1);
@@ -36,6 +37,7 @@ fn two_maps_and_two_reducers_see_each_other_running() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn files_as_people_have_them_pass_unchanged() {
     let folder = JobFolder::new("odd-files");
     folder.write("in/with space and 'quotes\"", "b\r\nno newline");
@@ -51,6 +53,7 @@ fn files_as_people_have_them_pass_unchanged() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn files_of_windows_give_a_warning_and_options_strip_their_marks_and_headers() {
     let folder = JobFolder::new("windows-files");
     folder.write("in/a.csv", "\u{feff}name,country\r\nann,DE\r\nbob,DE\r\n");
@@ -70,6 +73,7 @@ fn files_of_windows_give_a_warning_and_options_strip_their_marks_and_headers() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_shipped_script_is_found_its_standard_error_is_shown_and_empty_reducers_add_nothing() {
     let folder = JobFolder::new("streaming");
     folder.write("in", "DE\nDE\n");
@@ -86,6 +90,7 @@ fn a_shipped_script_is_found_its_standard_error_is_shown_and_empty_reducers_add_
 }
 
 #[test]
+#[ignore = "processes"]
 fn one_key_larger_than_memory_arrives_in_order() {
     let folder = JobFolder::new("large-key");
     let line = |n: u64| format!("key\t{:020}\n", n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
@@ -98,6 +103,7 @@ fn one_key_larger_than_memory_arrives_in_order() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_failed_job_names_task_input_status_and_last_words() {
     let folder = JobFolder::new("failed-job");
     folder.write_books(1, 1);
@@ -115,6 +121,7 @@ fn a_failed_job_names_task_input_status_and_last_words() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn commands_that_kill_their_workers_or_hang_do_not_change_the_output() {
     let folder = JobFolder::new("crashes");
     folder.write_books(4, 100);
@@ -132,6 +139,7 @@ fn commands_that_kill_their_workers_or_hang_do_not_change_the_output() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_slow_attempt_gets_a_backup_and_is_killed() {
     let folder = JobFolder::new("backup-task");
     folder.write_books(2, 10);
@@ -144,6 +152,7 @@ fn a_slow_attempt_gets_a_backup_and_is_killed() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_same_command_goes_on_after_an_interruption_and_a_kill() {
     let folder = JobFolder::new("resume");
     folder.write_books(4, 10);
@@ -171,6 +180,7 @@ fn the_same_command_goes_on_after_an_interruption_and_a_kill() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_new_file_begins_a_new_job_and_the_state_of_a_job_is_no_input() {
     let folder = JobFolder::new("new-file");
     folder.write("in/a", "one\n");
@@ -189,6 +199,7 @@ fn a_new_file_begins_a_new_job_and_the_state_of_a_job_is_no_input() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn what_cannot_run_is_refused_at_the_start() {
     let folder = JobFolder::new("refused-jobs");
     let job = "quorate mapreduce --output out --input";

@@ -118,6 +118,7 @@ impl Node {
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_history_of_keys_counts_and_a_backup_keeps_the_budget() {
     let mut node = Node::start(0, "");
     let terminal = node.terminal.clone();
@@ -137,6 +138,7 @@ fn the_history_of_keys_counts_and_a_backup_keeps_the_budget() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn only_root_sets_budgets_and_mistakes_are_named() {
     let node = Node::start(1, "");
     let terminal = &node.terminal;
@@ -156,6 +158,7 @@ fn only_root_sets_budgets_and_mistakes_are_named() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_topic_and_all_topics_have_budgets_and_leave_the_quota_to_keys() {
     let node = Node::start(2, "--quota-backend-bytes 50000");
     let terminal = &node.terminal;
@@ -175,6 +178,7 @@ fn a_topic_and_all_topics_have_budgets_and_leave_the_quota_to_keys() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_full_sql_database_takes_what_does_not_add_to_it() {
     let node = Node::start(3, "");
     let insert = |ids| format!("insert into t select generate_series({ids}), repeat('x', 1000)");
@@ -222,6 +226,7 @@ fn the_budget_of_a_bucket_is_exact() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_full_namespace_starts_no_workflow() {
     let node = Node::start(5, "");
     let start = |id: &str| {
@@ -259,6 +264,7 @@ fn fill_and_empty_redis(node: &Node, database: u8) {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_full_redis_database_responds_with_oom_or_evicts() {
     let node = Node::start(6, "");
     until(|| node.redis(0, "config set database-8 \"available w=1\"") == "OK");
@@ -276,6 +282,7 @@ fn a_full_redis_database_responds_with_oom_or_evicts() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn on_a_short_disk_the_largest_service_stops_and_can_still_shrink() {
     let node = Node::start(7, "--reserve-mib 100");
     let leave_free =
@@ -303,6 +310,7 @@ fn on_a_short_disk_the_largest_service_stops_and_can_still_shrink() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn an_upgraded_cluster_keeps_its_quota_over_all_services_as_a_budget() {
     const QUOTA: &str = "--quota-backend-bytes 10485760";
     let mut node = Node::start(8, &format!("{QUOTA} --test-feature-level 5"));
@@ -320,6 +328,7 @@ fn an_upgraded_cluster_keeps_its_quota_over_all_services_as_a_budget() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn before_finalization_the_quota_covers_redis() {
     const QUOTA: &str = "--quota-backend-bytes 100000";
     let mut node = Node::start(9, &format!("{QUOTA} --test-feature-level 5"));

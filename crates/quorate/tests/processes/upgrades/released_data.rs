@@ -1,5 +1,6 @@
 //! Data of released versions can still be opened. `released/` has a folder for each version, named
-//! after its commit, with the directory of a three-node `quorate dev` and a backup.
+//! after its commit, with a backup and, if it is small, the directory of a three-node
+//! `quorate dev`.
 //!
 //! No folder ever changes. A release that writes something new gets a folder of its own.
 
@@ -77,11 +78,13 @@ async fn serving(address: &str) -> MemberClient {
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_directory_of_ddd843f_opens_whole() {
     opens_whole("ddd843f", KEYS, ["v1", "v59"], |_| {});
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_directory_of_853ce32_opens_whole() {
     opens_whole("853ce32", KEYS + 1, ["v001", "v059"], |member| {
         let totals = "select count(*), sum(amount), (select count(*) from customers) from orders";
@@ -95,6 +98,7 @@ fn the_directory_of_853ce32_opens_whole() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_directory_of_15caa472_opens_whole() {
     opens_whole("15caa472", KEYS + 1, ["v001", "v059"], |member| {
         let temporal = format!("127.0.0.1:{}", port_of(&member.etcd) + TEMPORAL_BEYOND_ETCD);
@@ -103,6 +107,7 @@ fn the_directory_of_15caa472_opens_whole() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_directory_of_b1fc0fd3_opens_whole() {
     opens_whole("b1fc0fd3", KEYS + 1, ["v001", "v059"], |member| {
         has_level_5(&member.postgres, &member.redis);
@@ -178,6 +183,7 @@ fn the_backup_of_ddd843f_is_restored_whole() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_backup_of_853ce32_is_restored_whole() {
     let (node, _scratch) = restored("853ce32", KEYS + 1, "v059", 27410);
     let totals = "select count(*), sum(amount) from orders";
@@ -187,6 +193,7 @@ fn the_backup_of_853ce32_is_restored_whole() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_backup_of_15caa472_is_restored_whole() {
     let (node, _scratch) = restored("15caa472", KEYS + 1, "v059", 27420);
     has_level_4("127.0.0.1:27423", "127.0.0.1:27424", "127.0.0.1:27425");
@@ -194,9 +201,22 @@ fn the_backup_of_15caa472_is_restored_whole() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn the_backup_of_b1fc0fd3_is_restored_whole() {
     let (node, _scratch) = restored("b1fc0fd3", KEYS + 1, "v059", 27430);
     has_level_5("127.0.0.1:27433", "127.0.0.1:27434");
+    ends(node);
+}
+
+#[test]
+#[ignore = "processes"]
+fn the_backup_of_2f0e9b57_is_restored_whole() {
+    let (node, _scratch) = restored("2f0e9b57", KEYS + 1, "v059", 27440);
+    let postgres = "127.0.0.1:27443";
+    has_level_5(postgres, "127.0.0.1:27444");
+    let collated = "select string_agg(id::text, ',' order by word) from words";
+    assert_eq!(ask_postgres(postgres, collated), ["2,3,1"]);
+    assert_eq!(ask_postgres(postgres, "select count(*) from staged"), ["70000"]);
     ends(node);
 }
 
