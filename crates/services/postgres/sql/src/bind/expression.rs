@@ -373,7 +373,7 @@ impl Binder<'_> {
     }
 
     fn in_list(&mut self, value: &Ast, list: &[Ast]) -> Result<Typed> {
-        if let Ast::Tuple(_) = value {
+        if super::operator::written_row(value).is_some() {
             let equal = list.iter().map(|other| self.compare(Comparison::Equal, value, other));
             let equal = equal.map(|equal| Ok(equal?.expr)).collect::<Result<_>>()?;
             return Ok(Typed::new(Expr::Or(equal), oid::BOOL));
@@ -382,8 +382,21 @@ impl Binder<'_> {
         for other in list {
             all.push(self.expression(other)?);
         }
+        let has = |kind| all.iter().any(|value| value.data_type.oid == kind);
+        if has(oid::BPCHAR) && !has(oid::TEXT) {
+            all = all.into_iter().map(super::operator::as_char).collect();
+        }
         let (mut all, common) = self.unify(all, "IN")?;
         let value = Box::new(all.remove(0));
+        // An array of arrays would be one array with more dimensions.
+        if element_of(common.oid).is_some() {
+            let equal = all.into_iter().map(|other| Expr::Compare {
+                comparison: Comparison::Equal,
+                left: value.clone(),
+                right: Box::new(other),
+            });
+            return Ok(Typed::new(Expr::Or(equal.collect()), oid::BOOL));
+        }
         let array = match array_of(common.oid) {
             Some(_) if all.iter_mut().all(|value| matches!(value, Expr::Constant(_))) => {
                 let constant =

@@ -68,7 +68,7 @@ fn no_operator(left: &str, symbol: &str, right: &str) -> Error {
 }
 
 /// The values of `(a, b)` and `ROW(a, b)`.
-fn written_row(ast: &Ast) -> Option<Vec<&Ast>> {
+pub(super) fn written_row(ast: &Ast) -> Option<Vec<&Ast>> {
     match ast {
         Ast::Tuple(values) => Some(values.iter().collect()),
         Ast::Function(function) if crate::names::parts(&function.name) == ["row"] => {
@@ -76,6 +76,18 @@ fn written_row(ast: &Ast) -> Option<Vec<&Ast>> {
         }
         _ => None,
     }
+}
+
+/// A `varchar`, or an array of them, beside a `char(n)`: blanks at the end count for neither side.
+pub(super) fn as_char(side: Typed) -> Typed {
+    let from = side.data_type;
+    let to = match (from.oid, element_of(from.oid), array_of(oid::BPCHAR)) {
+        (oid::VARCHAR, ..) => DataType::plain(oid::BPCHAR),
+        (_, Some(oid::VARCHAR), Some(array)) => DataType::plain(array),
+        _ => return side,
+    };
+    let expr = Expr::Cast { value: Box::new(side.expr), from, to, how: Strictness::Implicit };
+    Typed { expr, data_type: to.collated(from.collation) }
 }
 
 impl Binder<'_> {
@@ -374,17 +386,7 @@ impl Binder<'_> {
             types.map(|kind| kind.oid),
             [oid::BPCHAR, oid::VARCHAR] | [oid::VARCHAR, oid::BPCHAR]
         ) {
-            // Blanks at the end count for neither side.
-            let as_char = |side: Typed| match side.data_type {
-                DataType { oid: oid::BPCHAR, .. } => side.expr,
-                from => Expr::Cast {
-                    value: Box::new(side.expr),
-                    from,
-                    to: DataType::plain(oid::BPCHAR),
-                    how: Strictness::Implicit,
-                },
-            };
-            let [left, right] = sides.map(as_char);
+            let [left, right] = sides.map(|side| as_char(side).expr);
             return Ok((left, right));
         }
         let textual =
@@ -442,6 +444,12 @@ impl Binder<'_> {
             }
         };
         let both = [value.data_type, DataType::plain(element)];
+        if matches!(
+            both.map(|kind| kind.oid),
+            [oid::BPCHAR, oid::VARCHAR] | [oid::VARCHAR, oid::BPCHAR]
+        ) {
+            return Ok((as_char(value).expr, as_char(array).expr));
+        }
         let is_folded = both.iter().any(|kind| kind.oid == oid::CITEXT);
         let common = match both.map(|kind| category(kind.oid)) {
             _ if is_folded => Self::common_type(&both, "ANY")?.oid,

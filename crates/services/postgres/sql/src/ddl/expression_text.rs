@@ -6,7 +6,7 @@ use std::sync::Arc;
 use sql_types::error::{Error, state};
 use sql_types::identifier::quoted;
 use sql_types::value::bits;
-use sql_types::value::data_type::{DataType, builtin, builtin_by_name, oid};
+use sql_types::value::data_type::{DataType, builtin, builtin_by_name, element_of, oid};
 use sql_types::value::date_style::DateStyle;
 use sql_types::value::text_form::{Forms, Style, input, to_text};
 use sql_types::vector::is_vector;
@@ -301,7 +301,8 @@ impl<'a> Writer<'a> {
 
     fn in_list(&self, value: &Ast, list: &[Ast], negated: bool) -> Shown {
         let (text, data_type) = self.operand(value, BARE);
-        if data_type.is_none() {
+        // `= ANY` cannot compare with whole arrays.
+        if data_type.is_none_or(|kind| element_of(kind.oid).is_some()) {
             let texts: Vec<String> = list.iter().map(|value| self.shown(value, BARE).0).collect();
             let operator = if negated { "NOT IN" } else { "IN" };
             return (format!("({text} {operator} ({}))", texts.join(", ")), Some(DataType::BOOL));

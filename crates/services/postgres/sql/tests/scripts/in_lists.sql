@@ -1,0 +1,14 @@
+-- IN compares whole arrays, also in stored expressions.
+create table posts (id int primary key, tags text[] check (tags not in ('{}', '{x,y}')), path int[]);
+create unique index on posts (path) where tags in ('{spam}', '{ham}');
+insert into posts values (1, '{spam}', '{1}'), (2, '{news}', '{2}'), (3, '{news,tech}', '{2,3}'), (4, null, '{2}');
+insert into posts values (5, '{x,y}', null);
+insert into posts values (5, '{ham}', '{1}');
+select id from posts where tags in ('{spam}') order by id;
+select id from posts where path in ('{1}', '{2,3}') order by id;
+select id, tags not in ('{news}', null) a, path in (array[id], '{}') b from posts order by id;
+delete from posts where tags in (array['spam']) returning id;
+-- A NULL in a row makes the comparison unknown, with or without the word ROW.
+select row(null::int, 1) in (row(null::int, 1)) a, row(1, 1) not in (row(null::int, 1), row(2, 2)) b;
+-- Blanks at the end of a varchar do not count beside a char(n).
+select c in (v, 'b') a, v in (c) b, c = any (array[v]) c, v = any (array[c]) d from (values ('a'::char(3), 'a '::varchar)) t (c, v);
