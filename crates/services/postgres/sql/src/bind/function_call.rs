@@ -510,7 +510,7 @@ impl Binder<'_> {
             self.catalog()?;
         }
         let returns_set = function.returns_set;
-        if returns_set && arguments.iter().any(|argument| holds_set(argument.clone())) {
+        if returns_set && arguments.iter().any(holds_set) {
             return Err(Error::unsupported("A set-returning function within another").into());
         }
         let call = Expr::Call(Box::new(Call { function, arguments, signature }));
@@ -682,12 +682,9 @@ impl Binder<'_> {
     }
 }
 
-pub(super) fn holds_set(mut value: Expr) -> bool {
-    let mut found = false;
-    value.visit(0, &mut |expr, _| {
-        found |= matches!(expr, Expr::Set(_)) || expr.returns_set();
-    });
-    found
+/// The set-returning functions of a subquery are its own, and do not count.
+pub(super) fn holds_set(value: &Expr) -> bool {
+    value.contains(|expr, depth| depth == 0 && (matches!(expr, Expr::Set(_)) || expr.returns_set()))
 }
 
 pub(super) fn sort_key(value: Expr, key: &ast::OrderByExpr) -> Result<SortKey> {

@@ -213,7 +213,7 @@ impl Binder<'_> {
         self.has_effects |= is_volatile;
         self.calls_programs |= is_volatile;
         let returns_set = routine.returns_set;
-        if returns_set && arguments.iter().any(|argument| holds_set(argument.clone())) {
+        if returns_set && arguments.iter().any(holds_set) {
             return Err(Error::unsupported("A set-returning function within another").into());
         }
         let call = Expr::Program(Box::new(ProgramCall {
