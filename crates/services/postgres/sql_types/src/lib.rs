@@ -17,4 +17,5 @@ pub mod matcher;
 pub mod search;
 pub mod value;
 pub mod vector;
+mod whitespace;
 pub mod work;

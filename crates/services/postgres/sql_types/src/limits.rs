@@ -9,6 +9,12 @@ pub const JSON_DEPTH: usize = 256;
 /// Bytes that a compiled regular expression may take.
 pub const REGEX_BYTES: usize = 1 << 20;
 
+/// Named classes of a regular expression that is larger than that, and so is compiled in parts.
+pub const REGEX_CLASSES: usize = 100;
+
+/// Groups within each other in a regular expression.
+pub const REGEX_DEPTH: usize = 100;
+
 /// Steps that a regular expression may take which looks around or refers back.
 pub const REGEX_STEPS: usize = 1_000_000;
 

@@ -1,16 +1,19 @@
-//! Matcher: regular expressions as PostgreSQL reads them, of which the longest alternative counts.
+//! Matcher: regular expressions as PostgreSQL reads them, with its choice among matches.
 //!
 //! Most run in linear time (`regex`). Those that look around or refer back need to try again and
 //! again (`fancy_regex`), and give up after many steps.
+
+mod rust_dialect;
+mod translation;
 
 use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
 
 use regex_automata::nfa::thompson::{self, pikevm};
-use regex_automata::util::syntax;
 use regex_automata::{Anchored, Input, MatchKind};
 
+use self::translation::{Bounds, Translation, translate};
 use crate::error::{Error, state};
 use crate::limits;
 use crate::value::datum::Datum;
@@ -22,8 +25,8 @@ pub struct Matcher {
 
 enum Engine {
     Plain(regex::Regex),
-    /// The first finds where a match begins, the second its longest form.
-    Longest(regex::Regex, Box<pikevm::PikeVM>),
+    /// The first finds where a match begins, the second its longest or shortest form.
+    Choosing(regex::Regex, Box<pikevm::PikeVM>, Length),
     Recalling(Box<fancy_regex::Regex>),
 }
 
@@ -54,50 +57,50 @@ impl Found {
     }
 }
 
-/// What a pattern uses.
-#[derive(Default)]
-struct Uses {
-    alternatives: bool,
-    /// `*?` and its like: then PostgreSQL prefers short matches.
-    lazy: bool,
-    /// `\1`, `(?=…)`, `(?!…)`, `(?<=…)`, `(?<!…)`.
-    memory: bool,
+/// The flags of a regular expression.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Options {
+    pub ignore_case: bool,
+    /// `.` and `[^…]` match no newline.
+    pub stops_at_newline: bool,
+    /// `^` and `$` match at each line.
+    pub multiline: bool,
+    /// White space and `#` comments are ignored.
+    pub expanded: bool,
+    pub literal: bool,
 }
 
-impl Uses {
-    fn of(pattern: &str) -> Self {
-        let (mut uses, mut in_class) = (Self::default(), false);
-        let mut rest = pattern.as_bytes();
-        while let [first, after @ ..] = rest {
-            rest = after;
-            match (first, after) {
-                (b'\\', [escaped, after @ ..]) => {
-                    uses.memory |= !in_class && matches!(escaped, b'1'..=b'9');
-                    rest = after;
-                }
-                (b'[', _) if !in_class => {
-                    in_class = true;
-                    // A bracket that comes first is a member.
-                    let after = after.strip_prefix(b"^").unwrap_or(after);
-                    rest = after.strip_prefix(b"]").unwrap_or(after);
-                }
-                // `[:alpha:]`
-                (b'[', [kind @ (b':' | b'.' | b'='), after @ ..]) => {
-                    let end = after.windows(2).position(|pair| pair == [*kind, b']']);
-                    rest = end.map_or(after, |end| &after[end + 2..]);
-                }
-                (b']', _) => in_class = false,
-                _ if in_class => {}
-                (b'|', _) => uses.alternatives = true,
-                (b'*' | b'+' | b'?' | b'}', [b'?', ..]) => uses.lazy = true,
-                (b'(', [b'?', b'=' | b'!', ..] | [b'?', b'<', b'=' | b'!', ..]) => {
-                    uses.memory = true;
-                }
-                _ => {}
+impl Options {
+    /// `None` for an unknown flag. Later flags override earlier ones.
+    pub(crate) fn with(mut self, flag: char) -> Option<Self> {
+        match flag {
+            'i' | 'c' => self.ignore_case = flag == 'i',
+            'x' | 't' => self.expanded = flag == 'x',
+            'q' => self.literal = true,
+            'n' | 'm' | 'p' | 'w' | 's' => {
+                self.stops_at_newline = !matches!(flag, 'w' | 's');
+                self.multiline = !matches!(flag, 'p' | 's');
             }
+            _ => return None,
         }
-        uses
+        Some(self)
     }
+
+    fn inline_flags(self) -> String {
+        let flags = [
+            (self.ignore_case, "(?i)"),
+            (self.multiline, "(?m)"),
+            (!self.stops_at_newline, "(?s)"),
+        ];
+        flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect()
+    }
+}
+
+/// Which of the matches that begin at one place a pattern prefers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Length {
+    Longest,
+    Shortest,
 }
 
 fn refused(reason: &str) -> Error {
@@ -109,7 +112,7 @@ fn refused(reason: &str) -> Error {
 /// How many expressions a thread keeps, since each row of a table needs the same ones.
 const KEPT: usize = 16;
 
-type Kept = (String, bool, Rc<Matcher>);
+type Kept = (String, Options, Rc<Matcher>);
 
 thread_local! {
     static RECENT: RefCell<Vec<Kept>> = const { RefCell::new(Vec::new()) };
@@ -117,15 +120,19 @@ thread_local! {
 
 /// The matcher of a pattern.
 pub fn matcher(pattern: &str, ignore_case: bool) -> Result<Rc<Matcher>, Error> {
+    matcher_with(pattern, Options { ignore_case, ..Options::default() })
+}
+
+pub(crate) fn matcher_with(pattern: &str, options: Options) -> Result<Rc<Matcher>, Error> {
     RECENT.with_borrow_mut(|recent| {
-        let known = |(known, case, _): &Kept| known == pattern && *case == ignore_case;
+        let known = |(known, flags, _): &Kept| known == pattern && *flags == options;
         if let Some(at) = recent.iter().position(known) {
             recent[..=at].rotate_right(1);
             return Ok(recent[0].2.clone());
         }
-        let made = Rc::new(Matcher::new(pattern, ignore_case)?);
+        let made = Rc::new(Matcher::new(pattern, options)?);
         recent.truncate(KEPT - 1);
-        recent.insert(0, (pattern.to_owned(), ignore_case, made.clone()));
+        recent.insert(0, (pattern.to_owned(), options, made.clone()));
         Ok(made)
     })
 }
@@ -156,47 +163,48 @@ pub fn beginning_of_matches(pattern: &str) -> String {
 }
 
 impl Matcher {
-    fn new(pattern: &str, ignore_case: bool) -> Result<Self, Error> {
-        let (pattern, ignore_case) = match pattern.strip_prefix("(?i)") {
-            Some(rest) => (rest, true),
-            None => (pattern, ignore_case),
+    fn new(pattern: &str, options: Options) -> Result<Self, Error> {
+        let Some(unrolled) = translate(pattern, options, Bounds::Unrolled) else {
+            return Self::compile(rust_dialect::translate(pattern, options));
         };
-        let uses = Uses::of(pattern);
-        let pattern = pattern.replace("\\m", "\\b").replace("\\M", "\\b").replace("\\Z", "\\z");
-        if uses.memory {
+        Self::compile(unrolled).or_else(|error| {
+            match translate(pattern, options, Bounds::Counted) {
+                Some(counted) if (1..=limits::REGEX_CLASSES).contains(&counted.classes) => {
+                    Self::compile(counted)
+                }
+                _ => Err(error),
+            }
+        })
+    }
+
+    fn compile(translation: Translation) -> Result<Self, Error> {
+        let Translation { pattern, groups, length, backtracks, .. } = translation;
+        if backtracks {
             let built = fancy_regex::RegexBuilder::new(&pattern)
-                .case_insensitive(ignore_case)
-                .dot_matches_new_line(true)
                 .delegate_size_limit(limits::REGEX_BYTES)
                 .backtrack_limit(limits::REGEX_STEPS)
                 .build();
             let regex = built.map_err(|error| refused(&error.to_string()))?;
-            let groups = regex.captures_len();
+            let groups = regex.captures_len().max(groups + 1);
             return Ok(Self { engine: Engine::Recalling(Box::new(regex)), groups });
         }
         let regex = regex::RegexBuilder::new(&pattern)
-            .case_insensitive(ignore_case)
-            .dot_matches_new_line(true)
             .size_limit(limits::REGEX_BYTES)
             .build()
             .map_err(|error| refused(&error.to_string()))?;
-        let groups = regex.captures_len();
-        if !uses.alternatives || uses.lazy {
-            return Ok(Self { engine: Engine::Plain(regex), groups });
-        }
-        let syntax = syntax::Config::new().case_insensitive(ignore_case).dot_matches_new_line(true);
-        let longest = pikevm::PikeVM::builder()
-            .syntax(syntax)
+        let groups = regex.captures_len().max(groups + 1);
+        let Some(length) = length else { return Ok(Self { engine: Engine::Plain(regex), groups }) };
+        let chooser = pikevm::PikeVM::builder()
             .thompson(thompson::Config::new().nfa_size_limit(Some(limits::REGEX_BYTES)))
             .configure(pikevm::Config::new().match_kind(MatchKind::All))
             .build(&pattern)
             .map_err(|error| refused(&error.to_string()))?;
-        Ok(Self { engine: Engine::Longest(regex, Box::new(longest)), groups })
+        Ok(Self { engine: Engine::Choosing(regex, Box::new(chooser), length), groups })
     }
 
     pub fn is_match(&self, text: &str) -> Result<bool, Error> {
         match &self.engine {
-            Engine::Plain(regex) | Engine::Longest(regex, _) => Ok(regex.is_match(text)),
+            Engine::Plain(regex) | Engine::Choosing(regex, ..) => Ok(regex.is_match(text)),
             Engine::Recalling(regex) => regex.is_match(text).map_err(|_| too_complex()),
         }
     }
@@ -210,11 +218,12 @@ impl Matcher {
                 let group = |number| places.get(number).map(|(start, end)| start..end);
                 Ok(found.map(|_| Found((0..self.groups).map(group).collect())))
             }
-            Engine::Longest(regex, longest) => {
+            Engine::Choosing(regex, chooser, length) => {
                 let Some(first) = regex.find_at(text, start) else { return Ok(None) };
-                let mut places = longest.create_captures();
+                let mut places = chooser.create_captures();
                 let input = Input::new(text).range(first.start()..).anchored(Anchored::Yes);
-                longest.search(&mut longest.create_cache(), &input, &mut places);
+                let input = input.earliest(*length == Length::Shortest);
+                chooser.search(&mut chooser.create_cache(), &input, &mut places);
                 let group = |number| places.get_group(number).map(|span| span.start..span.end);
                 Ok(places.is_match().then(|| Found((0..self.groups).map(group).collect())))
             }
@@ -232,7 +241,7 @@ impl Matcher {
 
     /// All matches from there on, none of which overlap.
     pub fn all<'a>(&'a self, text: &'a str, start: usize) -> Matches<'a> {
-        Matches { matcher: self, text, next: Some(start), end: None }
+        Matches { matcher: self, text, next: (start <= text.len()).then_some(start) }
     }
 }
 
@@ -244,31 +253,23 @@ pub struct Matches<'a> {
     matcher: &'a Matcher,
     text: &'a str,
     next: Option<usize>,
-    /// Where the last match ended.
-    end: Option<usize>,
 }
 
 impl Iterator for Matches<'_> {
     type Item = Result<Found, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            let found = match self.matcher.find_at(self.text, self.next.take()?) {
-                Ok(found) => found?,
-                Err(error) => return Some(Err(error)),
-            };
-            let whole = found.whole();
-            let following = self.text[whole.end..].chars().next().map(char::len_utf8);
-            self.next = match whole.is_empty() {
-                true => following.map(|length| whole.end + length),
-                false => Some(whole.end),
-            };
-            // No empty match follows another one at once.
-            if !whole.is_empty() || self.end != Some(whole.end) {
-                self.end = Some(whole.end);
-                return Some(Ok(found));
-            }
-        }
+        let found = match self.matcher.find_at(self.text, self.next.take()?) {
+            Ok(found) => found?,
+            Err(error) => return Some(Err(error)),
+        };
+        let whole = found.whole();
+        let following = self.text[whole.end..].chars().next().map(char::len_utf8);
+        self.next = match whole.is_empty() {
+            true => following.map(|length| whole.end + length),
+            false => Some(whole.end),
+        };
+        Some(Ok(found))
     }
 }
 
@@ -291,10 +292,41 @@ mod tests {
     }
 
     #[test]
+    fn patterns_that_postgresql_rejects_keep_their_meaning() {
+        assert_eq!(found(r"\b\p{Lu}", "aB Éa"), ["É"]);
+        assert_eq!(found(r"(?P<name>a)(?i)b\z", "ab aB"), ["aB"]);
+        assert_eq!(found(r"\x{61}{256}", &"a".repeat(300)).len(), 1);
+    }
+
+    #[test]
+    fn a_unicode_class_may_be_repeated_often() {
+        assert_eq!(found("[[:alpha:]]{2,255}", "Zoë x Müller"), ["Zoë", "Müller"]);
+    }
+
+    #[test]
+    fn a_large_pattern_has_classes_up_to_the_limit() {
+        let large = |classes| format!(r"(x{{255}}){{0,255}}{}", r"\d".repeat(classes));
+        assert!(matcher(&large(limits::REGEX_CLASSES), false).is_ok());
+        assert!(matcher(&large(limits::REGEX_CLASSES + 1), false).is_err());
+    }
+
+    #[test]
+    fn many_unicode_classes_may_follow_each_other() {
+        assert_eq!(found(&"[[:alnum:]]".repeat(25), &"é".repeat(30)), ["é".repeat(25)]);
+    }
+
+    #[test]
+    fn groups_nest_up_to_the_limit() {
+        let nested = |depth| format!(r"{}\y{}", "(".repeat(depth), ")".repeat(depth));
+        assert!(matcher(&nested(limits::REGEX_DEPTH), false).is_ok());
+        assert!(matcher(&nested(limits::REGEX_DEPTH + 1), false).is_err());
+    }
+
+    #[test]
     fn empty_matches_go_forward() {
-        assert_eq!(found("x*", "axé"), ["", "x", ""]);
-        assert_eq!(found("x*|q", "axé").len(), 3);
-        assert_eq!(found("x*(?!q)", "axé").len(), 3);
+        assert_eq!(found("x*", "axé"), ["", "x", "", ""]);
+        assert_eq!(found("x*|q", "axé").len(), 4);
+        assert_eq!(found("x*(?!q)", "axé").len(), 4);
     }
 
     #[test]

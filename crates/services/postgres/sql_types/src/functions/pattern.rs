@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, state};
 use crate::functions::{CallContext, Function, function, refuse};
-use crate::matcher::{Found, Matcher, matcher};
+use crate::matcher::{Found, Matcher, Options, matcher, matcher_with};
 use crate::value::data_type::oid::*;
 use crate::value::datum::{Array, Datum};
 use crate::work::Result;
@@ -137,31 +137,21 @@ fn group_number(arguments: &[Datum], at: usize) -> Result<usize> {
 
 /// The second argument as an expression.
 fn flagged(arguments: &[Datum], flags: &str) -> Result<Rc<Matcher>> {
-    if let Some(unknown) = flags.chars().find(|flag| !"gicsnmpwxqtaeb".contains(*flag)) {
-        let message = format!("invalid regular expression option: \"{unknown}\"");
-        return refuse(state::INVALID_PARAMETER_VALUE, message);
+    let mut options = Options::default();
+    // `g` is for the caller. The flags for POSIX's other dialects are ignored.
+    for flag in flags.chars().filter(|flag| !"gaeb".contains(*flag)) {
+        options = options.with(flag).ok_or_else(|| {
+            let message = format!("invalid regular expression option: \"{flag}\"");
+            Error::new(state::INVALID_PARAMETER_VALUE, message)
+        })?;
     }
-    // The last one of `i` and `c` counts.
-    let ignore_case = flags.rfind('i') > flags.rfind('c');
-    let pattern = arguments[1].as_text();
-    if flags.contains('q') {
-        return Ok(matcher(&regex::escape(pattern), ignore_case)?);
-    }
-    // Whether `.` stops at the end of a line, and `^` and `$` match there.
-    let mut options = String::new();
-    options.push_str(if flags.contains('x') { "(?x)" } else { "" });
-    options.push_str(if flags.contains(['n', 'm', 'w']) { "(?m)" } else { "" });
-    options.push_str(if flags.contains(['n', 'm', 'p']) { "(?-s)" } else { "" });
-    match options.is_empty() {
-        true => Ok(matcher(pattern, ignore_case)?),
-        false => Ok(matcher(&(options + pattern), ignore_case)?),
-    }
+    Ok(matcher_with(arguments[1].as_text(), options)?)
 }
 
 /// The expression that a pattern of SIMILAR TO stands for. `greedy` is false where its parts are to
 /// match as little as they can.
 fn similar_expression(pattern: &str, escape: Option<char>, greedy: bool) -> String {
-    let (mut result, mut in_class) = (String::new(), false);
+    let (mut result, mut brackets, mut first_member) = (String::new(), 0_usize, 0);
     let mut letters = pattern.chars();
     while let Some(letter) = letters.next() {
         match letter {
@@ -169,16 +159,18 @@ fn similar_expression(pattern: &str, escape: Option<char>, greedy: bool) -> Stri
                 result.push('\\');
                 result.extend(letters.next());
             }
-            ']' if in_class => {
-                in_class = false;
+            '\\' => result.push_str("\\\\"),
+            // A bracket that comes first is a member.
+            ']' if brackets > 0 && !matches!(&result[first_member..], "" | "^") => {
+                brackets -= 1;
                 result.push(']');
             }
-            '\\' => result.push_str("\\\\"),
-            letter if in_class => result.push(letter),
-            '[' => {
-                in_class = true;
+            '[' if brackets == 0 || letters.as_str().starts_with([':', '.', '=']) => {
+                brackets += 1;
                 result.push('[');
+                first_member = result.len();
             }
+            letter if brackets > 0 => result.push(letter),
             '%' => result.push_str(if greedy { ".*" } else { ".*?" }),
             '_' => result.push('.'),
             '(' => result.push_str("(?:"),
@@ -229,14 +221,15 @@ pub(super) fn similar_part(text: &str, pattern: &str, escape: &str) -> Result<Da
     Ok(found.map_or(Datum::Null, |found| found.group(1, text)))
 }
 
-/// Where the character with this number begins, counted from 1.
+/// Where the character with this number begins, counted from 1. It may lie beyond the end.
 fn offset(text: &str, start: i64) -> Result<usize> {
     if start < 1 {
         let message = format!("invalid value for parameter \"start\": {start}");
         return refuse(state::INVALID_PARAMETER_VALUE, message);
     }
     let skipped = usize::try_from(start - 1).unwrap_or(usize::MAX);
-    Ok(text.char_indices().nth(skipped).map_or(text.len(), |(at, _)| at))
+    let mut offsets = text.char_indices().map(|(at, _)| at).chain([text.len()]);
+    Ok(offsets.nth(skipped).unwrap_or(usize::MAX))
 }
 
 /// All groups, or the whole match if there are none.
@@ -284,8 +277,8 @@ fn split(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Res
         let found = found?;
         context.burn(1 + looked_at(text, &found))?;
         let found = found.whole();
-        // An empty match separates characters, and nothing at the ends.
-        if found.end > 0 && found.start < text.len() {
+        // An empty match separates characters, but not at the ends or right behind another match.
+        if found.end > start && found.start < text.len() {
             parts.push(Datum::text(&text[start..found.start]));
             start = found.end;
         }
@@ -298,31 +291,27 @@ fn count(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Res
     let text = arguments[0].as_text();
     let start = offset(text, int(arguments, 2, 1))?;
     let mut found = 0_usize;
-    for each in flagged(arguments, flags)?.all(&text[start..], 0) {
-        context.burn(1 + looked_at(&text[start..], &each?))?;
+    for each in flagged(arguments, flags)?.all(text, start) {
+        context.burn(1 + looked_at(text, &each?))?;
         found += 1;
     }
     Ok(Datum::Int(i64::try_from(found).unwrap_or(i64::MAX)))
 }
 
 /// The match whose number the fourth argument is, from the third one on.
-fn nth(
-    context: &mut CallContext<'_>,
-    arguments: &[Datum],
-    flags: &str,
-) -> Result<Option<(usize, Found)>> {
+fn nth(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Result<Option<Found>> {
     let (text, wanted) = (arguments[0].as_text(), int(arguments, 3, 1));
     let start = offset(text, int(arguments, 2, 1))?;
     let Ok(wanted @ 1..) = usize::try_from(wanted) else {
         let message = format!("invalid value for parameter \"n\": {wanted}");
         return refuse(state::INVALID_PARAMETER_VALUE, message);
     };
-    for (found, number) in flagged(arguments, flags)?.all(&text[start..], 0).zip(1..) {
+    for (found, number) in flagged(arguments, flags)?.all(text, start).zip(1..) {
         let found = found?;
         if number == wanted {
-            return Ok(Some((start, found)));
+            return Ok(Some(found));
         }
-        context.burn(1 + looked_at(&text[start..], &found))?;
+        context.burn(1 + looked_at(text, &found))?;
     }
     Ok(None)
 }
@@ -331,7 +320,13 @@ fn part(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Resu
     let number = group_number(arguments, 5)?;
     let text = arguments[0].as_text();
     let found = nth(context, arguments, flags)?;
-    Ok(found.map_or(Datum::Null, |(start, found)| found.group(number, &text[start..])))
+    let range = found.and_then(|found| subexpression(&found, number));
+    Ok(range.map_or(Datum::Null, |range| Datum::text(&text[range])))
+}
+
+/// In a pattern without groups, the whole match is also the first group.
+fn subexpression(found: &Found, number: usize) -> Option<std::ops::Range<usize>> {
+    found.range(if number == 1 && found.groups() == 1 { 0 } else { number })
 }
 
 fn position(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Result<Datum> {
@@ -343,14 +338,9 @@ fn position(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> 
     }
     let number = group_number(arguments, 6)?;
     let found = nth(context, arguments, flags)?;
-    let found = found.and_then(|(start, found)| Some((start, found.range(number)?)));
-    let place = match found {
-        Some((start, range)) => {
-            let at = if end == 1 { range.end } else { range.start };
-            text[..start + at].chars().count() + 1
-        }
-        None => 0,
-    };
+    let range = found.and_then(|found| subexpression(&found, number));
+    let at = range.map(|range| if end == 1 { range.end } else { range.start });
+    let place = at.map_or(0, |at| text[..at].chars().count() + 1);
     Ok(Datum::Int(i64::try_from(place).unwrap_or(i64::MAX)))
 }
 
@@ -370,25 +360,25 @@ fn replace(
     let start = offset(text, start)?;
     let matcher = flagged(arguments, flags)?;
     let replacement = replacement(arguments[2].as_text());
-    let (mut result, mut copied) = (text[..start].to_owned(), start);
-    for (found, count) in matcher.all(&text[start..], 0).zip(1..) {
+    let (mut result, mut copied) = (String::new(), 0);
+    for (found, count) in matcher.all(text, start).zip(1..) {
         let found = found?;
-        context.burn(looked_at(&text[start..], &found))?;
+        context.burn(looked_at(text, &found))?;
         if number != 0 && count != number {
             continue;
         }
         let whole = found.whole();
-        result.push_str(&text[copied..start + whole.start]);
+        result.push_str(&text[copied..whole.start]);
         context.burn(1 + arguments[2].as_text().len() / 1024)?;
         for part in &replacement {
             match part {
                 Part::Text(text) => result.push_str(text),
                 Part::Group(number) => {
-                    result.push_str(found.text(*number, &text[start..]).unwrap_or_default());
+                    result.push_str(found.text(*number, text).unwrap_or_default());
                 }
             }
         }
-        copied = start + whole.end;
+        copied = whole.end;
         if number != 0 {
             break;
         }
@@ -410,7 +400,7 @@ fn replacement(written: &str) -> Vec<Part> {
     while let Some(letter) = letters.next() {
         let group = match letters.peek() {
             Some('&') => Some(0),
-            Some(digit) => digit.to_digit(10),
+            Some(digit) => digit.to_digit(10).filter(|group| *group > 0),
             None => None,
         };
         match group.and_then(|group| usize::try_from(group).ok()) {

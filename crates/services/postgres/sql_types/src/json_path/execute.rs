@@ -6,7 +6,7 @@
 use super::compare::{Item, Moment, holds};
 use super::{Method, Node, Operator, Path, Start, Step, template};
 use crate::error::{Error, SqlState, state};
-use crate::matcher::matcher;
+use crate::matcher::{Options, matcher_with};
 use crate::value::json::Json;
 use crate::value::numeric::Numeric;
 use crate::value::time_zone::Zone;
@@ -51,15 +51,14 @@ pub(super) fn matches_pattern(
     flags: &str,
     text: &str,
 ) -> std::result::Result<bool, Error> {
-    let pattern = match (flags.contains('q'), flags.contains('s'), flags.contains('m')) {
-        (true, ..) => regex::escape(pattern),
-        // A point matches line ends only if that is asked for, and anchors match at lines likewise.
-        (_, false, false) => format!("(?-s){pattern}"),
-        (_, false, true) => format!("(?m-s){pattern}"),
-        (_, true, true) => format!("(?m){pattern}"),
-        (_, true, false) => pattern.to_owned(),
+    let options = Options {
+        ignore_case: flags.contains('i'),
+        stops_at_newline: !flags.contains('s'),
+        multiline: flags.contains('m'),
+        expanded: false,
+        literal: flags.contains('q'),
     };
-    matcher(&pattern, flags.contains('i'))?.is_match(text)
+    matcher_with(pattern, options)?.is_match(text)
 }
 
 /// Everything that a path needs besides the document.

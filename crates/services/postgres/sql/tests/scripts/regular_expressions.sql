@@ -1,0 +1,14 @@
+-- Escapes, brackets and braces.
+select regexp_replace('task tasks', '\ytask\y', 'job', 'g') a, regexp_replace('cat dog', '\m', '<', 'g') b, regexp_replace('cat dog', '[[:>:]]', '>', 'g') c;
+select regexp_replace('a[b]', '[][]', '', 'g') a, regexp_replace('Hi {{name}}', '{{name}}', 'Ann') b, '&' ~ '[a&&b]' c;
+select 'a<b' ~ 'a\<b' a, '\m' ~ '^\\m$' b, 'a' ~ '\ba' c, '\' ~ '^\B$' d, 'aé' ~ '\141\u00e9' e, 'aa1' ~ '(a)\1[1]' f;
+select '_' similar to '[[:digit:]_]' a, '%' similar to '[]%]' b;
+-- Classes.
+select regexp_replace('Zoë Müller!' collate "C.utf8", '[^[:alnum:] ]', '', 'g') a, '٣' collate "C.utf8" ~ '\d' b, E'\u00a0' collate "C.utf8" ~ '\s' c;
+-- Flags.
+select 'ab' ~ '***=a.' a, 'a b' ~ '(?x) a [ ] b # c' b, 'A' ~* '(?c)a' c, regexp_like(E'\n', '[^a]', 'n') d, regexp_like(E'\n', '.', 'ns') e;
+-- The first quantifier decides between the longest and the shortest match.
+select regexp_match('abc123', '(.*?)(\d+)') a, regexp_match('<a><b>', ' *<.*?>') b, regexp_match('ab', 'a?(?:ab)?') c, regexp_match('a', 'a(b){0}') d;
+-- Empty matches, and a start within the text.
+select regexp_replace('abc', 'b*', '-', 'g') a, regexp_split_to_array('a b', ' *') b, regexp_replace('a', 'a', '\0') c;
+select regexp_count('aa', '^a', 2) a, regexp_instr('ab', '(?<=a)b', 2) b, regexp_count('a', '', 3) c, regexp_substr('ab', 'b', 1, 1, '', 1) d;
