@@ -280,7 +280,7 @@ impl Binder<'_> {
                 text = &now;
             }
         }
-        let plain = match to.oid {
+        let plain = match element_of(to.oid).unwrap_or(to.oid) {
             oid::VARCHAR | oid::BPCHAR | oid::BIT | oid::VARBIT if how == Strictness::Explicit => {
                 DataType::plain(to.oid)
             }
@@ -290,6 +290,12 @@ impl Binder<'_> {
         if to.oid == oid::TIMESTAMPTZ && !self.is_same_in_all_zones(text, plain, &value) {
             let value = Box::new(Expr::Constant(Datum::Text(text.clone())));
             return Ok(Expr::Cast { value, from: DataType::TEXT, to, how });
+        }
+        if plain != to && matches!(value, Datum::Array(_)) {
+            let forms = self.context.forms();
+            return Ok(Expr::Constant(sql_types::value::cast::cast(
+                value, plain, to, how, &forms,
+            )?));
         }
         Ok(Expr::Constant(sql_types::value::cast::fit(value, to, how)?))
     }

@@ -193,3 +193,16 @@ fn armor_breaks_lines_after_76_characters() {
     let answer = client.query("create extension pgcrypto; select armor(rpad('', 58)::bytea)", "");
     assert!(answer.contains(&format!("\n{}\nIA==\n", "ICAg".repeat(19))), "{answer}");
 }
+
+#[test]
+fn the_least_binary_date_is_minus_infinity() {
+    let least = i32::MIN.to_be_bytes();
+    let row = binary_row(&mut client(), "select '-infinity'::date, $1 = '-infinity'::date", &least);
+    assert_eq!(row, Some(vec![least.to_vec(), vec![1]]));
+}
+
+#[test]
+fn binary_arrays_keep_the_padding_of_their_elements() {
+    let row = binary_row(&mut client(), "select array[$1::text]::char(3)[]", b"a").unwrap();
+    assert!(row[0].ends_with(b"\x03a  "), "{row:?}");
+}

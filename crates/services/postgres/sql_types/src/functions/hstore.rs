@@ -30,7 +30,9 @@ pub static FUNCTIONS: &[Function] = &[
     function("fetchval", &[HSTORE, TEXT], TEXT, |_, a, _| Ok(get(&a[0], a[1].as_text()))),
     function("->", &[HSTORE, 1009], 1009, |_, a, _| {
         let keys = elements(&a[1]).iter();
-        Ok(Datum::array(TEXT, keys.map(|key| get(&a[0], key.as_text())).collect()))
+        let value =
+            |key: &Datum| if key.is_null() { Datum::Null } else { get(&a[0], key.as_text()) };
+        Ok(Datum::array(TEXT, keys.map(value).collect()))
     }),
     function("?", &[HSTORE, TEXT], BOOL, |_, a, _| Ok(Datum::Bool(has(&a[0], &a[1])))),
     function("exist", &[HSTORE, TEXT], BOOL, |_, a, _| Ok(Datum::Bool(has(&a[0], &a[1])))),
@@ -41,7 +43,7 @@ pub static FUNCTIONS: &[Function] = &[
         Ok(Datum::Bool(elements(&a[1]).iter().any(|key| has(&a[0], key))))
     }),
     function("?&", &[HSTORE, 1009], BOOL, |_, a, _| {
-        Ok(Datum::Bool(elements(&a[1]).iter().all(|key| has(&a[0], key))))
+        Ok(Datum::Bool(elements(&a[1]).iter().all(|key| key.is_null() || has(&a[0], key))))
     }),
     function("@>", &[HSTORE, HSTORE], BOOL, |c, a, _| contains(c, &a[0], &a[1])),
     function("<@", &[HSTORE, HSTORE], BOOL, |c, a, _| contains(c, &a[1], &a[0])),

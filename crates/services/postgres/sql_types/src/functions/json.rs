@@ -5,9 +5,10 @@ use std::sync::Arc;
 use crate::error::{Error, state};
 use crate::functions::{CallContext, Function, Signature, function, refuse};
 use crate::value::data_type::{DataType, category, oid::*};
+use crate::value::date_style::DateStyle;
 use crate::value::datum::{Array, Datum};
 use crate::value::json::Json;
-use crate::value::text_form::{Forms, to_text};
+use crate::value::text_form::{Forms, Style, to_text};
 use crate::value::{json_text, range};
 use crate::work::Result;
 
@@ -121,7 +122,7 @@ pub(super) fn to_json(
             })?)
         }
         Datum::Array(array) => {
-            let element = DataType::plain(array.element);
+            let element = DataType::new(array.element, data_type.modifier);
             let values = array.values.iter().map(|value| to_json(value, element, forms));
             let values = values.collect::<Result<Vec<Json>, _>>()?;
             let one = |values: &[Json]| Json::Array(values.to_vec());
@@ -147,19 +148,17 @@ fn nested<T>(mut values: Vec<T>, array: &Array, list: impl Fn(&[T]) -> T) -> Opt
     if array.dimensions.is_empty() { None } else { values.pop() }
 }
 
-/// Times have a T between date and clock in documents.
+/// Documents have dates and timestamps in the form of ISO 8601, whatever the session's style is.
 fn json_text(value: &Datum, data_type: DataType, forms: &Forms<'_>) -> String {
-    let text = to_text(value, data_type, forms);
-    match data_type.oid {
-        TIMESTAMP => text.replacen(' ', "T", 1),
-        TIMESTAMPTZ => {
-            let text = text.replacen(' ', "T", 1);
-            let is_finite = !text.ends_with("infinity");
-            let short = is_finite && text.len() > 3 && !text[text.len() - 3..].contains(':');
-            if short { text + ":00" } else { text }
-        }
-        _ => text,
+    if !matches!(data_type.oid, DATE | TIMESTAMP | TIMESTAMPTZ) {
+        return to_text(value, data_type, forms);
     }
+    let style = Style { date_style: DateStyle::Iso, ..forms.style.clone() };
+    let text = to_text(value, data_type, &Forms { style: &style, ..*forms });
+    let (moment, era) = text.split_at(text.trim_end_matches(" BC").len());
+    let Some((date, time)) = moment.split_once(' ') else { return text };
+    let lacks_minutes = time.rsplit_once(['+', '-']).is_some_and(|(_, zone)| !zone.contains(':'));
+    format!("{date}T{time}{}{era}", if lacks_minutes { ":00" } else { "" })
 }
 
 fn is_identifier(kind: u32) -> bool {
@@ -184,8 +183,9 @@ pub(super) fn compact(
 ) -> Result<String, Error> {
     Ok(match value {
         Datum::Text(text) if data_type.oid == JSON => text.to_string(),
+        Datum::Float(float) if float.is_finite() => to_text(value, data_type, forms),
         Datum::Array(array) => {
-            let element = DataType::plain(array.element);
+            let element = DataType::new(array.element, data_type.modifier);
             let values = array.values.iter().map(|value| compact(value, element, forms));
             let values = values.collect::<Result<Vec<String>, _>>()?;
             let one = |values: &[String]| format!("[{}]", values.join(","));

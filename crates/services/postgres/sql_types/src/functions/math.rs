@@ -22,7 +22,7 @@ pub static FUNCTIONS: &[Function] = &[
     function("trunc", &[FLOAT8], FLOAT8, |_, a, _| Ok(Datum::Float(a[0].as_float().trunc()))),
     function("sign", &[FLOAT8], FLOAT8, |_, a, _| {
         let value = a[0].as_float();
-        Ok(Datum::Float(if value == 0.0 { 0.0 } else { value.signum() }))
+        Ok(Datum::Float(if value == 0.0 || value.is_nan() { 0.0 } else { value.signum() }))
     }),
     function("mod", &[INT2, INT2], INT2, |_, a, _| remainder(a)),
     function("mod", &[INT4, INT4], INT4, |_, a, _| remainder(a)),

@@ -10,9 +10,7 @@ use crate::value::network::Network;
 use crate::work::Result;
 
 pub static FUNCTIONS: &[Function] = &[
-    function("host", &[INET], TEXT, |_, a, _| {
-        of(a, |network| Datum::text(network.address.to_string()))
-    }),
+    function("host", &[INET], TEXT, |_, a, _| of(a, |network| Datum::text(network.host()))),
     function("text", &[INET], TEXT, |_, a, _| of(a, |network| Datum::text(network.text(true)))),
     function("abbrev", &[INET], TEXT, |_, a, _| of(a, |network| Datum::text(network.text(false)))),
     function("family", &[INET], INT4, |_, a, _| {

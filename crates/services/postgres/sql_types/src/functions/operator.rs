@@ -192,13 +192,13 @@ pub static FUNCTIONS: &[Function] = &[
         as_json(&*document(&a[0])?, |json| json.get(a[1].as_text()))
     }),
     function("->", &[JSONB, INT4], JSONB, |_, a, _| {
-        as_json(&*document(&a[0])?, |json| json.index(a[1].as_int().unwrap_or(0)))
+        as_json(&*document(&a[0])?, |json| element_or_scalar(json, &a[1]))
     }),
     function("->>", &[JSON, TEXT], TEXT, |_, a, _| Ok(shown(member(&a[0], &a[1])))),
     function("->>", &[JSON, INT4], TEXT, |_, a, _| Ok(shown(element(&a[0], &a[1])))),
     function("->>", &[JSONB, TEXT], TEXT, |_, a, _| plain(document(&a[0])?.get(a[1].as_text()))),
     function("->>", &[JSONB, INT4], TEXT, |_, a, _| {
-        plain(document(&a[0])?.index(a[1].as_int().unwrap_or(0)))
+        plain(element_or_scalar(&*document(&a[0])?, &a[1]))
     }),
     function("#>", &[JSONB, 1009], JSONB, |_, a, _| {
         as_json(&*document(&a[0])?, |json| path(json, &a[1]))
@@ -456,6 +456,14 @@ fn element<'a>(json: &'a Datum, position: &Datum) -> Option<&'a str> {
     json_text::element(json.as_text(), position.as_int().unwrap_or(0))
 }
 
+/// For `->` and `->>`, a scalar of the type jsonb is an array of one element.
+fn element_or_scalar<'a>(json: &'a Json, position: &Datum) -> Option<&'a Json> {
+    match (json, position.as_int()?) {
+        (Json::Array(_) | Json::Object(_), position) => json.index(position),
+        (scalar, position) => matches!(position, 0 | -1).then_some(scalar),
+    }
+}
+
 /// A part of a document of the type json, which stays as it was written.
 fn written(found: Option<&str>) -> Datum {
     found.map_or(Datum::Null, Datum::text)
@@ -486,9 +494,10 @@ pub(super) fn plain(json: Option<&Json>) -> Result<Datum> {
 }
 
 fn path<'a>(json: &'a Json, keys: &Datum) -> Option<&'a Json> {
-    texts(keys).iter().try_fold(json, |json, key| match json {
-        Json::Array(_) => json.index(key.parse().ok()?),
-        json => json.get(key),
+    elements(keys).iter().try_fold(json, |json, key| match json {
+        _ if key.is_null() => None,
+        Json::Array(_) => json.index(key.as_text().parse().ok()?),
+        json => json.get(key.as_text()),
     })
 }
 
@@ -545,8 +554,13 @@ pub fn elements(value: &Datum) -> &[Datum] {
     }
 }
 
+/// The elements that are not NULL.
 fn texts(value: &Datum) -> Vec<String> {
-    elements(value).iter().map(|value| value.as_text().to_owned()).collect()
+    elements(value)
+        .iter()
+        .filter(|value| !value.is_null())
+        .map(|value| value.as_text().to_owned())
+        .collect()
 }
 
 fn includes(all: &Datum, wanted: &Datum) -> bool {

@@ -2,6 +2,7 @@
 
 use super::vector::{Position, read_weight};
 use crate::error::{Error, state};
+use crate::whitespace::is_locale_space;
 
 /// What ends a word of a query, besides blanks.
 const OPERATORS: [char; 5] = ['!', '&', '|', '(', ')'];
@@ -60,7 +61,7 @@ impl<'a> WordReader<'a> {
 
     /// The next word; `None` if there are only blanks left.
     pub(super) fn next(&mut self) -> Result<Option<Word>, Error> {
-        self.rest = self.rest.trim_start();
+        self.rest = self.rest.trim_start_matches(is_locale_space);
         let is_plain = self.within == Within::WebQuery;
         let Some(first) = self.rest.chars().next() else { return Ok(None) };
         let text = match first {
@@ -97,7 +98,7 @@ impl<'a> WordReader<'a> {
     fn plain(&mut self) -> Result<String, Error> {
         let mut text = String::new();
         while let Some(letter) = self.rest.chars().next() {
-            let ends = letter.is_whitespace()
+            let ends = is_locale_space(letter)
                 || (letter == ':' && !text.is_empty())
                 || (self.within != Within::Vector && is_operator(letter))
                 || (self.within == Within::WebQuery && letter == '"');

@@ -7,6 +7,7 @@ use super::datum::{Array, Datum, Record};
 use super::text_form::{self, Forms, input, to_text};
 use crate::error::{Error, state};
 use crate::limits;
+use crate::whitespace::is_space;
 use crate::work::check_memory;
 
 /// Refuses to make an array whose strings have so many bytes.
@@ -85,7 +86,7 @@ impl Reader<'_, '_> {
     }
 
     fn skip_blanks(&mut self) {
-        while self.peek().is_some_and(|byte| byte.is_ascii_whitespace()) {
+        while self.peek().is_some_and(|byte| is_space(byte.into())) {
             self.at += 1;
         }
     }
@@ -160,12 +161,12 @@ impl Reader<'_, '_> {
             }
             self.at += letter.len_utf8();
         }
-        text.truncate(text.trim_end().len().max(solid));
+        text.truncate(text.trim_end_matches(is_space).len().max(solid));
         if !quoted {
             if text.is_empty() {
                 return Err(malformed(self.text, "Unexpected \",\" or \"}\" character."));
             }
-            if text.eq_ignore_ascii_case("null") {
+            if solid == 0 && text.eq_ignore_ascii_case("null") {
                 return Ok(Datum::Null);
             }
         }
@@ -229,7 +230,7 @@ fn write_level<E>(
                     && !text.contains(|letter: char| {
                         matches!(letter, '{' | '}' | '"' | '\\')
                             || letter == char::from(delimiter(element.oid))
-                            || letter.is_whitespace()
+                            || is_space(letter)
                     });
                 write_quoted(&text, plain, "\\", out);
             }
@@ -330,7 +331,7 @@ pub(super) fn write_record<E>(
         let text = part(value, *data_type, forms, check, out)?;
         let plain = !text.is_empty()
             && !text.contains(|letter: char| {
-                matches!(letter, '(' | ')' | ',' | '"' | '\\') || letter.is_whitespace()
+                matches!(letter, '(' | ')' | ',' | '"' | '\\') || is_space(letter)
             });
         write_quoted(&text, plain, "\"", out);
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::cast::fit;
 use super::data_type::{DataType, display_name, element_of, is_textual, oid, relation_of_rows};
-use super::date_time::MICROS_PER_DAY;
+use super::date_time::{INFINITE_DATE, MICROS_PER_DAY};
 use super::datum::{Array, Datum, Record};
 use super::interval::Interval;
 use super::json::Json;
@@ -31,6 +31,9 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
             out.extend_from_slice(&time.micros.to_be_bytes());
             // PostgreSQL counts to the west.
             out.extend_from_slice(&(-time.offset as i32).to_be_bytes());
+        }
+        (Datum::Int(days), oid::DATE) if *days <= -INFINITE_DATE => {
+            out.extend(i32::MIN.to_be_bytes())
         }
         (Datum::Int(value), oid::INT2) => out.extend_from_slice(&(*value as i16).to_be_bytes()),
         (Datum::Int(value), oid::INT8 | oid::TIME | oid::TIMESTAMP | oid::TIMESTAMPTZ | 5069) => {
@@ -67,7 +70,7 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
             out.push(1);
             out.extend_from_slice(json.to_string().as_bytes());
         }
-        (Datum::Array(array), _) => write_array(array, forms, out),
+        (Datum::Array(array), _) => write_array(array, data_type.modifier, forms, out),
         (Datum::Record(_), other) if range::is_any(other) => {
             range::write_binary(value, data_type, forms, out);
         }
@@ -100,7 +103,7 @@ pub fn write_sized(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &
     out[start..start + 4].copy_from_slice(&length.to_be_bytes());
 }
 
-fn write_array(array: &Array, forms: &Forms<'_>, out: &mut Vec<u8>) {
+fn write_array(array: &Array, modifier: i32, forms: &Forms<'_>, out: &mut Vec<u8>) {
     put_int(array.dimensions.len(), out);
     put_int(usize::from(array.values.iter().any(Datum::is_null)), out);
     out.extend_from_slice(&array.element.to_be_bytes());
@@ -109,7 +112,7 @@ fn write_array(array: &Array, forms: &Forms<'_>, out: &mut Vec<u8>) {
         out.extend_from_slice(&lower.to_be_bytes());
     }
     for value in &array.values {
-        write_sized(value, DataType::plain(array.element), forms, out);
+        write_sized(value, DataType::new(array.element, modifier), forms, out);
     }
 }
 
@@ -158,6 +161,7 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
     Ok(match data_type.oid {
         oid::BOOL => Datum::Bool(fixed::<1>(bytes).ok_or_else(bad)? != [0]),
         oid::INT2 => Datum::Int(i64::from(i16::from_be_bytes(fixed(bytes).ok_or_else(bad)?))),
+        oid::DATE if bytes == i32::MIN.to_be_bytes() => Datum::Int(-INFINITE_DATE),
         oid::INT4 | oid::DATE => {
             Datum::Int(i64::from(i32::from_be_bytes(fixed(bytes).ok_or_else(bad)?)))
         }

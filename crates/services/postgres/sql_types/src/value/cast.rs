@@ -105,6 +105,7 @@ pub fn strictness(from: u32, to: u32) -> Option<Strictness> {
         (oid::RECORD, _) if textual(to) => Some(Assignment),
         _ if textual(to) && category(from) != 'P' => Some(Assignment),
         _ if textual(from) && (category(to) != 'P' || to == oid::CSTRING) => Some(Explicit),
+        (oid::CITEXT, _) if category(to) != 'P' => Some(Explicit),
         _ => None,
     }
 }
@@ -133,6 +134,9 @@ pub fn cast(
     }
     let converted = match (from.oid, to.oid) {
         (same, other) if same == other => value,
+        (oid::CITEXT, other) if strictness(from.oid, other) == Some(Strictness::Explicit) => {
+            return cast(Datum::text(value.as_text()), DataType::TEXT, to, how, forms);
+        }
         (oid::INT4 | oid::INT8, oid::OID) => to_oid(value, from)?,
         (oid::INT4, oid::BIT) => bits::from_integer(value.as_int().unwrap_or(0), 32, to),
         (oid::INT8, oid::BIT) => bits::from_integer(value.as_int().unwrap_or(0), 64, to),
@@ -166,9 +170,7 @@ pub fn cast(
             return input(value.as_text(), to, forms);
         }
         (_, other) if is_textual(other) && is_textual(from.oid) => value,
-        (oid::BOOL, other) if is_textual(other) => {
-            Datum::text(if value.is_true() { "true" } else { "false" })
-        }
+        (oid::BOOL, other) if is_textual(other) => Datum::text(value.is_true().to_string()),
         (oid::INET, other) if is_textual(other) => super::network::full_text(&value),
         (_, other) if is_textual(other) => {
             let plain = DataType::new(from.oid, from.modifier);
@@ -385,10 +387,10 @@ pub fn fit(value: Datum, to: DataType, how: Strictness) -> Result<Datum, Error> 
     }
 }
 
-/// Microseconds with the digits of a second that the type has.
+/// Microseconds with the digits of a second that the type has. Ties go away from the year 2000.
 fn rounded(micros: i64, to: DataType) -> i64 {
     let unit = 10_i64.pow(6 - to.modifier.unsigned_abs());
-    micros.checked_add(unit / 2).map_or(micros, |sum| sum.div_euclid(unit) * unit)
+    micros.checked_add(unit / 2 * micros.signum()).map_or(micros, |sum| sum / unit * unit)
 }
 
 fn fit_text(text: &str, to: DataType, how: Strictness) -> Result<&str, Error> {

@@ -14,7 +14,7 @@ pub fn of_pairs(mut pairs: Vec<(String, Json)>) -> Datum {
 
 /// `a => 1, "b c" => NULL`
 pub fn read_text(text: &str) -> Result<Datum, Error> {
-    let mut reader = Reader { whole: text, rest: text.trim_start() };
+    let mut reader = Reader { whole: text, rest: text.trim_ascii_start() };
     let mut pairs = Vec::new();
     while !reader.rest.is_empty() {
         let (key, _) = reader.word()?;
@@ -48,9 +48,9 @@ impl Reader<'_> {
     }
 
     fn expect(&mut self, sign: &str) -> Result<(), Error> {
-        let rest = self.rest.trim_start();
+        let rest = self.rest.trim_ascii_start();
         self.rest = rest;
-        self.rest = rest.strip_prefix(sign).ok_or_else(|| self.refused())?.trim_start();
+        self.rest = rest.strip_prefix(sign).ok_or_else(|| self.refused())?.trim_ascii_start();
         Ok(())
     }
 
@@ -66,7 +66,9 @@ impl Reader<'_> {
             let ends = match is_quoted {
                 true => letter == '"',
                 false => {
-                    letter.is_whitespace() || letter == ',' || self.rest[at..].starts_with("=>")
+                    letter.is_ascii_whitespace()
+                        || letter == ','
+                        || self.rest[at..].starts_with("=>")
                 }
             };
             if ends {
@@ -83,7 +85,7 @@ impl Reader<'_> {
             }
             return Err(self.refused());
         };
-        self.rest = self.rest[end..].trim_start();
+        self.rest = self.rest[end..].trim_ascii_start();
         Ok((word, is_quoted))
     }
 }

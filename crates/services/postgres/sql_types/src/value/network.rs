@@ -114,10 +114,20 @@ impl Network {
         Some(Self { address: address_of(bytes.get(2 + length..)?)?, prefix })
     }
 
+    /// The address alone. An IPv4-compatible one ends in dotted form, as in `::1.2.3.4`.
+    pub fn host(self) -> String {
+        match self.address {
+            IpAddr::V6(address) if let Ok(low @ 0x1_0000..) = u32::try_from(address.to_bits()) => {
+                format!("::{}", Ipv4Addr::from_bits(low))
+            }
+            address => address.to_string(),
+        }
+    }
+
     pub fn text(self, is_cidr: bool) -> String {
         match self.prefix == self.width() && !is_cidr {
-            true => self.address.to_string(),
-            false => format!("{}/{}", self.address, self.prefix),
+            true => self.host(),
+            false => format!("{}/{}", self.host(), self.prefix),
         }
     }
 }

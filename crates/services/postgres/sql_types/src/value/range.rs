@@ -114,13 +114,14 @@ impl Range {
         if matches!(range, oid::INT4RANGE | oid::INT8RANGE | oid::DATERANGE) {
             if !lower.is_included {
                 step(&mut lower, bound)?;
-                lower.is_included = lower.value.is_some();
             }
             if upper.is_included {
                 step(&mut upper, bound)?;
-                upper.is_included = false;
             }
-            if lower.value.is_some() && lower.value == upper.value {
+            if lower.value.is_some()
+                && lower.value == upper.value
+                && !(lower.is_included && upper.is_included)
+            {
                 return Ok(Self::EMPTY);
             }
         }
@@ -265,7 +266,7 @@ impl Range {
     }
 }
 
-/// The next whole number.
+/// The same bound, written with the next whole number. An infinite one stays as it is.
 fn step(bound: &mut Bound, kind: u32) -> Result<(), Error> {
     let Some(value) = bound.value.as_ref().and_then(Datum::as_int) else { return Ok(()) };
     if kind == oid::DATE && value.abs() >= INFINITE_DATE {
@@ -273,7 +274,7 @@ fn step(bound: &mut Bound, kind: u32) -> Result<(), Error> {
     }
     let next = value.checked_add(1).filter(|&next| super::cast::fits(next, kind));
     let next = next.ok_or_else(|| super::cast::integer_out_of_range(kind))?;
-    bound.value = Some(Datum::Int(next));
+    *bound = Bound { value: Some(Datum::Int(next)), is_included: !bound.is_included };
     Ok(())
 }
 
@@ -465,7 +466,8 @@ pub fn write(value: &Datum, kind: DataType, forms: &Forms<'_>, out: &mut Vec<u8>
 
 fn quoted(text: &str) -> String {
     let needs = |letter: char| {
-        matches!(letter, '"' | '\\' | '(' | ')' | '[' | ']' | ',') || letter.is_whitespace()
+        matches!(letter, '"' | '\\' | '(' | ')' | '[' | ']' | ',')
+            || crate::whitespace::is_space(letter)
     };
     match text.is_empty() || text.contains(needs) {
         true => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")),

@@ -1,5 +1,7 @@
 //! Text form: what clients write for a value, and what they are shown.
 
+mod shortest_float;
+
 use std::convert::Infallible;
 use std::sync::Arc;
 
@@ -194,9 +196,11 @@ fn read_integer(text: &str, data_type: DataType) -> Result<Datum, Error> {
 
 pub(crate) fn read_float(text: &str, data_type: DataType) -> Result<f64, Error> {
     let trimmed = text.trim();
-    let value: f64 = trimmed.parse().map_err(|_| invalid_text(data_type, text))?;
+    // Rounding twice could give the neighbor of the nearest `real`.
+    let is_single = data_type.oid == oid::FLOAT4;
+    let value = if is_single { trimmed.parse::<f32>().map(f64::from) } else { trimmed.parse() };
+    let value = value.map_err(|_| invalid_text(data_type, text))?;
     let named = trimmed.contains(['n', 'N']);
-    let value = if data_type.oid == oid::FLOAT4 { f64::from(value as f32) } else { value };
     let mantissa = trimmed.split(['e', 'E']).next().unwrap_or_default();
     let lost = value == 0.0 && mantissa.bytes().any(|byte| (b'1'..=b'9').contains(&byte));
     if !named && (value.is_infinite() || lost) {
@@ -494,9 +498,11 @@ pub(crate) fn write_float(value: f64, single: bool, style: &Style, out: &mut Vec
         _ if value.is_infinite() => if value < 0.0 { "-Infinity" } else { "Infinity" }.to_owned(),
         _ => {
             let (scientific, digits) = match (single, style.rounded_floats) {
-                (true, false) => (format!("{:e}", value as f32), 6),
+                (true, false) => {
+                    (shortest_float::scientific(value as f32, f32::MANTISSA_DIGITS), 6)
+                }
                 (true, true) => (format!("{value:.5e}"), 6),
-                (false, false) => (format!("{value:e}"), 15),
+                (false, false) => (shortest_float::scientific(value, f64::MANTISSA_DIGITS), 15),
                 (false, true) => (format!("{value:.14e}"), 15),
             };
             plain_or_scientific(&scientific, digits)
