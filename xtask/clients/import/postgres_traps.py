@@ -131,7 +131,9 @@ def finish_refuses_differences_and_open_writers():
     old, new = pair(ITEMS)
     with following(old, new) as importer:
         sql(new, "update items set name = 'B' where id = 2")
-        mentions(fails("postgres", old, new, "--finish"), "table public.items: the checksums of its 2 rows differ")
+        refusal = fails("postgres", old, new, "--finish")
+        mentions(refusal, "table public.items: the checksums of its 2 rows differ")
+        mentions(refusal, r'lacks the row that begins "2\t')
         sql(old, "update items set name = 'b' where id = 2")
         with subprocess.Popen(psql(old), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as writer:
             print("begin; insert into items values (3, 'c') returning id;", file=writer.stdin, flush=True)

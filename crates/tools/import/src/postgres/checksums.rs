@@ -1,6 +1,10 @@
 //! Compares the rows of tables at both servers, in any order: a table's checksum is the sum of the
 //! hashes of its lines in COPY's text format. Generated columns are left out.
+//!
+//! Rows are summed in buckets by their hash, so a second pass can find a row that differs with the
+//! memory for one bucket.
 
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -11,10 +15,19 @@ use super::{Import, parallel};
 use crate::failure::{Result, retrying};
 use crate::progress::{counted, say};
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+const BUCKETS: u64 = 256;
+
+/// Rows of a table in which a differing one is still searched for: 100,000 in each bucket.
+const SEARCHED_ROWS: u64 = 100_000 * BUCKETS;
+
+/// Bytes of a row that a message shows.
+const SHOWN_BYTES: usize = 200;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Checksum {
     rows: u64,
-    sum: u64,
+    /// By bucket.
+    sums: BTreeMap<u64, u64>,
 }
 
 /// Returns a sentence for each table that differs.
@@ -31,12 +44,14 @@ pub(super) fn differences(import: &Import, tables: &[Table]) -> Result<Vec<Strin
     let pairs = tables.iter().zip(sums.as_chunks().0);
     let differences = pairs.filter(|(_, [old, new])| old != new).map(|(table, [old, new])| {
         let (name, rows) = (&table.name, counted(old.rows, "row"));
-        match old.rows == new.rows {
+        let difference = match old.rows == new.rows {
             true => format!("table {name}: the checksums of its {rows} differ"),
             false => format!("table {name}: the old server has {rows}, and Quorate {}", new.rows),
-        }
+        };
+        let Some(bucket) = old.searched_bucket(new) else { return Ok(difference) };
+        Ok(difference + &retrying(|_| example(import, table, bucket))?)
     });
-    let differences: Vec<String> = differences.collect();
+    let differences: Vec<String> = differences.collect::<Result<_>>()?;
     if differences.is_empty() {
         let rows = counted(sums.iter().step_by(2).map(|sum| sum.rows).sum(), "row");
         say(format!("the checksums agree: {all}, {rows}"));
@@ -45,23 +60,63 @@ pub(super) fn differences(import: &Import, tables: &[Table]) -> Result<Vec<Strin
 }
 
 fn checksum(table: &Table, server: &Conninfo, read: &AtomicU64) -> Result<Checksum> {
-    let (mut checksum, sql) = (Checksum::default(), format!("copy {} to stdout", table.copied()));
+    let mut checksum = Checksum::default();
+    each_line(table, server, &mut |line| {
+        checksum.add(line);
+        read.fetch_add(1, Relaxed);
+    })?;
+    Ok(checksum)
+}
+
+/// A clause that names the first row of the bucket which one server has more often than the other.
+fn example(import: &Import, table: &Table, bucket: u64) -> Result<String> {
+    let mut surplus = BTreeMap::<(Vec<u8>, u64), i64>::new();
+    for (server, count) in [(&import.old, 1), (&import.new, -1)] {
+        each_line(table, server, &mut |line| {
+            let hash = hash(line);
+            if hash % BUCKETS == bucket {
+                let shown = line[..line.len().min(SHOWN_BYTES)].to_vec();
+                *surplus.entry((shown, hash)).or_default() += count;
+            }
+        })?;
+    }
+    let first = surplus.into_iter().find(|(_, count)| *count != 0);
+    Ok(first.map_or_else(String::new, |((line, _), count)| {
+        let server = if count > 0 { "Quorate" } else { "the old server" };
+        let line = String::from_utf8_lossy(&line);
+        format!("; {server} lacks the row that begins {:?}", line.trim_end_matches('\n'))
+    }))
+}
+
+/// A server sends each row in a message of its own.
+fn each_line(table: &Table, server: &Conninfo, take: &mut dyn FnMut(&[u8])) -> Result<()> {
+    let sql = format!("copy {} to stdout", table.copied());
     let copied = Session::open(server)?.run(&sql, &mut |message| {
         if message.kind == b'd' {
-            checksum.add(&message.content);
-            read.fetch_add(1, Relaxed);
+            take(&message.content);
         }
         Ok(())
     });
-    copied.map(|()| checksum).map_err(|failure| failure.of(format!("table {}", table.name)))
+    copied.map_err(|failure| failure.of(format!("table {}", table.name)))
+}
+
+fn hash(line: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(line);
+    hasher.finish()
 }
 
 impl Checksum {
-    /// A server sends each row in a message of its own.
     fn add(&mut self, line: &[u8]) {
-        let mut hasher = DefaultHasher::new();
-        hasher.write(line);
-        *self = Checksum { rows: self.rows + 1, sum: self.sum.wrapping_add(hasher.finish()) };
+        let hash = hash(line);
+        let sum = self.sums.entry(hash % BUCKETS).or_default();
+        *sum = sum.wrapping_add(hash);
+        self.rows += 1;
+    }
+
+    fn searched_bucket(&self, other: &Self) -> Option<u64> {
+        let differs = |bucket: &u64| self.sums.get(bucket) != other.sums.get(bucket);
+        (0..BUCKETS).find(differs).filter(|_| self.rows.max(other.rows) <= SEARCHED_ROWS)
     }
 }
 
@@ -73,6 +128,15 @@ mod tests {
         let mut checksum = Checksum::default();
         lines.iter().for_each(|line| checksum.add(line.as_bytes()));
         checksum
+    }
+
+    #[test]
+    fn the_bucket_of_a_missing_row_is_searched_up_to_the_limit() {
+        let (all, mut some) = (of(&["a\n", "b\n", "c\n"]), of(&["a\n", "c\n"]));
+        some.rows = SEARCHED_ROWS;
+        assert_eq!(some.searched_bucket(&all), Some(hash(b"b\n") % BUCKETS));
+        some.rows += 1;
+        assert_eq!(some.searched_bucket(&all), None);
     }
 
     #[test]
