@@ -404,7 +404,7 @@ impl CopyIn {
         self.write(context)?;
         let savepoint = context.savepoint();
         let (pending, after) = (context.statement.pending.clone(), context.statement.after.clone());
-        let random = context.random_mark();
+        let (random, reliance) = (context.random_mark(), context.reliance_mark());
         let ended = context.assuming(|context| {
             let fired = self.writer.fire_for_statement(TriggerEvent::Insert, false, &[], context);
             let ended = fired.and_then(|()| crate::write::end_statement(context));
@@ -413,6 +413,7 @@ impl CopyIn {
         if let Err(fail) = ended {
             if matches!(fail, Fail::Pause(_)) {
                 context.repeat_random(&random);
+                context.forget_reliance_since(&reliance);
             }
             context.roll_back_to(&savepoint);
             context.statement.pending = pending;

@@ -50,6 +50,7 @@ use crate::plan::{
 };
 
 pub(crate) use lists::{Lists, SHORT_LIST};
+pub(crate) use locked_rows::Children;
 pub(crate) use lookup::Lookups;
 pub(crate) use members::Members;
 pub(crate) use meter::{Measure, Meter};

@@ -13,7 +13,7 @@ use sql_types::error::Error;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Owner(pub u64);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Strength {
     Shared,
     Exclusive,
@@ -58,6 +58,14 @@ pub trait Locks: Send + Sync {
     /// Whether the row under a lock was written after this timestamp, perhaps by the lock's last
     /// holder. An owner that has read it before then reads it again.
     fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool;
+
+    /// A transaction that shares this lock of a row's keys has committed, and is about to free it.
+    fn note_reference(&self, _lock: &Bytes, _at: Timestamp) {}
+
+    /// Whether one of this node may have done so after this timestamp.
+    fn is_referred_after(&self, _lock: &Bytes, _seen: Timestamp) -> bool {
+        false
+    }
 
     /// Frees these locks, once the owner's transaction has ended.
     fn unlock(&self, owner: Owner, keys: &[Bytes]);

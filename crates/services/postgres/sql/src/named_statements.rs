@@ -99,6 +99,10 @@ impl NamedStatements {
         self.history = HistoryUse { number: self.history.number + 1, ..HistoryUse::default() };
     }
 
+    pub(crate) fn forbid_repetition(&mut self) {
+        self.history.is_unrepeatable = true;
+    }
+
     pub(crate) fn allow_repetition(&self) -> bool {
         !self.history.is_unrepeatable
     }

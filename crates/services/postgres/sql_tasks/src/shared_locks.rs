@@ -11,7 +11,8 @@ use clocks::Term;
 use sql::{Attempt, Locks, Owner, Strength};
 use sql_rows::Timestamp;
 use sql_transactions::{
-    Grant, LockMode, LockName, LockTable, OwnDelegations, Recall, Scope, SessionLock,
+    Grant, LockMode, LockName, LockTable, OwnDelegations, Recall, RecentReferences, Scope,
+    SessionLock,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -36,6 +37,7 @@ pub struct SharedLocks {
 struct State {
     table: LockTable,
     delegations: OwnDelegations,
+    references: RecentReferences,
     /// Sessions to wake, the first in line at the front.
     lines: BTreeMap<Bytes, VecDeque<Waiting>>,
     /// Sessions that have asked the leader for a lock.
@@ -228,6 +230,14 @@ impl Locks for SessionLocks {
     /// The transaction that held the lock before has been applied here.
     fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool {
         self.tables.is_written_after(&*self.host, key, seen)
+    }
+
+    fn note_reference(&self, lock: &Bytes, at: Timestamp) {
+        self.shared.state().references.note(lock, at);
+    }
+
+    fn is_referred_after(&self, lock: &Bytes, seen: Timestamp) -> bool {
+        self.shared.state().references.has_after(lock, seen)
     }
 
     fn unlock(&self, owner: Owner, keys: &[Bytes]) {

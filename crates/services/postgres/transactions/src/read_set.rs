@@ -38,6 +38,13 @@ impl ReadSet {
         }
     }
 
+    /// `None` if later reads were joined with earlier ones.
+    pub(crate) fn since(&self, mark: RangeMark) -> Option<&[Read]> {
+        self.reads
+            .get(mark.reads..)
+            .filter(|_| mark.compactions == self.compactions || mark.reads == 0)
+    }
+
     pub(crate) fn note(&mut self, span: Span, since: Timestamp) {
         // Twice the limit, so that few readings compact the set.
         let most = Threshold::ReadSpans.of(SPANS_MAX);
@@ -92,6 +99,12 @@ impl ReadSet {
             };
         }
     }
+}
+
+/// Sorts and joins reads as a commit needs them.
+pub fn compact_reads(reads: impl IntoIterator<Item = Read>) -> Vec<Read> {
+    let (keys, reads): (Vec<_>, _) = reads.into_iter().partition(|read| read.span.is_key());
+    ReadSet { reads, compactions: 0 }.into_reads(keys)
 }
 
 /// The bytes at the beginning of a key that name its storage.

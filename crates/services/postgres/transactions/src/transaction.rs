@@ -465,6 +465,15 @@ impl Transaction {
         }
     }
 
+    /// Removes the reads since `mark`, which the caller then has to add to the commit. `None` if
+    /// they have spilled or were joined with earlier ones: then they stay.
+    pub fn take_reads_since(&mut self, mark: ReadMark) -> Option<Vec<Read>> {
+        let ranges = self.reads.since(mark.ranges)?.iter().cloned();
+        let reads = ranges.chain(self.key_reads.starting_at(mark.keys)?).collect();
+        self.forget_reads_since(mark);
+        Some(reads)
+    }
+
     /// Memory that the writes and the reads of single keys take.
     pub fn held_bytes(&self) -> usize {
         self.writes.held_bytes() + self.key_reads.held_bytes()

@@ -123,7 +123,11 @@ impl Context {
             Err(Fail::Error(error)) if is_interruption(error) => self.forget_assumed_rows(),
             // Other locks come after these.
             Ok(_) | Err(Fail::Error(_) | Fail::Pause(Pause::Host(Need::ClusterLocks(_)))) => {
+                let is_stale = self.renew_if_stale();
                 self.claim_assumed_rows()?;
+                if is_stale && !matches!(result, Err(Fail::Pause(_))) {
+                    return Err(Need::View.into());
+                }
             }
             // The next run assumes them again.
             Err(Fail::Pause(_)) => self.forget_assumed_rows(),

@@ -4,6 +4,7 @@
 //! check of a foreign key share it. So changes of other columns and new references pass each other.
 
 use bytes::Bytes;
+use sql_rows::Timestamp;
 use sql_transactions::{LockMode, LockName};
 
 use super::{Claim, Context, Isolation};
@@ -13,6 +14,19 @@ use crate::outcome::Result;
 use crate::step::Need;
 use crate::temporary;
 use crate::write::witness_key;
+
+/// How often a statement begins anew because its view is older than its key locks.
+const RENEWALS: u32 = 8;
+
+/// What the running statement's view may lack, because it was taken before a lock.
+#[derive(Default)]
+pub(super) struct Staleness {
+    /// Rows that refer to a locked row.
+    pub(super) lacks_children: bool,
+    /// The run depends on it, and is undone at its end. The next one has all these locks.
+    pub(super) matters: bool,
+    renewals: u32,
+}
 
 impl Context {
     /// Locks the key of a row, or returns false if `waits` is false and others hold it.
@@ -28,6 +42,7 @@ impl Context {
         }
         let key = LockName::KeysOf(row).key();
         let was_held = self.transaction.held.contains_key(&key);
+        let was_exclusive = self.holds(&key, Strength::Exclusive);
         let is_assumed = match strength {
             Strength::Shared => was_held || (waits && self.assume(&key, LockMode::Shared)?),
             Strength::Exclusive => waits && self.assume(row, LockMode::WithKeys)?,
@@ -54,6 +69,52 @@ impl Context {
             self.renew_view();
             return Err(Need::View.into());
         }
+        match strength {
+            Strength::Shared if renews && table.witness.is_none() => {
+                self.look_again_if_changed(row)?
+            }
+            Strength::Exclusive
+                if !was_exclusive && self.locks.is_referred_after(&key, self.seen()) =>
+            {
+                self.shared_locks.staleness.lacks_children = true;
+            }
+            _ => {}
+        }
         Ok(true)
+    }
+
+    /// For a key that a lock of the transaction protects by now.
+    pub(crate) fn look_again_if_changed(&mut self, key: &Bytes) -> Result<()> {
+        self.shared_locks.staleness.matters |= !temporary::is_key(key) && self.is_overtaken(key)?;
+        Ok(())
+    }
+
+    /// The statement searches for rows that refer to those which it has locked.
+    pub(crate) fn look_for_children(&mut self) {
+        let staleness = &mut self.shared_locks.staleness;
+        staleness.matters |= staleness.lacks_children;
+    }
+
+    /// Must follow each run that can be undone. Returns whether it needs a newer view.
+    pub(super) fn renew_if_stale(&mut self) -> bool {
+        let Staleness { matters, renewals, .. } = self.shared_locks.staleness;
+        let renews = matters && renewals < RENEWALS && self.may_recheck();
+        if renews {
+            self.shared_locks.staleness =
+                Staleness { renewals: renewals + 1, ..Staleness::default() };
+            self.renew_view();
+        }
+        renews
+    }
+
+    /// Must come before a committed transaction frees its locks.
+    pub(crate) fn note_committed_references(&self, at: Timestamp) {
+        for lock in self.transaction.held.keys() {
+            if matches!(LockName::of(lock), LockName::KeysOf(_))
+                && !self.holds(lock, Strength::Exclusive)
+            {
+                self.locks.note_reference(lock, at);
+            }
+        }
     }
 }

@@ -5,17 +5,25 @@
 //!   out: what a row holds for a label never changes. Functions are relied on when they run.
 //! - FOR UPDATE relies on getting no new rows that refer to its row, from the lock on. That matters
 //!   only to a transaction that goes on to search the referring table.
+//! - At READ COMMITTED, a commit that is refused over rows without a lock is sent again (`recheck`).
+
+mod recheck;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_rows::{Read, Span};
-use sql_transactions::{ReadMark, Transaction};
+use sql_transactions::{ReadMark, RowView, Transaction};
 
-use super::{Context, TableUse};
+use self::recheck::{KeptCommit, Recheck};
+use super::{Context, Isolation, TableUse};
 use crate::catalog::{Relation, descriptor_key};
+use crate::execute::Children;
 use crate::limits::LOCKED_ROWS;
 use crate::outcome::Result;
+
+/// Views of earlier statements that a transaction keeps for its references.
+const KEPT_VIEWS: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Reliance {
@@ -24,19 +32,30 @@ pub(super) struct Reliance {
     references: Vec<References>,
     /// Tables of the references that do not count yet.
     unsearched: BTreeSet<u32>,
+    kept_views: usize,
+    rechecks: Vec<Recheck>,
+    /// Each form of the tables whose descriptors it relies on.
+    tables: Vec<Arc<Relation>>,
+    kept: Option<Box<KeptCommit>>,
+    /// It relies on rows that it has not locked, and cannot check them again.
+    pub(super) lacks_locks: bool,
 }
 
 /// Where rows would be written that refer to a locked row.
 struct References {
-    table: u32,
+    children: Children,
     read: Read,
     counts: bool,
+    /// That of the first search.
+    view: Option<Arc<dyn RowView>>,
 }
 
-/// What a transaction relied on before a statement.
+/// What a transaction relied on at some point. The default is its beginning.
+#[derive(Clone, Default)]
 pub(crate) struct RelianceMark {
     reads: ReadMark,
     references: usize,
+    rechecks: usize,
 }
 
 impl Context {
@@ -77,44 +96,85 @@ impl Context {
     pub(super) fn rely_on_descriptor(&mut self, oid: u32) -> Result<()> {
         let key = descriptor_key(self.known_catalog.database, oid);
         self.transaction()?.rely_on_row(&key);
+        if self.may_recheck()
+            && let Some(table) = self.known_catalog.relation(oid)
+            && !self.transaction.reliance.tables.iter().any(|known| Arc::ptr_eq(known, table))
+        {
+            self.transaction.reliance.tables.push(table.clone());
+        }
         Ok(())
     }
 
-    /// Rows of `table` that refer to a row which was just locked would be written within `span`.
-    pub(crate) fn note_references(&mut self, table: u32, span: Span) -> Result<()> {
+    /// At READ COMMITTED, the commit does not rely on what `look` reads of tables.
+    pub(crate) fn only_looking<T>(
+        &mut self,
+        look: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let mark = self.transaction()?.read_mark();
+        let found = look(self)?;
+        if self.transaction.isolation == Isolation::ReadCommitted {
+            self.transaction.reliance.lacks_locks |= self.take_row_reads(mark).is_none();
+        }
+        Ok(found)
+    }
+
+    /// Rows that refer to a row which was just locked would be written within `span`.
+    pub(crate) fn note_references(&mut self, children: Children, span: Span) -> Result<()> {
         let has_room = self.transaction.reliance.references.len() < LOCKED_ROWS;
         let transaction = self.transaction()?;
         let since = transaction.timestamp();
         if !has_room {
             transaction.rely_on(span, since);
+            self.transaction.reliance.lacks_locks = true;
             return Ok(());
         }
         let read = Read { span, since };
-        self.transaction.reliance.references.push(References { table, read, counts: false });
-        self.transaction.reliance.unsearched.insert(table);
+        let reliance = &mut self.transaction.reliance;
+        reliance.unsearched.insert(children.table.oid);
+        reliance.references.push(References { children, read, counts: false, view: None });
         Ok(())
     }
 
     /// The transaction looks for rows of this table, perhaps for those that refer to a locked row.
     pub(crate) fn note_search(&mut self, table: u32) {
-        if self.transaction.reliance.unsearched.remove(&table) {
-            let all = self.transaction.reliance.references.iter_mut();
-            all.filter(|one| one.table == table).for_each(|one| one.counts = true);
+        if !self.transaction.reliance.unsearched.remove(&table) {
+            return;
+        }
+        self.look_for_children();
+        let has_room = self.may_recheck() && self.transaction.reliance.kept_views < KEPT_VIEWS;
+        let view = self.transaction.rows.as_ref().filter(|_| has_room).map(Transaction::view);
+        let reliance = &mut self.transaction.reliance;
+        reliance.kept_views += 1;
+        let all = reliance.references.iter_mut();
+        for one in all.filter(|one| one.children.table.oid == table && !one.counts) {
+            (one.counts, one.view) = (true, view.clone());
         }
     }
 
-    pub(crate) fn commit_references(&mut self) {
+    /// For a commit that is sent only once.
+    pub(crate) fn commit_reliance(&mut self) {
         let Some(transaction) = &mut self.transaction.rows else { return };
-        for References { read, .. } in
-            self.transaction.reliance.references.iter().filter(|one| one.counts)
-        {
-            transaction.rely_on(read.span.clone(), read.since);
+        let Reliance { references, rechecks, .. } = &self.transaction.reliance;
+        for read in recheck::reads_of(references, rechecks) {
+            transaction.rely_on(read.span, read.since);
+        }
+    }
+
+    /// The commit was refused. A replay would come after the transactions that wait for its locks,
+    /// so it is left to faults, schema changes and the stricter levels.
+    pub(crate) fn limit_replay(&mut self, is_explicit: bool) {
+        let state = &self.transaction;
+        let has_advisory =
+            state.held.keys().next().is_some_and(|key| sql_transactions::is_advisory(key));
+        if has_advisory || (is_explicit && state.reliance.lacks_locks && self.may_recheck()) {
+            self.statements.forbid_repetition();
         }
     }
 
     pub(crate) fn reliance_mark(&self) -> RelianceMark {
         let reads = self.transaction.rows.as_ref().map(Transaction::read_mark).unwrap_or_default();
-        RelianceMark { reads, references: self.transaction.reliance.references.len() }
+        let Reliance { references, rechecks, .. } = &self.transaction.reliance;
+        RelianceMark { reads, references: references.len(), rechecks: rechecks.len() }
     }
 
     /// The statement begins anew, perhaps with a newer view. The client has learnt nothing from
@@ -125,6 +185,7 @@ impl Context {
         {
             transaction.forget_reads_since(mark.reads);
             self.transaction.reliance.references.truncate(mark.references);
+            self.transaction.reliance.rechecks.truncate(mark.rechecks);
         }
     }
 }

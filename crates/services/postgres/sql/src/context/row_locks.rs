@@ -93,7 +93,7 @@ impl Context {
         };
         match attempt {
             Attempt::Taken => {
-                self.hold(key);
+                self.hold_with(key, Some(strength));
                 Ok(true)
             }
             Attempt::Held if waits => Err(self.wait_for(key)),

@@ -2,7 +2,8 @@
 
 use sql_transactions::{Savepoint as Written, Transaction};
 
-use super::Context;
+use super::reliance::RelianceMark;
+use super::{Context, Isolation};
 use crate::write::{AfterMark, DeferredMark};
 
 /// What a transaction had written, and which checks it had left for COMMIT. The default is its
@@ -10,6 +11,7 @@ use crate::write::{AfterMark, DeferredMark};
 #[derive(Clone, Default)]
 pub(crate) struct Savepoint {
     written: Written,
+    reliance: RelianceMark,
     deferred: DeferredMark,
     destructive: usize,
     account_changes: usize,
@@ -38,20 +40,24 @@ impl Context {
     pub(crate) fn savepoint(&self) -> Savepoint {
         Savepoint {
             written: self.written_so_far(),
+            reliance: self.reliance_mark(),
             deferred: self.transaction.deferred.mark(),
             destructive: self.transaction.destructive.len(),
             account_changes: self.transaction.account_changes.len(),
         }
     }
 
-    /// Takes back what was written and checked since. The snapshot stays, and reads are still
-    /// checked.
+    /// Takes back what was written and checked since. The snapshot stays. Above READ COMMITTED,
+    /// reads are still checked.
     pub(crate) fn roll_back_to(&mut self, savepoint: &Savepoint) {
         let open = self.transaction.rows.as_mut().filter(|transaction| !transaction.is_sealed());
         let Some(transaction) = open else { return };
         if savepoint.written != transaction.savepoint() {
             transaction.roll_back_to(savepoint.written);
             self.forget_changed_catalog();
+        }
+        if self.transaction.isolation == Isolation::ReadCommitted {
+            self.forget_reliance_since(&savepoint.reliance);
         }
         self.transaction.deferred.go_back_to(&savepoint.deferred);
         self.transaction.destructive.truncate(savepoint.destructive);

@@ -154,6 +154,9 @@ impl Context {
             return place.map(|place| assumed.remove(place)).is_some();
         };
         held.remove(place);
+        if !held.contains(key) {
+            self.statements.forbid_repetition();
+        }
         match self.postpones() || self.has_assumed_rows() {
             true => self.session_locks.kept.push(key.clone()),
             false => self.free_unused(vec![key.clone()]),
@@ -163,6 +166,9 @@ impl Context {
 
     /// As a statement does it, whose run may still be undone.
     pub(crate) fn unlock_all_advisory(&mut self) {
+        if !self.session_locks.held.is_empty() {
+            self.statements.forbid_repetition();
+        }
         if !self.postpones() && !self.has_assumed_rows() {
             return self.free_session_locks();
         }

@@ -10,6 +10,7 @@ use sql_rows::Timestamp;
 use sql_transactions::{Check, LockMode, LockName, Patience, Scope, WantedLock, is_advisory};
 use sql_types::error::{Error, state};
 
+use super::key_locks::Staleness;
 use super::{Context, LazySet};
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
 use crate::locks::{GivenLocks, Guard, LockAnswer, LockRequest, Strength};
@@ -45,6 +46,7 @@ pub(super) struct SharedLocks {
     statement: u64,
     /// The running statement can still begin anew.
     can_unwind: bool,
+    pub(super) staleness: Staleness,
 }
 
 /// A lock that ends with the transaction.
@@ -53,6 +55,8 @@ pub(super) struct Held {
     depth: usize,
     /// The statement that took it; 0 if it stays whatever that one does.
     statement: u64,
+    /// As the table of this node has it. `None` if only the leader has it.
+    strength: Option<Strength>,
 }
 
 struct Taken {
@@ -78,6 +82,7 @@ impl SharedLocks {
         (self.is_unknown, self.failure) = (false, None);
         self.statement += 1;
         self.can_unwind = true;
+        self.staleness = Staleness::default();
     }
 
     /// The lock ends with what uses it.
@@ -248,6 +253,8 @@ impl Context {
             }
         };
         self.renew_stale_view(&request, &given);
+        let has_keys = given.taken.iter().any(|(lock, _)| lock.mode == LockMode::WithKeys);
+        self.shared_locks.staleness.lacks_children |= has_keys && !self.lacks_view();
         let (locks, GivenLocks { taken, examined, held, guard, .. }) =
             (&mut self.shared_locks, given);
         // What was taken first is lost first.
@@ -300,15 +307,25 @@ impl Context {
 
     /// The session has this lock until its transaction ends.
     pub(crate) fn hold(&mut self, key: &Bytes) {
+        self.hold_with(key, None);
+    }
+
+    pub(super) fn hold_with(&mut self, key: &Bytes, strength: Option<Strength>) {
         self.shared_locks.adopt(key);
+        let (depth, statement) = (self.transaction.lock_depth, self.shared_locks.statement);
         let held =
-            Held { depth: self.transaction.lock_depth, statement: self.shared_locks.statement };
-        self.transaction.held.entry(key.clone()).or_insert(held);
+            self.transaction.held.entry(key.clone()).or_insert(Held { depth, statement, strength });
+        held.strength = held.strength.max(strength);
+    }
+
+    /// Whether the transaction has this lock of a row, at least as strongly.
+    pub(super) fn holds(&self, key: &Bytes, strength: Strength) -> bool {
+        self.transaction.held.get(key).is_some_and(|held| held.strength >= Some(strength))
     }
 
     /// As [`Self::hold`], also past ROLLBACK TO.
     pub(super) fn hold_to_the_end(&mut self, key: Bytes) {
-        self.transaction.held.insert(key, Held { depth: 0, statement: 0 });
+        self.transaction.held.insert(key, Held { depth: 0, statement: 0, strength: None });
     }
 
     /// Whether a wait has the running statement begin anew as a whole. A COPY goes on, and so does

@@ -26,6 +26,7 @@ impl Context {
     /// Whether the transaction only deletes, as far as is known.
     pub(crate) fn frees_space(&self) -> bool {
         let transaction = &self.transaction;
-        transaction.deletes && transaction.rows.as_ref().is_some_and(|rows| !rows.has_put())
+        let only_deletes = transaction.rows.as_ref().is_some_and(|rows| !rows.has_put());
+        self.kept_frees_space().unwrap_or(transaction.deletes && only_deletes)
     }
 }

@@ -12,17 +12,18 @@
 //! The keys are the witness and the entries of referred unique indexes: what the check of a foreign
 //! key reads. FOR SHARE writes nothing, or sharers would refuse each other.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::Span;
-use sql_transactions::Check;
+use sql_transactions::{Check, RowView, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{is_integer, oid};
 use sql_types::value::datum::Datum;
-use sql_types::value::key_encoding::encode;
+use sql_types::value::key_encoding::{encode, is_same};
 
-use super::stored_row;
+use super::{stored_row, visit_rows};
 use crate::catalog::{ConstraintKind, Index, Relation, storage_prefix};
 use crate::context::{Context, TableUse};
 use crate::outcome::Result;
@@ -36,8 +37,44 @@ pub(super) struct LockedRows {
     mode: RowLock,
     /// Unique indexes that foreign keys refer to, but for the primary key.
     referred: Vec<Entries>,
-    /// Referring tables, and where they have the rows that refer to a row.
-    referring: Vec<(u32, Entries)>,
+    referring: Vec<Referring>,
+}
+
+/// A table with a foreign key to the locked rows.
+struct Referring {
+    table: Arc<Relation>,
+    /// Its columns, and those that they refer to.
+    pairs: Vec<(usize, usize)>,
+    entries: Entries,
+}
+
+/// The rows of a table that refer to one locked row.
+pub(crate) struct Children {
+    pub(crate) table: Arc<Relation>,
+    columns: Vec<usize>,
+    values: Vec<Datum>,
+}
+
+impl Children {
+    /// Whether each of them was a child in an earlier view too.
+    pub(crate) fn are_all_in(
+        &self,
+        view: &Arc<dyn RowView>,
+        context: &mut Context,
+    ) -> Result<bool> {
+        let (mut earlier, mut are_known) = (Transaction::new(view.clone()), true);
+        visit_rows(&self.table, &self.columns, &self.values, context, |row, context| {
+            let Some(Datum::Bytes(key)) = row.last() else { return Ok(ControlFlow::Continue(())) };
+            let key = Bytes::copy_from_slice(key);
+            are_known = false;
+            if let Some(stored) = earlier.get(&key, Check::Never)? {
+                let old = stored_row(&self.table, &key, &earlier.whole(&key, &stored)?, context)?;
+                are_known = self.columns.iter().all(|at| is_same(&old[*at], &row[*at]));
+            }
+            Ok(if are_known { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+        })?;
+        Ok(are_known)
+    }
 }
 
 /// The entries of an index that begin with values of a locked row.
@@ -104,7 +141,8 @@ impl LockedRows {
                 let pairs: Vec<_> = pairs
                     .filter_map(|(from, to)| theirs.place(*from).zip(own.place(*to)))
                     .collect();
-                rows.referring.push((leaf.oid, references(&leaf, &rows.table, &pairs)));
+                let entries = references(&leaf, &rows.table, &pairs);
+                rows.referring.push(Referring { table: leaf, pairs, entries });
             }
         }
         Ok(rows)
@@ -117,8 +155,7 @@ impl LockedRows {
     /// Makes the lock on a row a part of the commit, whatever the isolation.
     pub(super) fn add(&self, key: &Bytes, context: &mut Context) -> Result<()> {
         let witness = witness_key(&self.table, key);
-        let needs_row = self.mode != RowLock::KeyShare || witness.is_none();
-        let check = if needs_row { Check::AtCommit } else { Check::Never };
+        let check = if self.mode == RowLock::KeyShare { Check::Never } else { Check::AtCommit };
         let Some(stored) = context.get(key, check)? else { return Ok(()) };
         let row = match self.referred.is_empty() && self.referring.is_empty() {
             true => Vec::new(),
@@ -128,6 +165,9 @@ impl LockedRows {
         let keys = witness.iter().cloned().chain(entries.map(Bytes::from));
         match self.mode {
             RowLock::KeyShare => {
+                if witness.is_none() {
+                    rely_on_existence(key, context)?;
+                }
                 for key in keys {
                     context.get(&key, Check::AtCommit)?;
                 }
@@ -141,15 +181,26 @@ impl LockedRows {
                 if let Some(witness) = witness.filter(|_| self.table.lacks_witnesses) {
                     context.transaction()?.put(witness, Bytes::new());
                 }
-                for (table, entries) in &self.referring {
+                for Referring { table, pairs, entries } in &self.referring {
                     let Some(prefix) = entries.prefix(&row) else { continue };
-                    context.note_references(*table, Span::prefix(&prefix))?;
+                    let (columns, values) =
+                        pairs.iter().map(|(own, other)| (*own, row[*other].clone())).unzip();
+                    let children = Children { table: table.clone(), columns, values };
+                    context.note_references(children, Span::prefix(&prefix))?;
                 }
             }
             _ => {}
         }
         Ok(())
     }
+}
+
+fn rely_on_existence(key: &Bytes, context: &mut Context) -> Result<()> {
+    let key = key.clone();
+    let exists = move |context: &mut Context| {
+        Ok(context.get(&key, Check::AtCommit)?.is_some() || context.transaction()?.writes(&key))
+    };
+    context.with_recheck(exists.clone(), exists).map(drop)
 }
 
 fn has_row(table: &Relation, key: &[u8]) -> bool {

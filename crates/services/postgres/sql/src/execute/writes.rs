@@ -175,7 +175,9 @@ fn upsert(
 ) -> Result<Option<(Row, bool)>> {
     let Some(row) = writer.prepared(row, context)? else { return Ok(None) };
     check_policies(&checks.inserted, &row, context)?;
-    let Some((key, old)) = writer.find_conflict(&row, &conflict.indexes, context)? else {
+    // An insert checks its keys again under their locks, and an update relies on its row.
+    let find = |context: &mut Context| writer.find_conflict(&row, &conflict.indexes, context);
+    let Some((key, old)) = context.only_looking(find)? else {
         return writer.insert_prepared(row, context).map(|row| Some((row, false)));
     };
     let Some(update) = &conflict.update else { return Ok(None) };
@@ -186,6 +188,7 @@ fn upsert(
     changed.add(&key, context);
     context.reserve_ahead(changed)?;
     context.lock_all(std::slice::from_ref(&key), LockMode::Exclusive)?;
+    context.transaction()?.rely_on_row(&key);
     // Before WHERE, which must not see a hidden row.
     check_policies(&checks.before_update, &old, context)?;
     let mut both = old.clone();

@@ -38,6 +38,9 @@ impl Session {
 
     /// Sends the transaction. Returns early until its outcome is known.
     pub(super) fn commit(&mut self) -> Result<End> {
+        if self.context.has_kept_commit() {
+            return self.send_kept();
+        }
         if self.committing && (self.outcome.is_some() || !self.context.is_sealed()) {
             return self.end_commit();
         }
@@ -45,6 +48,10 @@ impl Session {
             Ok(Some(commit)) => {
                 self.committing = true;
                 Err(Need::Commit(Box::new(commit)).into())
+            }
+            Ok(None) if self.context.has_kept_commit() => {
+                self.committing = true;
+                self.send_kept()
             }
             Ok(None) => {
                 self.committing = false;
@@ -61,7 +68,28 @@ impl Session {
         }
     }
 
-    /// `None` if there is nothing to send.
+    /// Sends a commit that can be checked again after a conflict.
+    fn send_kept(&mut self) -> Result<End> {
+        if self.outcome.take_if(|outcome| *outcome == Outcome::Conflict).is_some() {
+            self.context.note_refusal();
+        }
+        if self.outcome.is_none() {
+            self.outcome = match self.context.send_kept() {
+                Ok(Some(need)) => {
+                    if matches!(need, Need::Stage(_)) {
+                        self.context.temp_space.progress.begin(Some(Phase::Staging));
+                    }
+                    return Err(need.into());
+                }
+                Ok(None) => Some(Outcome::Conflict),
+                Err(Fail::Error(error)) => Some(Outcome::Refused(error)),
+                Err(pause) => return Err(pause),
+            };
+        }
+        self.end_commit()
+    }
+
+    /// `None` if there is nothing to send, or if the context keeps the commit.
     fn prepare_commit(&mut self) -> Result<Option<Commit>> {
         if !self.committing {
             self.detach_portals()?;
@@ -72,7 +100,14 @@ impl Session {
             self.context.check_guard()?;
             self.context.prepare_listens()?;
             self.context.commit_table_locks()?;
-            self.context.commit_references();
+            if self.keeps_commit() {
+                let (bulk, frees_space) = (self.context.take_bulk(), self.context.frees_space());
+                if let Some(commit) = self.take_commit(bulk.is_some()) {
+                    self.context.keep_commit(bulk, commit, frees_space);
+                }
+                return Ok(None);
+            }
+            self.context.commit_reliance();
             let bulk = self.context.take_bulk();
             // From here on, nothing may take the transaction back to a savepoint.
             self.committing = self.context.is_sealed();
@@ -82,28 +117,43 @@ impl Session {
             }
         }
         self.context.commit_catalog()?;
+        Ok(self.take_commit(self.context.transaction.is_staged))
+    }
+
+    /// A lone statement can run again instead, which saves the copy.
+    fn keeps_commit(&self) -> bool {
+        let is_alone = self.block.as_ref().is_none_or(|one| !one.explicit && one.statements == 1);
+        (!is_alone || self.has_copied_in || self.context.has_rechecks())
+            && self.context.may_recheck()
+    }
+
+    fn take_commit(&mut self, has_bulk: bool) -> Option<Commit> {
         if !self.context.has_writes() {
-            return Ok(None);
+            return None;
         }
-        let Some(transaction) = self.context.take_transaction() else { return Ok(None) };
-        let commit = self.context.temporary_rows.take_from(transaction.commit());
-        if commit.writes.is_empty() && !self.context.transaction.is_staged {
+        let commit = self.context.take_transaction()?.commit();
+        let commit = self.context.temporary_rows.take_from(commit);
+        if commit.writes.is_empty() && !has_bulk {
+            // The host does not learn that temporary tables were changed.
+            self.context.statements.forbid_repetition();
             self.context.keep_catalog();
-            return Ok(None);
+            return None;
         }
-        Ok(Some(commit))
+        Some(commit)
     }
 
     fn end_commit(&mut self) -> Result<End> {
         self.committing = false;
         self.context.feeds.on_outcome(matches!(self.outcome, Some(Outcome::Conflict)));
         match self.outcome.take().unwrap_or(Outcome::Unknown) {
-            Outcome::Committed(_) => {
+            Outcome::Committed(at) => {
+                self.context.note_committed_references(at);
                 self.context.keep_catalog();
                 self.end_block();
                 Ok(End::Committed)
             }
             other => {
+                self.context.limit_replay(self.block.as_ref().is_some_and(|block| block.explicit));
                 self.outcome = Some(other.clone());
                 self.roll_back();
                 match other {

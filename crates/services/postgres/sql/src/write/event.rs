@@ -1,7 +1,5 @@
 //! Event: a check or trigger that waits for the end of its statement or transaction.
 
-use sql_transactions::Check;
-
 use super::after::TransitionTables;
 use super::key_checks::KeyCheck;
 use super::triggers::QueuedTrigger;
@@ -44,7 +42,7 @@ impl Event {
     pub(super) fn run(self, tables: &TransitionTables, context: &mut Context) -> Result<()> {
         match self {
             Self::Reference(check) => foreign_keys::run(&check, context),
-            Self::Key(check) => check.run(Check::AtCommit, context),
+            Self::Key(check) => check.enforce(context),
             Self::Trigger(trigger) => trigger.fire(tables, context),
         }
     }

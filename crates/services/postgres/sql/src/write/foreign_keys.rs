@@ -106,6 +106,30 @@ impl DeferredCheck {
             || key.table == table.oid && key.referred.contains(&column)
     }
 
+    /// Runs a search for rows with its values. The commit only needs that none of them is an orphan.
+    fn search<T>(
+        &self,
+        context: &mut Context,
+        search: impl FnOnce(&mut Context) -> Result<T>,
+    ) -> Result<T> {
+        if !context.may_recheck() {
+            return search(context);
+        }
+        let check = self.clone();
+        context.with_recheck(search, move |context| check.finds_no_orphan(context))
+    }
+
+    fn finds_no_orphan(&self, context: &mut Context) -> Result<bool> {
+        let (key, catalog) = (foreign_key(&self.constraint), context.catalog()?);
+        let Some(referred) = catalog.relation(key.table) else { return Ok(false) };
+        let has_parent = |context: &mut Context| {
+            first_row(referred, &key.referred, &self.values, context).map(|row| row.is_some())
+        };
+        Ok((matches!(self.kind, CheckKind::Refers) && has_parent(context)?)
+            || first_row(&self.table, &key.columns, &self.values, context)?.is_none()
+            || has_parent(context)?)
+    }
+
     /// The check for its table as it is now, since a trigger or a later statement may have given
     /// the rows another storage. `None` if the constraint is gone.
     fn renewed(&self, context: &mut Context) -> Result<Option<Cow<'_, Self>>> {
@@ -331,6 +355,9 @@ fn is_there(
         };
         if let Some(place) = place {
             context.lock_key(referred, &row_key(referred, &place), Strength::Shared, true)?;
+            if !index.primary {
+                context.look_again_if_changed(&entry)?;
+            }
         }
     }
     match index.primary {
@@ -346,7 +373,7 @@ fn is_among_rows(
     context: &mut Context,
 ) -> Result<bool> {
     let columns = &foreign_key(&check.constraint).referred;
-    let found = first_row(referred, columns, &check.values, context)?;
+    let found = check.search(context, |it| first_row(referred, columns, &check.values, it))?;
     let Some(Datum::Bytes(key)) = found.and_then(|mut row| row.pop()) else { return Ok(false) };
     let has_it = |leaf: &Arc<Relation>| key.starts_with(&leaf.storage.to_be_bytes());
     let leaves = crate::partitions::leaves(&*context.catalog()?, referred);
@@ -376,6 +403,7 @@ fn use_referring(table: &Relation, usage: TableUse, context: &mut Context) -> Re
     let changed = (usage == TableUse::Write).then_some(table.oid);
     crate::ddl::lock_referring(context, &[table.oid], changed)?;
     context.note_search(table.oid);
+    context.look_for_children();
     context.use_table(table.oid, usage)
 }
 
@@ -389,9 +417,8 @@ fn check_reference(check: &DeferredCheck, context: &mut Context) -> Result<()> {
         return Ok(());
     }
     // A deferred check counts only if the row is still there.
-    if context.transaction.deferred.is_used()
-        && first_row(&check.table, &key.columns, &check.values, context)?.is_none()
-    {
+    let find_child = |it: &mut Context| first_row(&check.table, &key.columns, &check.values, it);
+    if context.transaction.deferred.is_used() && check.search(context, find_child)?.is_none() {
         return Ok(());
     }
     let (table, name) = (&check.table, &check.constraint.name);
@@ -414,10 +441,11 @@ fn refuse_referring(check: &DeferredCheck, strictly: bool, context: &mut Context
     let catalog = context.catalog()?;
     let Some(referred) = catalog.relation(key.table) else { return Ok(()) };
     use_referring(&check.table, TableUse::Refer, context)?;
-    if first_row(&check.table, &key.columns, &check.values, context)?.is_none() {
-        return Ok(());
-    }
-    if !strictly && first_row(referred, &key.referred, &check.values, context)?.is_some() {
+    let holds = check.search(context, |context| {
+        Ok(first_row(&check.table, &key.columns, &check.values, context)?.is_none()
+            || (!strictly && first_row(referred, &key.referred, &check.values, context)?.is_some()))
+    })?;
+    if holds {
         return Ok(());
     }
     let (table, name) = (&check.table, &check.constraint.name);
@@ -540,7 +568,7 @@ fn referring_rows(
     use_referring(table, TableUse::Write, context)?;
     for check in checks.items(0) {
         let check = check?;
-        visit_rows(table, columns, &check.values, context, |mut row, context| {
+        let visit = |mut row: Row, context: &mut Context| {
             if let Some(Datum::Bytes(key)) = row.pop() {
                 let key = Bytes::copy_from_slice(&key);
                 if context.add_new_key(&mut seen, &key)? {
@@ -549,7 +577,8 @@ fn referring_rows(
                 }
             }
             Ok(ControlFlow::Continue(()))
-        })?;
+        };
+        check.search(context, |it| visit_rows(table, columns, &check.values, it, visit))?;
     }
     context.lock_changed(changed, mode)?;
     Ok(found)

@@ -28,7 +28,7 @@ use crate::context::Context;
 use crate::execute::evaluate::is_true;
 use crate::execute::{row_key, stored_row};
 use crate::locks::Strength;
-use crate::outcome::Result;
+use crate::outcome::{Fail, Result};
 use crate::parser::parse_expression;
 use crate::plan::Expr;
 
@@ -65,6 +65,7 @@ pub(super) struct KeyCheck {
     /// The entry without the place of its row, which may be another one in each attempt.
     keys: Bytes,
     entry: Bytes,
+    locks_gap: bool,
 }
 
 /// A row of a group.
@@ -187,10 +188,20 @@ impl CheckedKey {
 impl KeyCheck {
     fn new(key: &Arc<CheckedKey>, group: Bytes, entry: Bytes, place: &[u8]) -> Self {
         let keys = entry.slice(..entry.len().saturating_sub(place.len()));
-        Self { key: key.clone(), group, keys, entry }
+        Self { key: key.clone(), group, keys, entry, locks_gap: true }
     }
 
-    pub(super) fn run(&self, check: Check, context: &mut Context) -> Result<()> {
+    /// Others may change the rows beside its own before the commit, unless they then conflict.
+    pub(super) fn enforce(&self, context: &mut Context) -> Result<()> {
+        let again = Self { locks_gap: false, ..self.clone() };
+        let holds = move |context: &mut Context| match again.run(Check::AtCommit, context) {
+            Err(Fail::Error(error)) if error.code.0.starts_with("23") => Ok(false),
+            checked => checked.map(|()| true),
+        };
+        context.with_recheck(|context| self.run(Check::AtCommit, context), holds)
+    }
+
+    fn run(&self, check: Check, context: &mut Context) -> Result<()> {
         let (key, catalog) = (&self.key, context.catalog()?);
         let Some(table) = catalog.relation(key.table) else { return Ok(()) };
         // An index that was built again has been checked for all rows.
@@ -200,7 +211,8 @@ impl KeyCheck {
             // The row may have stood between two that overlap when those were checked.
             return match self.neighbour(Direction::Ascending, check, context)? {
                 Some((entry, place)) => {
-                    Self::new(key, self.group.clone(), entry, &place).run(check, context)
+                    let next = Self::new(key, self.group.clone(), entry, &place);
+                    Self { locks_gap: self.locks_gap, ..next }.run(check, context)
                 }
                 None => Ok(()),
             };
@@ -229,7 +241,8 @@ impl KeyCheck {
             Ok(None)
         };
         let before = self.neighbour(Direction::Descending, check, context)?;
-        if check == Check::AtCommit && context.locks_single_rows() && !table.is_temporary() {
+        let locks_gap = self.locks_gap && check == Check::AtCommit && !table.is_temporary();
+        if locks_gap && context.locks_single_rows() {
             // Writers wait for each other, and so get the constraint's own error.
             let gap = before.as_ref().map_or(&self.group, |(entry, _)| entry);
             context.lock(
@@ -347,6 +360,6 @@ impl Queued for KeyCheck {
 
     fn decode(&self, bytes: &mut &[u8]) -> Result<Self> {
         let (group, keys) = (self.group.decode(bytes)?, self.keys.decode(bytes)?);
-        Ok(Self { key: self.key.clone(), group, keys, entry: self.entry.decode(bytes)? })
+        Ok(Self { key: self.key.clone(), group, keys, entry: self.entry.decode(bytes)?, ..*self })
     }
 }

@@ -1,6 +1,29 @@
 //! Locks of rows and advisory locks, at one node and at several.
 
 mod advisory_locks;
+mod read_committed;
 mod row_locks;
 mod shared_locks;
 mod writers_across_nodes;
+
+use crate::memory_host::{Client, MemoryHost};
+
+/// Clients of one node that gives its locks by itself, and clients of nodes that ask the leader.
+fn clusters<const N: usize>(schema: &str) -> [[Client; N]; 2] {
+    let mut host = MemoryHost::with_delegated_locks();
+    host.set_feature_level(7);
+    host.connect().measure(schema);
+    [std::array::from_fn(|_| host.connect()), nodes(schema).1]
+}
+
+/// Each client has a node of its own.
+fn nodes<const N: usize>(schema: &str) -> (MemoryHost, [Client; N]) {
+    let mut host = MemoryHost::with_leader_for_writes();
+    host.set_feature_level(7);
+    host.connect().measure(schema);
+    let clients = std::array::from_fn(|_| {
+        host = host.another_node();
+        host.connect()
+    });
+    (host, clients)
+}

@@ -2,20 +2,20 @@
 //!
 //! Results are shown as `psql -A` shows them, so that PostgreSQL can make the expectations.
 
+mod shared_locks;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use sql::{
-    Activity, Attempt, DataRow, Error, GivenLocks, Guard, Interrupt, LockAnswer, LockRequest,
-    Locks, Login, Need, Outcome, Outside, Owner, Request, Session, StatementCost, Step, Strength,
-    WorkflowStart, state,
+    Activity, DataRow, Error, Interrupt, LockAnswer, Login, Need, Outcome, Outside, Request,
+    Session, StatementCost, Step, WorkflowStart, state,
 };
 use sql_rows::{Commit, Read, RowCount, Span, Timestamp};
-use sql_transactions::{
-    Bulk, Direction, FreedLocks, GivenEnd, LockAsk, LockKeeper, LockMode, LockName, LockTable,
-    Patience, Row, RowView, Scope, Unready, Wakes, WantedLock, guard_key,
-};
+use sql_transactions::{Bulk, Direction, LockKeeper, Patience, Row, RowView, Unready};
+
+use self::shared_locks::SharedLocks;
 
 /// Versions of each row, the oldest first.
 type Versions = BTreeMap<Bytes, Vec<(Timestamp, Option<Bytes>)>>;
@@ -185,109 +185,6 @@ impl RowView for View {
     }
 }
 
-/// Locks that all nodes know, and how many calls there were about them.
-type Keeper = Arc<Mutex<(LockKeeper, u64)>>;
-
-#[derive(Default)]
-struct SharedLocks {
-    table: Mutex<LockTable>,
-    store: Arc<Mutex<Store>>,
-    keeper: Option<Keeper>,
-    /// As from feature level 6, for tables that other nodes use too: nothing is delegated.
-    asks_for_writes: bool,
-    catalogs: Arc<sql::SharedCatalogs>,
-}
-
-impl SharedLocks {
-    /// Asks for locks that all nodes know, as the host's leader does.
-    fn ask(&self, session: u64, request: &LockRequest) -> LockAnswer {
-        let mut keeper = self.keeper.as_ref().expect("no other session asks").lock().unwrap();
-        keeper.1 += 1;
-        let ask = LockAsk {
-            member: Default::default(),
-            session,
-            turn: keeper.1,
-            delegates: self.asks_for_writes,
-            patience: request.patience,
-            enough: 0,
-            seen: request.seen,
-            waits: Vec::new(),
-            locks: request.locks.clone(),
-        };
-        let locked = keeper.0.ask(&ask, (0, request.enough), &mut Wakes::new());
-        let locked = locked.expect("calls come in their order");
-        let store = self.store.lock().unwrap();
-        let taken = |place: &usize| {
-            let lock = &request.locks[*place];
-            let row =
-                if let LockName::KeysOf(row) = LockName::of(&lock.key) { row } else { &lock.key };
-            let last = store.rows.get(row).and_then(|versions| versions.last());
-            (lock.clone(), last.map_or(Timestamp(0), |(written, _)| *written))
-        };
-        let held = match locked.end {
-            GivenEnd::Deadlock(_) => return LockAnswer::Deadlock,
-            GivenEnd::Held(place) => Some(request.locks[place as usize].key.clone()),
-            GivenEnd::Whole => None,
-        };
-        let guard = Some(Guard { key: guard_key(Default::default()), value: None });
-        let taken = locked.taken.iter().map(taken).collect();
-        let has_waited = held.is_some() && request.patience == Patience::Waits;
-        LockAnswer::Given(GivenLocks { taken, examined: locked.examined, held, has_waited, guard })
-    }
-}
-
-impl Locks for SharedLocks {
-    fn lock(&self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
-        let exclusive = strength == Strength::Exclusive;
-        match self.table.lock().unwrap().lock(owner.0, key, exclusive, waits) {
-            sql_transactions::Attempt::Taken => Attempt::Taken,
-            sql_transactions::Attempt::Held => Attempt::Held,
-            sql_transactions::Attempt::Deadlock => Attempt::Deadlock,
-        }
-    }
-
-    fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool {
-        let store = self.store.lock().unwrap();
-        let last = store.rows.get(key).and_then(|versions| versions.last());
-        last.is_some_and(|(written, _)| *written > seen)
-    }
-
-    fn unlock(&self, owner: Owner, keys: &[Bytes]) {
-        self.table.lock().unwrap().unlock(owner.0, keys);
-        if let Some(keeper) = &self.keeper {
-            let mut keeper = keeper.lock().unwrap();
-            keeper.1 += 1;
-            let freed = FreedLocks { session: owner.0, turn: keeper.1, keys: keys.to_vec() };
-            keeper.0.free(&freed, &mut Wakes::new());
-        }
-    }
-
-    fn are_shared(&self) -> bool {
-        self.keeper.is_some()
-    }
-
-    fn are_delegated(&self) -> bool {
-        self.asks_for_writes
-    }
-
-    fn needs_leader(&self, owner: Owner, key: &Bytes, mode: LockMode) -> bool {
-        let has = |name| self.table.lock().unwrap().has(owner.0, &name, mode.is_exclusive());
-        let mut names = WantedLock { key: key.clone(), mode }.names();
-        self.asks_for_writes && Scope::of(key).is_some() && !names.all(has)
-    }
-
-    fn lock_if_delegated(
-        &self,
-        owner: Owner,
-        key: &Bytes,
-        strength: Strength,
-        waits: bool,
-    ) -> Option<Attempt> {
-        (!self.needs_leader(owner, key, strength.into()))
-            .then(|| self.lock(owner, key, strength, waits))
-    }
-}
-
 /// A host with a single topic.
 struct OneTopic;
 
@@ -360,6 +257,8 @@ pub(crate) struct Client {
     pub(crate) rival: Option<Box<dyn FnOnce() + Send>>,
     /// So many of its commits come before that.
     pub(crate) rival_delay: usize,
+    /// What others do just after it has got its next view.
+    pub(crate) after_view: Option<Box<dyn FnOnce() + Send>>,
     /// How often it has asked for one.
     pub(crate) reservations: usize,
     /// How often it has asked the leader for locks.
@@ -389,6 +288,18 @@ impl MemoryHost {
     pub(crate) fn with_leader_for_writes() -> MemoryHost {
         let keeper = Some(Arc::default());
         let locks = SharedLocks { keeper, asks_for_writes: true, ..SharedLocks::default() };
+        MemoryHost { locks: Arc::new(locks), ..MemoryHost::default() }
+    }
+
+    /// One node to which all locks of writers are delegated.
+    pub(crate) fn with_delegated_locks() -> MemoryHost {
+        let keeper = Some(Arc::default());
+        let locks = SharedLocks {
+            keeper,
+            asks_for_writes: true,
+            is_delegate: true,
+            ..SharedLocks::default()
+        };
         MemoryHost { locks: Arc::new(locks), ..MemoryHost::default() }
     }
 
@@ -510,6 +421,7 @@ impl MemoryHost {
             loses_outcomes: false,
             rival: None,
             rival_delay: 0,
+            after_view: None,
             reservations: 0,
             lock_requests: 0,
             threads: 0,
@@ -544,6 +456,7 @@ impl Client {
                     let at = Timestamp(self.store.lock().unwrap().clock);
                     let (store, obstacles) = (self.store.clone(), self.obstacles.clone());
                     self.session.provide_view(Arc::new(View { store, at, obstacles }));
+                    self.after_view.take().into_iter().for_each(|others| others());
                     if self.overtakings > 0 {
                         self.overtakings -= 1;
                         self.store.lock().unwrap().touch_all();

@@ -40,6 +40,12 @@ impl KeyReads {
         self.runs.statement_start = self.next();
     }
 
+    /// The reads from this number on. `None` if some are spilled.
+    pub(super) fn starting_at(&self, number: u64) -> Option<impl Iterator<Item = Read>> {
+        let reads = self.memory.get(number.checked_sub(self.spilled_below)? as usize..)?;
+        Some(reads.iter().map(|(key, since)| Read { span: Span::key(key), since: *since }))
+    }
+
     pub(super) fn forget_from(&mut self, number: u64) {
         let kept = (number.saturating_sub(self.spilled_below) as usize).min(self.memory.len());
         let forgotten = self.memory.drain(kept..);

@@ -1,0 +1,289 @@
+//! Recheck: at READ COMMITTED, a refused commit keeps its locks and is sent again.
+//!
+//! The check of a constraint can read more than its lock protects: without an index, the search for
+//! a deleted row's children reads their whole table. The commit relies on all of it, since the lock
+//! may be lost. After a refusal such checks run again, on a new view with the transaction's writes.
+//! If they hold, the same writes are sent with the new reads. After some refusals the host reserves
+//! those rows, so that other writers cannot win each time.
+//!
+//! Invariant: each commit that is sent relies on all that the last run of each check has read.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use sql_rows::limits::FIXED_STORAGES;
+use sql_rows::{Commit, Intent, Read, Span, StagedKey};
+use sql_transactions::{Bulk, KeyStream, ReadMark, compact_reads};
+
+use super::References;
+use crate::catalog::{Relation, descriptor_key};
+use crate::context::{Context, Isolation};
+use crate::outcome::Result;
+use crate::step::Need;
+use crate::temporary;
+
+/// Reads of one transaction that can be checked again. Further ones are final.
+const RECHECKED_READS: usize = 20_000;
+/// How often a commit is sent again …
+const RESENDS: u32 = 100;
+/// … and if a final range may be the reason for its refusals.
+const DOUBTFUL_RESENDS: u32 = 3;
+/// Rows that are scanned for new children of rows locked FOR UPDATE, for lack of an index. Beyond
+/// that, the locks alone keep them out. No constraint depends on it.
+const SCANNED_CHILDREN: u64 = 100_000;
+
+type Condition = Box<dyn Fn(&mut Context) -> Result<bool> + Send + Sync>;
+
+pub(super) struct Recheck {
+    holds: Condition,
+    reads: Vec<Read>,
+    /// Those of this check and all earlier ones.
+    read_count: usize,
+}
+
+/// A transaction that was sent. Its bulk and commit have only the final reads.
+pub(super) struct KeptCommit {
+    bulk: Option<Bulk>,
+    commit: Commit,
+    references: Vec<References>,
+    rechecks: Vec<Recheck>,
+    frees_space: bool,
+    refusals: u32,
+    is_refused: bool,
+}
+
+impl KeptCommit {
+    fn staged_keys(&self) -> KeyStream {
+        let all = Span { start: Bytes::new(), end: Bytes::from_static(&[0xff; 5]) };
+        match &self.bulk {
+            Some(bulk) => bulk.keys.clone().within(&all),
+            None => Box::new(std::iter::empty()),
+        }
+    }
+
+    fn resends(&self) -> u32 {
+        let staged = self.bulk.iter().flat_map(|bulk| &bulk.ranges);
+        let is_range = |read: &Read| !read.span.is_key() && !read.span.is_empty();
+        if staged.chain(&self.commit.reads).any(is_range) { DOUBTFUL_RESENDS } else { RESENDS }
+    }
+}
+
+pub(super) fn reads_of(references: &[References], rechecks: &[Recheck]) -> Vec<Read> {
+    let references = references.iter().filter(|one| one.counts).map(|one| &one.read);
+    let all = references.chain(rechecks.iter().flat_map(|one| &one.reads));
+    compact_reads(all.filter(|read| !temporary::is_key(&read.span.start)).cloned())
+}
+
+impl Context {
+    pub(crate) fn may_recheck(&self) -> bool {
+        self.transaction.isolation == Isolation::ReadCommitted
+            && !self.transaction.catalog_is_changed
+            && self.locks.are_delegated()
+    }
+
+    /// Runs a check. If others change what it has read, the commit goes on as long as `holds` is
+    /// true. That sees the transaction's last writes, and must neither lock nor write.
+    pub(crate) fn with_recheck<T>(
+        &mut self,
+        check: impl FnOnce(&mut Self) -> Result<T>,
+        holds: impl Fn(&mut Self) -> Result<bool> + Send + Sync + 'static,
+    ) -> Result<T> {
+        let mark = self.transaction()?.read_mark();
+        let checked = check(self)?;
+        if !self.may_recheck() {
+            return Ok(checked);
+        }
+        let before = self.transaction.reliance.rechecks.last().map_or(0, |last| last.read_count);
+        let reads = (before < RECHECKED_READS).then(|| self.take_row_reads(mark)).flatten();
+        let reliance = &mut self.transaction.reliance;
+        match reads {
+            Some(reads) if reads.is_empty() => {}
+            Some(reads) => {
+                let read_count = before + reads.len();
+                reliance.rechecks.push(Recheck { holds: Box::new(holds), reads, read_count });
+            }
+            None => reliance.lacks_locks = true,
+        }
+        Ok(checked)
+    }
+
+    /// Takes the reads of tables and indexes out of the transaction. Those of definitions stay.
+    pub(super) fn take_row_reads(&mut self, mark: ReadMark) -> Option<Vec<Read>> {
+        let transaction = self.transaction.rows.as_mut()?;
+        let mut reads = transaction.take_reads_since(mark)?;
+        reads.retain(|read| !temporary::is_key(&read.span.start));
+        let is_fixed = |read: &mut Read| read.span.start[..] < FIXED_STORAGES.to_be_bytes()[..];
+        reads.extract_if(.., is_fixed).for_each(|read| transaction.rely_on(read.span, read.since));
+        Some(reads)
+    }
+
+    pub(crate) fn has_rechecks(&self) -> bool {
+        let reliance = &self.transaction.reliance;
+        !reliance.rechecks.is_empty() || reliance.references.iter().any(|one| one.counts)
+    }
+
+    /// From now on, [`Context::send_kept`] sends the transaction.
+    pub(crate) fn keep_commit(&mut self, bulk: Option<Bulk>, commit: Commit, frees_space: bool) {
+        let reliance = &mut self.transaction.reliance;
+        let mut references = std::mem::take(&mut reliance.references);
+        references.retain(|one| one.counts && !one.children.table.is_temporary());
+        let rechecks = std::mem::take(&mut reliance.rechecks);
+        let kept = KeptCommit {
+            bulk,
+            commit,
+            references,
+            rechecks,
+            frees_space,
+            refusals: 0,
+            is_refused: false,
+        };
+        reliance.kept = Some(Box::new(kept));
+    }
+
+    pub(crate) fn has_kept_commit(&self) -> bool {
+        self.transaction.reliance.kept.is_some()
+    }
+
+    pub(crate) fn kept_frees_space(&self) -> Option<bool> {
+        self.transaction.reliance.kept.as_ref().map(|kept| kept.frees_space)
+    }
+
+    /// The kept commit was refused for a conflict.
+    pub(crate) fn note_refusal(&mut self) {
+        self.transaction.is_staged = false;
+        if let Some(kept) = &mut self.transaction.reliance.kept {
+            (kept.refusals, kept.is_refused) = (kept.refusals + 1, true);
+        }
+    }
+
+    /// What the host has to do next for the kept commit. `None` if its refusal is final.
+    pub(crate) fn send_kept(&mut self) -> Result<Option<Need>> {
+        let Some(mut kept) = self.transaction.reliance.kept.take() else { return Ok(None) };
+        let holds = if kept.is_refused { self.recheck(&mut kept) } else { Ok(true) };
+        if holds.is_ok() {
+            kept.is_refused = false;
+            self.take_transaction();
+        }
+        let kept = self.transaction.reliance.kept.insert(kept);
+        if !holds? {
+            return Ok(None);
+        }
+        let add_reads = |reads: &mut Vec<Read>| {
+            reads.extend(reads_of(&kept.references, &kept.rechecks));
+            reads.sort_unstable();
+        };
+        if let Some(mut bulk) = kept.bulk.clone().filter(|_| !self.transaction.is_staged) {
+            add_reads(&mut bulk.ranges);
+            return Ok(Some(Need::Stage(Box::new(bulk))));
+        }
+        let mut commit = kept.commit.clone();
+        if kept.bulk.is_none() {
+            add_reads(&mut commit.reads);
+        }
+        Ok(Some(Need::Commit(Box::new(commit))))
+    }
+
+    /// Returns whether the commit can succeed with newer reads. It begins again after a pause.
+    fn recheck(&mut self, kept: &mut KeptCommit) -> Result<bool> {
+        if kept.refusals > kept.resends() {
+            return Ok(false);
+        }
+        let transaction = self.transaction()?;
+        transaction.roll_back_to(Default::default());
+        transaction.forget_reads_since(Default::default());
+        let Some(reads) = self.renew_descriptors(kept)? else { return Ok(false) };
+        if reads == kept.commit.reads && kept.rechecks.is_empty() && kept.references.is_empty() {
+            return Ok(false);
+        }
+        if !self.recheck_references(&mut kept.references)? || !self.write_again(kept)? {
+            return Ok(false);
+        }
+        for Recheck { holds, reads, .. } in &mut kept.rechecks {
+            let mark = self.transaction()?.read_mark();
+            let newer = holds(self)?.then(|| self.take_row_reads(mark));
+            let Some(newer) = newer.flatten() else { return Ok(false) };
+            *reads = newer;
+        }
+        kept.commit.reads = reads;
+        Ok(true)
+    }
+
+    /// The final reads, as of now where only privileges or comments have changed. `None` if another
+    /// of its single keys has.
+    fn renew_descriptors(&mut self, kept: &KeptCommit) -> Result<Option<Vec<Read>>> {
+        let (catalog, mut reads) = (self.catalog()?, kept.commit.reads.clone());
+        for Read { span, since } in reads.iter_mut().filter(|read| read.span.is_key()) {
+            self.burn(1)?;
+            if !self.locks.is_written_after(&span.start, *since) {
+                continue;
+            }
+            let is_meant =
+                |old: &&Arc<Relation>| descriptor_key(catalog.database, old.oid) == span.start;
+            let known: Vec<_> = self.transaction.reliance.tables.iter().filter(is_meant).collect();
+            let now = known.first().and_then(|old| catalog.relation(old.oid));
+            if !now.is_some_and(|now| lets_writers_pass(&known, now)) {
+                return Ok(None);
+            }
+            *since = self.seen();
+        }
+        Ok(Some(reads))
+    }
+
+    fn recheck_references(&mut self, references: &mut Vec<References>) -> Result<bool> {
+        let mut scanned = 0;
+        for References { children, read, view, .. } in references.iter_mut() {
+            if read.span.start == children.table.storage.to_be_bytes()[..] {
+                scanned += self.transaction()?.count(children.table.storage)?.rows;
+                view.take_if(|_| scanned > SCANNED_CHILDREN);
+            }
+            if let Some(view) = view
+                && !children.are_all_in(view, self)?
+            {
+                return Ok(false);
+            }
+            read.since = self.seen();
+        }
+        references.retain(|one| one.view.is_some());
+        // The transaction would not note a key again that it has read last.
+        self.transaction()?.forget_reads_since(Default::default());
+        Ok(true)
+    }
+
+    /// Lets the checks see the kept writes. Returns false if others have changed a staged key.
+    fn write_again(&mut self, kept: &KeptCommit) -> Result<bool> {
+        let rest = kept.commit.writes.iter().map(|write| {
+            let intent = write.value.clone().map_or(Intent::Delete, Intent::Put);
+            Ok(StagedKey { key: write.key.clone(), since: None, intent })
+        });
+        for staged in kept.staged_keys().chain(rest) {
+            let StagedKey { key, since, intent } = staged?;
+            self.burn(1)?;
+            if since.is_some_and(|since| self.locks.is_written_after(&key, since)) {
+                return Ok(false);
+            }
+            match intent {
+                _ if kept.rechecks.is_empty() => {}
+                Intent::Put(value) => self.transaction()?.put(key, value),
+                Intent::Delete => self.transaction()?.delete(key),
+                Intent::Rely => {}
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// Whether a table differs from its known forms, and only in privileges or comments. The holder of
+/// a table lock writes the descriptor unchanged, to refuse writers that have lost their locks.
+fn lets_writers_pass(known: &[&Arc<Relation>], now: &Relation) -> bool {
+    let whole = |table: &Relation| serde_json::to_vec(table).ok();
+    let bare = |table: &Relation| {
+        let mut table = table.clone();
+        (table.access, table.comment) = Default::default();
+        table.columns.iter_mut().for_each(|column| column.comment = None);
+        table.indexes.iter_mut().for_each(|index| index.comment = None);
+        table.triggers.iter_mut().for_each(|trigger| trigger.comment = None);
+        whole(&table)
+    };
+    known.iter().any(|old| whole(old) != whole(now))
+        && known.iter().all(|old| bare(old) == bare(now))
+}

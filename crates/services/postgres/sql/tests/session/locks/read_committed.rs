@@ -1,0 +1,159 @@
+//! At READ COMMITTED, only a lost lock or a schema change refuses a commit.
+
+use mutants::{ShrunkThresholds, Threshold};
+
+use super::{clusters, nodes};
+use crate::concurrency::{fails, run};
+use crate::migrations::{is_done, works};
+
+const JOBS: &str = "
+    create table jobs (id int primary key, name text unique, n int);
+    insert into jobs select g, g, 0 from generate_series(1, 5) g;
+    create table notes (id int primary key, job int references jobs on delete cascade, n int);
+    insert into notes values (1, 1), (2, 2), (3, 3);
+    create table tags (job varchar references jobs (name) deferrable);
+    create table rooms (during int4range, exclude using gist (during with &&));
+    insert into rooms values ('[3,4)');
+    create table log (n int)";
+const TOUCH: &str = "update jobs set n = n + 1 where id = 1";
+const DELETE: &str = "delete from jobs where id = 1";
+const SEARCH: &str = "select from jobs where id = 1 for update; select from notes where job = 1";
+const BOOK: &str = "insert into rooms values ('[5,6)')";
+
+fn both_commit(own: &str, others: &str) {
+    for [mut first, mut second] in clusters(JOBS) {
+        works(&mut first, &format!("begin; {own}; insert into log values (1)"));
+        works(&mut second, others);
+        assert_eq!(first.query("commit", ""), "COMMIT\n", "{own}; {others}");
+        run(&mut second, "select n from log", "n\n1");
+    }
+}
+
+#[test]
+fn rows_that_a_transaction_has_left_alone_may_change() {
+    both_commit("insert into jobs values (1) on conflict do nothing", TOUCH);
+    both_commit(
+        "insert into jobs values (9, 1) on conflict do nothing",
+        "insert into jobs values (9)",
+    );
+    both_commit(&format!("savepoint s; {TOUCH}; rollback to s"), TOUCH);
+    both_commit(
+        &format!("savepoint s; {DELETE}; rollback to s"),
+        "insert into notes values (9, 1)",
+    );
+    both_commit("select from notes for key share", "update notes set n = 1");
+}
+
+#[test]
+fn rows_that_a_constraint_has_passed_over_may_change() {
+    both_commit(DELETE, "delete from jobs where id = 2");
+    both_commit(&format!("set constraints all deferred; {DELETE}"), "insert into tags values (2)");
+    both_commit(SEARCH, "insert into notes values (9, 2); update notes set n = 1");
+    both_commit("insert into tags values (1)", TOUCH);
+    both_commit(BOOK, "delete from rooms");
+}
+
+#[test]
+fn privileges_and_comments_may_change() {
+    both_commit(TOUCH, "grant select on jobs to public");
+    both_commit(TOUCH, "comment on table jobs is 'a'; comment on column jobs.n is 'b'");
+}
+
+#[test]
+fn a_staged_commit_is_checked_again() {
+    let _shrunk = ShrunkThresholds::new(&[(Threshold::StagedKeys, 1)].into());
+    both_commit(DELETE, "delete from jobs where id = 2");
+    both_commit(TOUCH, "grant select on jobs to public");
+    is_refused_without_locks(DELETE, "insert into notes values (9, 1)");
+    is_refused_without_locks(DELETE, TOUCH);
+}
+
+fn is_refused_without_locks(own: &str, others: &str) {
+    let (host, [mut first, mut second]) = nodes(JOBS);
+    works(&mut first, &format!("begin; {own}"));
+    host.lose_locks();
+    works(&mut second, others);
+    assert!(first.query("commit", "").contains("40001"), "{own}; {others}");
+    assert!(first.session.is_repeatable());
+}
+
+#[test]
+fn constraints_and_updates_survive_lost_locks() {
+    for (own, others) in [
+        (DELETE, "insert into notes values (9, 1)"),
+        (DELETE, "insert into tags values (1)"),
+        (DELETE, "update notes set job = 2 where id = 1"),
+        (SEARCH, "update notes set job = 1 where id = 2"),
+        ("insert into tags values (1)", DELETE),
+        (BOOK, "delete from rooms; insert into rooms values ('[1,9)')"),
+        ("insert into jobs values (9, 9) on conflict do nothing", "insert into jobs values (8, 9)"),
+        ("insert into jobs values (1) on conflict (id) do update set n = 7", TOUCH),
+        (&format!("{TOUCH}; savepoint s; {TOUCH}; rollback to s"), TOUCH),
+        (TOUCH, "grant select on jobs to public; alter table jobs add check (n = 0)"),
+        (TOUCH, "begin; lock table jobs; insert into log values (1); commit"),
+    ] {
+        is_refused_without_locks(own, others);
+    }
+}
+
+#[test]
+fn a_commit_that_is_sent_again_relies_on_its_new_search() {
+    let (host, [mut first, mut second]) = nodes(JOBS);
+    works(&mut first, &format!("begin; {DELETE}"));
+    works(&mut second, "insert into notes values (8, 2)");
+    host.lose_locks();
+    first.rival = Some(Box::new(move || works(&mut second, "insert into notes values (9, 1)")));
+    first.rival_delay = 1;
+    fails(&first.query("commit", ""), "40001");
+    assert!(first.rival.is_none());
+}
+
+#[test]
+fn a_child_that_commits_between_view_and_lock_is_found() {
+    let claim = "delete from jobs where id = (select id from jobs limit 1 for update skip locked)";
+    for delete in [DELETE, claim] {
+        for [mut first, mut second] in clusters(JOBS) {
+            works(&mut first, "begin; delete from jobs where id = 5");
+            let child = move || works(&mut second, "insert into notes values (9, 1)");
+            first.after_view = Some(Box::new(child));
+            works(&mut first, &format!("{delete}; commit"));
+            run(&mut first, "select id from notes", "id\n2\n3");
+        }
+    }
+}
+
+#[test]
+fn a_copy_commits_after_its_trigger_has_waited() {
+    let schema = format!(
+        "{JOBS}; create function tally() returns trigger language plpgsql as $$ begin
+            insert into jobs values (1) on conflict (id) do update set n = jobs.n + 1;
+            return null; end $$;
+        create trigger tally after insert on log for each row execute function tally()"
+    );
+    for [mut first, mut second] in clusters(&schema) {
+        works(&mut first, &format!("begin; {TOUCH}"));
+        assert_eq!(second.query("copy log from stdin", "1\n1\n"), "waits\n");
+        works(&mut first, "commit");
+        is_done(&second.resume(), "copy");
+        run(&mut first, "select n from jobs where id = 1", "n\n3");
+    }
+}
+
+#[test]
+fn nothing_is_replayed_after_an_advisory_lock_has_ended_or_a_temporary_table_has_changed() {
+    for (before, is_repeatable) in [
+        ("select pg_advisory_lock(1)", true),
+        ("select pg_advisory_xact_lock(1)", false),
+        ("select pg_advisory_lock(1), pg_advisory_unlock(1)", false),
+        ("insert into own values (1); commit and chain", false),
+    ] {
+        let (_, [mut first, mut second]) = nodes(JOBS);
+        works(&mut first, "create temp table own (n int)");
+        first.session.begin_history();
+        works(&mut first, &format!("begin isolation level serializable; {before}"));
+        works(&mut first, "insert into log select n from jobs");
+        works(&mut second, TOUCH);
+        fails(&first.query("commit", ""), "40001");
+        assert_eq!(first.session.is_repeatable(), is_repeatable, "{before}");
+    }
+}

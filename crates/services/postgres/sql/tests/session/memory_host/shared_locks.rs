@@ -1,0 +1,127 @@
+//! The locks of one node in memory, and those of the leader.
+
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use sql::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
+use sql_rows::Timestamp;
+use sql_transactions::{
+    FreedLocks, GivenEnd, LockAsk, LockKeeper, LockMode, LockName, LockTable, Patience,
+    RecentReferences, Scope, Wakes, WantedLock, guard_key,
+};
+
+use super::Store;
+
+/// Locks that all nodes know, and how many calls there were about them.
+type Keeper = Arc<Mutex<(LockKeeper, u64)>>;
+
+#[derive(Default)]
+pub(super) struct SharedLocks {
+    pub(super) table: Mutex<LockTable>,
+    pub(super) store: Arc<Mutex<Store>>,
+    pub(super) keeper: Option<Keeper>,
+    /// As from feature level 6, for tables that other nodes use too: nothing is delegated.
+    pub(super) asks_for_writes: bool,
+    /// All locks are delegated to this node after all.
+    pub(super) is_delegate: bool,
+    pub(super) references: Mutex<RecentReferences>,
+    pub(super) catalogs: Arc<sql::SharedCatalogs>,
+}
+
+impl SharedLocks {
+    /// Asks for locks that all nodes know, as the host's leader does.
+    pub(super) fn ask(&self, session: u64, request: &LockRequest) -> LockAnswer {
+        let mut keeper = self.keeper.as_ref().expect("no other session asks").lock().unwrap();
+        keeper.1 += 1;
+        let ask = LockAsk {
+            member: Default::default(),
+            session,
+            turn: keeper.1,
+            delegates: self.asks_for_writes,
+            patience: request.patience,
+            enough: 0,
+            seen: request.seen,
+            waits: Vec::new(),
+            locks: request.locks.clone(),
+        };
+        let locked = keeper.0.ask(&ask, (0, request.enough), &mut Wakes::new());
+        let locked = locked.expect("calls come in their order");
+        let store = self.store.lock().unwrap();
+        let taken = |place: &usize| {
+            let lock = &request.locks[*place];
+            let row =
+                if let LockName::KeysOf(row) = LockName::of(&lock.key) { row } else { &lock.key };
+            let last = store.rows.get(row).and_then(|versions| versions.last());
+            (lock.clone(), last.map_or(Timestamp(0), |(written, _)| *written))
+        };
+        let held = match locked.end {
+            GivenEnd::Deadlock(_) => return LockAnswer::Deadlock,
+            GivenEnd::Held(place) => Some(request.locks[place as usize].key.clone()),
+            GivenEnd::Whole => None,
+        };
+        let guard = Some(Guard { key: guard_key(Default::default()), value: None });
+        let taken = locked.taken.iter().map(taken).collect();
+        let has_waited = held.is_some() && request.patience == Patience::Waits;
+        LockAnswer::Given(GivenLocks { taken, examined: locked.examined, held, has_waited, guard })
+    }
+}
+
+impl Locks for SharedLocks {
+    fn lock(&self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
+        let exclusive = strength == Strength::Exclusive;
+        match self.table.lock().unwrap().lock(owner.0, key, exclusive, waits) {
+            sql_transactions::Attempt::Taken => Attempt::Taken,
+            sql_transactions::Attempt::Held => Attempt::Held,
+            sql_transactions::Attempt::Deadlock => Attempt::Deadlock,
+        }
+    }
+
+    fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool {
+        let store = self.store.lock().unwrap();
+        let last = store.rows.get(key).and_then(|versions| versions.last());
+        last.is_some_and(|(written, _)| *written > seen)
+    }
+
+    fn note_reference(&self, lock: &Bytes, at: Timestamp) {
+        self.references.lock().unwrap().note(lock, at);
+    }
+
+    fn is_referred_after(&self, lock: &Bytes, seen: Timestamp) -> bool {
+        self.references.lock().unwrap().has_after(lock, seen)
+    }
+
+    fn unlock(&self, owner: Owner, keys: &[Bytes]) {
+        self.table.lock().unwrap().unlock(owner.0, keys);
+        if let Some(keeper) = &self.keeper {
+            let mut keeper = keeper.lock().unwrap();
+            keeper.1 += 1;
+            let freed = FreedLocks { session: owner.0, turn: keeper.1, keys: keys.to_vec() };
+            keeper.0.free(&freed, &mut Wakes::new());
+        }
+    }
+
+    fn are_shared(&self) -> bool {
+        self.keeper.is_some()
+    }
+
+    fn are_delegated(&self) -> bool {
+        self.asks_for_writes
+    }
+
+    fn needs_leader(&self, owner: Owner, key: &Bytes, mode: LockMode) -> bool {
+        let has = |name| self.table.lock().unwrap().has(owner.0, &name, mode.is_exclusive());
+        let mut names = WantedLock { key: key.clone(), mode }.names();
+        self.asks_for_writes && !self.is_delegate && Scope::of(key).is_some() && !names.all(has)
+    }
+
+    fn lock_if_delegated(
+        &self,
+        owner: Owner,
+        key: &Bytes,
+        strength: Strength,
+        waits: bool,
+    ) -> Option<Attempt> {
+        (!self.needs_leader(owner, key, strength.into()))
+            .then(|| self.lock(owner, key, strength, waits))
+    }
+}
