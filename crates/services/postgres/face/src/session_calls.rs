@@ -8,7 +8,7 @@ use crate::front_end::Shared;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::NodeId;
 use sql::{Activity, ClusterActivity};
-use sql_transactions::{LockName, SessionLock};
+use sql_transactions::{LockName, SessionLock, locks_overlap};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use store::DecodeError;
@@ -100,8 +100,20 @@ fn run(shared: &Shared, call: &SessionCall) -> ClusterActivity {
             answer.locks = shared.locks.show(&shared.tables, |key| is_listed(key));
         }
         SessionCall::Holders(keys) => {
-            answer.locks = shared.locks.show(&shared.tables, |key| keys.contains(key));
-            answer.locks.retain(|lock| lock.is_granted);
+            let is_meant = |held: &Bytes| keys.iter().any(|key| locks_overlap(key, held));
+            let mut holders = BTreeSet::new();
+            // A holder is shown under the name that is waited for.
+            for lock in shared.locks.show(&shared.tables, is_meant) {
+                let wanted = keys
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, key)| lock.is_granted && locks_overlap(key, &lock.key));
+                for (place, key) in wanted {
+                    if holders.insert((place, lock.session, lock.is_exclusive)) {
+                        answer.locks.push(SessionLock { key: key.clone(), ..lock });
+                    }
+                }
+            }
         }
         SessionCall::EndAll => shared.sessions.end_all(),
         SessionCall::Cancel { process_id, secret } => {

@@ -215,6 +215,7 @@ impl Context {
         self.shared_locks.begin_statement();
         self.session_locks.begin_statement();
         self.transaction.table_locks.begin_statement();
+        self.begin_row_sets();
         // A transaction that begins with locks takes its view afterwards.
         let has_only_locked = self.holds_tables() && self.may_renew_view();
         if self.transaction.isolation == Isolation::ReadCommitted

@@ -163,7 +163,8 @@ impl State {
     fn unlock(&mut self, session: u64, keys: &[Bytes]) {
         let wanted = self.table.wanted_by(session).cloned();
         self.table.unlock(session, keys);
-        keys.iter().chain(&wanted).for_each(|key| self.wake_first(key));
+        let freed = self.table.freed_from_sets();
+        keys.iter().chain(&wanted).chain(&freed).for_each(|key| self.wake_first(key));
     }
 
     /// Wakes the first in line, and with it those behind who can share the lock with it.

@@ -161,7 +161,7 @@ impl MemberLocks {
         let (state, mut sessions) = (&mut *lock(&self.state), BTreeMap::<u64, Vec<_>>::new());
         for SessionLock { session, key, is_exclusive, .. } in held {
             let is_row = matches!(LockName::of(&key), LockName::Row(_));
-            if state.bytes > LOCK_BYTES_MAX / 2 || (is_row && planted(Bug::RowLocksNotHandedOver)) {
+            if !has_room(state.bytes, &key) || (is_row && planted(Bug::RowLocksNotHandedOver)) {
                 continue;
             }
             // The call may be that of a deposed leader.
@@ -293,8 +293,7 @@ impl Tables {
         };
         let bytes = lock(&self.locks.state).bytes;
         let is_for_rows = !wish.locks.iter().any(|lock| is_advisory(&lock.key));
-        // Rows leave half of the space to advisory locks: the check at commit has to do for them.
-        if is_for_rows && bytes > LOCK_BYTES_MAX / 2 {
+        if is_for_rows && !wish.locks.iter().all(|lock| has_room(bytes, &lock.key)) {
             return LockEnding::Unknown;
         }
         if bytes > LOCK_BYTES_MAX {
@@ -496,6 +495,17 @@ impl Tables {
             SessionReport { session: *session, locks }
         };
         LockAnswer::Report(state.sessions.iter().map(report).collect())
+    }
+}
+
+/// Listed sets leave space to single rows, and those to advisory locks: the check at commit cannot
+/// replace these.
+fn has_room(used_bytes: usize, key: &[u8]) -> bool {
+    match LockName::of(key) {
+        LockName::Rows(set) if !set.hashes.is_empty() => {
+            used_bytes + key.len() <= LOCK_BYTES_MAX / 2
+        }
+        _ => used_bytes <= LOCK_BYTES_MAX / 4 * 3,
     }
 }
 

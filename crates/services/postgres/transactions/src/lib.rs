@@ -17,6 +17,7 @@ mod recent_references;
 mod relief;
 mod reserved_rows;
 mod routes;
+mod row_set;
 mod row_view;
 mod shard_mover;
 mod size_balance;
@@ -40,6 +41,7 @@ pub use recent_references::RecentReferences;
 pub use relief::{Changed, Relief, Weights, from, middle, relief, united, weigh};
 pub use reserved_rows::{ReservationRequests, ReservedRows};
 pub use routes::{Route, Routes};
+pub use row_set::{ROW_SETS_LEVEL, RowParts, RowSet, locks_overlap, row_hash};
 pub use row_view::{Direction, Row, RowView, Unready};
 pub use shard_mover::{Errand, ShardMover};
 pub use size_balance::{

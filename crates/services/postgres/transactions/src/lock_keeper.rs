@@ -137,7 +137,8 @@ impl LockKeeper {
         // Who asks again keeps its place.
         if wanted != waited_for {
             self.leave_line(ask.session);
-            waited_for.iter().for_each(|key| self.wake(key, wakes));
+            let freed = self.table.freed_from_sets();
+            waited_for.iter().chain(&freed).for_each(|key| self.wake(key, wakes));
             if let Some(key) = wanted {
                 self.lines.entry(key.clone()).or_default().push_back(ask.session);
                 self.session(ask.session, ask.member).waits_for = Some(key);
@@ -232,7 +233,8 @@ impl LockKeeper {
         if !wanted.is_empty() || !keys.is_empty() {
             self.table.unlock(freed.session, &keys);
         }
-        wanted.iter().chain(&keys).for_each(|key| self.wake(key, wakes));
+        let freed = self.table.freed_from_sets();
+        wanted.iter().chain(&keys).chain(&freed).for_each(|key| self.wake(key, wakes));
     }
 
     /// Those who can have the lock now: the first in line, and others who can share it.
@@ -306,7 +308,8 @@ impl LockKeeper {
         let Some(known) = self.sessions.remove(&session) else { return };
         let keys: Vec<Bytes> = known.keys.into_keys().collect();
         self.table.unlock(session, &keys);
-        wanted.iter().chain(&keys).for_each(|key| self.wake(key, wakes));
+        let freed = self.table.freed_from_sets();
+        wanted.iter().chain(&keys).chain(&freed).for_each(|key| self.wake(key, wakes));
     }
 }
 

@@ -5,6 +5,7 @@
 //! | a row, or a value of a unique index  | its key                   | its storage    |
 //! | the keys of a row, which others cite | 3, the row's key, `y`     | its storage    |
 //! | the gap behind an entry of an index  | 3, the entry's key, `g`   | its storage    |
+//! | many rows or their keys (`row_set`)  | 3, the set, `s`           | its storage    |
 //! | a table, for a migration             | 3, the table's number     |                |
 //! | the right to write to a table        | 3, the table's number, `w`| the table      |
 //! | the right to refer to its rows       | 3, the table's number, `r`| the table      |
@@ -14,6 +15,8 @@
 //! a scope are delegated (`delegations`).
 
 use bytes::Bytes;
+
+use crate::row_set::RowSet;
 
 const ADVISORY: [u8; 4] = [0; 4];
 const DERIVED: [u8; 4] = 3_u32.to_be_bytes();
@@ -26,6 +29,7 @@ pub enum LockName<'a> {
     Row(&'a [u8]),
     KeysOf(&'a [u8]),
     GapBehind(&'a [u8]),
+    Rows(RowSet<'a>),
     /// Below feature level 6, the leader tells the four modes of `select … for` apart with it.
     SecondOf(&'a [u8]),
     Table(u32),
@@ -73,6 +77,9 @@ impl<'a> LockName<'a> {
             Some([row @ .., b'y']) => LockName::KeysOf(row),
             Some([entry @ .., b'g']) => LockName::GapBehind(entry),
             Some([row @ .., b'k']) => LockName::SecondOf(row),
+            Some([set @ .., b's']) => {
+                RowSet::decode(set).map_or(LockName::Row(key), LockName::Rows)
+            }
             _ => LockName::Row(key),
         }
     }
@@ -86,6 +93,7 @@ impl<'a> LockName<'a> {
             LockName::Row(row) => Bytes::copy_from_slice(row),
             LockName::KeysOf(row) => derived(row, b"y"),
             LockName::GapBehind(entry) => derived(entry, b"g"),
+            LockName::Rows(set) => derived(&set.encode(), b"s"),
             LockName::SecondOf(row) => derived(row, b"k"),
             LockName::Table(table) => derived(&table.to_be_bytes(), b""),
             LockName::Writers(table) => derived(&table.to_be_bytes(), b"w"),
@@ -99,7 +107,10 @@ impl Scope {
     #[must_use]
     pub fn of(key: &[u8]) -> Option<Scope> {
         match LockName::of(key) {
-            LockName::Row(row) | LockName::KeysOf(row) | LockName::GapBehind(row) => {
+            LockName::Row(row)
+            | LockName::KeysOf(row)
+            | LockName::GapBehind(row)
+            | LockName::Rows(RowSet { first: row, .. }) => {
                 row.first_chunk().map(|storage| Scope::Rows(u32::from_be_bytes(*storage)))
             }
             LockName::Writers(table) | LockName::Referrers(table) => Some(Scope::Table(table)),

@@ -3,10 +3,16 @@
 //!
 //! Locks are hints in memory. Losing them costs a retry and never correctness, because the commit
 //! checks what a transaction has read.
+//!
+//! A set of rows (`row_set`) conflicts with locks of other names, and is taken as a whole. While it
+//! waits, later requests for its rows wait behind it, unless it waits for their owners.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::Included;
 
 use bytes::Bytes;
+
+use crate::{LockName, locks_overlap};
 
 /// What became of an attempt to lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +38,37 @@ pub struct SessionLock {
 struct Wanted {
     key: Bytes,
     exclusive: bool,
+    /// Lower for those that have waited longer.
+    ticket: u64,
+    /// As of its last request.
+    obstacles: Obstacles,
+}
+
+/// What stands in the way of a lock under other names.
+#[derive(Debug, Default)]
+struct Obstacles {
+    /// One lock of each holder.
+    held: BTreeMap<u64, Bytes>,
+    /// Owners that wait for a set and come first, with their tickets.
+    ahead: Vec<(u64, u64)>,
+}
+
+impl Obstacles {
+    fn is_empty(&self) -> bool {
+        self.held.is_empty() && self.ahead.is_empty()
+    }
+}
+
+/// Which waits a search follows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Waits {
+    ForHolders,
+    /// Also those behind a waiting set, which end if they close a circle.
+    All,
+}
+
+fn is_set(key: &[u8]) -> bool {
+    matches!(LockName::of(key), LockName::Rows(_))
 }
 
 #[derive(Debug, Default)]
@@ -44,7 +81,12 @@ struct Lock {
 #[derive(Debug, Default)]
 pub struct LockTable {
     locks: BTreeMap<Bytes, Lock>,
+    /// The sets among them, by owner.
+    sets: BTreeMap<u64, BTreeSet<Bytes>>,
     waiting: BTreeMap<u64, Wanted>,
+    /// Owners that wait for a set.
+    wanting_sets: BTreeSet<u64>,
+    tickets: u64,
     /// Who gets an exclusive lock next. Others who would share the lock come later, so that they
     /// cannot hold it in turns for ever.
     next: BTreeMap<Bytes, u64>,
@@ -56,13 +98,11 @@ impl LockTable {
     /// Who waits for whom here.
     #[must_use]
     pub fn waits(&self) -> Vec<(u64, u64)> {
-        let holders = |(waiting, wanted): (&u64, &Wanted)| {
-            let (waiting, lock) = (*waiting, self.locks.get(&wanted.key));
-            let owners = lock.into_iter().flat_map(|lock| lock.owners.iter().copied());
-            let others = owners.filter(move |holder| *holder != waiting);
-            others.map(move |holder| (waiting, holder)).collect::<Vec<_>>()
+        let waits = |owner: &u64| {
+            let owner = *owner;
+            self.awaited(owner, Waits::All).map(move |other| (owner, other))
         };
-        self.waiting.iter().flat_map(holders).collect()
+        self.waiting.keys().flat_map(waits).collect()
     }
 
     /// Has deadlocks found that lead through other tables.
@@ -75,19 +115,26 @@ impl LockTable {
 
     /// `waits` says that the owner will ask again if the lock is held.
     pub fn lock(&mut self, owner: u64, key: &Bytes, exclusive: bool, waits: bool) -> Attempt {
+        let (ticket, obstacles) = (self.ticket(owner, key), self.obstacles(owner, key, exclusive));
         let was_next = self.stop_waiting(owner).is_some_and(|wanted| wanted == *key);
-        if self.can_take(owner, key, exclusive) {
+        let is_clear = obstacles.is_empty();
+        if is_clear && self.is_open(owner, key, exclusive) {
             self.insert(owner, key, exclusive);
             return Attempt::Taken;
         }
         if !waits {
             return Attempt::Held;
         }
-        if self.waits_for(key, owner) {
+        let is_named = is_clear || !self.is_compatible(owner, key, exclusive);
+        let holders = self.other_holders(key, owner).filter(|_| is_named);
+        if self.wait_for(holders.chain(obstacles.held.keys().copied()), owner, Waits::ForHolders) {
             return Attempt::Deadlock;
         }
-        self.waiting.insert(owner, Wanted { key: key.clone(), exclusive });
-        if exclusive {
+        self.tickets += 1;
+        self.waiting.insert(owner, Wanted { key: key.clone(), exclusive, ticket, obstacles });
+        if is_set(key) {
+            self.wanting_sets.insert(owner);
+        } else if exclusive && is_clear {
             match was_next {
                 true => _ = self.next.insert(key.clone(), owner),
                 false => _ = self.next.entry(key.clone()).or_insert(owner),
@@ -98,9 +145,72 @@ impl LockTable {
 
     /// Whether the owner would get the lock now.
     pub(crate) fn can_take(&self, owner: u64, key: &Bytes, exclusive: bool) -> bool {
+        self.is_open(owner, key, exclusive) && self.obstacles(owner, key, exclusive).is_empty()
+    }
+
+    /// The same, apart from locks with other names.
+    fn is_open(&self, owner: u64, key: &Bytes, exclusive: bool) -> bool {
         // The next owner in line may itself wait for this one, and then waits a little longer.
         self.is_compatible(owner, key, exclusive)
-            && (!self.comes_later(owner, key) || self.waits_for(key, owner))
+            && (!self.comes_later(owner, key)
+                || self.wait_for(self.other_holders(key, owner), owner, Waits::All))
+    }
+
+    fn ticket(&self, owner: u64, key: &Bytes) -> u64 {
+        let known = self.waiting.get(&owner).filter(|wanted| wanted.key == key);
+        known.map_or(self.tickets, |wanted| wanted.ticket)
+    }
+
+    fn obstacles(&self, owner: u64, key: &Bytes, exclusive: bool) -> Obstacles {
+        let mut found = Obstacles::default();
+        let has_sets = !self.sets.is_empty() || !self.wanting_sets.is_empty() || is_set(key);
+        if !has_sets || self.has(owner, key, exclusive) {
+            return found;
+        }
+        if let LockName::Rows(set) = LockName::of(key) {
+            let prefix = set.name_prefix();
+            let rows = self.locks.range::<[u8], _>((Included(set.first), Included(set.last)));
+            let derived = self
+                .locks
+                .range(prefix.clone()..)
+                .take_while(|(name, _)| name.starts_with(&prefix));
+            for (name, lock) in rows.chain(derived).filter(|(_, lock)| exclusive || lock.exclusive)
+            {
+                for holder in lock.owners.iter().filter(|holder| **holder != owner) {
+                    if !found.held.contains_key(holder) && set.overlaps(LockName::of(name)) {
+                        found.held.insert(*holder, name.clone());
+                    }
+                }
+            }
+        } else {
+            for (holder, sets) in self.sets.iter().filter(|(holder, _)| **holder != owner) {
+                let conflicts = |set: &&Bytes| {
+                    locks_overlap(set, key) && (exclusive || self.has(*holder, set, true))
+                };
+                found.held.extend(sets.iter().find(conflicts).map(|set| (*holder, set.clone())));
+            }
+        }
+        let ticket = self.ticket(owner, key);
+        for &other in self.wanting_sets.iter().filter(|other| **other != owner) {
+            let wanted = &self.waiting[&other];
+            if wanted.ticket < ticket
+                && (exclusive || wanted.exclusive)
+                && locks_overlap(&wanted.key, key)
+                && !self.wait_for([other], owner, Waits::All)
+            {
+                found.ahead.push((other, wanted.ticket));
+            }
+        }
+        found
+    }
+
+    /// Wanted locks that a set has delayed, or that are sets, and that may be free now. A release
+    /// does not name them.
+    #[must_use]
+    pub fn freed_from_sets(&self) -> Vec<Bytes> {
+        let delayed = self.waiting.iter().filter(|(_, wanted)| !wanted.obstacles.is_empty());
+        let freed = delayed.filter(|(owner, wanted)| !self.is_closed_to(**owner, &wanted.key));
+        freed.map(|(_, wanted)| wanted.key.clone()).collect()
     }
 
     /// Adds the owner to the holders of a lock, without a check for conflicts.
@@ -108,6 +218,9 @@ impl LockTable {
         let lock = self.locks.entry(key.clone()).or_default();
         lock.owners.insert(owner);
         lock.exclusive |= exclusive;
+        if is_set(key) {
+            self.sets.entry(owner).or_default().insert(key.clone());
+        }
     }
 
     /// Whether the owner has the lock, at least as strongly.
@@ -120,6 +233,7 @@ impl LockTable {
     /// Returns the lock that the owner would have got next.
     fn stop_waiting(&mut self, owner: u64) -> Option<Bytes> {
         let wanted = self.waiting.remove(&owner)?;
+        self.wanting_sets.remove(&owner);
         (self.next.get(&wanted.key) == Some(&owner)).then(|| {
             self.next.remove(&wanted.key);
             wanted.key
@@ -150,29 +264,50 @@ impl LockTable {
 
     /// Whether an owner who waits for this lock has to go on waiting.
     pub fn is_closed_to(&self, owner: u64, key: &Bytes) -> bool {
-        !self.is_compatible(owner, key, self.wants_exclusive(owner)) || self.comes_later(owner, key)
+        !self.is_compatible(owner, key, self.wants_exclusive(owner))
+            || self.comes_later(owner, key)
+            || self.obstructing(owner, Waits::All).next().is_some()
     }
 
-    /// Whether a holder of `key` waits, over any number of others, for `owner`.
-    fn waits_for(&self, key: &Bytes, owner: u64) -> bool {
-        let holders = |key: &Bytes| {
-            let lock = self.locks.get(key);
-            lock.map(|lock| lock.owners.iter().copied().collect()).unwrap_or_default()
-        };
-        let mut seen = BTreeSet::from([owner]);
-        let mut others: Vec<u64> = holders(key);
-        others.retain(|&other| other != owner);
+    fn other_holders(&self, key: &Bytes, owner: u64) -> impl Iterator<Item = u64> {
+        let owners = self.locks.get(key).into_iter().flat_map(|lock| lock.owners.iter().copied());
+        owners.filter(move |holder| *holder != owner)
+    }
+
+    /// The owners of a waiter's obstacles that are still there.
+    fn obstructing(&self, owner: u64, waits: Waits) -> impl Iterator<Item = u64> {
+        self.waiting.get(&owner).into_iter().flat_map(move |wanted| {
+            let Obstacles { held, ahead } = &wanted.obstacles;
+            let held =
+                held.iter().filter(move |(other, key)| self.has(**other, key, !wanted.exclusive));
+            let ahead = ahead.iter().filter(move |(other, ticket)| {
+                waits == Waits::All
+                    && self.waiting.get(other).is_some_and(|one| one.ticket == *ticket)
+            });
+            held.map(|(other, _)| *other).chain(ahead.map(|(other, _)| *other))
+        })
+    }
+
+    /// Whom an owner waits for in this table.
+    fn awaited(&self, owner: u64, waits: Waits) -> impl Iterator<Item = u64> {
+        let named = self.waiting.get(&owner).filter(|wanted| {
+            wanted.obstacles.is_empty() || !self.is_compatible(owner, &wanted.key, wanted.exclusive)
+        });
+        let holders = named.into_iter().flat_map(move |one| self.other_holders(&one.key, owner));
+        holders.chain(self.obstructing(owner, waits))
+    }
+
+    /// Whether one of these waits, over any number of others, for `owner`.
+    fn wait_for(&self, others: impl IntoIterator<Item = u64>, owner: u64, waits: Waits) -> bool {
+        let (mut others, mut seen) = (Vec::from_iter(others), BTreeSet::new());
         while let Some(other) = others.pop() {
-            if !seen.insert(other) {
-                continue;
-            }
-            let wanted = self.waiting.get(&other).map(|wanted| &wanted.key);
-            let mut next: Vec<u64> = wanted.map(&holders).unwrap_or_default();
-            next.extend(self.waits_elsewhere.get(&other).into_iter().flatten());
-            if next.contains(&owner) {
+            if other == owner {
                 return true;
             }
-            others.extend(next);
+            if seen.insert(other) {
+                others.extend(self.awaited(other, waits));
+                others.extend(self.waits_elsewhere.get(&other).into_iter().flatten());
+            }
         }
         false
     }
@@ -185,6 +320,9 @@ impl LockTable {
             lock.owners.remove(&owner);
             if lock.owners.is_empty() {
                 self.locks.remove(key);
+            }
+            if self.sets.get_mut(&owner).is_some_and(|sets| sets.remove(key) && sets.is_empty()) {
+                self.sets.remove(&owner);
             }
         }
     }
@@ -207,7 +345,7 @@ impl LockTable {
     /// Who waits for which lock.
     #[must_use]
     pub fn waiters(&self) -> Vec<SessionLock> {
-        let waiter = |(&session, Wanted { key, exclusive }): (&u64, &Wanted)| SessionLock {
+        let waiter = |(&session, Wanted { key, exclusive, .. }): (&u64, &Wanted)| SessionLock {
             session,
             key: key.clone(),
             is_exclusive: *exclusive,

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use sql_rows::Timestamp;
 
+use crate::LockName;
+
 /// Bytes of the names in each of the two generations.
 const GENERATION_BYTES: usize = 64 << 10;
 
@@ -23,6 +25,9 @@ pub struct RecentReferences {
 impl RecentReferences {
     /// A transaction that shares this lock has committed.
     pub fn note(&mut self, lock: &Bytes, at: Timestamp) {
+        if matches!(LockName::of(lock), LockName::Rows(_)) {
+            return self.forgotten = self.forgotten.max(at);
+        }
         if self.newer_bytes >= GENERATION_BYTES {
             let oldest = std::mem::replace(&mut self.older, std::mem::take(&mut self.newer));
             self.forgotten = oldest.into_values().fold(self.forgotten, Timestamp::max);
@@ -46,7 +51,6 @@ impl RecentReferences {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::LockName;
 
     #[test]
     fn a_forgotten_reference_counts_for_all_rows() {

@@ -42,6 +42,19 @@ impl AssumedLocks {
         }
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.wanted.len()
+    }
+
+    pub(super) fn has(&self, key: &Bytes) -> bool {
+        self.places.contains_key(key)
+    }
+
+    /// Whether each run needs other locks than the last one has asked for.
+    pub(super) fn asks_in_vain(&self) -> bool {
+        self.unused_requests >= UNUSED_REQUESTS
+    }
+
     fn take(&mut self) -> Vec<WantedLock> {
         self.places.clear();
         std::mem::take(&mut self.wanted)
@@ -51,6 +64,7 @@ impl AssumedLocks {
 impl Context {
     /// Runs work that the caller undoes if it pauses. [`Context::end_assumed_rows`] must follow.
     pub(crate) fn assuming<T>(&mut self, inside: impl FnOnce(&mut Self) -> T) -> T {
+        self.allow_few_locks();
         let before = self.allow_assuming(true);
         let result = inside(self);
         self.allow_assuming(before);
@@ -73,10 +87,10 @@ impl Context {
             return Ok(self.has_assumed_rows());
         }
         self.raise_lock_failure()?;
+        let held = if self.has_row_sets() { 0 } else { self.transaction.held.len() };
         let assumed = &mut self.statement.assumed;
         assumed.add(key, mode);
-        if !assumed.are_allowed || assumed.wanted.len() + self.transaction.held.len() >= LOCKED_ROWS
-        {
+        if !assumed.are_allowed || assumed.wanted.len() + held >= LOCKED_ROWS {
             self.claim_assumed_rows()?;
         }
         Ok(true)
@@ -102,7 +116,8 @@ impl Context {
         let (before, view) = std::mem::replace(&mut self.statement.assumed.asked, (keys, seen));
         let is_vain = view == seen && before.iter().any(|key| self.is_unused_claim(key));
         self.statement.assumed.unused_requests += u32::from(is_vain);
-        if self.statement.assumed.unused_requests >= UNUSED_REQUESTS {
+        // Mostly only its new keys vary, and it has gone without those since half as many.
+        if self.statement.assumed.unused_requests >= 2 * UNUSED_REQUESTS {
             self.go_on_without_leader();
         }
         self.statement.postponed_claims.restarts += 1;
@@ -117,12 +132,25 @@ impl Context {
 
     /// Must follow each run that may have assumed locks.
     pub(crate) fn end_assumed_rows<T>(&mut self, result: &Result<T>) -> Result<()> {
+        let ended = self.end_run(result);
+        self.transaction.row_sets.forget_gathered();
+        let fail = ended.as_ref().err().or(result.as_ref().err());
+        if let Some(Fail::Pause(Pause::Host(Need::View | Need::ClusterLocks(_)))) = fail {
+            self.count_set_restart();
+        }
+        ended
+    }
+
+    fn end_run<T>(&mut self, result: &Result<T>) -> Result<()> {
         match result {
             // A new run would not meet these errors again. Others may come from a lock that it
             // lacks.
             Err(Fail::Error(error)) if is_interruption(error) => self.forget_assumed_rows(),
             // Other locks come after these.
             Ok(_) | Err(Fail::Error(_) | Fail::Pause(Pause::Host(Need::ClusterLocks(_)))) => {
+                if !matches!(result, Err(Fail::Pause(_))) && !is_lock_failure(result) {
+                    self.lock_gathered()?;
+                }
                 let is_stale = self.renew_if_stale();
                 self.claim_assumed_rows()?;
                 if is_stale && !matches!(result, Err(Fail::Pause(_))) {
@@ -137,7 +165,13 @@ impl Context {
 
     pub(super) fn forget_assumed_rows(&mut self) {
         self.statement.assumed.take();
+        self.transaction.row_sets.forget_gathered();
     }
+}
+
+fn is_lock_failure<T>(result: &Result<T>) -> bool {
+    let codes = [state::DEADLOCK_DETECTED, state::LOCK_NOT_AVAILABLE];
+    matches!(result, Err(Fail::Error(error)) if codes.contains(&error.code))
 }
 
 /// Whether a timeout or a request of a client has stopped the statement.

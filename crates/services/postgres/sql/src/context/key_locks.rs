@@ -11,6 +11,7 @@ use super::{Claim, Context, Isolation};
 use crate::catalog::Relation;
 use crate::locks::Strength;
 use crate::outcome::Result;
+use crate::plan::RowLock;
 use crate::step::Need;
 use crate::temporary;
 use crate::write::witness_key;
@@ -37,7 +38,11 @@ impl Context {
         strength: Strength,
         waits: bool,
     ) -> Result<bool> {
-        if temporary::is_key(row) || !self.locks_single_rows() {
+        let mode = if strength == Strength::Shared { RowLock::KeyShare } else { RowLock::Update };
+        if temporary::is_key(row)
+            || self.lock_in_set(row, mode, waits)?
+            || !self.locks_single_rows()
+        {
             return Ok(true);
         }
         let key = LockName::KeysOf(row).key();
@@ -110,7 +115,7 @@ impl Context {
     /// Must come before a committed transaction frees its locks.
     pub(crate) fn note_committed_references(&self, at: Timestamp) {
         for lock in self.transaction.held.keys() {
-            if matches!(LockName::of(lock), LockName::KeysOf(_))
+            if matches!(LockName::of(lock), LockName::KeysOf(_) | LockName::Rows(_))
                 && !self.holds(lock, Strength::Exclusive)
             {
                 self.locks.note_reference(lock, at);

@@ -43,8 +43,12 @@ impl Context {
                 return Err(refusal.clone().into());
             }
             let may_assume = self.postpones() && self.statement.assumed.are_allowed;
-            if patience == Patience::Waits && (may_assume || self.has_assumed_rows()) {
-                // Each row is assumed when it is locked.
+            let may_gather = !self.has_room_for(keys.len())
+                && self.statement.assumed.are_allowed
+                && self.has_row_sets();
+            if patience == Patience::Waits && (may_gather || may_assume || self.has_assumed_rows())
+            {
+                // Each row is assumed or gathered when it is locked.
                 return Ok(());
             }
         } else if patience == Patience::Waits && self.postpones() {

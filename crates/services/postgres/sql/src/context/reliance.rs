@@ -5,7 +5,7 @@
 //!   out: what a row holds for a label never changes. Functions are relied on when they run.
 //! - FOR UPDATE relies on getting no new rows that refer to its row, from the lock on. That matters
 //!   only to a transaction that goes on to search the referring table.
-//! - At READ COMMITTED, a commit that is refused over rows without a lock is sent again (`recheck`).
+//! - At READ COMMITTED, a commit that is refused over unlocked rows is sent again (`recheck`).
 
 mod recheck;
 

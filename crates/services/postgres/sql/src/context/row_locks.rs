@@ -3,10 +3,14 @@
 //! A session holds each of its locks in the table of its node. It has the leader's consent first,
 //! unless the lock is delegated to the node (`assumed_locks`, `shared_locks`).
 
+mod row_sets;
+
 use bytes::Bytes;
 use sql_transactions::{LockMode, Patience, WantedLock};
 use sql_types::error::{Error, state};
 
+pub(super) use self::row_sets::RowSets;
+use self::row_sets::SINGLE_LOCKS_MAX;
 use super::{Claim, Context, Isolation};
 use crate::limits::LOCKED_ROWS;
 use crate::locks::{Attempt, Strength};
@@ -30,9 +34,9 @@ impl Context {
         }
     }
 
-    /// Locks all rows that a statement writes, unless there are very many.
+    /// Locks all rows that a statement writes. Below feature level 7, very many get no locks.
     pub(crate) fn lock_all(&mut self, keys: &[Bytes], mode: LockMode) -> Result<()> {
-        if self.transaction.held.len() + keys.len() > LOCKED_ROWS {
+        if self.transaction.held.len() + keys.len() > LOCKED_ROWS && !self.has_row_sets() {
             return Ok(());
         }
         for key in keys {
@@ -46,8 +50,12 @@ impl Context {
         self.claim_assumed_rows_early()
     }
 
-    /// The leader is asked in this mode. At this node, the keys of the row are locked later.
     fn lock_row(&mut self, key: &Bytes, mode: LockMode, waits: bool) -> Result<bool> {
+        Ok(self.lock_in_set(key, mode.into(), waits)? || self.lock_single_row(key, mode, waits)?)
+    }
+
+    /// The leader is asked in this mode. At this node, the keys of the row are locked later.
+    fn lock_single_row(&mut self, key: &Bytes, mode: LockMode, waits: bool) -> Result<bool> {
         if temporary::is_key(key) {
             return Ok(true);
         }
@@ -124,9 +132,11 @@ impl Context {
         std::mem::take(&mut self.statement.overtaken)
     }
 
-    /// Beyond that, reservations and the check at commit keep others away.
+    /// Beyond that, sets, reservations and the check at commit keep others away.
     pub(crate) fn locks_single_rows(&self) -> bool {
-        self.transaction.held.len() < LOCKED_ROWS
+        let held = self.transaction.held.len();
+        // The last rows may still need the locks of their keys.
+        held < LOCKED_ROWS || (held < SINGLE_LOCKS_MAX + LOCKED_ROWS && self.has_row_sets())
     }
 
     /// Whether the leader's locks are those of the nodes, as from feature level 6.

@@ -13,6 +13,7 @@ pub(crate) struct Savepoint {
     written: Written,
     reliance: RelianceMark,
     deferred: DeferredMark,
+    new_keys: usize,
     destructive: usize,
     account_changes: usize,
 }
@@ -42,6 +43,7 @@ impl Context {
             written: self.written_so_far(),
             reliance: self.reliance_mark(),
             deferred: self.transaction.deferred.mark(),
+            new_keys: self.transaction.row_sets.new_keys,
             destructive: self.transaction.destructive.len(),
             account_changes: self.transaction.account_changes.len(),
         }
@@ -60,6 +62,7 @@ impl Context {
             self.forget_reliance_since(&savepoint.reliance);
         }
         self.transaction.deferred.go_back_to(&savepoint.deferred);
+        self.transaction.row_sets.new_keys = savepoint.new_keys;
         self.transaction.destructive.truncate(savepoint.destructive);
         self.transaction.account_changes.truncate(savepoint.account_changes);
     }

@@ -12,7 +12,7 @@ use sql_types::error::{Error, state};
 
 use super::key_locks::Staleness;
 use super::{Context, LazySet};
-use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
+use crate::limits::ROW_LOCK_RESTARTS;
 use crate::locks::{GivenLocks, Guard, LockAnswer, LockRequest, Strength};
 use crate::outcome::{Fail, Result};
 use crate::step::Need;
@@ -46,6 +46,8 @@ pub(super) struct SharedLocks {
     statement: u64,
     /// The running statement can still begin anew.
     can_unwind: bool,
+    /// Locks that were taken within savepoints, the innermost last. Some are free again.
+    nested: Vec<(usize, Bytes)>,
     pub(super) staleness: Staleness,
 }
 
@@ -88,6 +90,12 @@ impl SharedLocks {
     /// The lock ends with what uses it.
     pub(super) fn adopt(&mut self, key: &Bytes) {
         self.unused.remove(key);
+    }
+
+    /// Those that were taken with at least so many savepoints.
+    fn take_nested(&mut self, depth: usize) -> Vec<Bytes> {
+        let outer = self.nested.partition_point(|(own, _)| *own < depth);
+        self.nested.drain(outer..).map(|(_, key)| key).collect()
     }
 
     fn has(&self, key: &Bytes, mode: LockMode) -> bool {
@@ -142,7 +150,7 @@ impl Context {
             locks.refused.extend(unknown);
             return Ok(());
         }
-        if self.transaction.held.len() > LOCKED_ROWS && !is_of_table(&unknown[0]) {
+        if !self.locks_single_rows() && !is_coarse(&unknown[0]) {
             return Ok(());
         }
         if let Some(refusal) = self.write_refusal().filter(|_| !is_advisory(&unknown[0])) {
@@ -163,12 +171,13 @@ impl Context {
     pub(super) fn may_lock_here(&self, key: &Bytes, mode: LockMode) -> bool {
         self.shared_locks.has(key, mode)
             || self.shared_locks.is_unknown
-            || (!self.locks_single_rows() && !is_of_table(key))
+            || (!self.locks_single_rows() && !is_coarse(key))
     }
 
     /// For the rest of the statement, the locks of this node and the check at commit have to do.
     pub(super) fn go_on_without_leader(&mut self) {
         self.shared_locks.is_unknown = true;
+        self.transaction.reliance.lacks_locks = true;
     }
 
     /// Fails if the last request has.
@@ -245,7 +254,11 @@ impl Context {
         let Some(request) = locks.asked.take() else { return };
         let given = match answer {
             LockAnswer::Given(given) => given,
-            LockAnswer::Unknown => return locks.is_unknown = true,
+            LockAnswer::Unknown => {
+                let sets = &mut self.transaction.row_sets;
+                return locks.is_unknown =
+                    !request.locks.iter().any(|one| sets.note_no_room(&one.key));
+            }
             LockAnswer::Refused(error) => return locks.failure = Some(error),
             LockAnswer::Deadlock => {
                 let error = Error::new(state::DEADLOCK_DETECTED, "deadlock detected");
@@ -313,6 +326,9 @@ impl Context {
     pub(super) fn hold_with(&mut self, key: &Bytes, strength: Option<Strength>) {
         self.shared_locks.adopt(key);
         let (depth, statement) = (self.transaction.lock_depth, self.shared_locks.statement);
+        if depth > 0 && !self.transaction.held.contains_key(key) {
+            self.shared_locks.nested.push((depth, key.clone()));
+        }
         let held =
             self.transaction.held.entry(key.clone()).or_insert(Held { depth, statement, strength });
         held.strength = held.strength.max(strength);
@@ -384,16 +400,24 @@ impl Context {
     /// There are so many savepoints now.
     pub(crate) fn set_lock_depth(&mut self, depth: usize) {
         self.transaction.lock_depth = depth;
-        self.transaction.held.values_mut().for_each(|held| held.depth = depth.min(held.depth));
+        for key in self.shared_locks.take_nested(depth + 1) {
+            let Some(held) = self.transaction.held.get_mut(&key) else { continue };
+            held.depth = depth.min(held.depth);
+            self.shared_locks.nested.extend((depth > 0).then_some((depth, key)));
+        }
     }
 
     /// Frees what the transaction has locked since it had so many savepoints.
     pub(crate) fn free_locks_from(&mut self, depth: usize) {
+        let (mut free, held) = (self.shared_locks.take_nested(depth), &mut self.transaction.held);
         if depth == 0 {
             self.transaction.table_locks.end_grants();
+            free = std::mem::take(held).into_keys().collect();
+        } else {
+            free.retain(|key| {
+                held.get(key).is_some_and(|one| one.depth >= depth) && held.remove(key).is_some()
+            });
         }
-        let held = self.transaction.held.extract_if(.., |_, held| held.depth >= depth);
-        let mut free: Vec<Bytes> = held.map(|(key, _)| key).collect();
         if !self.shared_locks.unused.is_empty() {
             free.extend(std::mem::take(&mut self.shared_locks.unused));
             free.sort_unstable();
@@ -409,13 +433,15 @@ impl Context {
     /// Gives locks back, and the session's place in line for another one.
     pub(super) fn unlock(&mut self, keys: &[Bytes]) {
         self.locks.unlock(self.owner, keys);
+        self.forget_freed_sets(keys);
         let locks = &mut self.shared_locks;
         for key in keys {
             locks.taken.remove(key);
             locks.got.remove(key);
             locks.unused.remove(key);
         }
-        if !locks.taken.keys().any(|key| is_advisory(key)) {
+        // The names of advisory locks come first.
+        if !locks.taken.keys().next().is_some_and(|key| is_advisory(key)) {
             locks.guard = None;
         }
     }
@@ -432,6 +458,10 @@ impl Context {
     }
 }
 
-fn is_of_table(key: &[u8]) -> bool {
-    matches!(LockName::of(key), LockName::Table(_) | LockName::Writers(_) | LockName::Referrers(_))
+/// Whether the lock stands for many rows.
+fn is_coarse(key: &[u8]) -> bool {
+    matches!(
+        LockName::of(key),
+        LockName::Rows(_) | LockName::Table(_) | LockName::Writers(_) | LockName::Referrers(_)
+    )
 }

@@ -7,6 +7,7 @@ use sql_transactions::Transaction;
 
 use super::other_changes::Base;
 use super::reliance::Reliance;
+use super::row_locks::RowSets;
 use super::shared_locks::Held;
 use super::table_locks::TableLocks;
 use super::{Context, Isolation};
@@ -44,6 +45,7 @@ pub(crate) struct TransactionState {
     pub(crate) is_staged: bool,
     /// Locks that end with it.
     pub(super) held: BTreeMap<Bytes, Held>,
+    pub(super) row_sets: RowSets,
     pub(super) lock_depth: usize,
     pub(super) table_locks: TableLocks,
     pub(super) reliance: Reliance,

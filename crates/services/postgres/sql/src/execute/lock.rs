@@ -47,6 +47,7 @@ struct Lock {
 
 pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result<Box<dyn Cursor>> {
     let Node::Lock { input, keys, mode, wait } = node else { unreachable!("it is a lock") };
+    context.resume_row_sets()?;
     context.rely_on_resolved(None)?;
     let wanted = demand.most().unwrap_or(usize::MAX);
     Ok(Box::new(Lock {
@@ -155,7 +156,9 @@ impl Lock {
         }
         let rows = &self.tables[known.unwrap_or(self.tables.len() - 1)];
         let waits = self.wait == Waiting::Wait;
+        let is_in_set = context.lock_in_set(key, self.mode, waits)?;
         let has = match self.mode {
+            _ if is_in_set => true,
             RowLock::KeyShare => context.lock_key(&rows.table, key, Strength::Shared, waits)?,
             RowLock::Share => context.lock(key, Strength::Shared, waits)?,
             RowLock::NoKeyUpdate => context.lock(key, Strength::Exclusive, waits)?,

@@ -21,14 +21,15 @@ pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
         _ => None,
     };
     let mut source = open_node(&merge.source, context)?;
-    let (mut rows, mut changed) = (Queue::default(), ChangedRows::default());
+    let (mut rows, mut changed) =
+        (Queue::default(), ChangedRows::new(sql_transactions::LockMode::Exclusive, context));
     while let Some(row) = source.next(context)? {
         context.burn(1)?;
         key(&row).iter().for_each(|key| changed.add(key, context));
         rows.add(row, context)?;
     }
     drop(source);
-    context.lock_changed(changed, sql_transactions::LockMode::Exclusive)?;
+    context.lock_changed(changed)?;
     for (number, row) in rows.into_items().enumerate() {
         let row = row?;
         context.burn(4)?;

@@ -142,7 +142,7 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
     context.statement.run.notes_written |=
         insert.conflict.as_ref().is_some_and(|on| on.update.is_some());
     let (mut count, mut returned) = (0_u64, RowSpool::default());
-    let mut changed = ChangedRows::default();
+    let mut changed = ChangedRows::new(LockMode::Exclusive, context);
     for number in 0.. {
         let Some(row) = source.next(context)? else { break };
         context.burn(4)?;
@@ -185,9 +185,7 @@ fn upsert(
         let message = "ON CONFLICT DO UPDATE command cannot affect row a second time";
         return refuse(state::CARDINALITY_VIOLATION, message);
     }
-    changed.add(&key, context);
-    context.reserve_ahead(changed)?;
-    context.lock_all(std::slice::from_ref(&key), LockMode::Exclusive)?;
+    context.lock_next(changed, &key)?;
     context.transaction()?.rely_on_row(&key);
     // Before WHERE, which must not see a hidden row.
     check_policies(&checks.before_update, &old, context)?;
@@ -237,7 +235,7 @@ fn targets(
     let mut rows = open_node(source, context)?;
     let may_repeat = !matches!(source.unmeasured(), Node::Scan(_));
     let (mut targets, mut seen) = (Queue::default(), KeySet::default());
-    let mut changed = ChangedRows::default();
+    let mut changed = ChangedRows::new(mode, context);
     while let Some(row) = rows.next(context)? {
         context.burn(1)?;
         let Datum::Bytes(key) = &row[width] else { continue };
@@ -255,7 +253,7 @@ fn targets(
         room = room.map(|room| room.saturating_sub(footprint(&row)));
         targets.add((key, if room == Some(0) { Row::new() } else { row }), context)?;
     }
-    context.lock_changed(changed, mode)?;
+    context.lock_changed(changed)?;
     Ok(targets)
 }
 

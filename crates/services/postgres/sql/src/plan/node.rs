@@ -152,7 +152,7 @@ pub(crate) struct Lookup {
 }
 
 /// What follows FOR in a query.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RowLock {
     KeyShare,
     Share,

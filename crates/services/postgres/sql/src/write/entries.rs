@@ -19,7 +19,6 @@ use crate::catalog::{Index, Relation, Structure, storage_prefix};
 use crate::context::Context;
 use crate::execute::{row_key, stored_row};
 use crate::inverted;
-use crate::locks::Strength;
 use crate::outcome::Result;
 use crate::parser::parse_expression;
 use crate::plan::Expr;
@@ -187,9 +186,7 @@ impl TableWriter {
         row: &[Datum],
         context: &mut Context,
     ) -> Result<()> {
-        if context.locks_single_rows() {
-            context.lock(key, Strength::Exclusive, true)?;
-        }
+        context.lock_new_key(key)?;
         match self.holder(writer, key, context)? {
             None => Ok(()),
             Some(_) => self.refuse_duplicate(writer, row, context),

@@ -106,7 +106,7 @@ impl DeferredCheck {
             || key.table == table.oid && key.referred.contains(&column)
     }
 
-    /// Runs a search for rows with its values. The commit only needs that none of them is an orphan.
+    /// Runs a search for rows with its values. The commit only needs that none is an orphan.
     fn search<T>(
         &self,
         context: &mut Context,
@@ -564,7 +564,7 @@ fn referring_rows(
 ) -> Result<Queue<ReferringRow>> {
     let (table, columns) = (&first.table, &foreign_key(&first.constraint).columns);
     let (mut found, mut seen) = (Queue::default(), KeySet::default());
-    let mut changed = ChangedRows::default();
+    let mut changed = ChangedRows::new(mode, context);
     use_referring(table, TableUse::Write, context)?;
     for check in checks.items(0) {
         let check = check?;
@@ -580,7 +580,7 @@ fn referring_rows(
         };
         check.search(context, |it| visit_rows(table, columns, &check.values, it, visit))?;
     }
-    context.lock_changed(changed, mode)?;
+    context.lock_changed(changed)?;
     Ok(found)
 }
 

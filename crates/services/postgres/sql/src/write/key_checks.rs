@@ -27,7 +27,6 @@ use crate::catalog::{Index, Relation, Structure, storage_prefix};
 use crate::context::Context;
 use crate::execute::evaluate::is_true;
 use crate::execute::{row_key, stored_row};
-use crate::locks::Strength;
 use crate::outcome::{Fail, Result};
 use crate::parser::parse_expression;
 use crate::plan::Expr;
@@ -241,15 +240,10 @@ impl KeyCheck {
             Ok(None)
         };
         let before = self.neighbour(Direction::Descending, check, context)?;
-        let locks_gap = self.locks_gap && check == Check::AtCommit && !table.is_temporary();
-        if locks_gap && context.locks_single_rows() {
+        if self.locks_gap && check == Check::AtCommit && !table.is_temporary() {
             // Writers wait for each other, and so get the constraint's own error.
             let gap = before.as_ref().map_or(&self.group, |(entry, _)| entry);
-            context.lock(
-                &sql_transactions::LockName::GapBehind(gap).key(),
-                Strength::Exclusive,
-                true,
-            )?;
+            context.lock_new_key(&sql_transactions::LockName::GapBehind(gap).key())?;
         }
         if self.key.comparison.range.is_some() {
             let after = self.neighbour(Direction::Ascending, check, context)?;

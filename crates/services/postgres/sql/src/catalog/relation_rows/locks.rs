@@ -69,7 +69,11 @@ pub(super) fn wait_event(lock: &SessionLock) -> &'static str {
 fn is_of_row(lock: &SessionLock) -> bool {
     matches!(
         LockName::of(&lock.key),
-        LockName::Row(_) | LockName::KeysOf(_) | LockName::GapBehind(_) | LockName::SecondOf(_)
+        LockName::Row(_)
+            | LockName::Rows(_)
+            | LockName::KeysOf(_)
+            | LockName::GapBehind(_)
+            | LockName::SecondOf(_)
     )
 }
 

@@ -1,16 +1,18 @@
 //! Changed rows: how a statement keeps other writers away from the existing rows that it changes.
 //!
-//! Up to `LOCKED_ROWS` rows are locked one by one. For more, the statement takes the leader's lock
-//! of their table, has the span from the first row to the last reserved, and begins anew. Commits
-//! that meet the span then wait for that lock. Nothing relies on the reservation: the commit checks
-//! each row, and would be refused again and again without it.
+//! Up to `LOCKED_ROWS` rows are locked one by one, and more as a set (`row_locks::row_sets`).
+//!
+//! Below feature level 7, the statement instead takes the leader's lock of their table, has the
+//! span from the first row to the last reserved, and begins anew. Commits that meet the span then
+//! wait for that lock. Nothing relies on the reservation: the commit checks each row, and would be
+//! refused again and again without it.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use mutants::Threshold;
 use sql_rows::Span;
-use sql_transactions::{LockMode, Patience};
+use sql_transactions::{Check, LockMode, Patience};
 use sql_types::error::state;
 
 use super::leader_lock;
@@ -18,10 +20,17 @@ use crate::context::Context;
 use crate::limits::{LOCKED_ROWS, TABLE_LOCK_RESTARTS};
 use crate::outcome::{Fail, Result};
 use crate::step::Need;
+use crate::temporary;
 
-/// The keys of such rows, but for those that are reserved already.
-#[derive(Default)]
+/// A statement with more rows takes a set of its own, before it writes.
+const SHARING_ROWS: usize = 100;
+
+/// The keys of such rows, but for those that are reserved or in a set already.
 pub(crate) struct ChangedRows {
+    mode: LockMode,
+    uses_sets: bool,
+    /// The keys were too many, and go to a set.
+    is_gathered: bool,
     count: usize,
     /// Those that `spans` do not cover yet.
     keys: Vec<Bytes>,
@@ -30,7 +39,23 @@ pub(crate) struct ChangedRows {
 }
 
 impl ChangedRows {
-    pub(crate) fn add(&mut self, key: &Bytes, context: &Context) {
+    pub(crate) fn new(mode: LockMode, context: &Context) -> Self {
+        let (uses_sets, keys, spans) = (context.has_row_sets(), Vec::new(), BTreeMap::new());
+        Self { mode, uses_sets, is_gathered: false, count: 0, keys, spans }
+    }
+
+    pub(crate) fn add(&mut self, key: &Bytes, context: &mut Context) {
+        if self.uses_sets {
+            self.count += 1;
+            if !temporary::is_key(key) && !context.transaction.row_sets.has(key, self.mode.into()) {
+                self.keys.push(key.clone());
+            }
+            if self.is_gathered || Threshold::ReservedRows.is_exceeded(self.keys.len(), LOCKED_ROWS)
+            {
+                self.gather(context);
+            }
+            return;
+        }
         if context.transaction.table_locks.reserved.values().any(|span| span.contains(key)) {
             return;
         }
@@ -38,6 +63,26 @@ impl ChangedRows {
         self.keys.push(key.clone());
         if self.keys.len() > LOCKED_ROWS {
             self.cover_keys();
+        }
+    }
+
+    /// Whether a statement with so many rows has found new ones too often.
+    fn is_chasing(&self, context: &Context) -> bool {
+        context.chases_rows() && self.count > Threshold::ReservedRows.of(LOCKED_ROWS)
+    }
+
+    fn gather(&mut self, context: &mut Context) {
+        let (mode, is_chasing) = (self.mode.into(), self.is_chasing(context));
+        self.is_gathered = true;
+        if context.look() == Check::AtCommit && self.count > Threshold::ReservedRows.of(LOCKED_ROWS)
+        {
+            context.transaction.row_sets.prefer_ranges();
+        }
+        for key in self.keys.drain(..) {
+            context.transaction.row_sets.gather(&key, mode);
+            if is_chasing {
+                context.widen_gathered(&key, mode);
+            }
         }
     }
 
@@ -59,24 +104,44 @@ fn widen(span: &mut Span, other: Span) {
 
 impl Context {
     /// Locks or reserves rows that the statement is about to change.
-    pub(crate) fn lock_changed(&mut self, rows: ChangedRows, mode: LockMode) -> Result<()> {
-        let keys = self.reserve_if_many(rows)?;
-        self.lock_all(&keys, mode)
+    pub(crate) fn lock_changed(&mut self, mut rows: ChangedRows) -> Result<()> {
+        let mode = rows.mode;
+        if !rows.uses_sets {
+            let keys = self.reserve_if_many(rows)?;
+            return self.lock_all(&keys, mode);
+        }
+        self.resume_row_sets()?;
+        let fits = self.has_room_for(rows.keys.len())
+            || rows.keys.iter().all(|key| self.is_single(key, mode.into()));
+        if fits && !rows.is_gathered && !rows.is_chasing(self) {
+            return self.lock_all(&rows.keys, mode);
+        }
+        // The many small statements of a program share their sets.
+        if rows.count <= Threshold::ReservedRows.of(SHARING_ROWS) {
+            return self.lock_all(&rows.keys, mode);
+        }
+        rows.gather(self);
+        self.lock_gathered_early()
     }
 
-    /// For a statement that finds its rows while it writes. Once they are many, it reserves their
+    /// For a statement that finds its rows while it writes. Once they are too many, it takes their
     /// tables as a whole, since it does not know the rest.
-    pub(crate) fn reserve_ahead(&mut self, rows: &mut ChangedRows) -> Result<()> {
+    pub(crate) fn lock_next(&mut self, rows: &mut ChangedRows, key: &Bytes) -> Result<()> {
+        if !rows.uses_sets {
+            rows.add(key, self);
+        }
         if rows.count > Threshold::ReservedRows.of(LOCKED_ROWS) {
             rows.cover_keys();
             rows.spans.iter_mut().for_each(|(storage, span)| *span = Span::prefix(storage));
-            self.reserve_if_many(std::mem::take(rows))?;
+            let next = ChangedRows::new(rows.mode, self);
+            self.reserve_if_many(std::mem::replace(rows, next))?;
         }
-        Ok(())
+        self.lock_all(std::slice::from_ref(key), rows.mode)?;
+        self.lock_table_ahead(key, rows.mode.into())
     }
 
     /// Has the statement begin anew if it gets a reservation. Returns the keys if they are few.
-    pub(crate) fn reserve_if_many(&mut self, mut rows: ChangedRows) -> Result<Vec<Bytes>> {
+    fn reserve_if_many(&mut self, mut rows: ChangedRows) -> Result<Vec<Bytes>> {
         if !Threshold::ReservedRows.is_exceeded(rows.count, LOCKED_ROWS) {
             return Ok(rows.keys);
         }
@@ -106,6 +171,7 @@ impl Context {
     /// Goes on with the reservation that an earlier attempt has asked for. It comes before rows are
     /// looked for, so that a wait does not repeat the search.
     pub(crate) fn reserve_wanted(&mut self) -> Result<()> {
+        self.resume_row_sets()?;
         if self.transaction.table_locks.wanted.is_empty() {
             return Ok(());
         }

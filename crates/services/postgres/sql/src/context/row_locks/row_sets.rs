@@ -1,0 +1,406 @@
+//! Row sets: how a large transaction locks its rows, from feature level 7.
+//!
+//! Beyond `LOCKED_ROWS` locks, a statement *gathers* its rows and goes on as if it had them. It
+//! takes one lock for each table and mode, which lists them. Only too many for a list become a
+//! range. If a row may have changed before that lock, the statement begins anew with a newer view.
+//!
+//! Invariant: no run ends well with gathered rows, unless the transaction has reached a limit.
+//! The commit checks each row in any case.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use mutants::Threshold;
+use sql_rows::Span;
+use sql_transactions::{LockMode, LockName, ROW_SETS_LEVEL, RowParts, RowSet, row_hash};
+
+use crate::context::{Claim, Context, Isolation, LazyMap, TableMode};
+use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
+use crate::locks::Strength;
+use crate::outcome::{Fail, Result};
+use crate::plan::RowLock;
+use crate::step::Need;
+use crate::temporary;
+
+/// Single locks that each further statement of a large transaction can take …
+const FEW_LOCKS: usize = 100;
+/// … until the transaction has so many.
+pub(super) const SINGLE_LOCKS_MAX: usize = 100_000;
+/// A large statement takes a range once its transaction would list this multiple of `LOCKED_ROWS`.
+const RANGE_FACTOR: usize = 25;
+/// Rows that a transaction lists, and its sets. Smaller statements then lock no more: as ranges,
+/// their scattered rows would block whole tables.
+const LISTED_ROWS_MAX: usize = 400_000;
+const SETS_MAX: usize = 4096;
+/// A large statement that finds new rows in so many views locks their whole table …
+const WIDENING_RESTARTS: u32 = 8;
+/// … and any statement goes on without them after so many.
+const RESTARTS_MAX: u32 = 32;
+
+/// Of one transaction.
+#[derive(Default)]
+pub(in crate::context) struct RowSets {
+    names: Vec<(Bytes, RowLock)>,
+    /// What these sets have.
+    listed: LazyMap<u64, RowLock>,
+    ranges: Vec<(Span, RowLock)>,
+    /// Locks of new keys. They do not count as locks of rows.
+    pub(in crate::context) new_keys: usize,
+    /// The node has no room for another list.
+    is_full: bool,
+    statement: StatementSets,
+}
+
+#[derive(Default)]
+struct StatementSets {
+    /// By storage and mode.
+    gathered: BTreeMap<([u8; 4], RowLock), Gathered>,
+    /// Sets that it has to take next, also in another run.
+    wanted: VecDeque<(Bytes, RowLock)>,
+    single_locks_before: usize,
+    new_keys_before: usize,
+    has_asked: bool,
+    /// The commit relies on the rows between those that it changes.
+    needs_ranges: bool,
+    /// Runs that have ended with more locks than the last one, and how many that had.
+    restarts: u32,
+    locks_at_restart: usize,
+}
+
+struct Gathered {
+    first: Bytes,
+    last: Bytes,
+    /// `None` for a range.
+    hashes: Option<BTreeSet<u64>>,
+    /// `None` if they are too many to look at each for a change.
+    keys: Option<Vec<Bytes>>,
+}
+
+fn many() -> usize {
+    Threshold::ReservedRows.of(LOCKED_ROWS)
+}
+
+fn strength(mode: RowLock) -> Strength {
+    if mode >= RowLock::NoKeyUpdate { Strength::Exclusive } else { Strength::Shared }
+}
+
+impl From<LockMode> for RowLock {
+    fn from(mode: LockMode) -> RowLock {
+        match mode {
+            LockMode::Shared => RowLock::Share,
+            LockMode::Exclusive => RowLock::NoKeyUpdate,
+            LockMode::WithKeys => RowLock::Update,
+        }
+    }
+}
+
+impl Gathered {
+    fn has(&self, row: &Bytes) -> bool {
+        let is_listed = |hashes: &BTreeSet<u64>| hashes.contains(&row_hash(row));
+        self.first <= row && self.last >= row && self.hashes.as_ref().is_none_or(is_listed)
+    }
+
+    fn name(&self, mode: RowLock) -> Bytes {
+        let parts = match mode {
+            RowLock::KeyShare => RowParts::Keys,
+            RowLock::Share | RowLock::NoKeyUpdate => RowParts::Row,
+            RowLock::Update => RowParts::Both,
+        };
+        let hashes: Vec<_> = self.hashes.iter().flatten().map(|hash| hash.to_be_bytes()).collect();
+        LockName::Rows(RowSet { parts, first: &self.first, last: &self.last, hashes: &hashes })
+            .key()
+    }
+
+    fn widen(&mut self, storage: [u8; 4]) {
+        // No row has the bare number of a storage for its key.
+        let first = Bytes::copy_from_slice(&storage);
+        let last = u32::from_be_bytes(storage).saturating_add(1).to_be_bytes().to_vec().into();
+        *self = Gathered { first: Span::key(&first).end, last, hashes: None, keys: None };
+    }
+}
+
+impl RowSets {
+    fn add(&mut self, name: Bytes, mode: RowLock) {
+        let LockName::Rows(set) = LockName::of(&name) else { unreachable!("it names a set") };
+        if set.hashes.is_empty() {
+            let span = Span { start: name.slice_ref(set.first), ..Span::of_key(set.last.to_vec()) };
+            self.ranges.push((span, mode));
+        }
+        for hash in set.hashes {
+            let known = self.listed.entry(u64::from_be_bytes(*hash)).or_insert(mode);
+            *known = mode.max(*known);
+        }
+        self.names.push((name, mode));
+    }
+
+    /// A stronger mode excludes all that a weaker one does.
+    pub(in crate::context) fn has(&self, row: &Bytes, mode: RowLock) -> bool {
+        self.ranges.iter().any(|(span, held)| *held >= mode && span.contains(row))
+            || (!self.listed.is_empty() && self.listed.get(&row_hash(row)) >= Some(&mode))
+            || self.statement.gathered.iter().any(|((_, own), rows)| *own >= mode && rows.has(row))
+    }
+
+    /// Returns whether the row completes a list that is large enough to be taken.
+    pub(in crate::context) fn gather(&mut self, row: &Bytes, mode: RowLock) -> bool {
+        let storage = row.first_chunk().copied().unwrap_or_default();
+        let rows = self.statement.gathered.entry((storage, mode)).or_insert_with(|| Gathered {
+            first: row.clone(),
+            last: row.clone(),
+            hashes: Some(BTreeSet::new()),
+            keys: Some(Vec::new()),
+        });
+        if rows.first > row {
+            rows.first = row.clone();
+        } else if rows.last < row {
+            rows.last = row.clone();
+        }
+        let Some(hashes) = &mut rows.hashes else { return false };
+        hashes.insert(row_hash(row));
+        rows.keys.take_if(|keys| keys.len() > many());
+        rows.keys.iter_mut().for_each(|keys| keys.push(row.clone()));
+        let is_large = Threshold::ReservedRows.is_exceeded(hashes.len(), LOCKED_ROWS);
+        let is_full = self.is_full || self.names.len() >= SETS_MAX;
+        let is_listed = !is_full && !self.statement.needs_ranges;
+        if is_large && (!is_listed || self.listed.len() + hashes.len() > RANGE_FACTOR * many()) {
+            (rows.hashes, rows.keys) = (None, None);
+        }
+        is_large && rows.keys.is_some()
+    }
+
+    /// Has many rows locked as a range.
+    pub(in crate::context) fn prefer_ranges(&mut self) {
+        self.statement.needs_ranges = true;
+    }
+
+    /// The host cannot keep this lock. Returns whether the statement can ask for a range instead.
+    pub(in crate::context) fn note_no_room(&mut self, name: &Bytes) -> bool {
+        let is_list = matches!(LockName::of(name), LockName::Rows(set) if !set.hashes.is_empty());
+        if is_list {
+            self.is_full = true;
+            self.statement.wanted.clear();
+        }
+        is_list
+    }
+
+    pub(in crate::context) fn forget_gathered(&mut self) {
+        if !self.statement.gathered.is_empty() {
+            self.statement.gathered.clear();
+        }
+    }
+}
+
+impl Context {
+    pub(in crate::context) fn has_row_sets(&self) -> bool {
+        self.transaction.rows.as_ref().is_some_and(|rows| rows.feature_level() >= ROW_SETS_LEVEL)
+            && self.locks.are_delegated()
+    }
+
+    pub(in crate::context) fn begin_row_sets(&mut self) {
+        let (sets, single_locks_before) =
+            (&mut self.transaction.row_sets, self.transaction.held.len());
+        let new_keys_before = sets.new_keys;
+        sets.statement =
+            StatementSets { single_locks_before, new_keys_before, ..StatementSets::default() };
+    }
+
+    /// Each row of a COPY can take as many single locks as a statement.
+    pub(in crate::context) fn allow_few_locks(&mut self) {
+        self.transaction.row_sets.statement.single_locks_before = self.transaction.held.len();
+    }
+
+    /// Whether the statement can lock so many more rows one by one.
+    pub(in crate::context) fn has_room_for(&self, rows: usize) -> bool {
+        let sets = &self.transaction.row_sets;
+        let few = sets.statement.single_locks_before + FEW_LOCKS.min(many());
+        let most = (many() + sets.new_keys).max(few).min(SINGLE_LOCKS_MAX);
+        self.transaction.held.len() + self.statement.assumed.count() + rows <= most
+    }
+
+    /// Locks a unique value or a gap that a row is about to get. A bulk load goes without, since
+    /// another transaction seldom wants its keys.
+    pub(crate) fn lock_new_key(&mut self, key: &Bytes) -> Result<()> {
+        if temporary::is_key(key) {
+            return Ok(());
+        }
+        let RowSets { new_keys, statement, .. } = &self.transaction.row_sets;
+        let most = (statement.new_keys_before + FEW_LOCKS).clamp(LOCKED_ROWS, SINGLE_LOCKS_MAX / 2);
+        let varies =
+            self.statement.assumed.asks_in_vain() && self.lacks_claim(key, LockMode::Exclusive);
+        if *new_keys >= most || varies || !self.locks_single_rows() {
+            self.transaction.reliance.lacks_locks |= self.has_row_sets();
+            return Ok(());
+        }
+        self.transaction.row_sets.new_keys += 1;
+        self.lock_single_row(key, LockMode::Exclusive, true).map(drop)
+    }
+
+    /// Returns whether the row is in a set, or will be before the run ends. Otherwise it needs a
+    /// lock of its own.
+    pub(crate) fn lock_in_set(&mut self, row: &Bytes, mode: RowLock, waits: bool) -> Result<bool> {
+        self.resume_row_sets()?;
+        if self.transaction.row_sets.has(row, mode) {
+            return Ok(true);
+        }
+        let can_gather = waits && self.statement.assumed.are_allowed && !temporary::is_key(row);
+        if !can_gather || self.has_room_for(1) || !self.has_row_sets() || self.is_single(row, mode)
+        {
+            return Ok(false);
+        }
+        // A request to the leader would have the statement begin anew for each list.
+        if self.transaction.row_sets.gather(row, mode)
+            && !self.lacks_claim(row, strength(mode).into())
+        {
+            self.lock_gathered_early()?;
+        }
+        Ok(true)
+    }
+
+    /// Whether the row has a lock of its own already, or is about to.
+    pub(in crate::context) fn is_single(&self, row: &Bytes, mode: RowLock) -> bool {
+        let is_known = |key: &Bytes| {
+            self.transaction.held.contains_key(key)
+                || self.statement.assumed.has(key)
+                || self.claim_of(key) == Claim::Ours
+        };
+        is_known(row) || (mode == RowLock::KeyShare && is_known(&LockName::KeysOf(row).key()))
+    }
+
+    /// Whether others keep adding rows that the statement has to change.
+    pub(in crate::context) fn chases_rows(&self) -> bool {
+        self.transaction.row_sets.statement.restarts >= WIDENING_RESTARTS
+    }
+
+    /// Has the lock for this gathered row take its whole table.
+    pub(in crate::context) fn widen_gathered(&mut self, row: &Bytes, mode: RowLock) {
+        let storage = row.first_chunk().copied().unwrap_or_default();
+        let rows = self.transaction.row_sets.statement.gathered.get_mut(&(storage, mode));
+        rows.into_iter().for_each(|rows| rows.widen(storage));
+    }
+
+    /// For a statement that finds its rows while it writes. If they are too many for a list, it
+    /// takes their table now, and not a range after all its work.
+    pub(in crate::context) fn lock_table_ahead(
+        &mut self,
+        row: &Bytes,
+        mode: RowLock,
+    ) -> Result<()> {
+        let storage = row.first_chunk().copied().unwrap_or_default();
+        let rows = self.transaction.row_sets.statement.gathered.get(&(storage, mode));
+        if rows.is_none_or(|rows| rows.hashes.is_some()) {
+            return Ok(());
+        }
+        self.widen_gathered(row, mode);
+        self.lock_gathered_early()
+    }
+
+    /// Comes before much work that a wait would waste. A program that has begun anew too often
+    /// takes all further sets at its end.
+    pub(in crate::context) fn lock_gathered_early(&mut self) -> Result<()> {
+        let is_late = self.transaction.row_sets.statement.restarts >= ROW_LOCK_RESTARTS;
+        if is_late && self.statement.assumed.are_allowed { Ok(()) } else { self.lock_gathered() }
+    }
+
+    pub(in crate::context) fn lock_gathered(&mut self) -> Result<()> {
+        if self.transaction.row_sets.statement.gathered.is_empty() {
+            return Ok(());
+        }
+        let mut taken = Vec::new();
+        for ((storage, mode), rows) in
+            std::mem::take(&mut self.transaction.row_sets.statement.gathered)
+        {
+            if let Some(refusal) = self.write_refusal().filter(|_| mode != RowLock::KeyShare) {
+                return Err(refusal.clone().into());
+            }
+            let is_own = self.has_table_alone(u32::from_be_bytes(storage));
+            let sets = &mut self.transaction.row_sets;
+            let is_full = sets.is_full
+                || sets.listed.len() >= LISTED_ROWS_MAX
+                || sets.names.len() >= SETS_MAX;
+            if is_own {
+                sets.ranges.push((Span::prefix(&storage), RowLock::Update));
+            } else if sets.statement.restarts >= RESTARTS_MAX || (is_full && rows.hashes.is_some())
+            {
+                self.transaction.reliance.lacks_locks = true;
+            } else {
+                sets.statement.has_asked = true;
+                sets.statement.wanted.push_back((rows.name(mode), mode));
+                taken.push((rows.keys, mode));
+            }
+        }
+        self.take_wanted_sets()?;
+        taken.into_iter().try_for_each(|(keys, mode)| match keys {
+            Some(keys) => keys.iter().try_for_each(|key| self.refuse_changed(key, mode)),
+            None => self.begin_after_sets(),
+        })
+    }
+
+    fn has_table_alone(&self, storage: u32) -> bool {
+        let mut tables = self.known_catalog.relations.values();
+        tables.find(|table| table.has_rows() && table.storage == storage).is_some_and(|table| {
+            self.transaction.table_locks.created.contains(&table.oid)
+                || self.holds_table(table.oid, TableMode::Exclusive)
+        })
+    }
+
+    /// For a row of a set that this node has just given.
+    fn refuse_changed(&mut self, row: &Bytes, mode: RowLock) -> Result<()> {
+        let matters =
+            mode != RowLock::KeyShare || self.transaction.isolation == Isolation::ReadCommitted;
+        if matters && self.is_overtaken(row)? {
+            return Err(self.overtaken(row));
+        }
+        self.shared_locks.staleness.lacks_children |= mode == RowLock::Update
+            && self.locks.is_referred_after(&LockName::KeysOf(row).key(), self.seen());
+        // Gathered rows may have been searched for before their lock.
+        self.look_for_children();
+        Ok(())
+    }
+
+    /// Takes the sets that an earlier run has waited for. It comes before rows are looked for, so
+    /// that a wait does not repeat the search.
+    pub(crate) fn resume_row_sets(&mut self) -> Result<()> {
+        if self.transaction.row_sets.statement.wanted.is_empty() {
+            return Ok(());
+        }
+        self.take_wanted_sets()?;
+        self.begin_after_sets()
+    }
+
+    fn begin_after_sets(&mut self) -> Result<()> {
+        if self.renew_unused_view() { Err(Need::View.into()) } else { Ok(()) }
+    }
+
+    fn take_wanted_sets(&mut self) -> Result<()> {
+        while let Some((name, mode)) = self.transaction.row_sets.statement.wanted.front().cloned() {
+            let taken = self.lock_here(&name, strength(mode), true);
+            let sets = &mut self.transaction.row_sets;
+            if matches!(taken, Err(Fail::Error(_))) {
+                sets.statement.wanted.clear();
+            }
+            taken?;
+            sets.statement.wanted.pop_front();
+            sets.add(name, mode);
+        }
+        Ok(())
+    }
+
+    /// The run has ended for a lock or a newer view. Waits for the same lock count once.
+    pub(in crate::context) fn count_set_restart(&mut self) {
+        let (sets, locks) = (&mut self.transaction.row_sets.statement, self.transaction.held.len());
+        let is_further = std::mem::replace(&mut sets.locks_at_restart, locks) != locks;
+        sets.restarts += u32::from(is_further && sets.has_asked);
+    }
+
+    /// Must follow whatever frees locks.
+    pub(in crate::context) fn forget_freed_sets(&mut self, freed: &[Bytes]) {
+        let (sets, held) = (&mut self.transaction.row_sets, &self.transaction.held);
+        let is_set = |key: &Bytes| matches!(LockName::of(key), LockName::Rows(_));
+        if sets.names.is_empty() || !freed.iter().any(is_set) {
+            return;
+        }
+        (sets.listed, sets.ranges) = Default::default();
+        let kept = std::mem::take(&mut sets.names).into_iter();
+        kept.filter(|(name, _)| held.contains_key(name))
+            .for_each(|(name, mode)| sets.add(name, mode));
+    }
+}
