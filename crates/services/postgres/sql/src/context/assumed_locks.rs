@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use sql_rows::Timestamp;
-use sql_transactions::{LockMode, Patience, WantedLock};
+use sql_transactions::{LockMode, LockName, Patience, WantedLock};
 use sql_types::error::{Error, state};
 
 use super::{Context, LazyMap};
@@ -120,6 +120,10 @@ impl Context {
         if self.statement.assumed.unused_requests >= 2 * UNUSED_REQUESTS {
             self.go_on_without_leader();
         }
+        // Later it keeps them, or new rows in each view would keep it from ending.
+        if view != seen && self.statement.postponed_claims.restarts <= 4 * ROW_LOCK_RESTARTS {
+            self.free_outdated_claims(before);
+        }
         self.statement.postponed_claims.restarts += 1;
         // The holder of a row's keys may go on to change the row.
         let with_keys = locks.iter().filter(|lock| lock.mode == LockMode::WithKeys);
@@ -128,6 +132,17 @@ impl Context {
             self.free_new_locks(|key| rows.contains(key));
         }
         Err(self.ask_leader(self.request(locks, Patience::Waits)))
+    }
+
+    /// A newer view has led the statement to other rows. Their holders may need what it has asked
+    /// for before.
+    fn free_outdated_claims(&mut self, mut asked: Vec<Bytes>) {
+        let keys: Vec<Bytes> = asked.iter().map(|row| LockName::KeysOf(row).key()).collect();
+        asked.extend(keys);
+        asked.retain(|key| self.is_unused_claim(key) && !self.transaction.held.contains_key(key));
+        if !asked.is_empty() {
+            self.unlock(&asked);
+        }
     }
 
     /// Must follow each run that may have assumed locks.

@@ -157,3 +157,14 @@ fn nothing_is_replayed_after_an_advisory_lock_has_ended_or_a_temporary_table_has
         assert_eq!(first.session.is_repeatable(), is_repeatable, "{before}");
     }
 }
+
+#[test]
+fn an_upsert_that_finds_a_row_after_all_waits_without_its_new_keys() {
+    let (_, [mut first, mut second]) = nodes(JOBS);
+    works(&mut first, "begin; insert into jobs values (8, 'c')");
+    let upsert = "insert into jobs values (9, 'c') on conflict (name) do update set n = 1";
+    assert_eq!(second.query(upsert, ""), "waits\n");
+    works(&mut first, "commit; begin; delete from jobs where name = 'c'");
+    assert_eq!(second.resume(), "waits\n");
+    works(&mut first, "insert into jobs values (9, 'd')");
+}
