@@ -4,6 +4,7 @@ mod advisory_locks;
 mod read_committed;
 mod row_locks;
 mod row_sets;
+mod schedules;
 mod shared_locks;
 mod writers_across_nodes;
 

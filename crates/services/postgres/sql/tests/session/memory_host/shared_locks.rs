@@ -55,7 +55,15 @@ impl SharedLocks {
             (lock.clone(), last.map_or(Timestamp(0), |(written, _)| *written))
         };
         let held = match locked.end {
-            GivenEnd::Deadlock(_) => return LockAnswer::Deadlock,
+            GivenEnd::Deadlock(_) => {
+                let names = locked.taken.iter().flat_map(|place| request.locks[*place].names());
+                let table = self.table.lock().unwrap();
+                let keys = names.filter(|key| !table.has(session, key, false)).collect();
+                keeper.1 += 1;
+                let freed = FreedLocks { session, turn: keeper.1, keys };
+                keeper.0.free(&freed, &mut Wakes::new());
+                return LockAnswer::Deadlock;
+            }
             GivenEnd::Held(place) => Some(request.locks[place as usize].key.clone()),
             GivenEnd::Whole => None,
         };
