@@ -218,10 +218,11 @@ fn plan_by(mut binder: Binder<'_>, ast: &Statement) -> Result<Plan> {
 
 /// Binds the query of a COPY or of `create table as`, which may name `ctid`.
 pub(crate) fn query_with_keys(context: &mut Context, query: &ast::Query) -> Result<query::Bound> {
-    let mut binder = Binder::new(context, Vec::new());
+    let parameters = context.statement.run.parameter_types();
+    let mut binder = Binder::new(context, parameters.clone());
     match binder.settled_query(query) {
         Err(_) if binder.wants_keys => {
-            Binder { reads_keys: true, ..Binder::new(context, Vec::new()) }.settled_query(query)
+            Binder { reads_keys: true, ..Binder::new(context, parameters) }.settled_query(query)
         }
         bound => bound,
     }

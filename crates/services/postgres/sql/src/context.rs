@@ -9,6 +9,7 @@ mod cluster_activity;
 mod destructive;
 mod key_locks;
 mod lazy;
+mod lock_timeouts;
 mod numbers;
 mod other_changes;
 mod postponed_advisory_locks;
@@ -20,13 +21,14 @@ mod run;
 mod savepoint;
 mod secret_numbers;
 mod session_locks;
+mod setting_changes;
 mod shared_locks;
-mod sleep;
 mod spilling;
 mod statement_state;
 mod table_locks;
 mod tables_in_use;
 mod temp_space;
+mod timeline;
 mod transaction_state;
 mod tuple_ids;
 mod waiting;
@@ -58,6 +60,7 @@ pub(crate) use self::shared_locks::Claim;
 use self::shared_locks::SharedLocks;
 use self::statement_state::StatementState;
 pub(crate) use self::table_locks::{ChangedRows, TableLock, TableMode, TableUse, not_available};
+pub use self::timeline::Clock;
 use self::transaction_state::TransactionState;
 use self::tuple_ids::TupleIds;
 use crate::access::SessionRoles;
@@ -118,6 +121,13 @@ pub(crate) struct Context {
     pub(crate) settings: Settings,
     /// Microseconds since 2000-01-01 UTC.
     pub(crate) now: i64,
+    pub(crate) clock: Option<Clock>,
+    /// What `txid_current()` returns: the start of the transaction, made unique in the session.
+    pub(crate) transaction_id: i64,
+    /// The transaction runs at READ COMMITTED under this other name.
+    pub(crate) is_read_uncommitted: bool,
+    /// The custom settings that were ever changed, in lower case. Without a value, they are empty.
+    pub(crate) placeholders: LazySet<String>,
     pub(crate) sequences: Sequences,
     pub(crate) statements: NamedStatements,
     pub(crate) notices: Vec<Notice>,
@@ -174,6 +184,10 @@ impl Context {
             process_id: login.process_id,
             settings: Settings::new(&login.user),
             now: 0,
+            clock: None,
+            transaction_id: 0,
+            is_read_uncommitted: false,
+            placeholders: LazySet::default(),
             sequences: Sequences::default(),
             statements: NamedStatements::default(),
             notices: Vec::new(),
@@ -348,19 +362,6 @@ impl Context {
         let forms =
             forms_of(&self.settings, &self.known_catalog, &self.roles, self.transaction.start);
         CallContext { work: &mut self.work, forms }
-    }
-
-    /// Changes a setting for a function. The session takes it over when the statement has ended.
-    pub(crate) fn set_within_statement(
-        &mut self,
-        name: String,
-        value: String,
-        is_local: bool,
-    ) -> Result<()> {
-        self.check_setting(&name, &value)?;
-        self.settings.set(&name, &value)?;
-        self.changed_settings.push((name, value, is_local));
-        Ok(())
     }
 
     /// A login that SQL has given nothing is limited to the cluster's permissions.

@@ -340,6 +340,7 @@ impl CopyIn {
                 return Err(self.located(fail));
             }
             context.sequences.keep_used();
+            context.statement.timeline.keep();
             context.temp_space.progress.add_rows(1);
             self.waiting.pop_front();
             self.read += 1;

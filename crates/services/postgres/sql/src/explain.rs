@@ -74,7 +74,8 @@ fn plan_of(session: &mut Session, statement: &Statement) -> Result<Arc<Plan>> {
         }
         statement => {
             let command = Command::Statement(Box::new(statement.clone()));
-            Arc::new(Prepared::new(Parsed { command }, Vec::new(), session.text()))
+            let types = session.context().statement.run.parameter_types();
+            Arc::new(Prepared::new(Parsed { command }, types, session.text()))
         }
     };
     if !prepared.command.is_planned() {

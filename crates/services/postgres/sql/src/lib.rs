@@ -89,6 +89,7 @@ mod write;
 pub use access::{Account, AccountChange, Accounts, Password, ScramSecret};
 pub use activity::{Activity, ClusterActivity, StatementCost};
 pub use changefeeds::CopyStep;
+pub use context::Clock;
 pub use effects::{Outside, Reach, StoredStart, WorkflowStart};
 pub use locks::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 pub use notifications::RENAME_CHANNEL;

@@ -53,6 +53,9 @@ pub const ROWS_PER_TURN: usize = 64;
 /// The same in bytes, about: large rows go out one by one.
 pub const BYTES_PER_TURN: usize = 1 << 20;
 
+/// Readings of the clock that a restarted statement repeats. Later ones differ in each run.
+pub const CLOCK_READINGS: usize = 1 << 18;
+
 /// How long a statement waits for a lock before it looks again.
 pub const LOCK_WAIT_MILLIS: u64 = 1000;
 

@@ -75,7 +75,7 @@ struct Author {
 }
 
 impl Programs {
-    fn may_only_read(&self) -> bool {
+    pub(crate) fn may_only_read(&self) -> bool {
         self.authors.last().is_some_and(|author| author.only_reads)
     }
 
@@ -253,25 +253,17 @@ impl Context {
                 .hint("Functions call each other too deeply.")
                 .into());
         }
-        let before = match routine.settings.is_empty() {
-            true => None,
-            false => Some(self.settings.clone()),
-        };
-        for (name, value) in &routine.settings {
-            self.settings.set(name, value)?;
-        }
-        let only_reads = routine.volatility != Volatility::Volatile;
-        let name = Arc::from(&*routine.owner);
-        self.programs.authors.push(Author { name, is_hidden, only_reads });
-        let result = match self.role_within(routine) {
-            Some(role) => self.as_owner(role, inside),
-            None => inside(self),
-        };
-        self.programs.authors.pop();
-        if let Some(before) = before {
-            self.settings = before;
-        }
-        result
+        self.with_set_clauses(&routine.settings, |context| {
+            let only_reads = routine.volatility != Volatility::Volatile;
+            let name = Arc::from(&*routine.owner);
+            context.programs.authors.push(Author { name, is_hidden, only_reads });
+            let result = match context.role_within(routine) {
+                Some(role) => context.as_owner(role, inside),
+                None => inside(context),
+            };
+            context.programs.authors.pop();
+            result
+        })
     }
 }
 
@@ -293,6 +285,16 @@ fn compile(context: &mut Context, routine: &Routine) -> Result<Program> {
 pub(crate) fn check(context: &mut Context, routine: &Routine) -> Result<()> {
     let program = compile(context, routine)?;
     if routine.language == Language::Sql {
+        if program.code.is_empty() && routine.result.oid != oid::VOID {
+            let result =
+                context.catalog()?.shown_type(routine.result, &context.settings.search_path);
+            let message = format!("return type mismatch in function declared to return {result}");
+            let detail =
+                "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.";
+            return Err(Error::new(state::INVALID_FUNCTION_DEFINITION, message)
+                .detail(detail)
+                .into());
+        }
         Frame::new(Arc::new(program)).check_statements(context)?;
     }
     Ok(())

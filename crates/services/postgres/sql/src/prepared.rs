@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
+use sqlparser::ast::Statement;
 
 use crate::access::Principal;
 use crate::catalog::Catalog;
@@ -48,6 +49,20 @@ impl Prepared {
     /// Must come before a client is told the types of the parameters.
     pub(crate) fn settle_parameters(&self, types: &[DataType]) {
         self.settled.get_or_init(|| types.to_vec());
+    }
+
+    /// The statement within DECLARE, EXPLAIN or CREATE TABLE AS, if it may have parameters.
+    pub(crate) fn parameterized_part(&self) -> Option<Self> {
+        let Command::Statement(statement) = &self.command else { return None };
+        let part = match &**statement {
+            _ if !self.text.contains('$') => return None,
+            Statement::Declare { stmts, .. } => Statement::Query(stmts.first()?.for_query.clone()?),
+            Statement::CreateTable(create) => Statement::Query(create.query.clone()?),
+            Statement::Explain { statement, .. } => Statement::clone(statement),
+            _ => return None,
+        };
+        let command = Command::Statement(Box::new(part));
+        Some(Self::new(Parsed { command }, self.declared.clone(), self.text.clone()))
     }
 
     pub(crate) fn id(&self) -> u64 {

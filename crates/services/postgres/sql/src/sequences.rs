@@ -5,6 +5,10 @@
 //!
 //! A transaction that is repeated gets the same numbers again, unless the sequence was set back
 //! meanwhile and will give them to others. So the row has an *epoch*, which changes then.
+//!
+//! Numbers that are drawn under a lock must follow the order of that lock. A statement takes them
+//! early: in blocks, and under locks that it only assumes. After a wait these are *doubtful*, and
+//! are dropped if another session has taken greater ones.
 
 mod number_list;
 
@@ -42,6 +46,10 @@ pub(crate) struct Sequences {
     used: BTreeMap<u32, NumberList>,
     /// How many more it has used for rows that stay even then.
     kept: LazyMap<u32, usize>,
+    /// How many of the used ones the last run has drawn while it had all its locks.
+    firm: LazyMap<u32, usize>,
+    /// How many numbers a run may use before it comes to doubtful ones.
+    doubtful_from: LazyMap<u32, usize>,
     current: Arc<Current>,
     /// The same where the running statement, and the open transaction, would begin again.
     current_before_statement: Arc<Current>,
@@ -171,6 +179,63 @@ impl Sequences {
         Some(number)
     }
 
+    /// The run has drawn its last number while it had all its locks.
+    pub(crate) fn note_firm(&mut self, oid: u32) {
+        self.firm.insert(oid, self.used.get(&oid).map_or(0, NumberList::len));
+    }
+
+    /// Another transaction has come first, and may have taken numbers.
+    pub(crate) fn note_wait(&mut self) {
+        for oid in self.taken.keys().filter(|oid| !temporary::is_number(**oid)) {
+            let firm = self.firm.get(oid).copied().unwrap_or(0);
+            let from = self.doubtful_from.entry(*oid).or_insert(firm);
+            *from = firm.min(*from);
+            self.seen.remove(oid);
+        }
+    }
+
+    /// Whether [`Self::settle_doubt`] must come before the next number.
+    pub(crate) fn is_next_doubtful(&mut self, oid: u32) -> bool {
+        let used = self.used.get(&oid).map_or(0, NumberList::len);
+        if self.doubtful_from.get(&oid).is_none_or(|from| used < *from) {
+            return false;
+        }
+        // Numbers from before the statement's own `setval` cannot be taken again.
+        let is_settled = self.unused(oid).is_none() || self.set.iter().any(|(set, _)| *set == oid);
+        if is_settled {
+            self.doubtful_from.remove(&oid);
+        }
+        !is_settled
+    }
+
+    /// Drops the unused numbers, unless they are the last ones that the sequence has given out.
+    pub(crate) fn settle_doubt(&mut self, oid: u32, reached: SequenceState, increment: i64) {
+        self.doubtful_from.remove(&oid);
+        let Some((first, count)) = self.unused(oid) else { return };
+        let steps = count as i128 - i128::from(reached.called);
+        if i128::from(first) + steps * i128::from(increment) != i128::from(reached.last) {
+            self.again.remove(&oid);
+            self.taken.remove(&oid);
+        }
+    }
+
+    /// The first number that the run has not used, and how many there are.
+    fn unused(&self, oid: u32) -> Option<(i64, usize)> {
+        let (again, taken) = (self.again.get(&oid), self.taken.get(&oid));
+        let first = again.and_then(NumberList::front).or_else(|| taken?.front().copied())?;
+        Some((first, again.map_or(0, NumberList::len) + taken.map_or(0, VecDeque::len)))
+    }
+
+    /// Later runs begin behind the used numbers.
+    fn forget_firm(&mut self) {
+        for oid in self.used.keys() {
+            self.firm.insert(*oid, 0);
+        }
+        if !self.doubtful_from.is_empty() {
+            self.doubtful_from.values_mut().for_each(|from| *from = 0);
+        }
+    }
+
     pub(crate) fn note(&mut self, oid: u32, number: i64) {
         self.note_set(oid, number);
         Arc::make_mut(&mut self.current).last = Some(oid);
@@ -232,6 +297,7 @@ impl Sequences {
 
     /// A row of a COPY is written, and its numbers with it.
     pub(crate) fn keep_used(&mut self) {
+        self.forget_firm();
         for (oid, numbers) in &mut self.used {
             *self.kept.entry(*oid).or_default() += numbers.len();
             self.spent.entry(*oid).or_default().append(numbers);
@@ -257,6 +323,7 @@ impl Sequences {
     }
 
     fn spend_used(&mut self) {
+        self.forget_firm();
         while let Some((oid, mut numbers)) = self.used.pop_first() {
             self.spent.entry(oid).or_default().append(&mut numbers);
         }

@@ -29,7 +29,7 @@ use memory::{Account, Share};
 use sql_rows::Timestamp;
 use sql_transactions::spill::Scratch;
 use sql_transactions::{Progress, RowView};
-use sql_types::error::Error;
+use sql_types::error::{Error, state};
 use sql_types::work::Interrupter;
 
 use self::errand::Errand;
@@ -37,7 +37,7 @@ use self::exported_snapshot::ImportedView;
 use self::portal::Portal;
 use self::statistics::RequestCounts;
 use self::transaction_block::Block;
-use crate::context::Context;
+use crate::context::{Clock, Context, LazySet};
 use crate::effects::Outside;
 use crate::limits;
 use crate::locks::{LockAnswer, Locks};
@@ -123,6 +123,10 @@ pub struct Session {
     imported: Option<Box<ImportedView>>,
     /// The timestamp of the first view that the open transaction still needs.
     first_view: Option<Timestamp>,
+    /// The host has a deadline for the statement that runs.
+    has_deadline: bool,
+    /// The custom settings that existed when the last transaction began.
+    placeholders_before: LazySet<String>,
     /// See [`Session::offer_view`].
     offered_view: Option<Arc<dyn RowView>>,
 }
@@ -164,6 +168,8 @@ impl Session {
             index_build: None,
             imported: None,
             first_view: None,
+            has_deadline: false,
+            placeholders_before: LazySet::default(),
             offered_view: None,
         })
     }
@@ -171,6 +177,12 @@ impl Session {
     /// Lets the session's functions do more than change tables.
     pub fn set_outside(&mut self, outside: Arc<dyn Outside>) {
         self.context.outside = outside;
+    }
+
+    /// For `clock_timestamp()`. Without a clock, it is estimated from the time of the request and
+    /// the work since then.
+    pub fn set_clock(&mut self, clock: Clock) {
+        self.context.clock = Some(clock);
     }
 
     /// Makes the cluster's users roles. Without them, authentication counts as off.
@@ -275,6 +287,8 @@ impl Session {
     /// can get the same answers.
     pub fn prepare_repetition(&mut self) {
         self.context.sequences.take_back();
+        self.context.transaction_id = 0;
+        self.context.placeholders = self.placeholders_before.clone();
         self.context.statements.save_unnamed();
         self.context.begin_repetition();
     }
@@ -294,7 +308,10 @@ impl Session {
 
     /// `None` if it is not set.
     pub fn timeout(&self, timeout: Timeout) -> Option<Duration> {
-        self.context.settings.timeout(timeout)
+        match timeout {
+            Timeout::Lock => self.context.lock_timeout(),
+            other => self.context.settings.timeout(other),
+        }
     }
 
     pub fn transaction_status(&self) -> TransactionStatus {
@@ -354,6 +371,7 @@ impl Session {
     pub fn start(&mut self, request: Request) {
         assert!(self.task.is_none(), "the request before this one has not ended");
         self.context.work.begin_request();
+        self.has_deadline = self.timeout(Timeout::Statement).is_some();
         (self.attempts, self.answered) = (0, None);
         self.request_counts = RequestCounts::default();
         self.copy_input.clear();
@@ -442,6 +460,9 @@ impl Session {
 
     /// Answers [`Need::ClusterLocks`].
     pub fn provide_locks(&mut self, answer: LockAnswer) {
+        if let LockAnswer::Given(given) = &answer {
+            self.context.note_rivals(given);
+        }
         self.context.note_locks(answer);
     }
 
@@ -486,16 +507,19 @@ impl Session {
                     None => return self.failure.take().map_or(Step::Done, Step::Failed),
                 }
             };
-            let stopped = match self.may_interrupt(&task) {
-                true => self.context.work.check_interrupt().map_err(Fail::from),
-                false => Ok(()),
-            };
+            let stopped = if self.may_interrupt(&task) { self.check_interrupt() } else { Ok(()) };
+            let had_view = !self.context.lacks_view() || self.offered_view.is_some();
+            self.context.statement.lock_timeouts.begin_run();
             let result = stopped.and_then(|()| self.advance(&mut task));
             match result {
                 Ok(true) => self.end_task(task),
                 Ok(false) => self.task = Some(task),
                 Err(Fail::Pause(pause)) => {
                     self.task = Some(task);
+                    // A run gives up its view when it meets a newer commit.
+                    if had_view && matches!(pause, Pause::Host(Need::View)) {
+                        self.context.note_wait();
+                    }
                     if let Some(step) = self.pause(pause) {
                         return step;
                     }
@@ -506,6 +530,22 @@ impl Session {
                     self.fail(*error);
                 }
             }
+        }
+    }
+
+    fn check_interrupt(&mut self) -> Result<()> {
+        let Err(error) = self.context.work.check_interrupt() else { return Ok(()) };
+        match error.code == state::LOCK_NOT_AVAILABLE && self.context.defer_lock_timeout() {
+            true => Err(Need::RestartTimer(Timeout::Lock).into()),
+            false => Err(error.into()),
+        }
+    }
+
+    /// `statement_timeout` applies to each statement of a script, as it is set by then.
+    fn restart_deadline(&mut self) {
+        let is_set = self.timeout(Timeout::Statement).is_some();
+        if std::mem::replace(&mut self.has_deadline, is_set) || is_set {
+            self.steps.push_back(Step::Need(Need::RestartTimer(Timeout::Statement)));
         }
     }
 
@@ -570,6 +610,9 @@ impl Session {
                 let current = portal.as_mut().expect("it was just made");
                 if self.run_portal(current, 0, statements.is_empty())? {
                     *portal = None;
+                    if !statements.is_empty() {
+                        self.restart_deadline();
+                    }
                 }
                 Ok(false)
             }
@@ -592,13 +635,23 @@ impl Session {
 
     fn pause(&mut self, pause: Pause) -> Option<Step> {
         self.context.sequences.unwind();
+        self.context.statement.timeline.rewind();
         match pause {
-            Pause::Host(need) => {
-                if let Need::LocalLock(_) = need {
-                    self.context.renew_view();
+            Pause::Host(Need::LocalLock(key)) => {
+                self.context.renew_view();
+                self.context.note_wait();
+                let is_new = self.context.statement.lock_timeouts.await_lock(&key);
+                if is_new && self.context.lock_timeout().is_some() {
+                    self.steps.push_back(Step::Need(Need::RestartTimer(Timeout::Lock)));
                 }
+                self.steps.push_back(Step::Need(Need::LocalLock(key)));
+                None
+            }
+            Pause::Host(need @ Need::Reserve(_)) => {
+                self.context.statement.lock_timeouts.await_no_lock();
                 Some(Step::Need(need))
             }
+            Pause::Host(need) => Some(Step::Need(need)),
             Pause::Numbers { least, count } => {
                 self.errand = Some(Errand::take_catalog_numbers(least, count));
                 None

@@ -107,6 +107,7 @@ pub(crate) struct Settings {
     pub(crate) plan_choice: PlanChoice,
     /// What transactions begin with.
     pub(crate) default_isolation: Isolation,
+    pub(crate) default_read_uncommitted: bool,
     pub(crate) default_read_only: bool,
     /// REPEATABLE READ means snapshot isolation, and not SERIALIZABLE.
     pub(crate) has_snapshot_isolation: bool,
@@ -140,6 +141,7 @@ impl Settings {
             is_replica: false,
             plan_choice: PlanChoice::Cheapest,
             default_isolation: Isolation::default(),
+            default_read_uncommitted: false,
             default_read_only: false,
             has_snapshot_isolation: false,
             similarity_threshold: 0.0,
@@ -234,7 +236,7 @@ impl Settings {
 
     pub(crate) fn reset(&mut self, name: &str) -> Result<(), Error> {
         let key = name.to_ascii_lowercase();
-        if self.get(name).is_none() {
+        if self.get(name).is_none() && !key.contains('.') {
             return Err(unknown(name));
         }
         self.reset_role_with(&key);
@@ -244,6 +246,13 @@ impl Settings {
         };
         self.refresh();
         Ok(())
+    }
+
+    /// What RESET returns to.
+    pub(crate) fn reset_value(&self, name: &str) -> &str {
+        let key = name.to_ascii_lowercase();
+        let default = BY_NAME.get(&key).map_or("", |known| known.default);
+        self.initial.get(&key).map_or(default, String::as_str)
     }
 
     /// Another session user has no role set.
@@ -353,6 +362,7 @@ impl Settings {
         let is_replica = value("session_replication_role") == "replica";
         let plan_choice = PlanChoice::named(value(PLAN_CHOICE)).unwrap_or(PlanChoice::Cheapest);
         let isolation = Isolation::named(self.get("default_transaction_isolation"));
+        let is_read_uncommitted = value("default_transaction_isolation") == "read uncommitted";
         let is_read_only = value("default_transaction_read_only") == "on";
         let [work_memory, temp_file_limit] =
             ["work_mem", "temp_file_limit"].map(|name| kilobytes::bytes(value(name)));
@@ -361,6 +371,7 @@ impl Settings {
         self.searches_english = value(SEARCH_LANGUAGE).ends_with("english");
         self.has_snapshot_isolation = has_snapshot_isolation;
         (self.default_isolation, self.default_read_only) = (isolation, is_read_only);
+        self.default_read_uncommitted = is_read_uncommitted;
         self.is_replica = is_replica;
         self.similarity_threshold = similarity_threshold;
         self.work_memory = work_memory.unwrap_or(0) as usize;

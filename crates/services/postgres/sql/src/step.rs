@@ -191,6 +191,8 @@ pub enum Need {
     Activity,
     /// Wait for so long.
     Sleep { micros: u64 },
+    /// Count this timeout from now on: another statement of a script, or another wait, begins.
+    RestartTimer(crate::Timeout),
     /// Go on with a turn on a thread that serves no other client: this takes long.
     Thread,
     /// Another session of this node holds this row or advisory lock. Wait until it is free, or for

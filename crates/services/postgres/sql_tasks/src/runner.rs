@@ -301,7 +301,7 @@ impl SessionRunner {
 
     /// Begins a request. Without the right to read, the session ends it.
     fn start(&mut self, client: &impl Client, session: &mut Session, request: Request) {
-        let ends_at = session.timeout(Timeout::Statement).map(|limit| self.host.now().after(limit));
+        let ends_at = self.deadline(session);
         // The rows of a held cursor need nothing from the host.
         let runs = |part| matches!(part, &Request::Query { .. } | &Request::Execute { .. });
         let is_statement = request.parts().iter().any(runs);
@@ -311,6 +311,11 @@ impl SessionRunner {
             session.interrupter().interrupt(Interrupt::Cancelled);
         }
         self.running = Running { ends_at, denied, ..Running::default() };
+    }
+
+    /// When a statement that begins now takes too long.
+    fn deadline(&self, session: &Session) -> Option<Monotonic> {
+        session.timeout(Timeout::Statement).map(|limit| self.host.now().after(limit))
     }
 
     /// Interrupts a statement that takes too long.
@@ -355,6 +360,8 @@ impl SessionRunner {
     ) -> Result<(), C::Ended> {
         match need {
             Need::Thread => self.running.is_apart = true,
+            Need::RestartTimer(Timeout::Statement) => self.running.ends_at = self.deadline(session),
+            Need::RestartTimer(_) => self.running.waiting_since = None,
             Need::View => {
                 let view = self.new_view(client, session).await;
                 session.provide_view(view);

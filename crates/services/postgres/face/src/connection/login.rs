@@ -66,6 +66,7 @@ impl Connection {
             Ok(session) => session,
             Err(error) => return Err(self.dismiss(error.code, &error.message).await),
         };
+        session.set_clock(Box::new(now_micros));
         self.attach(&mut session, login.user);
         let Answered { session, result } =
             runner.connect(self, Box::new(session), now_micros()).await?;

@@ -88,6 +88,7 @@ impl Context {
         }
         self.raise_lock_failure()?;
         let held = if self.has_row_sets() { 0 } else { self.transaction.held.len() };
+        self.check_assumed_timeout(key)?;
         let assumed = &mut self.statement.assumed;
         assumed.add(key, mode);
         if !assumed.are_allowed || assumed.wanted.len() + held >= LOCKED_ROWS {

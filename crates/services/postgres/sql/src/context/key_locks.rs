@@ -56,6 +56,9 @@ impl Context {
             return Ok(true);
         }
         if !self.lock_here(&key, strength, false)? {
+            if waits {
+                self.check_lock_timeout(&key)?;
+            }
             // Those who share the key may go on to change the row.
             self.free_new_locks(|held| held == row);
             if !waits {

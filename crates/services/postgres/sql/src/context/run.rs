@@ -2,16 +2,20 @@
 
 use std::sync::Arc;
 
+use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
 
 use super::LazyMap;
 use crate::execute::{Lists, Lookups, Members, Meter, RowSpool};
 use crate::plan::CommonTable;
+use crate::prepared::Prepared;
 
 /// What belongs to one execution of a plan.
 #[derive(Clone, Default)]
 pub(crate) struct Run {
     pub(crate) parameters: Arc<[Datum]>,
+    /// The statement, if it has no plan. A query within it uses its parameters.
+    pub(crate) command: Option<Arc<Prepared>>,
     /// Rows of the queries around this one, the innermost last.
     pub(crate) outer: Vec<Row>,
     /// Rows of WITH queries, and of subqueries that give the same rows each time.
@@ -36,4 +40,11 @@ pub(crate) struct Run {
     pub(crate) notes_written: bool,
     /// Descriptors that the plan was made from, until the statement relies on them.
     pub(crate) resolved: Option<Arc<[u32]>>,
+}
+
+impl Run {
+    /// The types of the parameters of [`Self::command`].
+    pub(crate) fn parameter_types(&self) -> Vec<DataType> {
+        self.command.as_ref().map(|command| command.parameter_types().to_vec()).unwrap_or_default()
+    }
 }

@@ -197,6 +197,9 @@ impl Context {
 
     /// Has the statement run again with the answer.
     pub(super) fn ask_leader(&mut self, request: LockRequest) -> Fail {
+        if let Err(timeout) = self.check_request_timeout(&request) {
+            return timeout;
+        }
         self.shared_locks.asked = Some(request.clone());
         self.shared_locks.may_renew = self.statement.assumed.are_allowed;
         self.shared_locks.has_waited = true;
@@ -226,6 +229,12 @@ impl Context {
         locks.got.retain(|key| !keys.contains(key));
         locks.refused.extend(keys);
         locks.passed += 1;
+    }
+
+    /// The statement asks again for the locks that others held.
+    pub(super) fn forget_refusals(&mut self) {
+        self.shared_locks.refused.clear();
+        self.shared_locks.unasked.clear();
     }
 
     /// What the session knows of a lock, whatever became of its row.
@@ -388,6 +397,10 @@ impl Context {
 
     /// Has the statement run again once the lock may be free.
     pub(super) fn wait_for(&mut self, key: &Bytes) -> Fail {
+        if let Err(timeout) = self.check_lock_timeout(key) {
+            self.unlock(&[]);
+            return timeout;
+        }
         self.shared_locks.has_waited = true;
         // They come later in the statement's order, and the holder may need them.
         let unused = self.unused_claims();

@@ -8,12 +8,13 @@ use sql_types::error::Error;
 
 use super::Run;
 use super::assumed_locks::AssumedLocks;
+use super::lock_timeouts::LockTimeouts;
 use super::postponed_claims::PostponedClaims;
-use super::sleep::Sleep;
 use super::tables_in_use::TablesInUse;
+use super::timeline::Timeline;
 use super::waiting::Waiting;
 use crate::activity::ClusterActivity;
-use crate::plpgsql::cursors::Cursors;
+use crate::plpgsql::cursors::{Cursors, Declaration};
 use crate::statistics::Gathered;
 use crate::write::{AfterTriggers, DeferredCheck, Queue};
 
@@ -43,7 +44,10 @@ pub(crate) struct StatementState {
     /// What it knows of the sessions of all nodes.
     pub(super) activity: Option<Arc<ClusterActivity>>,
     pub(super) waiting: Waiting,
-    pub(super) sleep: Sleep,
+    pub(crate) timeline: Timeline,
+    pub(crate) lock_timeouts: LockTimeouts,
+    /// The named portals that were open when it began.
+    pub(crate) portals: Vec<(String, Declaration)>,
     /// Each attempt begins with these.
     pub(super) cursors_before: Cursors,
 }
@@ -55,7 +59,7 @@ impl StatementState {
         self.postponed_claims = PostponedClaims::default();
         (self.assumed, self.activity) = (AssumedLocks::default(), None);
         self.waiting = Waiting::default();
-        self.sleep = Sleep::default();
+        self.forget_waits();
         self.cursors_before = cursors.clone();
         self.run = Run::default();
     }
@@ -63,9 +67,13 @@ impl StatementState {
     pub(super) fn begin_attempt(&mut self, run: Run) {
         self.run = run;
         self.tables_in_use.clear();
-        self.sleep.begin_attempt();
         self.waiting.begin_attempt();
         self.forget_writes();
+    }
+
+    /// No later run repeats the work so far.
+    pub(crate) fn forget_waits(&mut self) {
+        (self.timeline, self.lock_timeouts) = Default::default();
     }
 
     /// Drops what refers to the transaction that has ended.

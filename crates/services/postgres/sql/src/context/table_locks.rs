@@ -132,8 +132,12 @@ impl Context {
         if wanted.is_empty() {
             return Ok(());
         }
+        let restarts = locks.restarts;
+        if waits {
+            wanted.iter().try_for_each(|lock| self.check_table_timeout(lock.table.oid))?;
+        }
         // Otherwise a program that changes n tables would run n times.
-        if locks.restarts >= TABLE_LOCK_RESTARTS && waits && self.can_unwind() {
+        if restarts >= TABLE_LOCK_RESTARTS && waits && self.can_unwind() {
             self.transaction.table_locks.postponed.extend(wanted);
             return Ok(());
         }
@@ -327,6 +331,7 @@ impl Context {
             if !waits {
                 return Ok(false);
             }
+            self.check_lock_timeout(&key)?;
             // The holder may want what this statement has locked so far.
             self.free_new_locks(|key| !is_advisory(key));
             self.renew_unused_view();

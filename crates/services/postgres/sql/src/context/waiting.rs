@@ -27,6 +27,8 @@ pub(super) struct Waiting {
     /// The statement holds an advisory lock that it did not hold before, and may read what the lock
     /// guards.
     pub(super) has_new_lock: bool,
+    /// It has run a DO block or a volatile function, whose statements see newer commits.
+    pub(super) runs_volatile_program: bool,
     patience: usize,
     seen: Vec<Reading>,
     watched_in_a_row: usize,
@@ -46,6 +48,7 @@ impl Default for Waiting {
     fn default() -> Self {
         Self {
             has_new_lock: false,
+            runs_volatile_program: false,
             patience: FIRST_PATIENCE,
             seen: Vec::new(),
             watched_in_a_row: 0,
@@ -77,9 +80,15 @@ impl Waiting {
 }
 
 impl Context {
+    /// A program is about to run a statement or compute an expression.
+    pub(crate) fn note_program(&mut self) {
+        self.statement.waiting.runs_volatile_program |= !self.programs.may_only_read();
+    }
+
     /// A program is about to read. If it has read the same before, and has written nothing since,
     /// it waits for others.
     pub(crate) fn look_again(&mut self, statement: usize, values: &Arc<[Datum]>) -> Result<()> {
+        self.note_program();
         if self.transaction.isolation != Isolation::ReadCommitted {
             return Ok(());
         }

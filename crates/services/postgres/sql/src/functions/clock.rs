@@ -10,22 +10,16 @@ use super::{Function, function};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 
-/// What a statement burns in a microsecond, at most.
-const UNITS_PER_MICRO: usize = 16;
-
 pub(super) static FUNCTIONS: &[Function] = &[
     function("statement_timestamp", &[], TIMESTAMPTZ, |c, _, _| Ok(Datum::Int(c.statement.start)))
         .stable(),
-    function("clock_timestamp", &[], TIMESTAMPTZ, |c, _, _| {
-        // The host tells the time once. A repeated transaction has to give the same answers.
-        let worked = c.work.burned() / UNITS_PER_MICRO;
-        Ok(Datum::Int(c.now + i64::try_from(worked).unwrap_or(0)))
-    })
-    .volatile(),
+    function("clock_timestamp", &[], TIMESTAMPTZ, |c, _, _| Ok(Datum::Int(c.read_clock())))
+        .volatile(),
     function("timeofday", &[], TEXT, |c, _, _| {
+        let now = c.read_clock();
         let style = Style { date_style: DateStyle::Postgres, ..Style::clone(&c.settings.style) };
         let forms = Forms { style: &style, ..c.forms() };
-        Ok(Datum::text(to_text(&Datum::Int(c.now), DataType::plain(TIMESTAMPTZ), &forms)))
+        Ok(Datum::text(to_text(&Datum::Int(now), DataType::plain(TIMESTAMPTZ), &forms)))
     })
     .volatile(),
     function("pg_sleep", &[FLOAT8], VOID, |c, a, _| sleep(c, a[0].as_float() * 1e6)).volatile(),
@@ -35,7 +29,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
     })
     .volatile(),
     function("pg_sleep_until", &[TIMESTAMPTZ], VOID, |c, a, _| {
-        sleep(c, a[0].as_float() - c.now as f64)
+        let now = c.read_clock();
+        sleep(c, a[0].as_float() - now as f64)
     })
     .volatile(),
     function("pg_export_snapshot", &[], TEXT, |c, _, _| Ok(Datum::text(c.export_snapshot()?)))

@@ -47,10 +47,14 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("current_setting", &[TEXT, BOOL], TEXT, |c, a, _| setting(c, &a[0], a[1].is_true()))
         .stable(),
     function("set_config", &[TEXT, TEXT, BOOL], TEXT, |c, a, _| {
-        let (name, value) = (a[0].as_text().to_owned(), a[1].as_text().to_owned());
-        c.set_within_statement(name, value, a[2].is_true())?;
+        if a[0].is_null() {
+            return refuse(state::NULL_NOT_ALLOWED, "SET requires parameter name");
+        }
+        let value = (!a[1].is_null()).then(|| a[1].as_text().to_owned());
+        c.set_within_statement(a[0].as_text().to_owned(), value, a[2].is_true())?;
         Ok(Datum::text(c.settings.get(a[0].as_text()).unwrap_or_default()))
     })
+    .lenient()
     .volatile(),
     function("pg_table_is_visible", &[OID], BOOL, |c, a, _| {
         let (catalog, path) = (c.catalog()?, c.settings.search_path.clone());
@@ -168,7 +172,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
         Ok(Datum::Int(i64::try_from(c.programs.triggers()).unwrap_or(i64::MAX)))
     })
     .volatile(),
-    function("txid_current", &[], INT8, |c, _, _| Ok(Datum::Int(c.transaction.start))).stable(),
+    function("txid_current", &[], INT8, |c, _, _| Ok(Datum::Int(c.transaction_id))).stable(),
     function("gen_random_uuid", &[], UUID, random_uuid).volatile(),
     function("uuid_in", &[CSTRING], UUID, |c, a, s| {
         Ok(sql_types::value::text_form::input(a[0].as_text(), s.result, &c.forms())?)
@@ -248,13 +252,9 @@ fn existing_schemas(context: &mut Context, implicit: bool) -> Result<Vec<String>
 }
 
 fn setting(context: &Context, name: &Datum, missing_ok: bool) -> Result<Datum> {
-    match context.settings.get(name.as_text()) {
-        Some(value) => Ok(Datum::text(value)),
-        None if missing_ok => Ok(Datum::Null),
-        None => {
-            let message = format!("unrecognized configuration parameter \"{}\"", name.as_text());
-            refuse(state::UNDEFINED_OBJECT, message)
-        }
+    match context.shown_setting(name.as_text()) {
+        Err(_) if missing_ok => Ok(Datum::Null),
+        value => Ok(Datum::text(value?)),
     }
 }
 

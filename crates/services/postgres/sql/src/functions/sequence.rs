@@ -101,8 +101,18 @@ pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
         let stored = context.get(&sequence_key(oid), Check::Never)?;
         context.sequences.note_epoch(oid, epoch_of(stored.as_deref()));
     }
+    // The client of a repeated transaction may know its numbers.
+    if !context.is_repeating() && context.sequences.is_next_doubtful(oid) {
+        let reached = newest_state(context, &relation, &sequence)?;
+        context.sequences.settle_doubt(oid, reached, sequence.increment);
+    }
     match context.sequences.next(oid) {
-        Some(number) => Ok(number),
+        Some(number) => {
+            if context.has_all_locks() {
+                context.sequences.note_firm(oid);
+            }
+            Ok(number)
+        }
         None if relation.is_temporary() => {
             let mut state = context.temporary_rows.sequence(oid, &sequence);
             let numbers = state.advance(&sequence, &relation.name, 1)?;
@@ -139,15 +149,23 @@ fn own_state(
 fn state_of(context: &mut Context, value: &Datum) -> Result<SequenceState> {
     require(context, value, Privileges::USAGE | Privileges::SELECT)?;
     let (relation, sequence) = sequence(context, value)?;
+    newest_state(context, &relation, &sequence)
+}
+
+fn newest_state(
+    context: &mut Context,
+    relation: &Relation,
+    sequence: &Sequence,
+) -> Result<SequenceState> {
     let oid = relation.oid;
     if relation.is_temporary() && !context.sequences.is_own(oid) {
-        return Ok(context.temporary_rows.sequence(oid, &sequence));
+        return Ok(context.temporary_rows.sequence(oid, sequence));
     }
     // The snapshot of a long transaction may be old.
     if context.transaction.isolation != Isolation::ReadCommitted && !context.sequences.is_own(oid) {
         return context.sequences.seen(oid).ok_or(Fail::Pause(Pause::ReadSequence(oid)));
     }
-    own_state(context, &relation, &sequence)
+    own_state(context, relation, sequence)
 }
 
 fn set_value(context: &mut Context, name: &Datum, value: &Datum, called: bool) -> Result<Datum> {

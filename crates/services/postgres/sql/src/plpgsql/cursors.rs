@@ -17,6 +17,7 @@ use crate::execute::{DetachedQuery, RowHistory, RowQueue};
 use crate::outcome::{Result, refuse};
 use crate::parser::Motion;
 use crate::plan::OutputColumn;
+use crate::prepared::Prepared;
 
 pub(crate) type Cursors = LazyMap<String, OpenCursor>;
 
@@ -28,6 +29,21 @@ pub(crate) struct OpenCursor {
     at: usize,
     /// The query of a program, while it may have more rows. A portal keeps its own.
     rest: Option<Arc<Mutex<Rest>>>,
+    /// A portal has its own.
+    pub(crate) declaration: Option<Declaration>,
+}
+
+/// What `pg_cursors` shows of a cursor or portal.
+#[derive(Clone)]
+pub(crate) struct Declaration {
+    pub(crate) statement: Arc<Prepared>,
+    /// The text of `statement` is the whole body of a program.
+    pub(crate) is_embedded: bool,
+    pub(crate) is_holdable: bool,
+    pub(crate) is_binary: bool,
+    pub(crate) is_scrollable: bool,
+    /// Microseconds since 2000-01-01 UTC.
+    pub(crate) since: i64,
 }
 
 /// A statement that begins again goes back to an earlier copy of a cursor, and the query cannot.
@@ -43,7 +59,8 @@ fn lock(rest: &Mutex<Rest>) -> MutexGuard<'_, Rest> {
 
 impl OpenCursor {
     pub(crate) fn new(columns: Arc<[OutputColumn]>, rows: Vec<Row>) -> Self {
-        let mut cursor = Self { columns, rows: RowHistory::default(), at: 0, rest: None };
+        let mut cursor =
+            Self { columns, rows: RowHistory::default(), at: 0, rest: None, declaration: None };
         cursor.extend(rows.into());
         cursor
     }
@@ -180,6 +197,18 @@ impl Frame {
         }
         let mut cursor = OpenCursor::new(columns, answer.rows);
         cursor.extend(answer.spooled);
+        let statement = match source {
+            Source::Fixed(sql) => Some(sql.prepared.clone()),
+            Source::Computed { .. } => answer.dynamic,
+        };
+        cursor.declaration = statement.map(|statement| Declaration {
+            statement,
+            is_embedded: matches!(source, Source::Fixed(_)),
+            is_holdable: false,
+            is_binary: false,
+            is_scrollable: true,
+            since: context.statement.start,
+        });
         let rows = cursor.rows.clone();
         cursor.rest = answer.rest.map(|query| Arc::new(Mutex::new(Rest { query: *query, rows })));
         context.transaction.cursors.insert(name.clone(), cursor);

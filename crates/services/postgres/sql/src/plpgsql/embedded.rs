@@ -61,6 +61,8 @@ pub(super) struct Answer {
     pub(super) rest: Option<Box<DetachedQuery>>,
     /// In the place of `rows` and `rest`, if a statement that is read on demand has run to its end.
     pub(super) spooled: RowQueue,
+    /// The statement of an EXECUTE.
+    pub(super) dynamic: Option<Arc<Prepared>>,
 }
 
 impl Frame {
@@ -204,7 +206,7 @@ impl Frame {
         context: &mut Context,
     ) -> Result<Answer> {
         if !sql.prepared.command.is_planned() {
-            return run_command(&sql.prepared, context);
+            return run_command(&sql.prepared, Run::default(), context);
         }
         match self.bound(sql, context)? {
             Bound::Plan(plan) => run_plan(&plan, self.run_with_values(), wanted, context),
@@ -249,15 +251,16 @@ impl Frame {
         context.work.reserve(parser::memory_for(&text))?;
         let mut answer = Answer::default();
         for parsed in parser::parse(&text)? {
-            let statement = Prepared::new(parsed, types.clone(), text.clone());
+            let statement = Arc::new(Prepared::new(parsed, types.clone(), text.clone()));
+            let run = Run { parameters: parameters.clone(), ..Run::default() };
             answer = match statement.command.is_planned() {
-                true => {
-                    let run = Run { parameters: parameters.clone(), ..Run::default() };
-                    let plan = bind::plan(context, &statement)?;
-                    run_plan(&plan, run, wanted, context)?
+                true => run_plan(&bind::plan(context, &statement)?, run, wanted, context)?,
+                false => {
+                    let run = Run { command: Some(statement.clone()), ..run };
+                    run_command(&statement, run, context)?
                 }
-                false => run_command(&statement, context)?,
             };
+            answer.dynamic = Some(statement);
         }
         Ok(answer)
     }
@@ -352,8 +355,9 @@ fn counted(tag: &str) -> usize {
 }
 
 /// Runs a statement that has no plan.
-fn run_command(statement: &Prepared, context: &mut Context) -> Result<Answer> {
-    let tag = context.nested(Run::default(), |context| match &statement.command {
+fn run_command(statement: &Prepared, run: Run, context: &mut Context) -> Result<Answer> {
+    context.note_program();
+    let tag = context.nested(run, |context| match &statement.command {
         Command::Empty => Ok(String::new()),
         Command::Utility(utility) => match ddl::run_utility(context, utility)? {
             Some(tag) => Ok(tag),
@@ -371,21 +375,12 @@ fn run_command(statement: &Prepared, context: &mut Context) -> Result<Answer> {
             }
             Statement::Set(Set::SingleAssignment { scope, variable, values, .. }) => {
                 let name = names::parts(variable).join(".");
-                let Some(value) = setting_value(values) else {
-                    return Err(Error::unsupported("SET … TO DEFAULT in a function").into());
-                };
-                context.set_within_statement(
-                    name,
-                    value,
-                    *scope == Some(ContextModifier::Local),
-                )?;
+                let is_local = *scope == Some(ContextModifier::Local);
+                context.set_within_statement(name, setting_value(values), is_local)?;
                 Ok("SET".to_owned())
             }
             Statement::Reset(reset) if let Reset::ConfigurationParameter(name) = &reset.reset => {
-                let (name, mut settings) = (names::parts(name).join("."), context.settings.clone());
-                settings.reset(&name)?;
-                let value = settings.get(&name).unwrap_or_default().to_owned();
-                context.set_within_statement(name, value, false)?;
+                context.set_within_statement(names::parts(name).join("."), None, false)?;
                 Ok("RESET".to_owned())
             }
             statement => match context.run_channel_statement(statement)? {

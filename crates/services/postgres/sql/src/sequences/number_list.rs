@@ -39,6 +39,10 @@ impl NumberList {
         self.runs.push_back(new);
     }
 
+    pub(super) fn front(&self) -> Option<i64> {
+        self.runs.front().map(|run| run.first)
+    }
+
     pub(super) fn pop_front(&mut self) -> Option<i64> {
         let run = self.runs.front_mut()?;
         let number = run.first;

@@ -44,6 +44,7 @@ impl Session {
             }
             return execute::start(&plan, &mut self.context);
         }
+        self.context.statement.run.command = Some(statement.clone());
         if let Some(running) = self.run_build_step(&statement.command)? {
             return Ok(running);
         }
@@ -169,7 +170,7 @@ impl Session {
                         &name,
                     ));
                 }
-                "DEALLOCATE"
+                if name == "all" { "DEALLOCATE ALL" } else { "DEALLOCATE" }
             }
             Statement::Execute { name: Some(name), parameters, .. } => {
                 let name = parts(name).join(".");
@@ -183,7 +184,7 @@ impl Session {
             }
             Statement::Close { cursor } => {
                 self.close_cursor(cursor)?;
-                "CLOSE CURSOR"
+                if *cursor == CloseCursor::All { "CLOSE CURSOR ALL" } else { "CLOSE CURSOR" }
             }
             Statement::Explain { .. } => return explain::run(self, statement).map(Some),
             other => match self.context.run_channel_statement(other)? {
@@ -249,6 +250,7 @@ impl Session {
             self.context.notice("WARNING", warning);
         }
         self.replace_settings(settings);
+        self.context.add_placeholder(name);
         if !local && let Some(block) = &mut self.block {
             match &value {
                 Some(value) => block.lasting_settings.set(name, value)?,
@@ -257,8 +259,9 @@ impl Session {
         }
         match name.to_ascii_lowercase().as_str() {
             "transaction_isolation" => {
-                self.context.transaction.isolation =
-                    Isolation::named(self.context.settings.get(name));
+                let level = self.context.settings.get(name);
+                self.context.transaction.isolation = Isolation::named(level);
+                self.context.is_read_uncommitted = level == Some("read uncommitted");
             }
             "role" | "session_authorization" => {
                 let principal = self.context.roles.principal(&self.context.settings.role);
@@ -302,19 +305,7 @@ impl Session {
             let rows = all.map(|(name, value)| text([name, value, String::new()])).collect();
             return Ok(answer(&["name", "setting", "description"], rows, "SHOW"));
         }
-        let value = match name.as_str() {
-            "transaction_isolation" => Some(match self.context.transaction.isolation {
-                Isolation::Serializable => "serializable".to_owned(),
-                Isolation::RepeatableRead => "repeatable read".to_owned(),
-                Isolation::ReadCommitted => "read committed".to_owned(),
-            }),
-            "transaction_read_only" => {
-                Some(if self.context.transaction.read_only { "on" } else { "off" }.to_owned())
-            }
-            name => self.context.settings.get(name).map(str::to_owned),
-        };
-        let message = format!("unrecognized configuration parameter \"{name}\"");
-        let value = value.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?;
+        let value = self.context.shown_setting(&name)?;
         Ok(answer(&[&name], VecDeque::from([vec![Datum::text(value)]]), "SHOW"))
     }
 
@@ -413,9 +404,10 @@ impl Session {
             return refuse(state::NO_ACTIVE_TRANSACTION, message);
         }
         let command = Command::Statement(Box::new(Statement::Query(query.clone())));
-        let statement = Arc::new(Prepared::new(Parsed { command }, Vec::new(), self.text()));
+        let types = self.context.statement.run.parameter_types();
+        let statement = Arc::new(Prepared::new(Parsed { command }, types, self.text()));
         let mut portal = Portal::new(statement.clone(), Arc::default(), Formats::default());
-        (portal.is_declared, portal.held) = (true, held);
+        (portal.is_declared, portal.held, portal.since) = (true, held, self.context.now);
         portal.is_binary = declare.binary == Some(true);
         portal.forward_only = declare.scroll == Some(false);
         let running = self.execute(&statement)?;
@@ -475,10 +467,15 @@ impl Session {
 
     fn close_cursor(&mut self, cursor: &CloseCursor) -> Result<()> {
         match cursor {
-            CloseCursor::All => self.portals.clear(),
+            CloseCursor::All => {
+                self.portals.clear();
+                self.context.transaction.cursors.clear();
+            }
             CloseCursor::Specific { name } => {
                 let name = folded(name);
-                if self.portals.remove(&name).is_none() {
+                if self.portals.remove(&name).is_none()
+                    && self.context.transaction.cursors.remove(&name).is_none()
+                {
                     return Err(missing(state::INVALID_CURSOR_NAME, "cursor", &name));
                 }
             }
@@ -494,8 +491,11 @@ impl Session {
         let statement = match &statement.command {
             Command::Statement(statement) => statement,
             Command::Utility(Utility::Fetch { cursor, moves: false, .. }) => {
-                let portal = self.portals.get(&folded(cursor));
-                return Ok(portal.and_then(|portal| portal.columns()));
+                let (name, of_programs) = (folded(cursor), &self.context.transaction.cursors);
+                return Ok(match self.portals.get(&name) {
+                    Some(portal) => portal.columns(),
+                    None => of_programs.get(&name).map(|cursor| cursor.columns.clone()),
+                });
             }
             _ => return Ok(None),
         };

@@ -69,16 +69,16 @@ impl Session {
             }
             Request::Bind { portal, statement, .. } => self.bind(portal, statement, request),
             Request::DescribeStatement { statement } => {
-                let statement = self.statement(statement)?;
+                let (name, statement) = (statement, self.statement(statement)?);
                 let plan = self.described_plan(&statement)?;
-                let parameters = plan.as_ref().map_or(&[][..], |plan| &plan.parameters);
+                let parameters = &self.named_statement(name)?.parameters;
                 let types = parameters.iter().map(|data_type| data_type.oid).collect();
                 self.steps.push_back(Step::Parameters(types));
                 self.describe(&statement, &Formats::default(), plan.as_deref())
             }
             Request::DescribePortal { portal } => {
                 let Some(found) = self.portals.get(portal) else {
-                    return Err(missing(state::INVALID_CURSOR_NAME, "portal", portal));
+                    return self.describe_program_cursor(portal);
                 };
                 let (statement, formats) = (found.statement.clone(), found.formats.clone());
                 let plan = self.described_plan(&statement)?;
@@ -157,13 +157,14 @@ impl Session {
         }
         // The session holds what it has prepared before.
         self.context.work.reserve(0)?;
+        let own_plan = plan.filter(|_| prepared.command.is_planned());
         let named = NamedStatement {
             memory: parser::memory_for(&prepared.text),
             prepared,
             from_sql,
             since: self.context.now,
             parameters: plan.map(|plan| plan.parameters.clone()).unwrap_or_default(),
-            columns: plan.and_then(|plan| plan.columns.clone()),
+            columns: own_plan.and_then(|plan| plan.columns.clone()),
             used_in: None,
         };
         self.context.statements.insert(name, named);
@@ -185,7 +186,8 @@ impl Session {
         let types = declared.iter().map(known).collect();
         let prepared = Arc::new(Prepared::new(parsed, types, Arc::from(text)));
         // Finds errors and the types of the parameters, as PostgreSQL does now.
-        let plan = self.described_plan(&prepared)?;
+        let part = prepared.parameterized_part().map(Arc::new);
+        let plan = self.described_plan(part.as_ref().unwrap_or(&prepared))?;
         self.keep_statement(name, prepared, plan.as_deref(), false)?;
         self.steps.push_back(Step::Parsed);
         Ok(true)
@@ -205,6 +207,13 @@ impl Session {
             self.context.begin_statement();
         }
         self.plan_to_describe(statement).map(Some)
+    }
+
+    fn describe_program_cursor(&mut self, name: &str) -> Result<bool> {
+        let cursor = self.context.transaction.cursors.get(name);
+        let cursor = cursor.ok_or_else(|| missing(state::INVALID_CURSOR_NAME, "portal", name))?;
+        self.steps.push_back(Step::Columns(Formats::default().describe(&cursor.columns)));
+        Ok(true)
     }
 
     fn describe(
@@ -262,7 +271,7 @@ impl Session {
             *value = self.read_parameter(given, types[position], format)?;
         }
         let mut portal = Portal::new(statement, values, Formats::of(result_formats));
-        portal.told = told;
+        (portal.told, portal.since) = (told, self.context.now);
         self.portals.insert(name.to_owned(), Box::new(portal));
         self.steps.push_back(Step::Bound);
         Ok(true)

@@ -22,7 +22,7 @@ use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser::{Command, Motion, Utility};
 use crate::plan::OutputColumn;
-use crate::plpgsql::cursors::OpenCursor;
+use crate::plpgsql::cursors::{Declaration, OpenCursor};
 use crate::prepared::{Prepared, check_columns};
 use crate::step::{DataRow, Format, Need, Step};
 
@@ -57,6 +57,8 @@ pub(super) struct Portal {
     held_bytes: Option<usize>,
     /// Its transaction was committed.
     pub(super) kept: bool,
+    /// When it was opened, in microseconds since 2000-01-01 UTC.
+    pub(super) since: i64,
     /// Its statement may end transactions.
     pub(super) procedure: Option<Box<ProcedureRun>>,
 }
@@ -86,6 +88,7 @@ impl Portal {
             held: false,
             held_bytes: None,
             kept: false,
+            since: 0,
             procedure: None,
         }
     }
@@ -109,6 +112,17 @@ impl Portal {
         self.begun = true;
         self.running = Some(running);
         self.run = run;
+    }
+
+    fn declaration(&self) -> Declaration {
+        Declaration {
+            statement: self.statement.clone(),
+            is_embedded: false,
+            is_holdable: self.held,
+            is_binary: self.is_binary,
+            is_scrollable: self.is_declared && !self.forward_only,
+            since: self.since,
+        }
     }
 
     pub(super) fn is_begun(&self) -> bool {
@@ -164,6 +178,11 @@ impl Session {
             self.context.work.give_way()?;
         }
         let result = self.go_on(portal, row_limit, ends_transaction);
+        // COPY and queries that stream their rows call functions outside an attempt.
+        if !self.context.changed_settings.is_empty() {
+            self.plans.clear();
+            self.adopt_settings()?;
+        }
         if !matches!(result, Ok(false)) {
             portal.statement.set_long(self.context.work.is_long);
             let failed = self.context.statement.run.meter.plan();
@@ -228,13 +247,16 @@ impl Session {
             return Err(serialization_failure().into());
         }
         self.context.notices.clear();
+        self.context.placeholders = self.placeholders_before.clone();
         self.context.repeat_session_locks();
         Ok(())
     }
 
     /// Runs the statement up to its first row, and to its end if it writes.
     pub(super) fn start_portal(&mut self, portal: &mut Portal) -> Result<()> {
-        if !portal.begun {
+        if portal.begun {
+            self.refuse_if_failed()?;
+        } else {
             self.begin_statement(&portal.statement.command)?;
             portal.begun = true;
             if let Some(view) = self.offered_view.take().filter(|_| self.context.lacks_view()) {
@@ -254,10 +276,18 @@ impl Session {
         let only_locks = matches!(&portal.statement.command, Command::Statement(statement)
             if matches!(**statement, Statement::Lock(_)));
         let running = self.attempt(run, |session| {
-            match session.may_run_as_procedure(&portal.statement.command) {
-                true => session.run_procedure(portal),
-                false => session.execute(&portal.statement.clone()),
+            let command = &portal.statement.command;
+            // Other statements change the session, which no restart undoes.
+            let may_restart =
+                command.is_planned() || matches!(command, Command::Utility(Utility::Program(_)));
+            let running = match session.may_run_as_procedure(command) {
+                true => session.run_procedure(portal)?,
+                false => session.execute(&portal.statement.clone())?,
+            };
+            if may_restart {
+                session.context.check_readings()?;
             }
+            Ok(running)
         })?;
         self.context.end_attempts(!only_locks);
         portal.run = std::mem::take(&mut self.context.statement.run);
@@ -275,6 +305,7 @@ impl Session {
         let (notices, reliance) = (self.context.notices.len(), self.context.reliance_mark());
         self.context.begin_attempt(run);
         let settings = self.context.settings.clone();
+        let placeholders = self.context.placeholders.clone();
         let (random, was_assuming) =
             (self.context.random_mark(), self.context.allow_assuming(true));
         let result = work(self);
@@ -283,18 +314,17 @@ impl Session {
         self.context.allow_assuming(was_assuming);
         match result {
             Ok(done) => {
-                let changed = std::mem::take(&mut self.context.changed_settings);
-                if !changed.is_empty() {
+                if !self.context.changed_settings.is_empty() {
                     self.context.settings = settings;
+                    self.adopt_settings()?;
                 }
-                for (name, value, local) in changed {
-                    self.change_setting(&name, Some(value), local)?;
-                }
+                self.context.statement.forget_waits();
                 self.context.sequences.end_statement();
                 self.context.end_session_locks();
                 Ok(done)
             }
             Err(fail) => {
+                self.context.keep_lock_timeout();
                 if !std::mem::take(&mut self.context.changed_settings).is_empty() {
                     self.context.settings = settings;
                 }
@@ -305,6 +335,7 @@ impl Session {
                     // Deferred triggers do not run again once the commit is on its way.
                     if !self.committing {
                         self.context.notices.truncate(notices);
+                        self.context.placeholders = placeholders;
                         self.context.tally.forget_attempt();
                         self.context.repeat_random(&random);
                     }
@@ -313,6 +344,12 @@ impl Session {
                 Err(fail)
             }
         }
+    }
+
+    /// Makes what functions have set a part of the transaction.
+    fn adopt_settings(&mut self) -> Result<()> {
+        let mut changed = std::mem::take(&mut self.context.changed_settings).into_iter();
+        changed.try_for_each(|(name, value, local)| self.change_setting(&name, Some(value), local))
     }
 
     /// Settles its parameters and formats, and checks its columns.
@@ -358,6 +395,9 @@ impl Session {
             true => self.context.begin_statement_in_view(),
             false => self.context.begin_statement(),
         }
+        let named = self.portals.iter().filter(|(name, _)| !name.is_empty());
+        self.context.statement.portals =
+            named.map(|(name, portal)| (name.clone(), portal.declaration())).collect();
         Ok(())
     }
 
@@ -555,6 +595,7 @@ impl Session {
             // The end of the data stays in the queue while the last rows wait.
             let count = copy.finish(&mut self.context)?;
             self.copy_input.pop_front();
+            self.context.statement.forget_waits();
             portal.running = Some(Running::Complete(format!("COPY {count}")));
             portal.sent = 0;
             return Ok(false);

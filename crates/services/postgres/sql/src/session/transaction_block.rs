@@ -62,6 +62,10 @@ impl Session {
         let context = &mut self.context;
         let block = self.block.get_or_insert_with(|| {
             context.transaction.start = context.now;
+            // The transactions of one script have the same start.
+            context.transaction_id = context.now.max(context.transaction_id + 1);
+            context.is_read_uncommitted = context.settings.default_read_uncommitted;
+            self.placeholders_before = context.placeholders.clone();
             context.sequences.begin_transaction();
             context.begin_session_locks();
             context.transaction.isolation = context.settings.default_isolation;
@@ -184,7 +188,9 @@ impl Session {
         if chain {
             let (isolation, read_only) =
                 (self.context.transaction.isolation, self.context.transaction.read_only);
+            let is_read_uncommitted = self.context.is_read_uncommitted;
             self.open_block(true);
+            self.context.is_read_uncommitted = is_read_uncommitted;
             self.context.transaction.isolation = isolation;
             self.context.transaction.read_only = read_only;
         }
@@ -202,6 +208,8 @@ impl Session {
                             "SET TRANSACTION ISOLATION LEVEL must be called before any query";
                         return refuse(state::ACTIVE_TRANSACTION, message);
                     }
+                    self.context.is_read_uncommitted =
+                        *level == TransactionIsolationLevel::ReadUncommitted;
                     self.context.transaction.isolation = match level {
                         TransactionIsolationLevel::ReadCommitted
                         | TransactionIsolationLevel::ReadUncommitted => Isolation::ReadCommitted,

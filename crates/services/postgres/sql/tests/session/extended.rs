@@ -263,3 +263,44 @@ fn an_interrupt_stops_a_batch_only_before_its_commit() {
         assert_eq!(client.query("select id from t where id = 4", "") == "id\n4\n", is_committed);
     }
 }
+
+#[test]
+fn a_query_within_another_statement_takes_parameters() {
+    for (statement, check, answer) in [
+        ("declare c cursor for select id from t where id > $1", "fetch all c", "id\n3\n"),
+        ("create table u as select id from t where id > $1", "select * from u", "id\n3\n"),
+        ("explain analyze delete from t where id <= $1", "select id from t", "id\n3\n"),
+    ] {
+        let mut client = client();
+        client.measure("begin");
+        assert_eq!(parameter_types(&mut client, statement), [20]);
+        parse(&mut client, statement);
+        bind(&mut client, vec![Some(Bytes::from("2"))], Format::Text);
+        execute(&mut client, 0);
+        assert_eq!(client.query(check, ""), answer, "{statement}");
+    }
+}
+
+#[test]
+fn a_cursor_of_a_program_is_described() {
+    let mut client = client();
+    client.measure("begin; do $$ declare c refcursor := 'c'; begin open c for select 1 n; end $$");
+    parse(&mut client, "fetch c");
+    let (portal, statement) = ("c".to_owned(), "s".to_owned());
+    for request in [Request::DescribePortal { portal }, Request::DescribeStatement { statement }] {
+        let steps = client.request(request);
+        assert!(matches!(&steps[..], [.., Step::Columns(all), _] if all[0].name == "n"));
+    }
+}
+
+#[test]
+fn a_portal_that_has_failed_does_not_run_again() {
+    let mut client = client();
+    client.measure("begin");
+    parse(&mut client, "insert into t values (1)");
+    bind(&mut client, Vec::new(), Format::Text);
+    for code in ["23505", "25P02"] {
+        let steps = execute(&mut client, 0);
+        assert!(matches!(&steps[..], [Step::Failed(error)] if error.code.0 == code), "{steps:?}");
+    }
+}

@@ -1,8 +1,9 @@
-//! Shared snapshots and catalogs, and programs that commit.
+//! Shared snapshots and catalogs, and programs that commit or wait.
 
 mod catalogs;
 mod procedures;
 mod snapshots;
+mod waits;
 
 use crate::memory_host::Client;
 

@@ -251,3 +251,19 @@ fn a_barrier_without_a_condition_protects_the_views_below_it_in_writes() {
     assert_eq!(client.query("update dividing set b = 1", ""), "UPDATE 1\n");
     assert_eq!(client.query("delete from dividing", ""), "DELETE 1\n");
 }
+
+#[test]
+fn a_policy_follows_the_tenant_that_a_function_sets_or_resets() {
+    let mut client = MemoryHost::default().connect();
+    client.measure(
+        "create role app; create table notes (tenant text); grant all on notes to app;
+        insert into notes values ('a'), ('b'); alter table notes enable row level security;
+        create policy own on notes using (tenant = current_setting('app.tenant'));
+        create function enter(t text) returns text language sql security definer
+            set search_path = public as $$ select set_config('app.tenant', t, true) $$;
+        create function seen(t text) returns text language sql as $$
+            select enter(t); select min(tenant) from notes $$;
+        set role app; set app.tenant = 'a'",
+    );
+    assert_eq!(client.query("select seen('b'), seen(null)", ""), "seen|seen\nb|NULL\n");
+}

@@ -6,6 +6,7 @@ use sql_types::value::datum::Datum;
 use super::{OWNER, Table, activity, number};
 use crate::catalog::{Catalog, PG_CATALOG, extensions};
 use crate::context::Context;
+use crate::parser::Command;
 
 pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
     match table.relation.name.as_str() {
@@ -24,6 +25,7 @@ pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
         "quorate_progress" => activity::progress(context, table),
         "quorate_statements" => activity::statements(context, table),
         "pg_prepared_statements" => prepared_statements(context, table),
+        "pg_cursors" => cursors(context, table),
         "pg_language" => {
             let all = [(12, "internal"), (13, "c"), (14, "sql"), (13_563, "plpgsql")];
             for (oid, name) in all {
@@ -63,6 +65,26 @@ pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
             }
         }
         _ => {}
+    }
+}
+
+fn cursors(context: &Context, table: &mut Table) {
+    let portals = context.statement.portals.iter().map(|(name, portal)| (name, portal));
+    let opened = context.transaction.cursors.iter();
+    let opened = opened.filter_map(|(name, cursor)| Some((name, cursor.declaration.as_ref()?)));
+    for (name, cursor) in portals.chain(opened) {
+        let statement = match &cursor.statement.command {
+            Command::Statement(query) if cursor.is_embedded => Datum::text(query.to_string()),
+            _ => Datum::text(cursor.statement.text.trim_end()),
+        };
+        table.add(&[
+            ("name", Datum::text(name)),
+            ("statement", statement),
+            ("is_holdable", Datum::Bool(cursor.is_holdable)),
+            ("is_binary", Datum::Bool(cursor.is_binary)),
+            ("is_scrollable", Datum::Bool(cursor.is_scrollable)),
+            ("creation_time", Datum::Int(cursor.since)),
+        ]);
     }
 }
 

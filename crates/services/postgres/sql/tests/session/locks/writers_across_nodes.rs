@@ -123,7 +123,9 @@ fn a_copy_waits_for_a_key_and_names_its_line() {
 #[test]
 fn a_statement_whose_keys_differ_in_each_run_ends() {
     let (_, mut client) = two_nodes();
-    let insert = "insert into parents values (3, clock_timestamp())";
+    client.measure("create extension \"uuid-ossp\"");
+    client.lock_requests = 0;
+    let insert = "insert into parents values (3, uuid_generate_v1())";
     assert_eq!(client.query(insert, ""), "INSERT 0 1\n");
     assert!((3..=5).contains(&client.lock_requests), "{}", client.lock_requests);
 }

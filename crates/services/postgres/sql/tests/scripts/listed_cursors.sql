@@ -1,0 +1,18 @@
+create function opened(c refcursor) returns refcursor language plpgsql as $$ begin open c scroll for execute 'select 3'; return c; end $$;
+begin;
+declare a scroll cursor with hold for select 1;
+declare b binary no scroll cursor for select 2;
+select opened('c');
+select name, statement, is_holdable, is_binary, is_scrollable, creation_time >= now() as is_new from pg_cursors order by 1;
+close c;
+select name from pg_cursors order by 1;
+commit;
+select name from pg_cursors;
+begin;
+select opened('d');
+close all;
+select name from pg_cursors;
+commit;
+do $$ begin execute 'create table made as select $1 as n' using 7; end $$;
+select n, pg_typeof(n) from made;
+deallocate all;
