@@ -12,6 +12,7 @@ pub(crate) mod files;
 pub(super) mod import;
 pub(super) mod kubernetes;
 pub(super) mod one_address;
+pub(super) mod oracle;
 pub(super) mod rehearsal;
 pub(super) mod upgrade;
 

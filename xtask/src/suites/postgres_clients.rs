@@ -180,7 +180,7 @@ fn addresses(cluster: &ClientCluster) -> impl Iterator<Item = &str> {
 }
 
 /// Runs a program with the addresses of a fresh cluster.
-fn run(
+pub(super) fn run(
     context: &Context,
     tally: &mut Tally,
     client: &str,

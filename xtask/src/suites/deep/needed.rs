@@ -54,7 +54,7 @@ mod tests {
 
     use super::*;
     use crate::suites::DEEP;
-    use crate::suites::shell::output;
+    use crate::suites::shell::listen;
 
     #[test]
     fn every_suite_is_listed_and_no_path_is_stale() {
@@ -63,9 +63,10 @@ mod tests {
         assert_eq!(covered_paths().into_keys().collect::<Vec<_>>(), suites);
         let mut find = Command::new("find");
         find.args([".", "-name", "target", "-prune", "-o", "-print"]);
-        let found = output(find.current_dir(crate::workspace_root())).expect("find runs");
+        // Its exit code does not count: a running node may delete files meanwhile.
+        let found = listen(find.current_dir(crate::workspace_root()), "").expect("find runs");
         for path in covered_paths().values().flatten() {
-            assert!(found.contains(&format!("/{path}\n")), "{path}");
+            assert!(found.stdout.contains(&format!("/{path}\n")), "{path}");
         }
     }
 
