@@ -11,7 +11,7 @@ pub(super) use tiers::Tier;
 use std::path::Path;
 use std::process::Command;
 
-use super::shell::{output, run_to_end};
+use super::shell::{ensure_installed, output, run_to_end};
 use super::tally::Tally;
 use super::{
     Context, Lane, Priority, Step, etcdctl_suite, failover_steps, kafka_clients, linters,
@@ -24,7 +24,7 @@ pub(super) const STEPS: &[Step] = &[
     ("clippy", clippy),
     ("linters", linters::run),
     ("build", build),
-    ("processes", |context, tally| Tier::Processes.run(context, tally, &|_| true)),
+    ("processes", processes),
     ("slow", |context, tally| Tier::Slow.run(context, tally, &|_| true)),
     ("lab", super::lab_steps::quick),
     ("failover", failover_steps::smoke),
@@ -57,6 +57,11 @@ fn clippy(context: &Context, tally: &mut Tally) {
     let mut command = context.cargo(&["clippy", "--workspace", "--all-targets"]);
     command.args(["--quiet", "--", "-D", "warnings"]);
     tally.check("clippy has nothing to say", || run_to_end(&mut command));
+}
+
+fn processes(context: &Context, tally: &mut Tally) {
+    tally.check("openssl is installed", || ensure_installed("openssl", "openssl"));
+    Tier::Processes.run(context, tally, &|_| true);
 }
 
 fn readme(context: &Context, tally: &mut Tally) {

@@ -113,7 +113,7 @@ pub(super) fn many_queries(context: &Context, tally: &mut Tally) {
     let Some(seed) = base_seed(context, tally) else { return };
     let mut tests = context.cargo(&["test", "--release", "--package", "sql", "--test", "session"]);
     let (queries, seed) = (format!("queries={MANY_QUERIES}"), format!("seed={seed}"));
-    tests.args(["--", "plans::comparison", &queries, &seed]);
+    tests.args(["--", "--include-ignored", "plans::comparison", &queries, &seed]);
     let name = format!("every plan gives the same rows ({queries} {seed})");
     tally.check(&name, || some_pass(&mut tests));
 }

@@ -67,6 +67,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "processes"]
     fn what_is_committed_is_what_the_protocol_files_say() {
         for target in TARGETS {
             let fresh = tempfile::tempdir().expect("a directory");

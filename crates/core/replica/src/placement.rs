@@ -488,6 +488,7 @@ mod tests {
         }
 
         #[test]
+        #[ignore = "processes"]
         fn each_member_leads_one_share_as_the_cluster_grows_and_shrinks(
             sizes in proptest::collection::vec(4_u64..13, 1..5),
         ) {
@@ -502,6 +503,7 @@ mod tests {
         }
 
         #[test]
+        #[ignore = "processes"]
         fn votes_and_leaders_of_each_kind_end_up_level(
             members in 4_u64..9,
             kinds in proptest::collection::vec(3_u8..5, 1..24),

@@ -101,6 +101,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "processes"]
     fn what_is_forgotten_is_known_to_be_forgotten() {
         let mut deletions = Deletions::since(5);
         deletions.note(6, &[(name(0, 0), None), (name(0, 1), Some(Bytes::new()))]);

@@ -121,6 +121,7 @@ fn meet(files: &Files, server: &str, client: &str, trusted: &[&str]) -> Option<E
 }
 
 #[test]
+#[ignore = "processes"]
 fn certificates_that_go_takes_are_taken() {
     let files = Files::new();
     files.self_signed("ca", RSA, &[]);
@@ -144,6 +145,7 @@ fn certificates_that_go_takes_are_taken() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_client_of_version_1_is_taken_and_so_is_an_authority() {
     let files = Files::new();
     files.self_signed("ca", P256, &[]);
@@ -162,6 +164,7 @@ fn a_client_of_version_1_is_taken_and_so_is_an_authority() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn one_that_signed_itself_is_server_client_and_authority() {
     let files = Files::new();
     for (name, key, more) in [
@@ -182,6 +185,7 @@ fn one_that_signed_itself_is_server_client_and_authority() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn certificates_that_go_refuses_are_refused() {
     let files = Files::new();
     files.self_signed("ca", RSA, &[]);
@@ -209,6 +213,7 @@ fn certificates_that_go_refuses_are_refused() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn keys_are_read_in_every_form_that_go_reads() {
     let files = Files::new();
     files.self_signed("rsa", RSA, &[]);

@@ -66,7 +66,7 @@ fn present(node: &Node) -> u64 {
 /// all.
 fn run_and_kill(test: &str, directory: &Path, writes: u64) -> u64 {
     let mut victim = Command::new(std::env::current_exe().expect("our path"))
-        .args([test, "--exact", "--nocapture"])
+        .args([test, "--exact", "--include-ignored", "--nocapture"])
         .env(VICTIM, directory)
         .stdout(Stdio::piped())
         .spawn()
@@ -86,6 +86,7 @@ fn run_and_kill(test: &str, directory: &Path, writes: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "processes"]
 fn acknowledged_writes_survive_power_loss() {
     let (port, lines) = (24_100, "test-power-loss = true\n");
     if let Some(directory) = std::env::var_os(VICTIM) {

@@ -196,6 +196,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "processes"]
     fn every_client_command_takes_the_same_options_and_variables() {
         let mut lines = Vec::new();
         all_lines(&Arguments::command(), "", &mut lines);

@@ -35,7 +35,7 @@ fn parser(context: &Context, tally: &mut Tally) {
     let seeds = format!("{:.0}", (PARSER_SEEDS * share.unwrap_or(1.0)).max(256.0));
     tally.check(&format!("the RDB parser holds for {seeds} seeds"), || {
         let mut tests = context.cargo(&["test", "--quiet", "--release", "--package", "rdb"]);
-        run_to_end(tests.env("PROPTEST_CASES", &seeds))
+        run_to_end(tests.args(["--", "--include-ignored"]).env("PROPTEST_CASES", &seeds))
     });
 }
 

@@ -29,6 +29,7 @@ fn budgets_travel_with_the_state() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_full_table_takes_only_changes_and_removals() {
     let mut core = Core::new();
     assert!(!fits(&mut core, &"x".repeat(BUDGET_NAME_BYTES_MAX + 1), CACHE));

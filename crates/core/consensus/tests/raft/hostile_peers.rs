@@ -215,6 +215,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn no_message_breaks_a_member(steps in prop::collection::vec(step(), 1..120)) {
         let mut config = Config::new(NodeId(1), GroupId(0));
         config.cache_bytes = 150;

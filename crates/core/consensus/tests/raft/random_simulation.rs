@@ -618,6 +618,7 @@ impl World {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_faults_break_no_promise() {
     // For longer searches: SEED=1000 SEEDS=5000 cargo test ...
     let number = |text: &str| text.parse::<u64>().expect("a number");

@@ -432,6 +432,7 @@ fn changes_that_cannot_be_are_refused_as_in_etcd() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn roles_and_permissions_are_bounded() {
     let mut group = Group::keyspace();
     let too_many = Err(KeyspaceError::Auth(AuthError::TooMany));

@@ -519,6 +519,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
     #[test]
+    #[ignore = "slow"]
     fn the_keyspace_equals_a_model_that_keeps_every_state(
         steps in prop::collection::vec(step(), 0..40),
     ) {

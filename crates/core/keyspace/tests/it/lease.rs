@@ -198,6 +198,7 @@ proptest! {
 
 /// The trap: mass expiry. Every entry revokes a bounded number, whatever is due.
 #[test]
+#[ignore = "slow"]
 fn many_leases_that_end_together_are_revoked_a_bounded_number_per_entry() {
     const LEASES: i64 = 10_000;
     const MAX: u32 = 512;
@@ -223,6 +224,7 @@ fn many_leases_that_end_together_are_revoked_a_bounded_number_per_entry() {
 
 /// As in etcd: a lease ends whole, at one revision, in the entry of its turn.
 #[test]
+#[ignore = "slow"]
 fn a_lease_of_many_keys_ends_at_one_revision() {
     const KEYS: usize = 20_000;
     let mut group = Group::keyspace();

@@ -671,6 +671,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
+    #[ignore = "slow"]
     fn equal_logs_make_equal_members_whatever_their_lives(
         commands in prop::collection::vec(command(), 0..40),
         life in life(),

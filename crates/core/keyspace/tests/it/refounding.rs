@@ -46,6 +46,7 @@ fn restored(group: &Group, refounding: Refounding) -> Group {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn a_snapshot_says_of_itself_what_its_member_says(
         commands in prop::collection::vec(command(), 0..60),
     ) {

@@ -752,6 +752,7 @@ proptest! {
 
     /// Ordered, unique, atomic per revision, reliable, resumable, bookmarkable, filtered.
     #[test]
+    #[ignore = "slow"]
     fn every_watcher_sees_exactly_its_events_under_any_schedule(
         steps in prop::collection::vec(step(), 0..120),
     ) {

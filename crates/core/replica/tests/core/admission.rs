@@ -41,6 +41,7 @@ fn no_errors(cluster: &RatedCluster) -> Verdict {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_light_write_passes_a_flood_from_all_nodes_whose_flows_get_equal_shares() {
     for stage in STAGES {
         check(Some(Bug::OneQueue), || {
@@ -76,6 +77,7 @@ fn a_crowd_of_light_flows_is_bounded_too() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_voter_of_half_the_speed_paces_bulk_writes_and_is_named() {
     for stage in STAGES {
         check(Some(Bug::PacedBySync).filter(|_| stage == Stage::Apply), || {
@@ -96,6 +98,7 @@ fn a_voter_of_half_the_speed_paces_bulk_writes_and_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_voter_of_a_tenth_of_the_speed_is_let_go_and_paced_again_once_it_has_caught_up() {
     for stage in STAGES {
         check(Some(Bug::SickMemberPaced), || {
@@ -146,6 +149,7 @@ fn writers_do_not_wait_for_a_voter_that_returns_far_behind() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_window_fills_a_link_between_regions() {
     for at in [0, 1] {
         check(None, || {

@@ -41,6 +41,7 @@ pub(crate) fn holders(cluster: &Cluster) -> BTreeSet<NodeId> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_group_is_on_three_members_and_the_others_forget_it() {
     let mut cluster = founded();
     let holders = holders(&cluster);
@@ -70,6 +71,7 @@ fn a_group_is_on_three_members_and_the_others_forget_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_left_a_group_comes_back_with_all_of_it() {
     let mut cluster = founded();
     let (first, mut last) = (holders(&cluster), holders(&cluster));
@@ -93,6 +95,7 @@ fn a_member_that_left_a_group_comes_back_with_all_of_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_full_disk_stops_only_the_groups_on_it() {
     let mut cluster = founded();
     let holders = holders(&cluster);
@@ -114,6 +117,7 @@ fn a_full_disk_stops_only_the_groups_on_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_is_short_of_space_gets_no_further_copy() {
     let mut cluster = founded();
     let before = holders(&cluster);
@@ -134,6 +138,7 @@ fn a_member_that_is_short_of_space_gets_no_further_copy() {
 
 /// Two of the three copies are lost for good, and so are the writes that only they had.
 #[test]
+#[ignore = "slow"]
 fn a_group_begins_anew_with_its_last_copy() {
     let mut cluster = founded();
     let holders: Vec<NodeId> = holders(&cluster).into_iter().collect();
@@ -178,6 +183,7 @@ fn a_group_begins_anew_with_its_last_copy() {
 /// Another member had seen entries that are lost. The group is too quiet to reach their indexes
 /// again.
 #[test]
+#[ignore = "slow"]
 fn all_read_again_after_a_group_went_on_with_an_older_copy() {
     let mut cluster = founded();
     let before = holders(&cluster);
@@ -208,6 +214,7 @@ fn all_read_again_after_a_group_went_on_with_an_older_copy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_group_never_gets_down_to_one_copy_by_removals() {
     let mut cluster = founded();
     let leader = status(&cluster, NodeId(1)).leader.expect("the group is led");
@@ -236,6 +243,7 @@ fn voters(cluster: &Cluster) -> [NodeId; 3] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_removal_waits_until_a_crashed_voter_of_the_same_group_is_replaced() {
     let mut cluster = founded();
     let [leader, crashed, leaving] = voters(&cluster);
@@ -253,6 +261,7 @@ fn a_removal_waits_until_a_crashed_voter_of_the_same_group_is_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_group_that_needs_the_vote_of_a_removed_member_gets_another_one() {
     let mut cluster = founded();
     let [leader, deaf, removed] = voters(&cluster);
@@ -270,6 +279,7 @@ fn a_group_that_needs_the_vote_of_a_removed_member_gets_another_one() {
 
 /// The core's leader has restarted, so it does not know who votes in the group.
 #[test]
+#[ignore = "slow"]
 fn a_removed_member_runs_until_a_group_without_a_leader_has_let_it_go() {
     let mut cluster = founded();
     let before = holders(&cluster);
@@ -295,6 +305,7 @@ fn a_removed_member_runs_until_a_group_without_a_leader_has_let_it_go() {
 
 /// The core's leader last heard of the group before that member became one of its voters.
 #[test]
+#[ignore = "slow"]
 fn old_news_of_a_group_stops_no_removed_voter() {
     let mut cluster = founded();
     let before = holders(&cluster);
@@ -321,6 +332,7 @@ fn old_news_of_a_group_stops_no_removed_voter() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_second_removal_during_the_read_of_a_group_stops_both_members_afterwards() {
     let mut cluster = founded();
     let before = holders(&cluster);

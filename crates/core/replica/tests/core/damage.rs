@@ -8,6 +8,7 @@ use std::sync::Arc;
 use wal::WalConfig;
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_has_discarded_everything_keeps_its_terms_and_votes_only_with_its_copies() {
     let mut cluster = founded();
     let (id, leader) = (*holders(&cluster).first().expect("three have copies"), cluster.leader());

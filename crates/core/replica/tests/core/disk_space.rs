@@ -156,6 +156,7 @@ impl Late {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_copy_that_does_not_fit_beside_the_old_one_takes_its_place() {
     let mut late = Late::new();
     late.comes_back(&[late.leader, late.third()]);
@@ -169,6 +170,7 @@ fn a_copy_that_does_not_fit_beside_the_old_one_takes_its_place() {
 
 /// Copying can take hours, or never end.
 #[test]
+#[ignore = "slow"]
 fn a_voter_that_waits_for_its_copy_takes_writes() {
     let mut late = Late::new();
     late.comes_back_on(SMALL_DISK * 3 / 5, &[late.leader, late.third()]);
@@ -179,6 +181,7 @@ fn a_voter_that_waits_for_its_copy_takes_writes() {
 
 /// Else the group would be without a majority until the other one is back.
 #[test]
+#[ignore = "slow"]
 fn the_old_copy_stays_while_the_group_may_need_it() {
     let mut late = Late::new();
     late.comes_back(&[late.leader]);
@@ -192,6 +195,7 @@ fn the_old_copy_stays_while_the_group_may_need_it() {
 
 /// A copy that never fits begins again and again. What the leader deletes meanwhile must go.
 #[test]
+#[ignore = "slow"]
 fn a_leader_keeps_no_old_snapshot_for_a_member_without_room() {
     let mut late = Late::new();
     late.comes_back(&[late.leader]);

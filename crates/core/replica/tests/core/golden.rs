@@ -313,6 +313,7 @@ fn words(reply: &Result<Reply, RequestError>) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn scripts() {
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/testscripts");
     let mut count = 0;

@@ -9,6 +9,7 @@ fn large() -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_command_of_a_follower_reaches_all_members_and_is_there_after_a_restart() {
     let mut cluster = Cluster::of(3);
     cluster.run(3_000);
@@ -45,6 +46,7 @@ fn what_no_frame_would_hold_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_forwarded_write_is_repeated_later_than_a_small_one() {
     let sends = |bytes: usize| {
         let mut cluster = Cluster::of(3);

@@ -51,6 +51,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_scrub_finds_rot_in_every_entry(sizes in sizes()) {
         for place in 0..sizes.len() {
             let mut cluster = written(&sizes);

@@ -264,6 +264,7 @@ fn removing_an_active_member_must_leave_a_majority_of_active_ones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_joiner_that_crashes_at_each_step_becomes_a_member_in_the_end() {
     for step in 0..30 {
         let mut cluster = running(3);
@@ -285,6 +286,7 @@ fn a_joiner_that_crashes_at_each_step_becomes_a_member_in_the_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_snapshot_carries_the_membership_of_each_group() {
     let mut cluster = running(3);
     cluster.change(NodeId(1), add(4)).unwrap();
@@ -415,6 +417,7 @@ fn who_joins_on_an_empty_directory_votes_away_nothing_that_it_may_have_held() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_removed_member_is_not_told_so_by_one_that_knows_nothing_of_a_group() {
     let mut cluster = running(3);
     let gone = NodeId(3);

@@ -51,6 +51,7 @@ fn follower(cluster: &Cluster) -> NodeId {
 /// Two members acknowledge a write, one of them goes back to an older copy, and the other one
 /// fails. The two that are left must not go on without the write.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_was_set_back_stops_before_it_votes() {
     let mut cluster = running();
     let back = follower(&cluster);
@@ -95,6 +96,7 @@ fn a_member_that_runs_on_an_older_copy_recovers_what_it_acknowledged() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_restarts_with_its_own_data_goes_on() {
     let mut cluster = running();
     for id in ALL.into_iter().cycle().take(7) {

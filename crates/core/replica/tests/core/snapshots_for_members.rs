@@ -27,6 +27,7 @@ fn write(cluster: &mut Cluster, at: NodeId, puts: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_snapshot_is_closed_when_its_receiver_does_not_come_back() {
     let (mut cluster, leader, away, stopped) = without_one(limits());
     let open = |cluster: &Cluster| cluster.nodes[&leader].engine.open_snapshots();
@@ -41,11 +42,13 @@ fn a_snapshot_is_closed_when_its_receiver_does_not_come_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_snapshot_is_enough_for_a_member_that_takes_two_seconds_to_install_it() {
     check_one_snapshot(limits());
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_snapshot_is_enough_however_large_the_log_gets_meanwhile() {
     check_one_snapshot(ReplicaLimits { retained_log_bytes: 1, ..limits() });
 }
@@ -70,6 +73,7 @@ fn check_one_snapshot(limits: ReplicaLimits) {
 
 /// Otherwise each restart of a member would copy everything that a busy cluster holds.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_was_away_for_a_moment_gets_the_log_it_missed() {
     let kept = ReplicaLimits { away_log_bytes: 1 << 30, ..limits() };
     assert_eq!(entries_before_return(&kept), None, "the log was not cut");

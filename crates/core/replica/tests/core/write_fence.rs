@@ -71,6 +71,7 @@ fn a_new_member_holds_writes_until_it_knows_the_fence() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_lost_its_state_holds_writes_until_it_knows_the_fence() {
     check_early_writes(lose_state);
 }

@@ -77,6 +77,7 @@ fn keys(snapshot: &dyn EngineSnapshot, (from, to): (u64, u64), way: Direction) -
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_queue_costs_the_same_after_many_jobs() {
     type Order = fn(u64, &mut Engine) -> u64;
     let in_order: Order = |job, _| job;
@@ -100,6 +101,7 @@ fn a_queue_costs_the_same_after_many_jobs() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn scans_find_the_same_keys_also_in_old_snapshots() {
     let mut engine = Engine::default();
     let mut open = Vec::new();

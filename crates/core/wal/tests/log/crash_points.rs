@@ -21,6 +21,7 @@ fn check(run: &RecordedRun, mut disk: ModelDisk, what: &dyn Fn() -> String) {
 
 /// Crashes within each write: after every byte, counted from its start and from its end.
 #[test]
+#[ignore = "slow"]
 fn every_byte_of_every_write() {
     let mut crashes = 0;
     RecordedRun::new().play(|run| {
@@ -65,6 +66,7 @@ fn every_subset_of_what_is_under_way() {
 
 /// Crashes during recovery, after each of its operations and within its write.
 #[test]
+#[ignore = "slow"]
 fn every_operation_of_recovery() {
     RecordedRun::new().play(|run| {
         let mut whole = run.disk.clone();

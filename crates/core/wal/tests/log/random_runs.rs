@@ -238,6 +238,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 512, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn the_log_is_what_the_naive_model_says(
         steps in steps(),
         blocks in 4..24u64,

@@ -78,6 +78,7 @@ fn check_damaged_recovery(run: &RecordedRun, mut disk: ModelDisk, damage: &Damag
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_flipped_bit_is_harmless_or_named() {
     let run = recorded();
     let &(_, last_file, last_offset, last_len) = writes(&run.disk).last().expect("there are some");
@@ -141,6 +142,7 @@ fn with_misdirected(run: &RecordedRun, nth: usize, place: Option<(FileId, u64)>)
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_lost_or_misdirected_write_is_found() {
     let run = recorded();
     let writes = writes(&run.disk);

@@ -297,6 +297,7 @@ fn a_member_that_was_given_up_for_a_while_is_called_when_it_knocks() {
 
 /// Trap: the old task was in a pause, and would later end the connection of the new one.
 #[test]
+#[ignore = "processes"]
 fn a_member_that_left_and_came_back_is_called_by_one_only() {
     let ((first_listener, first), (second_listener, second)) = (listener(), listener());
     let known = Known { addresses: both(first, second), ..Known::default() };
@@ -444,6 +445,7 @@ fn an_emptied_directory_stops_its_member_whichever_side_connects() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_removed_member_is_told_so_whichever_side_connects() {
     for knows_better in [FIRST, SECOND] {
         let ((first_listener, first), (second_listener, second)) = (listener(), listener());

@@ -5,6 +5,7 @@ use runner::{Bug, Detail, Plan, Script, Subject, Verdict};
 use crate::lab;
 
 #[test]
+#[ignore = "processes"]
 fn each_recorded_run_breaks_its_promise_and_holds_without_the_bug() {
     for implementation in catalogue::all() {
         let (subject, about) = (Subject::from(implementation), implementation.about);
@@ -24,6 +25,7 @@ fn each_recorded_run_breaks_its_promise_and_holds_without_the_bug() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn each_protocol_holds_in_time_and_repeats_its_seed() {
     let directory = tempfile::tempdir().unwrap();
     let said = lab(directory.path(), 0, "run --all --seeds 0..4");
@@ -31,6 +33,7 @@ fn each_protocol_holds_in_time_and_repeats_its_seed() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn each_protocol_holds_against_the_adversary() {
     for implementation in catalogue::all() {
         let (subject, plan) = (Subject::from(implementation), Plan::new(implementation.about));
@@ -44,6 +47,7 @@ fn each_protocol_holds_against_the_adversary() {
 
 /// `cargo xtask deep lab` checks all of them.
 #[test]
+#[ignore = "processes"]
 fn the_quick_results_are_reproduced() {
     let directory = tempfile::tempdir().unwrap();
     let quick = "raft paxos flp multi-paxos vsr zab isr epaxos dynamo crdt clocks 2pc 3pc tcc \

@@ -5,6 +5,7 @@ use std::fs;
 use crate::{lab, lab_with_input};
 
 #[test]
+#[ignore = "processes"]
 fn a_bug_is_found_shrunk_replayed_and_switched_off() {
     let directory = tempfile::tempdir().unwrap();
     let here = directory.path();
@@ -43,6 +44,7 @@ fn stepping_goes_on_along_the_file_or_leaves_it() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn paxos_holds_in_all_states_of_two_ballots_even_with_its_bug() {
     let directory = tempfile::tempdir().unwrap();
     for case in ["", " --case promise-not-raised"] {

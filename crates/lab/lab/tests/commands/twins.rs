@@ -5,6 +5,7 @@ use runner::{Detail, Plan, Subject, Verdict};
 use crate::lab;
 
 #[test]
+#[ignore = "processes"]
 fn one_twin_among_four_breaks_nothing_and_two_break_agreement() {
     let byzantine = catalogue::all().into_iter().filter(|it| it.about.family == "Byzantine logs");
     let subjects: Vec<_> = byzantine.map(Subject::from).collect();

@@ -221,11 +221,13 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 4_000, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "processes"]
     fn agrees_with_brute_force(operations in prop::collection::vec(any_operation(12), 0..8)) {
         prop_assert_eq!(is_linearizable(&operations), brute_force(&operations));
     }
 
     #[test]
+    #[ignore = "processes"]
     fn agrees_with_brute_force_on_nearly_good_histories(
         plan in any_plan(7),
         lie in prop::option::of(any_request()),
@@ -485,6 +487,7 @@ impl Random {
 }
 
 #[test]
+#[ignore = "processes"]
 fn long_histories_take_little_effort() {
     for with_revisions in [false, true] {
         let runs = [

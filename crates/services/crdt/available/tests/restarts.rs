@@ -157,6 +157,7 @@ fn sum(ran: &Receiver<Result<crdt_available::Ran, String>>) -> Option<i64> {
 }
 
 #[test]
+#[ignore = "processes"]
 fn ten_thousand_restarts_grow_neither_a_question_nor_a_counter() {
     let ([mut one, mut other], mut after_ten) = (pair(), None);
     for count in 1..=10_000 {

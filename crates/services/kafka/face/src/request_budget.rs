@@ -165,6 +165,7 @@ mod tests {
     use tokio::io::AsyncWriteExt;
 
     #[tokio::test]
+    #[ignore = "processes"]
     async fn a_request_that_stops_arriving_holds_up_no_others() {
         // There is memory for one large request.
         let budget = Arc::new(RequestBudget::new(1 << 20, 3 << 20));

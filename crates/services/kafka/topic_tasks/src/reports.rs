@@ -5,6 +5,7 @@
 
 use clocks::{GroupId, NodeId};
 use cluster::{PartitionPlace, Topic};
+use kafka_coordinators::assigned_partitions;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use store::StoreFailure;
@@ -185,8 +186,7 @@ impl<'a> TopicInspector<'a> {
         let mut reports = Vec::new();
         let ids: BTreeMap<&[u8], u128> =
             self.topics.iter().map(|topic| (topic.name.as_bytes(), topic.id)).collect();
-        let mut groups =
-            kafka_coordinators::assigned_partitions(offsets, |name| ids.get(name).copied())?;
+        let mut groups = assigned_partitions(offsets, |name| ids.get(name).copied())?;
         for name in offsets.groups_with_offsets()? {
             groups.entry(name).or_default();
         }

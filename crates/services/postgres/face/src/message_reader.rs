@@ -283,6 +283,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "processes"]
     async fn a_message_that_stops_arriving_holds_up_no_others() {
         let most = 9 << 20;
         // There is memory for one large message.

@@ -16,6 +16,7 @@ use std::time::Duration;
 use world::{GROUPS, Group, ROWS, TOPICS, Worker, Workers, World};
 
 #[test]
+#[ignore = "slow"]
 fn a_relay_may_die_after_each_of_its_steps() {
     for steps in 0..40 {
         for (is_late, level) in [false, true].into_iter().flat_map(|late| [(late, 4), (late, 6)]) {
@@ -201,6 +202,7 @@ fn what_piles_up_for_a_partition_makes_no_work_for_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn partitions_with_a_backlog_take_turns() {
     const PILE: usize = 3 * ROUND_EFFECTS;
     let mut world = World::new();
@@ -260,6 +262,7 @@ fn addressed(number: u8, partition: u32, bytes: usize) -> Message {
 
 /// Records are in backlogs, in the round and behind it when their topic is deleted.
 #[test]
+#[ignore = "slow"]
 fn what_waits_for_a_deleted_topic_becomes_dead_letters_once_wherever_the_relay_dies() {
     let sizes = [900_000, 0, 300_000, 7];
     let sent =
@@ -376,6 +379,7 @@ impl ManyGroups {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_effects_wait_behind_too_many_partitions_that_do_not_answer() {
     let mut many = ManyGroups { world: World::new(), worker: new_worker() };
     let most = BACKLOGS_MAX as u64;
@@ -529,6 +533,7 @@ impl Random {
 }
 
 #[test]
+#[ignore = "slow"]
 fn effects_take_place_once_whatever_happens_to_relays_and_groups() {
     (0..100).for_each(Chaos::run);
 }
@@ -548,6 +553,7 @@ fn tiny_rounds(seed: u64) -> ShrunkThresholds {
 }
 
 #[test]
+#[ignore = "slow"]
 fn effects_take_place_once_in_tiny_rounds() {
     for seed in 0..30 {
         let _shrunk = tiny_rounds(seed);

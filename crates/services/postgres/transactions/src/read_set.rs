@@ -186,6 +186,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "processes"]
     fn very_many_reads_become_fewer_and_still_cover_all() {
         let count = 5 * SPANS_MAX as u32;
         let noted: Vec<_> = (0..count).map(|number| (2 * number, 2 * number + 1, 9)).collect();

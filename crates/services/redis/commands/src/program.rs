@@ -229,6 +229,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "processes"]
         fn programs_are_read_as_written_and_anything_else_is_no_panic(
             noise: Vec<u8>,
             calls: Vec<(u8, Vec<u8>, Vec<u8>)>,

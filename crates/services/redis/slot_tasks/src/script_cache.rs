@@ -118,6 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "processes"]
     fn a_full_cache_forgets_the_least_recently_used_script() {
         for (fitting, bytes) in [(CACHED_SCRIPTS_MAX, 10), (64, CACHED_SCRIPT_BYTES / 64 - 1)] {
             let (cache, group) = (ScriptCache::default(), GroupId(16));

@@ -152,6 +152,7 @@ fn an_interrupted_restore_says_so_whatever_it_had_done() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_log_that_cannot_be_read_leaves_the_directory_as_it_was() {
     let scratch = Scratch::new();
     scratch.survivor(&["a", "b"]);
@@ -209,6 +210,7 @@ fn a_forced_cluster_keeps_the_level_of_the_old_one() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn an_option_that_is_left_in_the_settings_forks_no_cluster_that_has_grown() {
     let grown = |scratch: &Scratch| {
         let mut identity = scratch.open().identity().expect("a member's").clone();

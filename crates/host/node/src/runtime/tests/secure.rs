@@ -65,6 +65,7 @@ fn three_nodes_under_tls_elect_replicate_and_shut_out_a_wrong_certificate() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_member_whose_certificate_is_for_another_host_is_refused() {
     let files = tempfile::tempdir().expect("a directory");
     let authority = TestAuthority::new(files.path(), "authority");

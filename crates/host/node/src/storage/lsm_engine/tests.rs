@@ -128,6 +128,7 @@ fn both_ways(snapshot: &dyn EngineSnapshot, from: Bound<u8>, to: Bound<u8>) -> (
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
     #[test]
+    #[ignore = "processes"]
     fn behaves_as_the_engine_in_memory(steps in proptest::collection::vec(step(), 1..60)) {
         let directory = tempfile::tempdir().expect("a directory");
         let mut engine = open(directory.path());
@@ -203,6 +204,7 @@ fn other_users_cannot_read_the_state() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_snapshot_never_sees_half_a_batch() {
     let directory = tempfile::tempdir().expect("a directory");
     let engine = open(directory.path());
@@ -303,6 +305,7 @@ fn what_is_being_written_as_a_table_takes_space_all_the_while() {
 
 /// A merge of a large state takes long.
 #[test]
+#[ignore = "processes"]
 fn writers_go_on_while_the_background_merges() {
     let directory = tempfile::tempdir().expect("a directory");
     let limits = EngineLimits { unmerged_tables: usize::MAX, ..TINY };
@@ -595,7 +598,7 @@ fn survives_kill_9() {
         let engine_directory = directory.path().join("engine");
         let before = std::fs::read_to_string(&flushed_file).unwrap_or_default();
         let mut victim = Command::new(std::env::current_exe().expect("our path"))
-            .args(["storage::lsm_engine::tests::survives_kill_9", "--exact"])
+            .args(["storage::lsm_engine::tests::survives_kill_9", "--exact", "--include-ignored"])
             .env(VICTIM, directory.path())
             .stdin(Stdio::piped())
             .stdout(Stdio::null())

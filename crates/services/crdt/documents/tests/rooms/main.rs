@@ -145,6 +145,7 @@ fn updates_behind_a_gap_outlast_a_compaction() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_thousand_reconnects_do_not_grow_a_document() {
     let scene = scene();
     let mut ann = writer(&scene, 1);

@@ -739,6 +739,7 @@ fn a_login_leaves_what_proves_the_password_to_other_protocols() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn topics_are_granted_by_root_and_shown_to_users_of_the_role() {
     let core = FakeCore::start();
     block_on(async {

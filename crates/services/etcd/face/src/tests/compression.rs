@@ -34,6 +34,7 @@ fn a_call_is_answered_compressed_if_it_came_so_and_only_then() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_message_that_unfolds_beyond_the_bound_is_refused() {
     let core = FakeCore::start();
     block_on(async {
@@ -49,6 +50,7 @@ fn a_message_that_unfolds_beyond_the_bound_is_refused() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn metadata_may_be_large() {
     let core = FakeCore::start();
     block_on(async {

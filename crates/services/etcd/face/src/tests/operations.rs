@@ -257,6 +257,7 @@ fn tools_can_ask_what_is_served() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_physical_compaction_is_awaited_until_the_callers_deadline() {
     let core = FakeCore::start();
     block_on(async {

@@ -175,6 +175,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "processes"]
     fn every_method_signs_and_checks_and_none_takes_anothers_token() {
         let p256 = openssl(&["ecparam", "-genkey", "-noout", "-name", "prime256v1"], None);
         let p384 =

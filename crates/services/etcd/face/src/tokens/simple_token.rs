@@ -177,6 +177,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "processes"]
     fn what_is_remembered_is_bounded_and_the_least_used_goes_first() {
         let tokens = tokens();
         for number in 0..3 * REMEMBERED as u64 {

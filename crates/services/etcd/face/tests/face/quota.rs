@@ -60,6 +60,7 @@ fn a_full_state_takes_writes_at_once_after_defragmentation_or_when_disarmed() {
 
 /// Trap: a member refuses writes because it still believes that another one is full.
 #[test]
+#[ignore = "processes"]
 fn every_member_takes_writes_at_once_when_the_last_is_defragmented() {
     let plan = Plan::new(24_171..24_174, &format!("quota-backend-bytes = {QUOTA_BYTES}\n"));
     let nodes: Vec<Node> = (0..3).map(|member| plan.start(member)).collect();

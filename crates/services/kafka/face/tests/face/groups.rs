@@ -232,6 +232,7 @@ fn a_group_that_does_not_exist_is_not_found() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_consumer_without_a_group_commits_offsets_of_topics_that_exist() {
     let server = Server::start();
     let mut client = server.with_topic("orders", 1);

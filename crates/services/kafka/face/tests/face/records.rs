@@ -191,6 +191,7 @@ fn a_consumer_with_another_leader_epoch_reads_nothing() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn only_the_first_batch_of_an_answer_may_exceed_its_size() {
     let server = Server::start();
     let mut client = server.with_topic("orders", 2);

@@ -237,6 +237,7 @@ fn clients_that_run_on_follow_the_leaders_of_each_restored_cluster() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_forced_cluster_keeps_its_topics_also_after_an_interruption() {
     let scratch = Scratch::new();
     let node = Node::start(&scratch.config(""), services()).expect("it starts");
@@ -258,6 +259,7 @@ fn a_forced_cluster_keeps_its_topics_also_after_an_interruption() {
 
 /// A member that is not in a group has an empty state of it, and no log.
 #[test]
+#[ignore = "processes"]
 fn a_group_that_only_lost_members_had_is_dropped_on_demand() {
     let scratch = Scratch::new();
     let node = Node::start(&scratch.config(""), services()).expect("it starts");

@@ -207,6 +207,7 @@ fn of_calls_for_offsets() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn of_calls_for_members_of_groups() {
     let server = Server::start();
     let mut client = server.with_topic("orders", 1);

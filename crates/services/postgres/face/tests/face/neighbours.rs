@@ -62,6 +62,7 @@ fn kinds_of(messages: &[crate::client::Message]) -> String {
 }
 
 #[test]
+#[ignore = "processes"]
 fn one_user_cannot_take_all_threads_and_waiting_statements_can_be_stopped() {
     let server = Server::with(PostgresFace::with_threads(None, Default::default(), 4));
     let mut observer = server.log_in();

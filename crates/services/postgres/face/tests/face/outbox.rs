@@ -89,6 +89,7 @@ fn workflows(server: &Server) -> u64 {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_committed_transaction_starts_its_workflows_once() {
     let server = Server::start();
     let mut client = server.log_in();

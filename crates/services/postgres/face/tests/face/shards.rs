@@ -16,6 +16,7 @@ fn groups(client: &mut Client, table: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_table_in_two_groups_answers_as_one() {
     let server = Server::start();
     let mut one = server.log_in();
@@ -90,6 +91,7 @@ fn half_of_a_busy_table_moves_by_itself() {
 
 /// Money moves between two tables while the rows of both move between groups.
 #[test]
+#[ignore = "processes"]
 fn transactions_go_on_while_rows_move() {
     let server = Server::start();
     let mut mover = server.log_in();

@@ -93,6 +93,7 @@ fn a_copy_without_data_can_be_stopped() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_client_that_takes_no_answers_can_be_stopped() {
     let server = Server::start();
     let (mut late, mut client, mut observer) = (server.log_in(), server.log_in(), server.log_in());

@@ -98,6 +98,7 @@ fn run(seed: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_undeliverable_record_is_set_aside_once_and_arrives_once_after_a_retry() {
     for seed in 0..40 {
         let _shrunk = (seed % 2 == 1).then(|| tiny_rounds(seed));

@@ -109,6 +109,7 @@ impl Model {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(192))]
     #[test]
+    #[ignore = "slow"]
     fn a_group_does_what_the_model_does(steps in prop::collection::vec(step(), 1..40)) {
         let mut group = Group::new();
         let mut model =

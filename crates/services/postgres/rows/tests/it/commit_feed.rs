@@ -151,6 +151,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_follower_gets_each_row_once_and_in_order(steps in prop::collection::vec(step(), 1..60)) {
         let mut group = Group::new();
         let mut rows: BTreeMap<Bytes, FeedPosition> = BTreeMap::new();

@@ -53,6 +53,7 @@ impl Queue {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_claim_costs_the_same_after_50_000_others() {
     let mut queue = Queue::new(Direction::Ascending);
     queue.group.commit(vec![], writes(0..50_400, Some(1)));
@@ -226,6 +227,7 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
+    #[ignore = "slow"]
     fn scans_that_hop_find_what_plain_ones_find(steps in prop::collection::vec(step(), 30..90)) {
         let Queue { mut group, runs, .. } = Queue::new(Direction::Ascending);
         group.commit(vec![], writes(0..ROWS, Some(0)));

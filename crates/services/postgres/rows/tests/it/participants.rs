@@ -146,6 +146,7 @@ fn members_agree_on_old_decisions_and_parts_whatever_they_have_removed() {
 
 /// All other transactions wait meanwhile. To compare each pair of these takes seconds.
 #[test]
+#[ignore = "slow"]
 fn many_rows_are_written_beside_many_held_ranges_in_a_moment() {
     let mut group = Group::new();
     let row = |number: u32| key(&format!("t{number:07}"));

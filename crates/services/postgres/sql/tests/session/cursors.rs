@@ -113,6 +113,7 @@ fn a_loop_that_leaves_early_reads_few_rows() {
 
 /// Each query is compared with what it gave just before the cursor was opened.
 #[test]
+#[ignore = "slow"]
 fn a_cursor_sees_no_later_change() {
     let queries = [
         "select id, n, length(body) from t order by id",

@@ -185,6 +185,7 @@ fn a_load_looks_for_few_of_its_keys() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_statement_takes_few_blocks_of_a_sequence() {
     let mut host = MemoryHost::default();
     let mut client = host.connect();

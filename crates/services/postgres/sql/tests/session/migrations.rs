@@ -120,6 +120,7 @@ const EXCLUDED: &[(&str, &str)] = &[
 const MARK: &str = "create temp table mark as select 1; notify done";
 
 #[test]
+#[ignore = "slow"]
 fn a_writer_at_the_same_node_waits_for_the_change() {
     for (change, write) in EXCLUDED {
         let (mut migration, mut writer) = clients(Nodes::One, SCHEMA);
@@ -132,6 +133,7 @@ fn a_writer_at_the_same_node_waits_for_the_change() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_waits_for_the_writers_of_its_node() {
     for (change, write) in EXCLUDED {
         let (mut migration, mut writer) = clients(Nodes::One, SCHEMA);
@@ -144,6 +146,7 @@ fn a_change_waits_for_the_writers_of_its_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn of_a_change_and_a_writer_at_another_node_the_second_to_commit_is_refused() {
     for (change, write) in EXCLUDED {
         for writer_is_first in [true, false] {
@@ -315,6 +318,7 @@ fn lock_table_obeys_nowait_and_ends_with_a_failed_transaction() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_that_changes_many_tables_begins_anew_only_a_few_times() {
     let each = |statement: &str| {
         format!(

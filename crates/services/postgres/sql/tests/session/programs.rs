@@ -199,6 +199,7 @@ fn endless_programs_end() {
 
 /// Trap: a program that waited for another session read the same rows forever.
 #[test]
+#[ignore = "slow"]
 fn a_program_that_waits_sees_what_others_commit() {
     let mut host = MemoryHost::default();
     let (mut first, mut second) = (host.connect(), host.connect());

@@ -44,12 +44,14 @@ fn has_body(statement: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn scripts_are_answered_as_by_postgresql() {
     check_all(MemoryHost::default);
 }
 
 /// Trap: a read that has to wait leaves a query half-way, when some of its rows are used up.
 #[test]
+#[ignore = "slow"]
 fn answers_are_the_same_if_every_read_has_to_wait() {
     check_all(|| {
         let mut host = MemoryHost::default();
@@ -60,6 +62,7 @@ fn answers_are_the_same_if_every_read_has_to_wait() {
 
 /// Trap: a run that has assumed locks is undone, and must leave nothing behind.
 #[test]
+#[ignore = "slow"]
 fn answers_are_the_same_if_every_lock_comes_from_the_leader() {
     check_all(MemoryHost::with_leader_for_writes);
 }
@@ -67,6 +70,7 @@ fn answers_are_the_same_if_every_lock_comes_from_the_leader() {
 /// Trap: a statement that leaves its thread begins again, and must not do anything twice.
 /// Queries and writes also spill here: at their first row, or after a few.
 #[test]
+#[ignore = "slow"]
 fn answers_are_the_same_if_every_statement_gives_way_or_spills() {
     for (work, work_memory) in [(0, Some(0)), (3, None), (25, Some(700))] {
         let shrunk = work_memory.map(spill_early);

@@ -172,6 +172,7 @@ fn a_cursor_reads_what_is_fetched_in_its_own_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_catalog_is_computed_for_the_table_that_is_named() {
     let mut client = MemoryHost::default().connect();
     for table in 0..30 {

@@ -134,6 +134,7 @@ fn a_spill_changes_neither_rows_nor_their_order() {
 const WIDE: &str = "(select g, repeat(md5(g::text), 125) body from generate_series(1, 3000) g)";
 
 #[test]
+#[ignore = "slow"]
 fn operators_work_in_less_memory_than_their_rows_take() {
     let mut client = MemoryHost::default().connect();
     watch(&mut client, |_| Ok(()));

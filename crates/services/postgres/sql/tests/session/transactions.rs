@@ -30,6 +30,7 @@ fn a_transaction_that_begins_among_other_statements_stays_open() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_transaction_that_cannot_spill_takes_bounded_memory() {
     let mut host = MemoryHost::default();
     host.set_feature_level(5);

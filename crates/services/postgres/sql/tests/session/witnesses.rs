@@ -82,6 +82,7 @@ const REMOVALS: [&str; 4] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn of_a_reference_and_a_removal_at_two_nodes_the_second_to_commit_is_refused() {
     for (past, removal) in PASTS.iter().flat_map(|past| REMOVALS.map(|one| (past, one))) {
         for removal_is_first in [true, false] {

@@ -1,6 +1,6 @@
 //! What pgbench and scans cost in sessions, tasks and the state machine, against `table.txt`.
 //!
-//! `UPDATE_GOLDENFILES=1 cargo test -p sql_tasks --test costs` writes the table. Not counted: the
+//! `UPDATE_GOLDENFILES=1 cargo t sql_tasks -- --include-ignored` writes the table. Not counted: the
 //! wire protocol, and consensus.
 
 mod batches;
@@ -77,6 +77,7 @@ fn pgbench(host: SharedHost) -> Connection {
 }
 
 #[test]
+#[ignore = "processes"]
 fn transactions_cost_what_the_table_says() {
     let connection = &mut pgbench(LoneMember::found());
     let as_text = |account| format!("select abalance from accounts where aid = {account}");

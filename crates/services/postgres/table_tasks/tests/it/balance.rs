@@ -51,6 +51,7 @@ fn storages() -> [Bytes; 3] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn busy_tables_get_a_group_each() {
     let mut cluster = Cluster::new(3);
     let rows = storages();
@@ -67,6 +68,7 @@ fn busy_tables_get_a_group_each() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tables_that_belong_together_or_are_written_together_stay_together() {
     let rows = storages();
     let apart = rows.iter().map(|row| vec![row.clone()]).collect();
@@ -84,6 +86,7 @@ fn tables_that_belong_together_or_are_written_together_stay_together() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_busy_table_is_divided() {
     let mut cluster = Cluster::new(3);
     let rows: Vec<Bytes> = (0..50).map(|number| row(20, number * 7 % 50)).collect();
@@ -96,6 +99,7 @@ fn one_busy_table_is_divided() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_moves_at_a_member_that_does_not_lead_or_before_all_are_upgraded() {
     for (member, level) in [(1, MOVES_LEVEL), (0, MOVES_LEVEL - 1)] {
         let mut cluster = Cluster::new(3);
@@ -236,6 +240,7 @@ fn large_tables_stay_if_all_members_keep_all_groups() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_moves_while_a_snapshot_is_held() {
     let mut cluster = Cluster::of_level(3, sql_rows::limits::STAGES_LEVEL);
     let rows = storages();

@@ -52,6 +52,7 @@ fn in_parts(cluster: &Cluster) -> Client {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_transaction_is_there_whole_or_not_at_all_wherever_its_client_stops() {
     for client in [|cluster: &Cluster| Client::of(cluster, 1), in_parts] {
         stop_everywhere(client, |mut cluster, rows, is_acknowledged| {
@@ -67,6 +68,7 @@ fn a_transaction_is_there_whole_or_not_at_all_wherever_its_client_stops() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recovery_finishes_what_none_meets() {
     stop_everywhere(in_parts, |mut cluster, rows, is_acknowledged| {
         let (host, tables) = (cluster.host(0), Arc::default());

@@ -35,6 +35,7 @@ fn a_member_without_copies_reads_and_commits_as_others_do() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_without_copies_ends_a_dead_transaction() {
     for events in 0..40 {
         let (mut cluster, rows, client) = without_copies(0);

@@ -167,6 +167,7 @@ fn relays_let_other_commits_pass_and_still_deliver_soon() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn effects_take_place_once_wherever_the_leader_stops() {
     // What the old leader has sent last arrives, or is lost, or arrives after the next leader's.
     for (is_lost, is_late) in [(false, false), (true, false), (false, true)] {
@@ -200,6 +201,7 @@ fn effects_take_place_once_wherever_the_leader_stops() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_leaders_at_once_deliver_effects_once() {
     for ahead in 0..40 {
         let mut cluster = with_topic();
@@ -248,6 +250,7 @@ fn keys_are_written_while_topics_are_silent() {
 
 /// The rows of a restored cluster may be older than its topics and keys.
 #[test]
+#[ignore = "slow"]
 fn a_restored_cluster_loses_no_effect_that_its_receivers_cannot_know() {
     const BEFORE: u64 = TRANSACTIONS / 2;
     for lacking in 0.. {

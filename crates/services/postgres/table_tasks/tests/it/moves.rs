@@ -46,6 +46,7 @@ fn begin_adding(cluster: &mut Cluster, rows: &[Bytes; 2], times: u32, pause: Dur
 }
 
 #[test]
+#[ignore = "slow"]
 fn rows_that_move_while_a_client_commits_are_written_once_in_the_right_group() {
     const TIMES: u32 = 30;
     for pause in [0, 1, 7].map(Duration::from_millis) {
@@ -81,6 +82,7 @@ fn rows_that_move_while_a_client_commits_are_written_once_in_the_right_group() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_move_that_was_left_keeps_clients_waiting_until_recovery_finishes_it() {
     let mut has_waited = false;
     for events in 0..60 {
@@ -129,6 +131,7 @@ fn a_copy_that_nobody_goes_on_with_is_removed_after_a_while() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_move_that_cannot_end_keeps_no_other_from_ending() {
     let mut longest = Duration::ZERO;
     for events in 10..40 {

@@ -212,6 +212,7 @@ fn run(seed: u64) -> Result<Findings, String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn transactions_are_whole_after_a_repair_unless_it_says_otherwise() {
     let (mut rolled_back, mut torn) = (0, 0);
     for seed in (0..SEEDS).chain(NEW_GROUP_SEEDS) {
@@ -270,6 +271,7 @@ fn a_rollback_reports_what_it_discards() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_further_loss_during_a_repair_is_repaired_or_reported() {
     for (events, group) in (0..120).step_by(3).zip(GROUPS[..3].iter().cycle()) {
         let mut world = after_losing(&[20, 30, 40]);

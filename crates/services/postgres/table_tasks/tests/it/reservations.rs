@@ -107,6 +107,7 @@ fn a_statement_that_is_overtaken_before_each_commit_reserves_its_rows_too() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reservation_lasts_as_long_as_its_holder_gives_signs_of_life() {
     let (mut cluster, rows) = three_groups();
     begin_hurrying(&mut cluster, 1, &rows[..2]);
@@ -136,6 +137,7 @@ fn the_reservation_of_a_dead_statement_ends_after_a_while() {
 
 /// Its signs fail to arrive for so long that others end its reservation in the first group.
 #[test]
+#[ignore = "slow"]
 fn a_statement_that_was_taken_for_dead_keeps_its_other_reservations_if_it_lives() {
     let (mut cluster, rows) = three_groups();
     begin_hurrying(&mut cluster, 1, &rows);

@@ -64,6 +64,7 @@ fn stages(cluster: &mut Cluster) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_staged_transaction_is_there_whole_or_not_at_all_wherever_its_member_stops() {
     let _tiny = tiny();
     for events in 0.. {

@@ -517,11 +517,13 @@ fn run(source: Source, seeds: Range<u64>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn transactions_miss_no_change_while_rows_move() {
     run(Source::OwnCopy, 0..48);
 }
 
 #[test]
+#[ignore = "slow"]
 fn transactions_miss_no_change_while_movers_read_at_any_member() {
     run(Source::AnyMember, 48..96);
 }

@@ -286,6 +286,7 @@ fn a_row_with_large_versions_arrives_in_several_commands() {
 
 /// The rows were here before. The mover's member has removed them all, and another one is behind.
 #[test]
+#[ignore = "slow"]
 fn no_entry_removes_a_whole_old_copy_at_once() {
     const ROWS: usize = 9_000;
     let mut groups = Groups::new();

@@ -428,6 +428,7 @@ fn many_elements_are_removed_in_steps_and_stay_removed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_range_of_a_sorted_set_is_removed_in_steps() {
     let cases = [
         (10_100, 1, "zremrangebyrank z 1 -2"),
@@ -496,6 +497,7 @@ fn restart(member: Member, origin: u64) -> Member {
 }
 
 #[test]
+#[ignore = "slow"]
 fn thirty_thousand_increments_over_three_members_are_all_counted() {
     let [mut one, mut two, mut three] = [1, 2, 3].map(Member::new);
     for round in 0..100 {

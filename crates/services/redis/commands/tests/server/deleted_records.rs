@@ -40,6 +40,7 @@ fn stays_cheap(setup: &[&str], lines: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sorted_sets_are_queues_from_both_ends() {
     stays_cheap(&["zadd z inf last"], &["zadd z # job#", "zpopmin z"]);
     stays_cheap(&["zadd z -inf last"], &["zadd z -# job#", "zpopmax z"]);
@@ -50,6 +51,7 @@ fn sorted_sets_are_queues_from_both_ends() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lists_sets_and_hashes_are_queues() {
     stays_cheap(&["rpush l last"], &["rpush l job#", "lpop l", "lrange l 0 -1"]);
     stays_cheap(&["rpush l last"], &["lpush l job#", "lrem l -1 job#", "ltrim l 0 5"]);
@@ -58,6 +60,7 @@ fn lists_sets_and_hashes_are_queues() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn streams_and_their_pending_entries_are_queues() {
     stays_cheap(&[], &["xadd s maxlen 3 #-1 a 1", "xrange s - + count 1"]);
     stays_cheap(&[], &["xadd s #-1 a 1", "xdel s #-1", "xrevrange s + - count 1"]);
@@ -74,6 +77,7 @@ fn streams_and_their_pending_entries_are_queues() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn short_lived_keys_slow_no_others() {
     stays_cheap(&[], &["zadd k# 1 a", "del k#"]);
     stays_cheap(&[], &["set k# 1 px 5", "expire"]);

@@ -66,6 +66,7 @@ impl Server {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_what_the_policy_allows_is_evicted() {
     // With many lasting keys, candidates come from the index of deadlines.
     for (policy, lasting) in EvictionPolicy::ALL[1..].iter().flat_map(|one| [(one, 20), (one, 90)])
@@ -87,6 +88,7 @@ fn only_what_the_policy_allows_is_evicted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_that_any_member_reads_stay_also_under_hash_tags() {
     for (hot, cold) in [("hot", "cold"), ("{t}hot", "{t}cold"), ("{t}hot", "cold")] {
         let mut server = Server::cache(400, AllKeysLru);
@@ -101,6 +103,7 @@ fn keys_that_any_member_reads_stay_also_under_hash_tags() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hot_keys_stay_if_few_keys_have_a_ttl() {
     let mut server = Server::cache(2_500, VolatileLru);
     server.fill(0, "lasting", 0..2_000, "");

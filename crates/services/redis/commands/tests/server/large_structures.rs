@@ -83,6 +83,7 @@ fn a_large_stream_takes_entries_while_it_is_cut() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_is_left_of_a_long_stream_moves_with_its_groups() {
     let mut server = Server::new();
     let long = "[[9999999-2 [a 2]] [9999999-3 [a 3]]]";
@@ -160,6 +161,7 @@ fn consumers_get_a_large_backlog_in_parts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_is_left_of_a_large_sorted_set_moves() {
     let mut server = Server::new();
     let large = |server: &mut Server| {
@@ -261,6 +263,7 @@ proptest! {
     })]
 
     #[test]
+    #[ignore = "slow"]
     fn lists_and_sorted_sets_keep_the_rest(sizes in sizes(), front in 0..10_000_usize) {
         for cut in CUTS {
             let (mut server, all) = (Server::new(), elements(cut, &sizes));
@@ -280,6 +283,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn streams_keep_their_last_entries(sizes in sizes()) {
         let by_length = format!("xtrim s maxlen {}", sizes.len());
         let in_steps = format!("xtrim s maxlen ~ {} limit 20000", sizes.len());

@@ -502,6 +502,7 @@ fn many_keys_expire_in_steps() {
 
 /// Values that are larger together than what a program may read.
 #[test]
+#[ignore = "slow"]
 fn clients_hear_of_all_keys_that_expire_together() {
     let mut server = Server::new();
     server.expect(&[("config set notify-keyspace-events Ex", "OK")]);
@@ -529,6 +530,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(8))]
 
     #[test]
+    #[ignore = "slow"]
     fn the_pages_of_messages_join_to_the_whole_for_any_sizes(
         sizes in prop::collection::vec(prop_oneof![1..10_usize, 500_000..1_000_000_usize], 8..24),
     ) {
@@ -633,6 +635,7 @@ fn imitate(list: &mut Vec<String>, step: &str) {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn a_list_equals_a_vector(steps in prop::collection::vec(step(), 1..40)) {
         let (mut server, mut list) = (Server::new(), Vec::new());
         for step in steps {

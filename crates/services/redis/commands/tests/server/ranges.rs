@@ -159,6 +159,7 @@ fn steps_of_an_earlier_attempt_change_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn emptying_a_range_or_changing_too_much_of_it_ends_the_attempt() {
     let long = format!("set {{t}}{} 1", "k".repeat(59_000));
     for (line, times) in [("flushdb", 1), (&*long, (64 << 20) / 59_000 + 1)] {
@@ -282,6 +283,7 @@ proptest! {
 
     /// A move goes on, or begins anew, between any two commands.
     #[test]
+    #[ignore = "slow"]
     fn a_range_that_keeps_moving_answers_as_a_database_does(
         course in proptest::collection::vec((0..WRITES.len(), 0..8_u8, 0..200_u64), 40),
     ) {
@@ -316,6 +318,7 @@ proptest! {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bytes_move_with_a_range_that_is_being_counted_and_evicts() {
     let mut evicted = 0;
     for (seed, policy) in (0..).zip(store::EvictionPolicy::ALL) {

@@ -29,6 +29,7 @@ fn ranks_in_the_middle_take_few_looks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn writes_give_an_older_set_its_counts_bit_by_bit() {
     let engine = Arc::new(CountingEngine::new(None));
     let mut server = Server::on(Arc::clone(&engine) as _, redis_commands::decider, 4);
@@ -61,6 +62,7 @@ fn a_small_set_leaves_its_old_scores_behind() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn counts_take_little_of_what_a_transaction_may_change() {
     let mut server = Server::new();
     fill(&mut server, "zadd z", 3000, |at| format!("{at} m{at}"));
@@ -160,6 +162,7 @@ fn check(server: &Server, order: &[(i64, String)], at: usize) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(6))]
     #[test]
+    #[ignore = "slow"]
     fn ranks_agree_with_a_sorted_list(
         course in proptest::collection::vec((change(), any::<[usize; 3]>()), 14),
         older in 0..4_usize,

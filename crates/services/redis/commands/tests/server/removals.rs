@@ -154,6 +154,7 @@ fn list_command(rng: &mut Rng, list: &mut Vec<String>) -> (String, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lists_behave_like_a_vector_and_leave_no_record_behind() {
     for_each_seed(
         &[DeletedElements, SweptRecords, ShiftedElements, SpanElements, NodeParts],
@@ -212,6 +213,7 @@ fn agree_with_plain_deletions(first: &str, lines: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sorted_sets_hide_removed_members_from_every_command() {
     let (add, add_equal) =
         (format!("zadd z{}", " 1## m##".repeat(20)), format!("zadd y{}", " 0 m##".repeat(20)));
@@ -238,6 +240,7 @@ fn sorted_sets_hide_removed_members_from_every_command() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn streams_hide_trimmed_entries_and_those_of_deleted_consumers() {
     let add = ["xadd s 1-* f #"; 8].join(";");
     agree_with_plain_deletions(
@@ -302,6 +305,7 @@ fn a_list_beyond_the_limits_of_a_write_is_searched_and_changed_in_its_middle() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_values_are_scanned_trimmed_and_deleted() {
     let names: String = (0..70).map(|number| format!(" k{number}")).collect();
     let (delete, delete_fields) = (format!("del{names}"), format!("hdel h{names}"));

@@ -33,6 +33,7 @@ fn a_script_is_limited_by_cpu_time_and_survives_a_pause() {
 
 /// Each of them would stop all writes for long, or take the memory of the node.
 #[test]
+#[ignore = "slow"]
 fn a_script_that_takes_too_much_is_stopped_and_changes_nothing() {
     const CLOCKS: Clocks = Clocks { monotonic: fast, processor: fast };
     let mut server = Server::with(|| redis_commands::decider_with_clocks(CLOCKS));
@@ -79,6 +80,7 @@ fn a_script_that_takes_too_much_is_stopped_and_changes_nothing() {
 
 /// The interpreter holds one string or table, and a copy has it as often as it is named.
 #[test]
+#[ignore = "slow"]
 fn values_that_leave_the_interpreter_count_as_often_as_they_are_named() {
     let mut server = Server::new();
     let many = "local s, t = string.rep('x', 1e6), {} for i = 1, 7000 do t[i] = s end";
@@ -107,6 +109,7 @@ fn values_that_leave_the_interpreter_count_as_often_as_they_are_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn comparisons_of_texts_burn_the_fuel_of_their_program() {
     let mut server = Server::new();
     server.expect(&[(&format!("mset a {} b {}", "ab".repeat(2000), "ba".repeat(2000)), "OK")]);
@@ -117,6 +120,7 @@ fn comparisons_of_texts_burn_the_fuel_of_their_program() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn processor_time_ends_a_program_that_burns_little_fuel() {
     const CLOCKS: Clocks = Clocks { monotonic: || Monotonic(0), processor: fast };
     let mut server = Server::with(|| redis_commands::decider_with_clocks(CLOCKS));
@@ -205,6 +209,7 @@ fn a_confined_script_reaches_no_other_database() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn instructions_are_limited_without_a_clock() {
     let mut server = Server::new();
     assert_eq!(text(&answer(&mut server, eval("while true do end"))), "-ERR");
@@ -213,6 +218,7 @@ fn instructions_are_limited_without_a_clock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_lua_calls_by_itself_counts_as_instructions() {
     // Without these calls, the loops would be far within the limit.
     let list = "local t = {} for i = 1, 1000 do t[i] = -i end";
@@ -229,6 +235,7 @@ fn a_script_takes_more_arguments_than_the_stack_of_lua() {
 
 /// Each name costs little, but comparing it with this pattern takes long.
 #[test]
+#[ignore = "slow"]
 fn long_patterns_take_from_what_a_program_may_read() {
     let mut server = Server::new();
     server.expect(&[("set short 1", "OK"), ("keys sh*t", "[short]")]);
@@ -244,6 +251,7 @@ fn long_patterns_take_from_what_a_program_may_read() {
 
 /// All others wait for a program, not for a script.
 #[test]
+#[ignore = "slow"]
 fn the_scripts_of_a_program_share_their_time() {
     let mut server = Server::new();
     let endless = || eval("redis.call('set', 'a', 1) while true do end");
@@ -269,6 +277,7 @@ fn scripts_that_take_long_to_compile_are_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn loaded_scripts_and_libraries_are_limited() {
     let mut server = Server::new();
     let padding = "-".repeat(200_000);

@@ -35,6 +35,7 @@ fn set() -> impl Strategy<Value = Set> {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn sets_combine_as_in_the_standard_library(one in set(), two in set(), three in set()) {
         let mut server = Server::new();
         for (key, members) in [("a", &one), ("b", &two), ("c", &three)] {
@@ -65,6 +66,7 @@ proptest! {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_would_read_too_many_members_is_refused_at_once() {
     let mut server = Server::new();
     for part in 0..6 {

@@ -63,6 +63,7 @@ fn random_program(rng: &mut Rng) -> Bytes {
 }
 
 #[test]
+#[ignore = "slow"]
 fn counted_bytes_equal_a_recount_through_an_upgrade_lost_decisions_and_eviction() {
     for seed in 0..12 {
         let (mut server, rng) = (Server::new(), &mut Seed(seed).stream("commands", 0));

@@ -526,6 +526,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "processes"]
     async fn requests_that_are_announced_or_stop_arriving_hold_up_no_others() {
         let budget = RequestBudget::new(REQUEST_BYTES_MAX / BUDGET_UNIT_BYTES);
         let head = b"*2\r\n$3\r\nGET\r\n$3145728\r\n";

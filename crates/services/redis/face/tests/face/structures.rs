@@ -75,6 +75,7 @@ fn a_pipeline_is_answered_in_its_order() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn large_values_are_kept_up_to_the_limit() {
     const MOST: usize = 12 << 20;
     let server = Server::start();
@@ -167,6 +168,7 @@ fn keys_are_gone_after_their_deadline_and_not_before() {
 
 /// Many clients send a whole pipeline before they read the first answer.
 #[test]
+#[ignore = "processes"]
 fn a_client_may_send_everything_before_it_reads() {
     const ROUNDS: usize = 300;
     let server = Server::start();
@@ -180,6 +182,7 @@ fn a_client_may_send_everything_before_it_reads() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn many_large_values_are_deleted_in_steps() {
     let server = Server::start();
     let mut client = server.connect();

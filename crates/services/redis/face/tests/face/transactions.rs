@@ -100,6 +100,7 @@ fn a_watched_key_that_changes_stops_the_transaction() {
 
 /// All writes wait for a script, so no client may run many of them in one go.
 #[test]
+#[ignore = "processes"]
 fn scripts_that_take_long_let_others_go_between() {
     let server = Server::start();
     let (mut client, mut other) = (server.connect(), server.connect());
@@ -145,6 +146,7 @@ fn a_transaction_that_only_reads_may_answer_much() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn short_commands_with_long_answers_are_limited_within_a_transaction() {
     let server = Server::start();
     let mut client = server.connect();

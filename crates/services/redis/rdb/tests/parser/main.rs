@@ -130,6 +130,7 @@ fn an_append_only_file_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_string_above_the_limit_is_passed_over() {
     for (length, is_held) in [(TEXT_BYTES_MAX, true), (TEXT_BYTES_MAX + 1, false)] {
         let mut records = b"\x01\x01l\x02".to_vec();

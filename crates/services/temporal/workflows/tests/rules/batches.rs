@@ -103,6 +103,7 @@ fn a_batch_keeps_its_rate_can_be_stopped_and_leaves_nothing() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_costly_query_selects_few_runs_in_each_step() {
     let mut server = with_runs(100);
     let visibility_query = "WorkflowId < 'a' OR ".repeat(4000) + "WorkflowId > 'a'";

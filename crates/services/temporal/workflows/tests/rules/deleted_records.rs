@@ -54,6 +54,7 @@ fn take(server: &mut Server) -> PollWorkflowTaskQueueResponse {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_run_that_is_signaled_and_asked_for_long_costs_no_more() {
     let passed = passed(Some(Gaps::default()), 800, |server, number| {
         if number == 0 {

@@ -75,6 +75,7 @@ fn signals_to_large_runs_take_as_many_decisions_as_they_need() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_run_ends_however_large_its_activities_are() {
     for call in [Call::Terminate, Call::Delete] {
         let mut server = Server::new();
@@ -106,6 +107,7 @@ fn large_questions_wait_their_turn() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_request_with_countless_empty_elements_is_not_read_to_its_end() {
     let mut server = Server::new();
     server.start("a");

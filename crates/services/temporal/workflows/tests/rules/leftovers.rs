@@ -297,6 +297,7 @@ pub(crate) fn records(server: &Server, space: Space) -> Vec<Bytes> {
 }
 
 #[test]
+#[ignore = "processes"]
 fn all_workflows_can_be_ended_and_nothing_stays_of_them() {
     let own = asks("own", TaskQueueKind::Sticky);
     for seed in 1..=SEEDS {

@@ -176,6 +176,7 @@ fn a_start_with_an_update_is_in_the_namespace_of_the_call() {
 
 /// Trap: a schedule that has to pass more times than it looks at would never fire again.
 #[test]
+#[ignore = "processes"]
 fn a_schedule_pauses_for_the_weekend_and_goes_on() {
     use temporal_api::schedule::v1::{Range, StructuredCalendarSpec};
     let mut server = Server::new();

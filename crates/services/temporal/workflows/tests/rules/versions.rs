@@ -303,6 +303,7 @@ fn activities_follow_a_new_version_behind_many_large_workflows() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn two_deployments_can_have_many_tasks_to_move_at_once() {
     let mut server = Server::new();
     assert_eq!(server.poll_as("1"), None);

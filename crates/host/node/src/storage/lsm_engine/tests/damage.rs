@@ -152,6 +152,7 @@ fn two_tables(directory: &Path) -> Pairs {
 }
 
 #[test]
+#[ignore = "processes"]
 fn a_flipped_bit_in_a_table_is_named_and_never_gives_a_wrong_answer() {
     let directory = tempfile::tempdir().expect("a directory");
     let sound = two_tables(directory.path());

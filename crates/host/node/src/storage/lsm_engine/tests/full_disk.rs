@@ -120,6 +120,7 @@ fn deletions_meet_what_they_deleted_before_that_sinks() {
 }
 
 #[test]
+#[ignore = "processes"]
 fn deletions_free_space_a_few_tables_at_a_time() {
     let directory = tempfile::tempdir().expect("a directory");
     let engine = nearly_full(directory.path());

@@ -277,12 +277,14 @@ fn run(seed: u8) -> Result<usize, String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stages_commit_whole_and_folding_changes_no_answer() {
     let stages: usize = (0..SEEDS).map(|seed| run(seed).unwrap()).sum();
     assert!(stages > 2 * usize::from(SEEDS), "{stages}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn planted_bugs_of_stages_are_caught() {
     let bugs = [
         Bug::LayerSkippedBackward,

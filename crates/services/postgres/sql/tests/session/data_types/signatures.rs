@@ -17,6 +17,7 @@ const MISSING: &str = "%# %% *< *<= *<> *= *> *>= current_query inet_server_addr
     to_ascii ts_rewrite(tsquery,text) ts_stat";
 
 #[test]
+#[ignore = "slow"]
 fn only_the_listed_signatures_are_missing() {
     let mut client = MemoryHost::default().connect();
     works(&mut client, "create extension citext; create extension hstore; create extension ltree");

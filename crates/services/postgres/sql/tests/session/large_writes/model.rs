@@ -21,6 +21,7 @@ const KEYS: u64 = 40;
 type Writes = BTreeMap<Bytes, Option<Bytes>>;
 
 #[test]
+#[ignore = "slow"]
 fn a_transaction_that_spills_behaves_as_one_in_memory() {
     for seed in 0..SEEDS {
         assert_eq!(compare(seed), Ok(()), "seed {seed}");

@@ -88,6 +88,7 @@ fn a_circle_of_writers_is_a_deadlock() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_statement_asks_for_the_locks_of_many_rows_at_once() {
     let lines: String = (3..900).map(|id| format!("{id}\tname {id}\t0\n")).collect();
     for (statement, data) in [

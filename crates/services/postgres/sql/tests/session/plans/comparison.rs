@@ -2,7 +2,7 @@
 //! Every third seed spills.
 //!
 //! `cargo xtask deep plans` makes a long run. Each seed makes its own tables, so
-//! `cargo test -p sql --test session -- generated_queries queries=1 seed=7` repeats a failure.
+//! `cargo t sql -- --include-ignored generated_queries queries=1 seed=7` repeats a failure.
 
 use std::ops::Range;
 
@@ -27,6 +27,7 @@ struct Counts {
 }
 
 #[test]
+#[ignore = "slow"]
 fn generated_queries_give_the_same_rows_under_every_plan() {
     let (first, queries) = (argument("seed=").unwrap_or(0), argument("queries=").unwrap_or(176));
     let counts = compare(first..first + queries.div_ceil(QUERIES_PER_SEED));
@@ -37,6 +38,7 @@ fn generated_queries_give_the_same_rows_under_every_plan() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_comparison_catches_each_planted_bug() {
     for bug in Bug::OF_PLANS {
         let _planting = plant(Some(bug), Assertions::On);

@@ -13,6 +13,7 @@ const ANSWERS: &str = include_str!("../../plans/reports.out");
 const ROWS: usize = 3800;
 
 #[test]
+#[ignore = "slow"]
 fn reports_cost_a_few_passes_over_their_tables() {
     let mut client = MemoryHost::default().connect();
     client.measure(TABLES);

@@ -10,6 +10,7 @@ const TABLES: &str = include_str!("../../plans/web_tables.sql");
 const STATEMENTS: &str = include_str!("../../plans/web.sql");
 
 #[test]
+#[ignore = "slow"]
 fn statements_read_what_they_touch() {
     let mut client = MemoryHost::with_shared_locks().connect();
     client.measure(TABLES);

@@ -225,6 +225,7 @@ fn check_seed(seed: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn strings_survive_creation_renames_and_a_dump() {
     (0..SEEDS).for_each(check_seed);
 }
