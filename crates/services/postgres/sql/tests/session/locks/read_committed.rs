@@ -168,3 +168,16 @@ fn an_upsert_that_finds_a_row_after_all_waits_without_its_new_keys() {
     assert_eq!(second.resume(), "waits\n");
     works(&mut first, "insert into jobs values (9, 'd')");
 }
+
+#[test]
+fn a_commit_whose_deferred_check_had_an_old_view_reports_its_failure() {
+    for [mut first, mut second] in clusters(JOBS) {
+        works(&mut first, "create table links (job text references jobs (name) deferrable)");
+        works(&mut first, "begin; create table other (); set constraints all deferred");
+        works(&mut first, "insert into links values (1)");
+        let rename = "update jobs set name = 'new' where id = 1";
+        first.after_view = Some(Box::new(move || works(&mut second, rename)));
+        let answer = first.query("commit", "");
+        assert!(answer.contains("ERROR"), "{answer}");
+    }
+}
