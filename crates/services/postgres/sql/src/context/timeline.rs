@@ -16,6 +16,8 @@ use crate::step::Need;
 
 /// What a statement burns in a microsecond, at most.
 const UNITS_PER_MICRO: usize = 16;
+/// A run that sleeps for each of its rows counts as a poll after so many sleeps for one row.
+const SLEEPS_PER_ROW: usize = 4;
 
 /// The host's wall clock, in microseconds since 1970-01-01 UTC.
 pub type Clock = Box<dyn Fn() -> i64 + Send + Sync>;
@@ -33,6 +35,8 @@ pub(crate) struct Timeline {
     /// The run's segment, and its next reading there.
     segment: usize,
     reading: usize,
+    /// The segment in which the run has last gone on to another row after a sleep; 0 if never.
+    row_segment: usize,
 }
 
 struct Segment {
@@ -45,7 +49,19 @@ struct Segment {
 impl Timeline {
     /// The run is undone.
     pub(crate) fn rewind(&mut self) {
-        (self.segment, self.reading) = (0, 0);
+        (self.segment, self.reading, self.row_segment) = (0, 0, 0);
+    }
+
+    /// A loop or a plan goes on to a row. `last` keeps the segment of its previous one.
+    pub(crate) fn note_row(&mut self, last: &mut Option<usize>) {
+        if last.replace(self.segment).is_some_and(|last| last < self.segment) {
+            self.row_segment = self.segment;
+        }
+    }
+
+    /// A run that sleeps for each row keeps its view, or new rows would keep it from ending.
+    fn may_poll(&self) -> bool {
+        self.row_segment == 0 || self.segment >= self.row_segment + SLEEPS_PER_ROW
     }
 
     /// A row of a COPY is written. Later runs begin here.
@@ -102,11 +118,17 @@ impl Context {
         }
     }
 
+    /// The running plan calls a function that may sleep.
+    pub(crate) fn note_call(&mut self) {
+        self.statement.timeline.note_row(&mut self.statement.run.call_segment);
+    }
+
     pub(crate) fn sleep(&mut self, micros: u64) -> Result<()> {
         if micros == 0 {
             return Ok(());
         }
         self.claim_assumed()?;
+        self.note_call();
         let (now, timeline) = (self.host_time(), &mut self.statement.timeline);
         if timeline.segment == timeline.past.len() {
             timeline.end_segment(now);
@@ -121,7 +143,9 @@ impl Context {
         // A plain query keeps its snapshot. A program may poll for rows or locks.
         if self.statement.waiting.runs_volatile_program && self.can_unwind() {
             self.forget_refusals();
-            if self.transaction.isolation == Isolation::ReadCommitted {
+            if self.transaction.isolation == Isolation::ReadCommitted
+                && self.statement.timeline.may_poll()
+            {
                 self.renew_view();
                 self.note_wait();
             }

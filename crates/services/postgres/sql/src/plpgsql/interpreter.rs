@@ -23,6 +23,8 @@ pub(super) struct Loop {
     values: Values,
     /// Whether it has begun with a value.
     used: bool,
+    /// The segment of the timeline in which it has taken its last row or element.
+    segment: Option<usize>,
 }
 
 enum Values {
@@ -52,7 +54,7 @@ impl Loop {
                 Values::Elements { element: *element, values: values.clone(), next: *next }
             }
         };
-        Self { values, used: self.used }
+        Self { values, used: self.used, segment: None }
     }
 }
 
@@ -113,6 +115,7 @@ impl Frame {
     /// Runs the program, and returns what RETURN says; `None` without one.
     pub(super) fn run(&mut self, context: &mut Context) -> Result<Option<Datum>> {
         let program = self.program.clone();
+        context.note_call();
         let mut at = 0;
         while let Some(instruction) = program.code.get(at) {
             context.burn(1)?;
@@ -300,7 +303,7 @@ impl Frame {
     }
 
     fn begin_loop(&mut self, values: Values) {
-        self.loops.push(Loop { values, used: false });
+        self.loops.push(Loop { values, used: false, segment: None });
     }
 
     fn begin_range(
@@ -385,6 +388,9 @@ impl Frame {
         };
         match found {
             true => {
+                if !matches!(current.values, Values::Range { .. }) {
+                    context.statement.timeline.note_row(&mut current.segment);
+                }
                 current.used = true;
                 self.loops.push(current);
             }

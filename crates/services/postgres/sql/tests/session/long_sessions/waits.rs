@@ -96,6 +96,31 @@ fn a_plain_query_keeps_its_snapshot_while_it_sleeps() {
 }
 
 #[test]
+fn a_program_that_sleeps_for_each_row_does_not_chase_new_rows() {
+    for query in [
+        "select slow() from ledger",
+        "do $$ begin perform pg_sleep(1) from ledger; end $$",
+        "do $$ declare r record; begin
+            for r in select id from ledger loop perform pg_sleep(1); end loop; end $$",
+        "do $$ declare c cursor for select id from ledger; r record; begin open c;
+            loop fetch c into r; exit when not found; perform pg_sleep(1); end loop; end $$",
+    ] {
+        let [(writer, mut client), _] = pairs();
+        client.measure(
+            "select post(1, 1);
+            create function slow() returns void language sql as 'select pg_sleep(1)'",
+        );
+        let (looks, writer) = (AtomicI64::new(0), std::sync::Mutex::new(writer));
+        client.session.set_clock(Box::new(move || {
+            assert!(looks.fetch_add(1, Ordering::Relaxed) < 50, "{query}");
+            writer.lock().unwrap().measure("select post(1, 1)");
+            START_MICROS
+        }));
+        client.measure(query);
+    }
+}
+
+#[test]
 fn numbers_and_times_follow_the_order_of_a_lock() {
     for (mut first, mut second) in pairs() {
         first.measure("begin; select post(4, 10)");
