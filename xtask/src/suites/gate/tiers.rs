@@ -142,7 +142,8 @@ fn optimise(context: &Context, selections: &mut [Selection]) -> Result<(), Strin
 impl Selection {
     fn run(&self, context: &Context, first_seed: u64) -> Result<(), String> {
         let mut command = self.program.command(context);
-        command.env("FIRST_SEED", first_seed.to_string());
+        // For the fresh seeds. The test harness takes it for a filter that fits no test.
+        command.arg(format!("first={first_seed}"));
         command.args(["--quiet", "--include-ignored", "--exact"]).args(&self.tests);
         let said = listen(&mut command, "")?;
         let has_passed = said.success && have_all_passed(&said.stdout, self.tests.len());

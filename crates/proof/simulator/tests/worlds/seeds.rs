@@ -42,11 +42,12 @@ fn seeds_5_to_9() {
     run(5..10);
 }
 
-/// The gate derives `FIRST_SEED` from the commit, so each commit tries other seeds.
+/// The gate derives the argument `first=SEED` from the commit, so each commit tries other seeds.
 #[test]
 #[ignore = "slow"]
 fn fresh_seeds() {
-    let first = std::env::var("FIRST_SEED").map_or(0, |seed| seed.parse().expect("a number"));
+    let first = std::env::args().find_map(|word| word.strip_prefix("first=").map(str::to_owned));
+    let first = first.map_or(0, |seed| seed.parse().expect("a number"));
     let options = Options { draw: FeatureDraw::All, ..with_thresholds() };
     for seed in first..first + FRESH_SEEDS {
         println!("quorate sim --seed {seed}");
