@@ -1,19 +1,22 @@
 //! The test programs that Cargo builds, and how to run one as Cargo would.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
 use crate::suites::Context;
 
+/// Ends a program that hangs. Its output then names the test.
+const TIMEOUT_SECONDS: &str = "3600";
+
 /// The tests of one target.
 pub(super) struct TestProgram {
     /// Cargo's id of its package.
     pub(super) package: String,
     pub(super) target: String,
-    /// False for the unit tests of a library or binary.
-    pub(super) is_integration: bool,
+    /// Cargo's kind of the target: `test` for an integration program, `lib`, `bin` or `example`.
+    pub(super) kind: String,
     /// The folder of its package.
     pub(super) folder: PathBuf,
     executable: PathBuf,
@@ -40,13 +43,14 @@ impl TestProgram {
             executable: executable.filter(|_| message["profile"]["test"] == true)?.into(),
             package: message["package_id"].as_str()?.to_owned(),
             target: message["target"]["name"].as_str()?.to_owned(),
-            is_integration: message["target"]["kind"][0] == "test",
+            kind: message["target"]["kind"][0].as_str()?.to_owned(),
             folder: PathBuf::from(message["manifest_path"].as_str()?).parent()?.to_owned(),
         })
     }
 
     pub(super) fn command(&self, context: &Context) -> Command {
-        let mut command = context.command(&self.executable);
+        let mut command = context.command(Path::new("timeout"));
+        command.args(["--foreground", TIMEOUT_SECONDS]).arg(&self.executable);
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder);
         command
     }

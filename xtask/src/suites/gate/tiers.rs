@@ -92,6 +92,10 @@ impl Tier {
     }
 
     fn tests_of(self, context: &Context, program: &TestProgram) -> Result<Vec<String>, String> {
+        // An example has no harness and no tier: it runs whatever its arguments are.
+        if program.kind == "example" && self != Tier::Quick {
+            return Ok(Vec::new());
+        }
         let list = |options: &[&str]| -> Result<Vec<String>, String> {
             let listed = output(program.command(context).arg("--list").args(options))?;
             let names = listed.lines().filter_map(|line| line.strip_suffix(": test"));
@@ -125,7 +129,7 @@ impl Tier {
 fn optimise(context: &Context, selections: &mut [Selection]) -> Result<(), String> {
     let mut options = vec!["--profile", "slow", "--package", "unify"];
     for Selection { program, tests } in &*selections {
-        if !program.is_integration {
+        if program.kind != "test" {
             return Err(format!("{} is a slow unit test: its crate would build twice", tests[0]));
         }
         options.extend(["--package", &program.package, "--test", &program.target]);
