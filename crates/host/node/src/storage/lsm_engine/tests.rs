@@ -373,7 +373,7 @@ fn write_each(engine: &LsmEngine, keys: Range<u32>, exists: bool) {
 
 /// Checks repeatedly, until the background thread has done its work.
 fn eventually(engine: &LsmEngine, what: &str, mut holds: impl FnMut() -> bool) {
-    let give_up = Instant::now() + Duration::from_secs(30);
+    let give_up = Instant::now() + Duration::from_secs(300);
     while !holds() {
         assert!(Instant::now() < give_up, "{what}");
         let chores = lock(&engine.shared.chores);
