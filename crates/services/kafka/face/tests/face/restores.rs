@@ -164,6 +164,16 @@ fn fill(node: &Node) -> i64 {
     producer
 }
 
+/// A node can answer a read before it shows the leader, and a partition without one is not in sync.
+fn await_in_sync(node: &Node) {
+    let give_up = Instant::now() + TIMEOUT;
+    let topics = || TopicInspector::open(node.handle()).expect("a store").topics(|_| true);
+    while topics().expect("a store")[0].partitions[0].is_under_replicated() {
+        assert!(Instant::now() < give_up, "the partition stays under-replicated");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
 /// Checks that producers and consumers of the old cluster can go on in the new one.
 fn check(node: &Node, producer: i64) {
     let group = topic(node).partitions[0].group;
@@ -180,7 +190,8 @@ fn check(node: &Node, producer: i64) {
     let topics = inspector.topics(|name| name == "orders").expect("a store");
     let partitions = &topics[0].partitions;
     assert_eq!(partitions.iter().map(|it| it.end - it.start).collect::<Vec<_>>(), [2, 0]);
-    assert!(partitions[0].bytes > 100 && !partitions[0].is_under_replicated());
+    assert!(partitions[0].bytes > 100);
+    await_in_sync(node);
     let metrics = run(node.handle().metrics_text());
     let lag = "\nquorate_consumer_lag_records{group=\"consumers\",topic=\"orders\"} 1\n";
     assert!(metrics.contains(lag), "{metrics}");
