@@ -169,7 +169,7 @@ fn an_unreachable_cluster_is_a_failure_and_not_wrong_usage() {
 fn a_reader_that_goes_away_is_no_failure() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
     command
-        .args(["sim", "--seed", "3", "--nodes", "1", "--features", "Counters"])
+        .args(["sim", "--seed", "3", "--nodes", "3", "--features", "Counters"])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     let mut sim = command.spawn().expect("the binary runs");

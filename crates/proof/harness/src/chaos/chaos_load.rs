@@ -183,7 +183,7 @@ impl ChaosLoad {
                 keys: KEYS,
                 mix: plan.workload.mix(),
                 request_timeout: REQUEST_TIMEOUT,
-                pace: PACE,
+                pace: PACE * plan.slowdown,
                 seed: plan.seed,
             };
             self.tasks.push(spawn_client(Rc::clone(&self.load), plan));
@@ -202,7 +202,7 @@ impl ChaosLoad {
         for (level, interval) in asked.iter().copied() {
             let plan = AskPlan {
                 level,
-                interval,
+                interval: interval * plan.slowdown,
                 member,
                 name: name.clone(),
                 endpoint: endpoint.clone(),

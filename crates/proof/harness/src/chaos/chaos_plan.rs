@@ -378,6 +378,9 @@ pub struct ChaosPlan {
     pub application: Option<Application>,
     /// Determines the schedule, the targets of faults, and the load's requests.
     pub seed: u64,
+    /// Divides the rate of the etcd load. That load does not wait for answers, so slow nodes would
+    /// never recover from its full rate.
+    pub slowdown: u32,
     /// Added to every port.
     pub offset: u16,
     /// Directory for report, logs and data. It must be missing or empty.
@@ -510,6 +513,7 @@ mod tests {
 
     fn plan(target: Target, faults: &[Fault], seconds: u64) -> ChaosPlan {
         ChaosPlan {
+            slowdown: 1,
             target,
             duration: Duration::from_secs(seconds),
             faults: faults.to_vec(),

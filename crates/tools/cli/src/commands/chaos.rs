@@ -31,13 +31,13 @@ pub(super) fn run(binary: &dyn Binary, options: &ChaosOptions) -> Result<(), Fai
         duration: options.duration,
         workload: options.workload,
         seed: options.seed,
+        slowdown: if binary.is_optimised() { 1 } else { 5 },
         offset: options.offset,
         directory: options.report.clone().unwrap_or_else(free_directory),
         command: command(std::env::args().skip(1)),
     };
     plan.validate().map_err(Failure::Usage)?;
     chaos_run::refuse_directory(&plan.directory).map_err(Failure::Usage)?;
-    super::warn_if_unoptimised(binary);
     let outcome =
         super::on_one_thread(chaos_run::run(&plan, &|line| super::say(format_args!("{line}"))))?;
     super::say(&outcome.summary);
