@@ -121,11 +121,6 @@ KNOWN = [
         equal_without(r"^\d+|/32$|/128$"),
     ),
     Known(
-        "IN rounds both sides to real, so `price in (4.45)` matches. PostgreSQL compares doubles.",
-        r"(?=.*::float4)(?=.*::(int|numeric)).* in \('",
-        are("16:t", "16:f|16 null"),
-    ),
-    Known(
         "SQL leaves open whether an operand that cannot change the result is evaluated.",
         r"(?=.*( in | between |^case|^coalesce| any | all )).*'0'::positive",
         lambda got, wanted: "error 23514" in (got, wanted),

@@ -385,6 +385,8 @@ impl Binder<'_> {
         let has = |kind| all.iter().any(|value| value.data_type.oid == kind);
         if has(oid::BPCHAR) && !has(oid::TEXT) {
             all = all.into_iter().map(super::operator::as_char).collect();
+        } else if has(oid::FLOAT4) && !has(oid::FLOAT8) {
+            all = self.beside_reals(all)?;
         }
         let (mut all, common) = self.unify(all, "IN")?;
         let value = Box::new(all.remove(0));
@@ -412,6 +414,37 @@ impl Binder<'_> {
             array: Box::new(array),
         };
         Ok(Typed::new(quantified, oid::BOOL))
+    }
+
+    /// The value and the list of an IN with a `real`. PostgreSQL rounds a list of several constants
+    /// to that type, and compares all other numbers with it as `double precision`.
+    fn beside_reals(&mut self, all: Vec<Typed>) -> Result<Vec<Typed>> {
+        let is_real = |one: &Typed| one.data_type.oid == oid::FLOAT4;
+        let is_constant = |one: &Typed| one.expr.columns().is_empty();
+        let constants = || all[1..].iter().filter(|one| is_constant(one));
+        let rounds = constants().count() > 1 && constants().chain(&all[..1]).any(is_real);
+        let widens = |place: usize, one: &Typed| {
+            let is_exact = category(one.data_type.oid) == 'N' && !is_real(one);
+            is_exact && !(rounds && place > 0 && is_constant(one))
+        };
+        let is_number =
+            |one: &Typed| category(one.data_type.oid) == 'N' || one.data_type.oid == oid::UNKNOWN;
+        if !all.iter().all(is_number) || !all.iter().enumerate().any(|(at, one)| widens(at, one)) {
+            return Ok(all);
+        }
+        let first = all[0].data_type.oid;
+        let widened = |(place, mut one): (usize, Typed)| {
+            // A literal takes the type of the value, unless it is in a rounded list.
+            if one.data_type.oid == oid::UNKNOWN && !rounds && first != oid::UNKNOWN {
+                let expr = self.coerce(one, DataType::plain(first), Strictness::Implicit)?;
+                one = Typed::new(expr, first);
+            }
+            let kind = if widens(place, &one) { oid::FLOAT8 } else { oid::FLOAT4 };
+            // A real is held as a double, so its column needs no cast and keeps its index.
+            let expr = self.coerce(one, DataType::plain(kind), Strictness::Implicit)?;
+            Ok(Typed::new(expr, oid::FLOAT8))
+        };
+        all.into_iter().enumerate().map(widened).collect()
     }
 
     fn between(&mut self, value: &Ast, low: &Ast, high: &Ast, negated: bool) -> Result<Typed> {

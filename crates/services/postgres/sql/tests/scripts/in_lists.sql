@@ -12,3 +12,10 @@ delete from posts where tags in (array['spam']) returning id;
 select row(null::int, 1) in (row(null::int, 1)) a, row(1, 1) not in (row(null::int, 1), row(2, 2)) b;
 -- Blanks at the end of a varchar do not count beside a char(n).
 select c in (v, 'b') a, v in (c) b, c = any (array[v]) c, v = any (array[c]) d from (values ('a'::char(3), 'a '::varchar)) t (c, v);
+-- Only a list of several constants is rounded to real.
+create table prices (price real, cents int, exact numeric);
+create index on prices (price);
+insert into prices values (4.45, 16777217, 4.45), (2, 2, 2);
+select price in (4.45) a, price not in (4.45) b, price in (4.45, 1) c, price in ('4.45') d, price in (exact, 1) e, price in (exact, 4.45, null) f, price in (exact, '4.45') g from prices order by price;
+select cents in (16777216::real) a, cents in (16777216::real, 1) b, exact in (price) c, exact in (4.45::real, 1) d from prices order by price;
+select cents from prices where price in (2) or price in (4.45);
