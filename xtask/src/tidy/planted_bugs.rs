@@ -11,7 +11,7 @@ use super::source_tree::{SourceFile, SourceTree};
 const FEATURE: &str = "planted";
 
 /// Who may name it, and in which section: the crate that has the bugs, and those that plant them.
-const NAMED_BY: [(&str, &str); 9] = [
+const NAMED_BY: [(&str, &str); 10] = [
     ("xtask/unify/Cargo.toml", "dependencies"),
     ("crates/core/mutants/Cargo.toml", "features"),
     ("crates/core/replica/Cargo.toml", "dev-dependencies"),
@@ -19,18 +19,20 @@ const NAMED_BY: [(&str, &str); 9] = [
     ("crates/services/postgres/rows/Cargo.toml", "dev-dependencies"),
     ("crates/services/postgres/sql/Cargo.toml", "dev-dependencies"),
     ("crates/services/postgres/sql_tasks/Cargo.toml", "dev-dependencies"),
+    ("crates/services/postgres/sql_types/Cargo.toml", "dev-dependencies"),
     ("crates/services/postgres/table_tasks/Cargo.toml", "dev-dependencies"),
     ("crates/lab/catalogue/Cargo.toml", "dependencies"),
 ];
 
 /// Who may name the function that plants.
-const PLANTERS: [&str; 8] = [
+const PLANTERS: [&str; 9] = [
     "crates/core/mutants/",
     "crates/core/replica/tests/",
     "crates/proof/simulator/",
     "crates/services/postgres/rows/tests/",
     "crates/services/postgres/sql/tests/",
     "crates/services/postgres/sql_tasks/tests/",
+    "crates/services/postgres/sql_types/src/value/jsonb/tests.rs",
     "crates/services/postgres/table_tasks/tests/",
     "crates/lab/catalogue/",
 ];

@@ -287,6 +287,8 @@ pub enum Bug {
     RangesNotReversed,
     /// A scan that stops at its limit does not rely on its last row.
     LastRowUnchecked,
+    /// The walker of stored jsonb ends a string at an escaped quote.
+    EscapedQuoteEndsString,
     /// A scan that reads backward ignores committed stages.
     LayerSkippedBackward,
     /// The commit of a stage does not count its entries.

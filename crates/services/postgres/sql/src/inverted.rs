@@ -6,6 +6,7 @@
 //!
 //! What the elements of a value are never changes: entries are removed by computing them again.
 
+use sql_types::error::Error;
 use sql_types::search::query::{self, Node, Operator};
 use sql_types::search::vector;
 use sql_types::value::data_type::{category, oid};
@@ -107,7 +108,10 @@ impl Elements {
             (Self::Document, "?" | "?&") => texts(value),
             (Self::Document | Self::Paths, _) => {
                 let mut found = Vec::new();
-                if let Datum::Json(json) = value {
+                // Without elements all rows are read, and the condition reports the error.
+                if let Datum::Json(json) = value
+                    && let Ok(json) = json.tree()
+                {
                     add_leaves(json, LEAF, &mut found);
                 }
                 found
@@ -183,11 +187,11 @@ fn lexemes_from(text: &str, is_prefix: bool) -> Range {
 }
 
 /// The elements of a column's value, or of an expression's.
-pub(crate) fn elements(key: &IndexKey, value: &Datum) -> Vec<u64> {
-    sorted(match (value, key.operator_class.as_deref()) {
+pub(crate) fn elements(key: &IndexKey, value: &Datum) -> Result<Vec<u64>, Error> {
+    Ok(sorted(match (value, key.operator_class.as_deref()) {
         (Datum::Null, _) => Vec::new(),
         (Datum::Json(json), class) => {
-            let mut found = Vec::new();
+            let (json, mut found) = (json.tree()?, Vec::new());
             add_leaves(json, LEAF, &mut found);
             if class != Some("jsonb_path_ops") {
                 add_keys(json, &mut found);
@@ -200,7 +204,7 @@ pub(crate) fn elements(key: &IndexKey, value: &Datum) -> Vec<u64> {
             vector::lexemes(value).iter().map(|one| lexeme(one.text)).collect()
         }
         (value, _) => vec![LEAF.datum(value).0],
-    })
+    }))
 }
 
 /// How the entries of an element begin. `position` is that of the column in the index.
@@ -325,8 +329,9 @@ mod tests {
             collation: None,
             locale: None,
         };
+        let elements = |key: &IndexKey, value: &Datum| elements(key, value).unwrap();
         let json = Json::parse(r#"{"a": [1.0, {"b": "x"}], "c": null}"#).unwrap();
-        let json = Datum::Json(json.into());
+        let json = Datum::json(json);
         assert_eq!(
             elements(&key(None), &json),
             [

@@ -18,6 +18,7 @@ pub mod interval;
 pub mod interval_text;
 pub mod json;
 pub mod json_text;
+pub mod jsonb;
 pub mod key_decoding;
 pub mod key_encoding;
 pub(crate) mod mac_address;

@@ -13,6 +13,7 @@ use crate::error::{Error, state};
 use crate::limits::SHORT_TURN;
 use crate::value::datum::Datum;
 use crate::value::json::Json;
+use crate::value::jsonb::Jsonb;
 
 /// So many bytes of a value count as one more.
 const BYTES_PER_UNIT: usize = 1 << 10;
@@ -20,6 +21,8 @@ const BYTES_PER_UNIT: usize = 1 << 10;
 const LARGE_UNITS: usize = 1 << 10;
 /// What an allocation takes beside its content, with the pointer to it.
 const ALLOCATION_BYTES: usize = 32;
+/// What a stored document takes for each byte of its text, if its tree is built later.
+const TREE_TIMES: usize = 6;
 
 /// Why work ends before it is done.
 #[derive(Debug)]
@@ -263,7 +266,8 @@ pub fn footprint(row: &[Datum]) -> usize {
         Datum::Folded(folded) => 2 * (ALLOCATION_BYTES + folded.text.len()),
         Datum::Bytes(bytes) => ALLOCATION_BYTES + bytes.len(),
         Datum::Numeric(number) => 2 * ALLOCATION_BYTES + number.units() * BYTES_PER_UNIT,
-        Datum::Json(json) => ALLOCATION_BYTES + json_footprint(json),
+        Datum::Json(Jsonb::Tree(tree)) => ALLOCATION_BYTES + json_footprint(tree),
+        Datum::Json(stored) => 3 * ALLOCATION_BYTES + TREE_TIMES * stored.text().len(),
         Datum::Array(array) => 3 * ALLOCATION_BYTES + footprint(&array.values),
         Datum::Record(record) => 2 * ALLOCATION_BYTES + footprint(&record.values),
         _ => 0,
@@ -291,7 +295,8 @@ pub fn units(value: &Datum) -> usize {
         Datum::Bytes(bytes) => bytes.len() / BYTES_PER_UNIT,
         Datum::Array(array) => array.values.len() / 8,
         // What lies deeper is counted where functions read it.
-        Datum::Json(json) => json.count() / 8,
+        Datum::Json(Jsonb::Tree(tree)) => tree.count() / 8,
+        Datum::Json(stored) => stored.text().len() / BYTES_PER_UNIT,
         Datum::Numeric(number) => number.units(),
         _ => 0,
     }

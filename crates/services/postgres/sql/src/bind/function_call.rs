@@ -3,8 +3,6 @@
 mod range_constructor;
 mod send_arguments;
 
-use std::sync::Arc;
-
 use sql_types::error::{Error, state};
 use sql_types::functions::normalization::FORMS;
 use sql_types::value::cast::Strictness;
@@ -398,7 +396,7 @@ impl Binder<'_> {
         let [Some(target), Some(path), variables, silent] = values else { return Ok(None) };
         let constant =
             |value, kind| Typed { expr: Expr::Constant(value), data_type: DataType::plain(kind) };
-        let none = Datum::Json(Arc::new(Json::Object(Vec::new())));
+        let none = Datum::json(Json::Object(Vec::new()));
         let variables = variables.unwrap_or_else(|| constant(none, oid::JSONB));
         let silent = silent.unwrap_or_else(|| constant(Datum::Bool(false), oid::BOOL));
         Ok(Some(vec![target, path, variables, silent]))

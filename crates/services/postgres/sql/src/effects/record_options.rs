@@ -9,7 +9,7 @@ use sql_types::value::json::Json;
 /// Reads these arguments, in this order. Null stands for the default.
 pub(crate) fn record_options(arguments: &[Datum]) -> Result<RecordOptions, Error> {
     let headers = match arguments.first() {
-        Some(Datum::Json(document)) => headers(document)?,
+        Some(Datum::Json(document)) => headers(document.tree()?)?,
         _ => Vec::new(),
     };
     let partitioning = match (arguments.get(1), arguments.get(2)) {

@@ -3,6 +3,8 @@
 //! A scan reads in chunks that grow, and relies only on the chunks that it has fetched. Not here:
 //! where the rows lie (`spans`).
 
+mod decoding;
+
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -10,17 +12,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use sql_rows::{PackedRows, Span};
-use sql_transactions::{Check, Direction, Pieces};
+use sql_transactions::{Check, Direction};
 use sql_types::error::{Error, state};
-use sql_types::value::composite::name_fields;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::row_encoding::{decode_columns, decode_row};
 
+pub(crate) use self::decoding::stored_row;
+use self::decoding::{Decoder, meets_condition};
 use super::intersection::{self, Intersection, Method, is_element};
 use super::neighbours::Neighbours;
 use super::sorted_rows::RowSet;
 use super::spans::{Spans, values_of};
-use super::{Cursor, Demand, Ready, evaluate, is_true, next_owned, sort};
+use super::{Cursor, Demand, Ready, evaluate, next_owned, sort};
 use crate::bind::{bind_indexes, partition_rows};
 use crate::catalog::relation_rows::{self, Wanted};
 use crate::catalog::system::SystemRelation;
@@ -52,6 +54,7 @@ struct TableScan {
     position: usize,
     chunk: usize,
     neighbours: Neighbours,
+    decoder: Decoder,
     /// Rows that several spans may name, and that were found already.
     seen: Option<RowSet>,
     /// The table or index in whose statistics the rows count.
@@ -215,6 +218,7 @@ fn table_scan(
             Demand::About(rows) | Demand::AtMost(rows) => rows.clamp(1, LARGEST_FIRST_CHUNK),
         },
         neighbours: Neighbours::default(),
+        decoder: Decoder::default(),
         seen: repeats.then(RowSet::default),
         searched,
     });
@@ -286,9 +290,14 @@ impl TableScan {
         }
         Ok(None)
     }
+}
 
-    /// Reads the next row that the access finds, with its key if that is wanted.
-    fn next_found(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
+impl Cursor for TableScan {
+    fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
+        next_owned(self, context)
+    }
+
+    fn next_into(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
         loop {
             let Some((key, value)) = self.ready.get(self.position) else {
                 match self.fill(context)? {
@@ -297,7 +306,7 @@ impl TableScan {
                 }
             };
             self.position += 1;
-            let Scan { table, columns, covering, with_key, .. } = scan_of(&self.node);
+            let scan @ Scan { table, covering, with_key, .. } = scan_of(&self.node);
             let covering = covering.as_ref().filter(|_| self.seen.is_none());
             if let Some(searched) = self.searched {
                 let counts = context.tally.of(searched);
@@ -308,7 +317,10 @@ impl TableScan {
             {
                 *row = covered;
                 row.extend(with_key.then(|| Datum::Bytes(row_key(table, value)[..].into())));
-                return Ok(true);
+                match meets_condition(scan, row, context)? {
+                    true => return Ok(true),
+                    false => continue,
+                }
             }
             let is_row = key.first_chunk() == Some(&table.storage.to_be_bytes());
             let named = (!is_row).then(|| row_key(table, value));
@@ -318,19 +330,18 @@ impl TableScan {
             {
                 continue;
             }
-            if let Some(key) = &named {
+            let passes = if let Some(key) = &named {
                 let places = (self.position - 1..).map_while(|next| Some(self.ready.get(next)?.1));
                 self.neighbours.prepare_get(table, key, places, context)?;
                 let Some(stored) = self.reader.get(key, context)? else { continue };
                 self.neighbours.note_row(stored.len());
-                stored_columns(table, key, &stored, columns.as_deref(), row, context)?;
+                self.decoder.read(scan, key, &stored, row, context)?
             } else {
-                stored_columns(table, key, value, columns.as_deref(), row, context)?;
+                self.decoder.read(scan, key, value, row, context)?
+            };
+            if passes {
+                return Ok(true);
             }
-            if *with_key {
-                row.push(Datum::Bytes(key.into()));
-            }
-            return Ok(true);
         }
     }
 }
@@ -372,76 +383,6 @@ pub(crate) fn row_key(table: &Relation, place: &[u8]) -> Bytes {
     let mut key = storage_prefix(table.storage);
     key.extend_from_slice(place);
     key.into()
-}
-
-impl Cursor for TableScan {
-    fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        next_owned(self, context)
-    }
-
-    fn next_into(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
-        while self.next_found(row, context)? {
-            match &scan_of(&self.node).condition {
-                Some(condition) if !is_true(condition, row, context)? => {
-                    context.statement.run.meter.note_removed();
-                }
-                _ => return Ok(true),
-            }
-        }
-        Ok(false)
-    }
-}
-
-/// Reads a row of which `stored` lies in its place, and fills in what columns hold that were added
-/// after it.
-pub(crate) fn stored_row(
-    table: &Relation,
-    key: &[u8],
-    stored: &Bytes,
-    context: &mut Context,
-) -> Result<Row> {
-    let mut row = Row::new();
-    stored_columns(table, key, stored, None, &mut row, context)?;
-    Ok(row)
-}
-
-/// As [`stored_row`], for some columns: see [`Scan::columns`].
-fn stored_columns(
-    table: &Relation,
-    key: &[u8],
-    stored: &[u8],
-    columns: Option<&[bool]>,
-    row: &mut Row,
-    context: &mut Context,
-) -> Result<()> {
-    let is_used = |column: usize| columns.is_none_or(|used| used.get(column) == Some(&true));
-    row.clear();
-    // The key may follow the columns.
-    row.reserve_exact(table.columns.len() + 1);
-    match Pieces::of(key, stored) {
-        Some(pieces) => {
-            context.work.reserve(2 * pieces.bytes())?;
-            context.burn(1 + pieces.bytes() / 1024)?;
-            decode_columns(&context.transaction()?.whole(key, stored)?, columns, row)?;
-        }
-        None => {
-            context.burn(1 + stored.len() / 1024)?;
-            decode_columns(stored, columns, row)?;
-        }
-    }
-    for column in &table.columns[row.len().min(table.columns.len())..] {
-        match column.missing.as_deref().filter(|_| is_used(row.len())) {
-            Some(missing) => row.push(decode_row(missing)?.pop().unwrap_or_default()),
-            None => row.push(Datum::Null),
-        }
-    }
-    for (value, column) in row.iter_mut().zip(&table.columns) {
-        if matches!(value, Datum::Record(_) | Datum::Array(_)) {
-            context.known_catalog.refuse_stale_rows(table)?;
-            name_fields(value, column.data_type.oid, &*context.known_catalog);
-        }
-    }
-    Ok(())
 }
 
 /// Visits the rows of a table in which columns have these values, with their keys as last

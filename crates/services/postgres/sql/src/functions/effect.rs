@@ -138,7 +138,7 @@ fn start(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
         return refuse(state::NULL_NOT_ALLOWED, message);
     };
     let input = match arguments.get(3) {
-        Some(Datum::Json(document)) => Some(document.to_string()),
+        Some(Datum::Json(document)) => Some(document.text().into_owned()),
         _ => None,
     };
     let namespace = text(4).unwrap_or("default");

@@ -421,7 +421,7 @@ fn json_headline(
     let json = document(&arguments[0])?;
     Ok(match &arguments[0] {
         Datum::Text(text) => Datum::text(json_text::with_strings(text, &mut change)?),
-        _ => Datum::Json(Arc::new(json_texts::changed(&json, &mut change)?)),
+        _ => Datum::json(json_texts::changed(&json, &mut change)?),
     })
 }
 

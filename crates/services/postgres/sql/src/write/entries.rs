@@ -103,7 +103,7 @@ impl IndexWriter {
             return Ok(entries);
         }
         for (position, value) in self.values(row, context)?.iter().enumerate() {
-            let elements = inverted::elements(&self.index.keys[position], value);
+            let elements = inverted::elements(&self.index.keys[position], value)?;
             context.burn(elements.len())?;
             entries.extend(elements.into_iter().map(|element| {
                 let mut key = inverted::entry_prefix(self.index.storage, position, element);

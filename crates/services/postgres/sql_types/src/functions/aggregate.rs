@@ -523,7 +523,7 @@ impl Accumulator {
                 Ok(Datum::text(parts.concat()))
             }
             Kind::Json | Kind::JsonObject if self.values.is_empty() => Ok(Datum::Null),
-            Kind::Json | Kind::JsonObject => Ok(self.json()),
+            Kind::Json | Kind::JsonObject => self.json(),
             Kind::Variance { population, root } => self.variance(population, root),
             Kind::Ranges { intersects: false } if self.values.is_empty() => Ok(Datum::Null),
             Kind::Ranges { intersects: false } => {
@@ -576,7 +576,7 @@ impl Accumulator {
         let forms = context.forms;
         self.values.push(match self.result.oid {
             oid::JSON => Datum::text(super::json::compact(value, kind, &forms)?),
-            _ => Datum::Json(Arc::new(super::json::to_json(value, kind, &forms)?)),
+            _ => Datum::json(super::json::to_json(value, kind, &forms)?),
         });
         Ok(())
     }
@@ -606,24 +606,21 @@ impl Accumulator {
         text + "]"
     }
 
-    fn json(self) -> Datum {
+    fn json(self) -> Result<Datum> {
         if self.result.oid == oid::JSON {
-            return Datum::text(self.json_text());
+            return Ok(Datum::text(self.json_text()));
         }
         let json = |value: &Datum| match value {
-            Datum::Json(json) => (**json).clone(),
-            _ => Json::Null,
+            Datum::Json(json) => json.tree().map(|tree| Json::clone(tree)),
+            _ => Ok(Json::Null),
         };
         let result = match self.kind {
             Kind::JsonObject => {
-                let fields = self
-                    .values
-                    .chunks(2)
-                    .map(|pair| (pair[0].as_text().to_owned(), json(&pair[1])));
-                Json::object(fields.collect())
+                let field = |pair: &[Datum]| Ok((pair[0].as_text().to_owned(), json(&pair[1])?));
+                Json::object(self.values.chunks(2).map(field).collect::<Result<_>>()?)
             }
-            _ => Json::Array(self.values.iter().map(json).collect()),
+            _ => Json::Array(self.values.iter().map(json).collect::<Result<_, _>>()?),
         };
-        Datum::Json(Arc::new(result))
+        Ok(Datum::json(result))
     }
 }

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use super::operator::{as_jsonb, path, root};
 use crate::error::{Error, state};
 use crate::functions::{CallContext, Function, Signature, function, refuse};
 use crate::value::array_text::{check_array_bytes, check_bounds};
 use crate::value::data_type::{DataType, element_of, oid::*};
 use crate::value::datum::{Array, Datum};
-use crate::value::json::Json;
 use crate::value::text_form::string_bytes;
 use crate::work::Result;
 
@@ -22,18 +22,9 @@ pub static FUNCTIONS: &[Function] = &[
         Ok(letter.map_or(Datum::Null, |letter| Datum::text(letter.to_string())))
     }),
     function("subscript", &[JSONB, INT4], JSONB, |_, a, _| {
-        let json = super::operator::document(&a[0])?;
-        let found = json.index(a[1].as_int().unwrap_or(0)).cloned();
-        Ok(found.map_or(Datum::Null, |found| Datum::Json(Arc::new(found))))
+        Ok(as_jsonb(root(&a[0]).and_then(|json| json.index(a[1].as_int().unwrap_or(0)))))
     }),
-    function("subscript", &[JSONB, TEXT], JSONB, |_, a, _| {
-        let (json, key) = (super::operator::document(&a[0])?, a[1].as_text());
-        let found = match &*json {
-            Json::Array(_) => key.parse().ok().and_then(|index| json.index(index)),
-            json => json.get(key),
-        };
-        Ok(found.map_or(Datum::Null, |found| Datum::Json(Arc::new(found.clone()))))
-    }),
+    function("subscript", &[JSONB, TEXT], JSONB, |_, a, _| Ok(as_jsonb(path(&a[0], &a[1..])))),
     function("slice", &[ANYARRAY, INT4], ANYARRAY, |_, a, _| Ok(slice(a))).variadic().lenient(),
     function("array_length", &[ANYARRAY, INT4], INT4, |_, a, _| {
         Ok(dimension(&a[0], &a[1]).map_or(Datum::Null, |(length, _)| Datum::Int(i64::from(length))))

@@ -7,12 +7,12 @@ use crate::error::state;
 use crate::functions::{CallContext, Function, Signature, function, refuse};
 use crate::value::data_type::oid::*;
 use crate::value::datum::{Array, Datum, Record};
-use crate::value::hstore::of_pairs;
+use crate::value::hstore::{of_pairs, pairs_of};
 use crate::value::json::Json;
 use crate::value::text_form::{input, to_text};
 use crate::work::Result;
 
-use super::operator::elements;
+use super::operator::{as_text, elements, holds, jsonb_member, root};
 use super::set::record_fields;
 
 pub static FUNCTIONS: &[Function] = &[
@@ -45,8 +45,8 @@ pub static FUNCTIONS: &[Function] = &[
     function("?&", &[HSTORE, 1009], BOOL, |_, a, _| {
         Ok(Datum::Bool(elements(&a[1]).iter().all(|key| key.is_null() || has(&a[0], key))))
     }),
-    function("@>", &[HSTORE, HSTORE], BOOL, |c, a, _| contains(c, &a[0], &a[1])),
-    function("<@", &[HSTORE, HSTORE], BOOL, |c, a, _| contains(c, &a[1], &a[0])),
+    function("@>", &[HSTORE, HSTORE], BOOL, |c, a, _| holds(c, &a[0], &a[1])),
+    function("<@", &[HSTORE, HSTORE], BOOL, |c, a, _| holds(c, &a[1], &a[0])),
     function("||", &[HSTORE, HSTORE], HSTORE, |_, a, _| {
         // Of equal keys, the later one counts.
         Ok(of_pairs([pairs(&a[1]), pairs(&a[0])].concat()))
@@ -83,9 +83,7 @@ pub static FUNCTIONS: &[Function] = &[
     function("hstore_to_json_loose", &[HSTORE], JSON, |_, a, _| {
         Ok(Datum::text(loose(&a[0]).to_string()))
     }),
-    function("hstore_to_jsonb_loose", &[HSTORE], JSONB, |_, a, _| {
-        Ok(Datum::Json(Arc::new(loose(&a[0]))))
-    }),
+    function("hstore_to_jsonb_loose", &[HSTORE], JSONB, |_, a, _| Ok(Datum::json(loose(&a[0])))),
     function("subscript", &[HSTORE, TEXT], TEXT, |_, a, _| Ok(get(&a[0], a[1].as_text()))),
     function(super::part::WITH_PART, &[HSTORE, TEXT, TEXT], HSTORE, |_, a, _| {
         Ok(of_pairs([vec![(key(&a[2])?, value(&a[1]))], pairs(&a[0])].concat()))
@@ -104,29 +102,15 @@ fn text(json: &Json) -> Datum {
 }
 
 fn pairs(value: &Datum) -> Vec<(String, Json)> {
-    match value {
-        Datum::Json(json) => match &**json {
-            Json::Object(pairs) => pairs.clone(),
-            _ => Vec::new(),
-        },
-        _ => Vec::new(),
-    }
+    if let Datum::Json(json) = value { pairs_of(json).into_owned() } else { Vec::new() }
 }
 
 fn get(value: &Datum, key: &str) -> Datum {
-    match value {
-        Datum::Json(json) => json.get(key).map_or(Datum::Null, text),
-        _ => Datum::Null,
-    }
+    as_text(root(value).and_then(|json| json.get(key)))
 }
 
 fn has(value: &Datum, key: &Datum) -> bool {
-    matches!(value, Datum::Json(json) if !key.is_null() && json.get(key.as_text()).is_some())
-}
-
-fn contains(context: &mut CallContext<'_>, whole: &Datum, part: &Datum) -> Result<Datum> {
-    let (Datum::Json(whole), Datum::Json(part)) = (whole, part) else { return Ok(Datum::Null) };
-    Ok(Datum::Bool(whole.contains(part, &mut |units| context.burn(units))?))
+    !key.is_null() && jsonb_member(value, key).is_some()
 }
 
 /// Keys and values by turns, or an array of pairs.
@@ -191,9 +175,8 @@ fn without(value: &Datum, keys: &[Datum]) -> Datum {
 /// Leaves out pairs that the other value has as well.
 fn without_pairs(value: &Datum, other: &Datum) -> Datum {
     let mut kept = pairs(value);
-    if let Datum::Json(other) = other {
-        kept.retain(|(key, value)| other.get(key) != Some(value));
-    }
+    let other = Json::Object(pairs(other));
+    kept.retain(|(key, value)| other.get(key) != Some(value));
     of_pairs(kept)
 }
 
@@ -243,7 +226,7 @@ fn populate(
     };
     let Datum::Json(pairs) = &arguments[1] else { return Ok(arguments[0].clone()) };
     for ((name, kind), value) in record.fields.iter().zip(&mut record.values) {
-        match pairs.get(name) {
+        match pairs.tree()?.get(name) {
             Some(Json::String(text)) => *value = input(text, *kind, &context.forms)?,
             Some(_) => *value = Datum::Null,
             None => {}

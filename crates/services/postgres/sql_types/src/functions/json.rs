@@ -1,18 +1,17 @@
 //! Functions that make and read JSON documents.
 
-use std::sync::Arc;
-
 use crate::error::{Error, state};
 use crate::functions::{CallContext, Function, Signature, function, refuse};
 use crate::value::data_type::{DataType, category, oid::*};
 use crate::value::date_style::DateStyle;
 use crate::value::datum::{Array, Datum};
 use crate::value::json::Json;
+use crate::value::jsonb::JsonRef;
 use crate::value::text_form::{Forms, Style, to_text};
 use crate::value::{json_text, range};
 use crate::work::Result;
 
-use super::operator::{document, elements, plain};
+use super::operator::{as_jsonb, as_text, document, elements, path, root};
 
 pub static FUNCTIONS: &[Function] = &[
     function("to_json", &[ANY], JSON, |c, a, s| text(c, &a[0], s.arguments[0])).stable(),
@@ -44,20 +43,28 @@ pub static FUNCTIONS: &[Function] = &[
         .lenient(),
     function("json_typeof", &[JSON], TEXT, |_, a, _| Ok(Datum::text(document(&a[0])?.type_name()))),
     function("jsonb_typeof", &[JSONB], TEXT, |_, a, _| {
-        Ok(Datum::text(document(&a[0])?.type_name()))
+        Ok(root(&a[0]).map_or(Datum::Null, |json| Datum::text(json.type_name())))
     }),
-    function("json_array_length", &[JSON], INT4, |_, a, _| length(&a[0])),
-    function("jsonb_array_length", &[JSONB], INT4, |_, a, _| length(&a[0])),
-    function("json_extract_path_text", &[JSON, TEXT], TEXT, |_, a, _| extract(a)).variadic(),
-    function("jsonb_extract_path_text", &[JSONB, TEXT], TEXT, |_, a, _| extract(a)).variadic(),
+    function("json_array_length", &[JSON], INT4, |_, a, _| {
+        length(Some(JsonRef::Tree(&*document(&a[0])?)))
+    }),
+    function("jsonb_array_length", &[JSONB], INT4, |_, a, _| length(root(&a[0]))),
+    function("json_extract_path_text", &[JSON, TEXT], TEXT, |_, a, _| {
+        Ok(as_text(JsonRef::Tree(&*document(&a[0])?).at_path(&a[1..])))
+    })
+    .variadic(),
+    function("jsonb_extract_path_text", &[JSONB, TEXT], TEXT, |_, a, _| {
+        Ok(as_text(path(&a[0], &a[1..])))
+    })
+    .variadic(),
     function("json_extract_path", &[JSON, TEXT], JSON, |_, a, _| {
         let json = document(&a[0])?;
-        Ok(at_path(&json, &a[1..]).map_or(Datum::Null, |found| Datum::text(found.to_string())))
+        let found = JsonRef::Tree(&json).at_path(&a[1..]);
+        Ok(found.map_or(Datum::Null, |found| Datum::text(found.text())))
     })
     .variadic(),
     function("jsonb_extract_path", &[JSONB, TEXT], JSONB, |_, a, _| {
-        let json = document(&a[0])?;
-        at_path(&json, &a[1..]).cloned().map_or(Ok(Datum::Null), binary)
+        Ok(as_jsonb(path(&a[0], &a[1..])))
     })
     .variadic(),
     function("json_object", &[1009], JSON, |_, a, _| object_of_one(&a[0]).map(written_object)),
@@ -76,7 +83,7 @@ pub static FUNCTIONS: &[Function] = &[
 ];
 
 fn binary(json: Json) -> Result<Datum> {
-    Ok(Datum::Json(Arc::new(json)))
+    Ok(Datum::json(json))
 }
 
 fn text(context: &CallContext<'_>, value: &Datum, data_type: DataType) -> Result<Datum> {
@@ -105,7 +112,7 @@ pub(super) fn to_json(
     Ok(match value {
         Datum::Null => Json::Null,
         Datum::Bool(value) => Json::Bool(*value),
-        Datum::Json(json) => (**json).clone(),
+        Datum::Json(json) => Json::clone(json.tree()?),
         Datum::Text(text) if data_type.oid == JSON => Json::parse(text)?,
         Datum::Int(_) | Datum::Numeric(_)
             if category(data_type.oid) == 'N' && !is_identifier(data_type.oid) =>
@@ -183,6 +190,7 @@ pub(super) fn compact(
 ) -> Result<String, Error> {
     Ok(match value {
         Datum::Text(text) if data_type.oid == JSON => text.to_string(),
+        Datum::Json(json) => json.text().into_owned(),
         Datum::Float(float) if float.is_finite() => to_text(value, data_type, forms),
         Datum::Array(array) => {
             let element = DataType::new(array.element, data_type.modifier);
@@ -245,22 +253,11 @@ fn array(context: &CallContext<'_>, values: &[Datum], types: &[DataType]) -> Res
     Ok(Json::Array(values.collect::<Result<_, _>>()?))
 }
 
-fn length(value: &Datum) -> Result<Datum> {
-    match &*document(value)? {
-        Json::Array(values) => Ok(Datum::Int(i64::try_from(values.len()).unwrap_or(i64::MAX))),
-        _ => refuse(state::INVALID_PARAMETER_VALUE, "cannot get array length of a non-array"),
+fn length(json: Option<JsonRef<'_>>) -> Result<Datum> {
+    match json.filter(|json| json.type_name() == "array") {
+        Some(array) => Ok(Datum::Int(i64::try_from(array.count()).unwrap_or(i64::MAX))),
+        None => refuse(state::INVALID_PARAMETER_VALUE, "cannot get array length of a non-array"),
     }
-}
-
-fn extract(arguments: &[Datum]) -> Result<Datum> {
-    plain(at_path(&*document(&arguments[0])?, &arguments[1..]))
-}
-
-fn at_path<'a>(json: &'a Json, path: &[Datum]) -> Option<&'a Json> {
-    path.iter().try_fold(json, |json, key| match json {
-        Json::Array(_) => json.index(key.as_text().parse().ok()?),
-        json => json.get(key.as_text()),
-    })
 }
 
 /// json keeps the order of the keys.
@@ -317,7 +314,7 @@ fn paired(texts: &[Datum]) -> Result<Vec<(String, Json)>> {
 }
 
 pub(super) fn without_keys(json: &Json, keys: &[String]) -> Result<Datum> {
-    let mut left = Datum::Json(Arc::new(json.clone()));
+    let mut left = Datum::json(json.clone());
     for key in keys {
         left = without(&*document(&left)?, key)?;
     }

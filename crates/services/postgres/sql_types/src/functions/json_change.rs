@@ -1,7 +1,5 @@
 //! Changes at a path within a document: `jsonb_set`, `jsonb_insert`, `#-`, and assignments.
 
-use std::sync::Arc;
-
 use crate::error::{Error, state};
 use crate::functions::{Function, function, refuse};
 use crate::value::data_type::oid::*;
@@ -66,7 +64,7 @@ fn change(arguments: &[Datum], kind: Kind) -> Result<Datum> {
     if !is_empty || kind.creates() {
         Change { path: &path.values, value, kind }.apply(&mut json, 0)?;
     }
-    Ok(Datum::Json(Arc::new(json)))
+    Ok(Datum::json(json))
 }
 
 /// `jsonb_set` for a value that may be null: the fifth argument tells what happens then.
@@ -89,7 +87,7 @@ fn set_lax(arguments: &[Datum]) -> Result<Datum> {
     match treatment {
         "raise_exception" => refuse(state::NULL_NOT_ALLOWED, "JSON value must not be null"),
         "use_json_null" => {
-            let null = Datum::Json(Arc::new(Json::Null));
+            let null = Datum::json(Json::Null);
             change(&[arguments[0].clone(), arguments[1].clone(), null], kind)
         }
         "delete_key" => change(arguments, Kind::Delete),
@@ -116,7 +114,7 @@ pub(super) fn assign(base: &Datum, path: &[Datum], value: &Datum) -> Result<Datu
     });
     let path: Vec<Datum> = texts.collect();
     Change { path: &path, value, kind: Kind::Assign }.apply(&mut json, 0)?;
-    Ok(Datum::Json(Arc::new(json)))
+    Ok(Datum::json(json))
 }
 
 struct Change<'a> {

@@ -161,7 +161,7 @@ impl<'a, 'b> Asked<'a, 'b> {
 }
 
 fn json(json: Json) -> Datum {
-    Datum::Json(Arc::new(json))
+    Datum::json(json)
 }
 
 fn exists(context: &mut CallContext<'_>, arguments: &[Datum], _: &Signature) -> Result<Datum> {

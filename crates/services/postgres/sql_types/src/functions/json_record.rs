@@ -109,7 +109,7 @@ fn field(
     match (json, kind.oid) {
         (Json::Null, _) => Ok(Datum::Null),
         (_, JSON) => Ok(source.text.map_or_else(|| Datum::text(json.to_string()), Datum::text)),
-        (_, JSONB) => Ok(Datum::Json(Arc::new(json.clone()))),
+        (_, JSONB) => Ok(Datum::json(json.clone())),
         (Json::String(text), _) => input(text, kind, forms),
         (_, array) if element_of(array).is_some() => {
             let element = element_of(array).unwrap_or(TEXT);

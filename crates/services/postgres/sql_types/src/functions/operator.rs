@@ -12,7 +12,11 @@ use crate::value::data_type::oid::*;
 use crate::value::datum::Datum;
 use crate::value::json::Json;
 use crate::value::json_text;
+use crate::value::jsonb::JsonRef;
 use crate::work::Result;
+
+/// Keys of `?|` and `?&` that are each looked for in the document. More are looked up in a set.
+const WALKED_KEYS: usize = 8;
 
 pub static FUNCTIONS: &[Function] = &[
     function("+", &[INT2, INT2], INT2, |_, a, _| integer(a, INT2, i64::checked_add)),
@@ -188,33 +192,25 @@ pub static FUNCTIONS: &[Function] = &[
     // Documents.
     function("->", &[JSON, TEXT], JSON, |_, a, _| Ok(written(member(&a[0], &a[1])))),
     function("->", &[JSON, INT4], JSON, |_, a, _| Ok(written(element(&a[0], &a[1])))),
-    function("->", &[JSONB, TEXT], JSONB, |_, a, _| {
-        as_json(&*document(&a[0])?, |json| json.get(a[1].as_text()))
-    }),
-    function("->", &[JSONB, INT4], JSONB, |_, a, _| {
-        as_json(&*document(&a[0])?, |json| element_or_scalar(json, &a[1]))
-    }),
+    function("->", &[JSONB, TEXT], JSONB, |_, a, _| Ok(as_jsonb(jsonb_member(&a[0], &a[1])))),
+    function("->", &[JSONB, INT4], JSONB, |_, a, _| Ok(as_jsonb(element_or_scalar(&a[0], &a[1])))),
     function("->>", &[JSON, TEXT], TEXT, |_, a, _| Ok(shown(member(&a[0], &a[1])))),
     function("->>", &[JSON, INT4], TEXT, |_, a, _| Ok(shown(element(&a[0], &a[1])))),
-    function("->>", &[JSONB, TEXT], TEXT, |_, a, _| plain(document(&a[0])?.get(a[1].as_text()))),
-    function("->>", &[JSONB, INT4], TEXT, |_, a, _| {
-        plain(element_or_scalar(&*document(&a[0])?, &a[1]))
-    }),
-    function("#>", &[JSONB, 1009], JSONB, |_, a, _| {
-        as_json(&*document(&a[0])?, |json| path(json, &a[1]))
-    }),
+    function("->>", &[JSONB, TEXT], TEXT, |_, a, _| Ok(as_text(jsonb_member(&a[0], &a[1])))),
+    function("->>", &[JSONB, INT4], TEXT, |_, a, _| Ok(as_text(element_or_scalar(&a[0], &a[1])))),
+    function("#>", &[JSONB, 1009], JSONB, |_, a, _| Ok(as_jsonb(path(&a[0], elements(&a[1]))))),
     function("#>", &[JSON, 1009], JSON, |_, a, _| Ok(written(text_at(&a[0], &a[1])))),
-    function("#>>", &[JSONB, 1009], TEXT, |_, a, _| plain(path(&*document(&a[0])?, &a[1]))),
+    function("#>>", &[JSONB, 1009], TEXT, |_, a, _| Ok(as_text(path(&a[0], elements(&a[1]))))),
     function("#>>", &[JSON, 1009], TEXT, |_, a, _| Ok(shown(text_at(&a[0], &a[1])))),
     function("@>", &[JSONB, JSONB], BOOL, |c, a, _| holds(c, &a[0], &a[1])),
     function("<@", &[JSONB, JSONB], BOOL, |c, a, _| holds(c, &a[1], &a[0])),
-    function("?", &[JSONB, TEXT], BOOL, |_, a, _| has_one(a)),
+    function("?", &[JSONB, TEXT], BOOL, |_, a, _| Ok(has_one(a))),
     function("?|", &[JSONB, 1009], BOOL, |_, a, _| has_any(a)),
     function("?&", &[JSONB, 1009], BOOL, |_, a, _| has_all(a)),
     // Clients whose parameters are question marks call these operators by their functions.
     function("jsonb_contains", &[JSONB, JSONB], BOOL, |c, a, _| holds(c, &a[0], &a[1])),
     function("jsonb_contained", &[JSONB, JSONB], BOOL, |c, a, _| holds(c, &a[1], &a[0])),
-    function("jsonb_exists", &[JSONB, TEXT], BOOL, |_, a, _| has_one(a)),
+    function("jsonb_exists", &[JSONB, TEXT], BOOL, |_, a, _| Ok(has_one(a))),
     function("jsonb_exists_any", &[JSONB, 1009], BOOL, |_, a, _| has_any(a)),
     function("jsonb_exists_all", &[JSONB, 1009], BOOL, |_, a, _| has_all(a)),
     function("||", &[JSONB, JSONB], JSONB, |_, a, _| {
@@ -439,13 +435,26 @@ pub(super) fn quantified(
 
 pub fn document(value: &Datum) -> Result<Arc<Json>, Error> {
     match value {
-        Datum::Json(json) => Ok(json.clone()),
+        Datum::Json(json) => json.tree().cloned(),
         value => Json::parse(value.as_text()).map(Arc::new),
     }
 }
 
-fn as_json<'a>(json: &'a Json, find: impl FnOnce(&'a Json) -> Option<&'a Json>) -> Result<Datum> {
-    Ok(find(json).map_or(Datum::Null, |found| Datum::Json(Arc::new(found.clone()))))
+/// `None` unless the value is of the type jsonb or hstore.
+pub(super) fn root(value: &Datum) -> Option<JsonRef<'_>> {
+    if let Datum::Json(json) = value { Some(json.root()) } else { None }
+}
+
+pub(super) fn as_jsonb(found: Option<JsonRef<'_>>) -> Datum {
+    found.map_or(Datum::Null, JsonRef::to_jsonb)
+}
+
+pub(super) fn as_text(found: Option<JsonRef<'_>>) -> Datum {
+    found.map_or(Datum::Null, JsonRef::to_text)
+}
+
+pub(super) fn jsonb_member<'a>(json: &'a Datum, key: &Datum) -> Option<JsonRef<'a>> {
+    root(json)?.get(key.as_text())
 }
 
 fn member<'a>(json: &'a Datum, key: &Datum) -> Option<&'a str> {
@@ -457,10 +466,11 @@ fn element<'a>(json: &'a Datum, position: &Datum) -> Option<&'a str> {
 }
 
 /// For `->` and `->>`, a scalar of the type jsonb is an array of one element.
-fn element_or_scalar<'a>(json: &'a Json, position: &Datum) -> Option<&'a Json> {
-    match (json, position.as_int()?) {
-        (Json::Array(_) | Json::Object(_), position) => json.index(position),
-        (scalar, position) => matches!(position, 0 | -1).then_some(scalar),
+fn element_or_scalar<'a>(json: &'a Datum, position: &Datum) -> Option<JsonRef<'a>> {
+    let (json, position) = (root(json)?, position.as_int()?);
+    match json.type_name() {
+        "array" | "object" => json.index(position),
+        _ => matches!(position, 0 | -1).then_some(json),
     }
 }
 
@@ -484,67 +494,43 @@ fn text_at<'a>(json: &'a Datum, keys: &Datum) -> Option<&'a str> {
     })
 }
 
-/// Strings without their quotes, and null as NULL.
-pub(super) fn plain(json: Option<&Json>) -> Result<Datum> {
-    Ok(match json {
-        None | Some(Json::Null) => Datum::Null,
-        Some(Json::String(text)) => Datum::text(text),
-        Some(other) => Datum::text(other.to_string()),
-    })
+pub(super) fn path<'a>(json: &'a Datum, steps: &[Datum]) -> Option<JsonRef<'a>> {
+    root(json)?.at_path(steps)
 }
 
-fn path<'a>(json: &'a Json, keys: &Datum) -> Option<&'a Json> {
-    elements(keys).iter().try_fold(json, |json, key| match json {
-        _ if key.is_null() => None,
-        Json::Array(_) => json.index(key.as_text().parse().ok()?),
-        json => json.get(key.as_text()),
-    })
+pub(super) fn holds(context: &mut CallContext<'_>, whole: &Datum, part: &Datum) -> Result<Datum> {
+    let (Datum::Json(whole), Datum::Json(part)) = (whole, part) else { return Ok(Datum::Null) };
+    Ok(Datum::Bool(whole.contains(part, &mut |units| context.burn(units))?))
 }
 
-fn holds(context: &mut CallContext<'_>, whole: &Datum, part: &Datum) -> Result<Datum> {
-    let (whole, part) = (document(whole)?, document(part)?);
-    Ok(Datum::Bool(whole.contains(&part, &mut |units| context.burn(units))?))
-}
-
-fn has_one(arguments: &[Datum]) -> Result<Datum> {
-    Ok(Datum::Bool(has_key(&*document(&arguments[0])?, arguments[1].as_text())))
+fn has_one(arguments: &[Datum]) -> Datum {
+    Datum::Bool(root(&arguments[0]).is_some_and(|json| json.has_key(arguments[1].as_text())))
 }
 
 fn has_any(arguments: &[Datum]) -> Result<Datum> {
-    let json = document(&arguments[0])?;
-    let has_key = keys_of(&json);
-    Ok(Datum::Bool(texts(&arguments[1]).iter().any(|key| has_key(key))))
+    Ok(Datum::Bool(has_each(arguments)?.contains(&true)))
 }
 
 fn has_all(arguments: &[Datum]) -> Result<Datum> {
-    let json = document(&arguments[0])?;
-    let has_key = keys_of(&json);
-    Ok(Datum::Bool(texts(&arguments[1]).iter().all(|key| has_key(key))))
+    Ok(Datum::Bool(!has_each(arguments)?.contains(&false)))
 }
 
-fn has_key(json: &Json, key: &str) -> bool {
-    match json {
+/// Whether a document has each key of an array that is not NULL.
+fn has_each(arguments: &[Datum]) -> Result<Vec<bool>> {
+    let keys = elements(&arguments[1]);
+    let is_few = keys.len() <= WALKED_KEYS;
+    let keys = keys.iter().filter(|key| !key.is_null()).map(Datum::as_text);
+    if let Some(json) = root(&arguments[0]).filter(|_| is_few) {
+        return Ok(keys.map(|key| json.has_key(key)).collect());
+    }
+    Ok(match &*document(&arguments[0])? {
         Json::Array(values) => {
-            values.iter().any(|value| matches!(value, Json::String(text) if text == key))
+            let texts = values.iter().filter_map(|value| JsonRef::Tree(value).string());
+            let texts: BTreeSet<_> = texts.collect();
+            keys.map(|key| texts.contains(key)).collect()
         }
-        Json::String(text) => text == key,
-        json => json.get(key).is_some(),
-    }
-}
-
-/// The same for many keys.
-fn keys_of(json: &Json) -> impl Fn(&str) -> bool {
-    fn text(value: &Json) -> Option<&str> {
-        if let Json::String(text) = value { Some(text) } else { None }
-    }
-    let texts: Option<BTreeSet<&str>> = match json {
-        Json::Array(values) => Some(values.iter().filter_map(text).collect()),
-        _ => None,
-    };
-    move |key| match &texts {
-        Some(texts) => texts.contains(key),
-        None => has_key(json, key),
-    }
+        json => keys.map(|key| JsonRef::Tree(json).has_key(key)).collect(),
+    })
 }
 
 pub fn elements(value: &Datum) -> &[Datum] {

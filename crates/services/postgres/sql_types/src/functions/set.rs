@@ -8,9 +8,10 @@ use crate::value::data_type::{DataType, element_of, oid::*};
 use crate::value::datum::{Datum, Record};
 use crate::value::json::Json;
 use crate::value::json_text;
+use crate::value::jsonb::JsonRef;
 use crate::work::Result;
 
-use super::operator::{document, elements, plain};
+use super::operator::{document, elements};
 use super::series::Series;
 
 pub static FUNCTIONS: &[Function] = &[
@@ -54,7 +55,7 @@ pub static FUNCTIONS: &[Function] = &[
     })
     .set(),
     function("jsonb_array_elements", &[JSONB], JSONB, |_, a, _| {
-        array_elements(&a[0], |json| Ok(Datum::Json(Arc::new(json.clone()))))
+        array_elements(&a[0], |json| Ok(Datum::json(json.clone())))
     })
     .set(),
     function("json_array_elements_text", &[JSON], TEXT, |_, a, _| {
@@ -62,7 +63,7 @@ pub static FUNCTIONS: &[Function] = &[
     })
     .set(),
     function("jsonb_array_elements_text", &[JSONB], TEXT, |_, a, _| {
-        array_elements(&a[0], |json| plain(Some(json)))
+        array_elements(&a[0], |json| Ok(JsonRef::Tree(json).to_text()))
     })
     .set(),
     function("json_object_keys", &[JSON], TEXT, |_, a, _| {
@@ -72,11 +73,11 @@ pub static FUNCTIONS: &[Function] = &[
     .set(),
     function("jsonb_object_keys", &[JSONB], TEXT, |_, a, _| keys(&a[0])).set(),
     function("jsonb_each", &[JSONB], RECORD, |_, a, s| {
-        each(&a[0], s, "jsonb_each", |json| Ok(Datum::Json(Arc::new(json.clone()))))
+        each(&a[0], s, "jsonb_each", |json| Ok(Datum::json(json.clone())))
     })
     .set(),
     function("jsonb_each_text", &[JSONB], RECORD, |_, a, s| {
-        each(&a[0], s, "jsonb_each_text", |json| plain(Some(json)))
+        each(&a[0], s, "jsonb_each_text", |json| Ok(JsonRef::Tree(json).to_text()))
     })
     .set(),
     function("json_each_text", &[JSON], RECORD, |_, a, s| {

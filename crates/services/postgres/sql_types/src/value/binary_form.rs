@@ -68,7 +68,7 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
         (Datum::Json(json), oid::HSTORE) => super::hstore::write_binary(json, out),
         (Datum::Json(json), _) => {
             out.push(1);
-            out.extend_from_slice(json.to_string().as_bytes());
+            out.extend_from_slice(json.text().as_bytes());
         }
         (Datum::Array(array), _) => write_array(array, data_type.modifier, forms, out),
         (Datum::Record(_), other) if range::is_any(other) => {
@@ -211,7 +211,7 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
         }
         oid::JSONB => {
             let text = text()?.strip_prefix('\u{1}').ok_or_else(bad)?;
-            Datum::Json(Arc::new(Json::parse(text)?))
+            Datum::json(Json::parse(text)?)
         }
         other if is_textual(other) || forms.catalog.is_enum(other) => {
             return super::text_form::input(text()?, data_type, forms);

@@ -156,7 +156,7 @@ pub fn cast(
         (oid::INT4, oid::BOOL) => Datum::Bool(value.as_int() != Some(0)),
         (oid::INT4, oid::CHAR) => byte_of_number(&value)?,
         (oid::CHAR, oid::INT4) => number_of_byte(&value),
-        (oid::JSON, oid::JSONB) => Datum::Json(Arc::new(Json::parse(value.as_text())?)),
+        (oid::JSON, oid::JSONB) => Datum::json(Json::parse(value.as_text())?),
         (oid::INTERVAL, oid::TIME) => time_within(value),
         (oid::TIME, oid::INTERVAL) => {
             Datum::Interval(Interval::from_micros(value.as_int().unwrap_or(0)))
@@ -268,7 +268,7 @@ fn from_json(
     forms: &Forms<'_>,
 ) -> Result<Datum, Error> {
     let Datum::Json(json) = value else { return Ok(Datum::Null) };
-    match &**json {
+    match &**json.tree()? {
         Json::Number(number) if to.oid != oid::BOOL => {
             cast(Datum::numeric(number.clone()), DataType::plain(oid::NUMERIC), to, how, forms)
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::folded::Folded;
 use super::interval::Interval;
 use super::json::Json;
+use super::jsonb::Jsonb;
 use super::numeric::Numeric;
 use crate::error::{Error, state};
 
@@ -25,7 +26,7 @@ pub enum Datum {
     /// bytea and uuid.
     Bytes(Arc<[u8]>),
     Interval(Interval),
-    Json(Arc<Json>),
+    Json(Jsonb),
     /// citext.
     Folded(Folded),
     Array(Arc<Array>),
@@ -100,6 +101,10 @@ impl Datum {
 
     pub fn numeric(value: Numeric) -> Self {
         Self::Numeric(Box::new(value))
+    }
+
+    pub fn json(tree: Json) -> Self {
+        Self::Json(Jsonb::Tree(Arc::new(tree)))
     }
 
     pub fn array(element: u32, values: Vec<Self>) -> Self {

@@ -1,15 +1,27 @@
 //! hstore: texts by texts. Kept as a document whose values are strings or null.
 
-use std::sync::Arc;
+use std::borrow::Cow;
 
 use super::datum::Datum;
 use super::json::Json;
+use super::json_text;
+use super::jsonb::{JsonRef, Jsonb};
 use crate::error::{Error, state};
 
 /// The value of pairs, of which the first one with a key counts.
 pub fn of_pairs(mut pairs: Vec<(String, Json)>) -> Datum {
     pairs.reverse();
-    Datum::Json(Arc::new(Json::object(pairs)))
+    Datum::json(Json::object(pairs))
+}
+
+/// The pairs of a value, sorted as the members of a document.
+pub fn pairs_of(json: &Jsonb) -> Cow<'_, [(String, Json)]> {
+    let pair = |(key, value)| (key, json_text::plain(value).map_or(Json::Null, Json::String));
+    match json.root() {
+        JsonRef::Tree(Json::Object(pairs)) => Cow::Borrowed(pairs),
+        JsonRef::Tree(_) => Cow::Borrowed(&[]),
+        JsonRef::Text(text) => json_text::members(text).into_iter().flatten().map(pair).collect(),
+    }
 }
 
 /// `a => 1, "b c" => NULL`
@@ -101,9 +113,8 @@ fn write_quoted(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-pub fn write_text(json: &Json, out: &mut Vec<u8>) {
-    let Json::Object(pairs) = json else { return };
-    for (position, (key, value)) in pairs.iter().enumerate() {
+pub fn write_text(json: &Jsonb, out: &mut Vec<u8>) {
+    for (position, (key, value)) in pairs_of(json).iter().enumerate() {
         if position > 0 {
             out.extend_from_slice(b", ");
         }
@@ -116,13 +127,13 @@ pub fn write_text(json: &Json, out: &mut Vec<u8>) {
     }
 }
 
-pub(crate) fn write_binary(json: &Json, out: &mut Vec<u8>) {
-    let Json::Object(pairs) = json else { return };
+pub(crate) fn write_binary(json: &Jsonb, out: &mut Vec<u8>) {
+    let pairs = pairs_of(json);
     let put_length = |length: usize, out: &mut Vec<u8>| {
         out.extend_from_slice(&i32::try_from(length).unwrap_or(i32::MAX).to_be_bytes());
     };
     put_length(pairs.len(), out);
-    for (key, value) in pairs {
+    for (key, value) in pairs.iter() {
         put_length(key.len(), out);
         out.extend_from_slice(key.as_bytes());
         match value {

@@ -104,7 +104,7 @@ impl Json {
         }
     }
 
-    fn is_nested(&self) -> bool {
+    pub(crate) fn is_nested(&self) -> bool {
         matches!(self, Self::Array(_) | Self::Object(_))
     }
 
@@ -246,6 +246,12 @@ pub fn write_string(text: &str, out: &mut String) {
         }
     }
     out.push('"');
+}
+
+/// The content of the string that `text` begins with. It is no longer than the text, so it does not
+/// depend on the session's memory.
+pub(crate) fn parse_string(text: &str) -> Option<String> {
+    text.starts_with('"').then(|| Parser { text, at: 0 }.string().ok())?
 }
 
 struct Parser<'a> {

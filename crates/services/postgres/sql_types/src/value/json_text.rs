@@ -1,77 +1,123 @@
-//! Parts of documents of the type json, which stay as they were written.
+//! Parts of documents, found in their text: json as it was written, and jsonb as rows store it.
 //!
 //! The texts are known to be JSON: they were checked when they came in.
 
+use std::borrow::Cow;
+
+use mutants::{Bug, planted};
+
+/// The members of an object with their quoted keys, or the elements of an array, in their order.
+pub(crate) struct Items<'a> {
+    rest: &'a str,
+    has_keys: bool,
+}
+
+impl<'a> Items<'a> {
+    /// A scalar has none.
+    pub(crate) fn of(text: &'a str) -> Self {
+        let text = text.trim_ascii_start();
+        let rest = text.strip_prefix(['{', '[']).unwrap_or_default();
+        Self { rest, has_keys: text.starts_with('{') }
+    }
+
+    /// The key of the next member. [`Self::value`] must follow.
+    pub(crate) fn key(&mut self) -> Option<&'a str> {
+        if self.has_keys { self.value() } else { None }
+    }
+
+    pub(crate) fn value(&mut self) -> Option<&'a str> {
+        let is_between = |byte| matches!(byte, b',' | b':' | b' ' | b'\n' | b'\r' | b'\t');
+        let rest = self.rest.get(self.rest.bytes().position(|byte| !is_between(byte))?..)?;
+        let (value, rest) = rest.split_at_checked(value_end(rest.as_bytes()))?;
+        self.rest = rest;
+        (!value.is_empty()).then_some(value)
+    }
+}
+
+impl<'a> Iterator for Items<'a> {
+    type Item = (Option<&'a str>, &'a str);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        Some((self.key(), self.value()?))
+    }
+}
+
 /// The members of an object in their order, equal keys included.
 pub fn members(text: &str) -> Option<Vec<(String, &str)>> {
-    let mut rest = text.trim_start().strip_prefix('{')?.trim_start();
-    let mut found = Vec::new();
-    while rest.starts_with('"') {
-        let end = value_end(rest);
-        let key = unquoted(&rest[..end]);
-        rest = rest[end..].trim_start().strip_prefix(':')?.trim_start();
-        let end = value_end(rest);
-        found.push((key, &rest[..end]));
-        rest = rest[end..].trim_start();
-        rest = rest.strip_prefix(',').unwrap_or(rest).trim_start();
-    }
-    Some(found)
+    let items = Some(Items::of(text)).filter(|items| items.has_keys)?;
+    items.map(|(key, value)| Some((content(key?).into_owned(), value))).collect()
 }
 
 pub fn elements(text: &str) -> Option<Vec<&str>> {
-    let mut rest = text.trim_start().strip_prefix('[')?.trim_start();
-    let mut found = Vec::new();
-    while !rest.is_empty() && !rest.starts_with(']') {
-        let end = value_end(rest);
-        found.push(&rest[..end]);
-        rest = rest[end..].trim_start();
-        rest = rest.strip_prefix(',').unwrap_or(rest).trim_start();
-    }
-    Some(found)
+    is_array(text).then(|| Items::of(text).map(|(_, value)| value).collect())
 }
 
 /// The member with a key; of several, the last one counts.
 pub fn member<'a>(text: &'a str, key: &str) -> Option<&'a str> {
-    let mut members = members(text)?.into_iter().rev();
-    members.find(|(name, _)| name == key).map(|(_, value)| value)
+    let members = Items::of(text).map_while(|(name, value)| Some((content(name?), value)));
+    members.filter(|(name, _)| name == key).last().map(|(_, value)| value)
 }
 
 /// Negative positions count from the end.
 pub fn element(text: &str, position: i64) -> Option<&str> {
-    let elements = elements(text)?;
-    let length = i64::try_from(elements.len()).ok()?;
-    let position = if position < 0 { position + length } else { position };
-    elements.get(usize::try_from(position).ok()?).copied()
+    if !is_array(text) {
+        return None;
+    }
+    let behind = if position < 0 { i64::try_from(Items::of(text).count()).ok()? } else { 0 };
+    Items::of(text).nth(usize::try_from(position + behind).ok()?).map(|(_, value)| value)
 }
 
 pub fn is_array(text: &str) -> bool {
     text.trim_start().starts_with('[')
 }
 
-/// Where the value that the text begins with ends.
-fn value_end(text: &str) -> usize {
-    let (mut depth, mut is_quoted, mut is_escaped) = (0_usize, false, false);
-    for (at, byte) in text.bytes().enumerate() {
-        if is_quoted {
-            match byte {
-                _ if is_escaped => is_escaped = false,
-                b'\\' => is_escaped = true,
-                b'"' => {
-                    is_quoted = false;
-                    if depth == 0 {
-                        return at + 1;
-                    }
-                }
-                _ => {}
+/// The numbers at any depth, without their signs.
+pub(crate) fn numbers(mut text: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        loop {
+            let start = text.bytes().position(|byte| byte == b'"' || byte.is_ascii_digit())?;
+            let rest = text.get(start..)?;
+            let (value, rest) = rest.split_at_checked(value_end(rest.as_bytes()))?;
+            text = rest;
+            if !value.starts_with('"') {
+                return Some(value);
             }
-            continue;
         }
+    })
+}
+
+/// Where the value that the text begins with ends.
+fn value_end(text: &[u8]) -> usize {
+    match text.first() {
+        Some(b'"') => return string_end(text, 1),
+        Some(b'{' | b'[') => {}
+        _ => {
+            let ends = |byte: &u8| matches!(byte, b',' | b':' | b'}' | b']' | ..=b' ');
+            return text.iter().position(ends).unwrap_or(text.len());
+        }
+    }
+    let (mut depth, mut at) = (0_usize, 0);
+    while let Some(byte) = text.get(at) {
+        at += 1;
         match byte {
-            b'"' => is_quoted = true,
+            b'"' => at = string_end(text, at),
             b'{' | b'[' => depth += 1,
-            b'}' | b']' if depth <= 1 => return at + depth,
+            b'}' | b']' if depth == 1 => break,
             b'}' | b']' => depth -= 1,
-            b',' | b':' | b' ' | b'\n' | b'\r' | b'\t' if depth == 0 => return at,
+            _ => {}
+        }
+    }
+    at
+}
+
+/// Where the string ends whose content begins `at`.
+#[inline]
+fn string_end(text: &[u8], mut at: usize) -> usize {
+    while let Some(byte) = text.get(at) {
+        at += 1;
+        match byte {
+            b'"' => return at,
+            b'\\' if !planted(Bug::EscapedQuoteEndsString) => at += 1,
             _ => {}
         }
     }
@@ -79,22 +125,19 @@ fn value_end(text: &str) -> usize {
 }
 
 /// The content of a string.
-fn unquoted(text: &str) -> String {
+pub(crate) fn content(text: &str) -> Cow<'_, str> {
     let inner = text.get(1..text.len().max(2) - 1).unwrap_or_default();
-    if !inner.contains('\\') {
-        return inner.to_owned();
+    if !inner.as_bytes().contains(&b'\\') {
+        return Cow::Borrowed(inner);
     }
-    match super::json::Json::parse(text) {
-        Ok(super::json::Json::String(text)) => text,
-        _ => inner.to_owned(),
-    }
+    super::json::parse_string(text).map_or(Cow::Borrowed(inner), Cow::Owned)
 }
 
 /// What `->>` shows: strings without their quotes; `None` for null.
 pub fn plain(text: &str) -> Option<String> {
     match text.trim() {
         "null" => None,
-        text if text.starts_with('"') => Some(unquoted(text)),
+        text if text.starts_with('"') => Some(content(text).into_owned()),
         text => Some(text.to_owned()),
     }
 }

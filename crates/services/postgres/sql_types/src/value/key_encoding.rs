@@ -6,7 +6,7 @@
 
 use super::data_type::{category, oid};
 use super::datum::Datum;
-use super::json::Json;
+use super::jsonb::Jsonb;
 
 pub(super) const VALUE: u8 = 1;
 /// Sorts last, as in PostgreSQL.
@@ -87,8 +87,8 @@ pub fn encode_equal(value: &Datum, descending: bool, nulls_first: bool, out: &mu
 
 /// How much of a document's text lies before the zeros that its first number may end with. `None`
 /// if it has no number.
-fn before_zeros(json: &Json) -> Option<usize> {
-    let text = json.to_string();
+fn before_zeros(json: &Jsonb) -> Option<usize> {
+    let text = json.text();
     let (mut is_quoted, mut is_escaped) = (false, false);
     let start = text.bytes().position(|byte| {
         is_quoted ^= byte == b'"' && !is_escaped;
@@ -118,7 +118,7 @@ fn encode_value(value: &Datum, out: &mut Vec<u8>) {
             let length = interval.length();
             out.extend_from_slice(&(length.cast_unsigned() ^ (1 << 127)).to_be_bytes());
         }
-        Datum::Json(json) => put_escaped(json.to_string().as_bytes(), out),
+        Datum::Json(json) => put_escaped(json.text().as_bytes(), out),
         Datum::Array(array) => put_values(&array.values, out),
         Datum::Record(record) => put_values(&record.values, out),
     }

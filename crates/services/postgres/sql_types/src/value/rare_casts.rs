@@ -37,7 +37,7 @@ pub(super) fn cast(
     let zone = &forms.style.zone;
     Some(Ok(match (from.oid, to.oid, value) {
         (oid::HSTORE, oid::JSONB, _) => value.clone(),
-        (oid::HSTORE, oid::JSON, Datum::Json(json)) => Datum::text(json.to_string()),
+        (oid::HSTORE, oid::JSON, Datum::Json(json)) => Datum::text(json.text()),
         (from, to, _) if vector::strictness(from, to).is_some() => {
             return Some(vector::cast(value, from, to));
         }

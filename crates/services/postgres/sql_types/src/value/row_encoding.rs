@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::datum::{Array, Datum, Record, Row};
 use super::folded::Folded;
 use super::interval::Interval;
-use super::json::Json;
+use super::jsonb::Jsonb;
 use super::numeric::Numeric;
 use crate::error::{Error, state};
 use crate::work::check_memory;
@@ -42,6 +42,7 @@ pub fn encode_row(row: &[Datum]) -> Bytes {
     let bytes = |value: &Datum| match value {
         Datum::Text(text) => 4 + text.len(),
         Datum::Bytes(bytes) => 4 + bytes.len(),
+        Datum::Json(json @ Jsonb::Stored(_)) => 4 + json.text().len(),
         _ => 9,
     };
     let mut out = Vec::with_capacity(row.iter().map(bytes).sum());
@@ -94,7 +95,7 @@ pub fn encode(value: &Datum, out: &mut Vec<u8>) {
         }
         Datum::Json(json) => {
             out.push(JSON);
-            put_bytes(json.to_string().as_bytes(), out);
+            put_bytes(json.text().as_bytes(), out);
         }
         Datum::Array(array) => {
             out.push(ARRAY);
@@ -282,13 +283,7 @@ impl<'a> Reader<'a> {
                 days: i32::try_from(self.signed()?).ok()?,
                 micros: self.signed()?,
             }),
-            JSON => match Json::parse(self.text()?) {
-                Ok(json) => Datum::Json(Arc::new(json)),
-                Err(error) => {
-                    self.failure = Some(error).filter(|error| error.code == state::OUT_OF_MEMORY);
-                    return None;
-                }
-            },
+            JSON => Datum::Json(Jsonb::stored(self.text()?)),
             ARRAY => {
                 let element = u32::try_from(self.number()?).ok()?;
                 let dimensions = self.number()?.min(64);
@@ -311,6 +306,7 @@ impl<'a> Reader<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::value::json::Json;
 
     #[test]
     fn rows_come_back_and_damaged_ones_are_refused() {
@@ -325,7 +321,7 @@ mod tests {
             Datum::numeric(Numeric::NotANumber),
             Datum::text("naïve"),
             Datum::array(23, vec![Datum::Int(1), Datum::Null]),
-            Datum::Json(Arc::new(Json::parse("{\"a\":[1]}").unwrap())),
+            Datum::json(Json::parse("{\"a\":[1]}").unwrap()),
         ];
         let bytes = encode_row(&row);
         assert_eq!(decode_row(&bytes).unwrap(), row);

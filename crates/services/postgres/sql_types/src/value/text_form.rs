@@ -126,7 +126,7 @@ pub fn input(text: &str, data_type: DataType, forms: &Forms<'_>) -> Result<Datum
             Datum::Interval(interval_text::read(text, range, forms.style.interval_style)?)
         }
         oid::JSON => read_json(text)?,
-        oid::JSONB => Datum::Json(Arc::new(Json::parse(text)?)),
+        oid::JSONB => Datum::json(Json::parse(text)?),
         oid::CHAR => Datum::text(one_byte(text)),
         oid::NAME => Datum::text(cut(text, 63)),
         oid::INT2VECTOR | oid::OIDVECTOR => {
@@ -398,7 +398,7 @@ pub(super) fn write<E>(
             interval_text::write(interval, forms.style.interval_style, out);
         }
         Datum::Json(json) if data_type.oid == oid::HSTORE => super::hstore::write_text(json, out),
-        Datum::Json(json) => out.extend_from_slice(json.to_string().as_bytes()),
+        Datum::Json(json) => out.extend_from_slice(json.text().as_bytes()),
         Datum::Array(array) => array_text::write(array, data_type, forms, check, out)?,
         Datum::Record(_) if range::is_any(data_type.oid) => {
             range::write(value, data_type, forms, out);

@@ -1,8 +1,5 @@
 //! `quorate_dead_letters`: the outbox messages that cannot be delivered.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use bytes::Bytes;
 use outbox::{DeadLetter, Effect, Envelope, Partitioning, RecordHeader};
 use sql_rows::Span;
@@ -11,6 +8,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
 use sql_types::value::datum::Datum;
 use sql_types::value::json::Json;
+use std::collections::BTreeMap;
 
 use super::{Table, number, optional};
 use crate::catalog::databases::Databases;
@@ -84,7 +82,7 @@ fn of_start(start: StoredStart) -> Result<Values> {
         ("workflow_type", Datum::text(start.workflow_type)),
         ("workflow_id", Datum::text(start.id)),
         ("task_queue", Datum::text(start.queue)),
-        ("input", input.map_or(Datum::Null, |input| Datum::Json(Arc::new(input)))),
+        ("input", input.map_or(Datum::Null, |input| Datum::json(input))),
     ])
 }
 
@@ -98,5 +96,5 @@ fn of_record(Envelope { topic, options, .. }: &Envelope) -> [(&'static str, Datu
         Partitioning::Fixed(index) => ("partition", number(index)),
         Partitioning::By(partitioner) => ("partitioner", Datum::text(partitioner.name())),
     };
-    [("topic", Datum::text(topic)), ("headers", Datum::Json(Arc::new(headers))), partitioning]
+    [("topic", Datum::text(topic)), ("headers", Datum::json(headers)), partitioning]
 }

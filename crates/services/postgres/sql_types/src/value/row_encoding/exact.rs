@@ -6,14 +6,18 @@
 use std::sync::Arc;
 
 use super::{
-    ARRAY, FALSE, JSON, NULL, NUMERIC, RECORD, Reader, TEXT, TRUE, encode, put_bytes, put_number,
+    ARRAY, FALSE, NULL, NUMERIC, RECORD, Reader, TEXT, TRUE, encode, put_bytes, put_number,
     put_signed,
 };
 use crate::error::{Error, state};
 use crate::value::data_type::DataType;
 use crate::value::datum::{Array, Datum, Record, Row};
 use crate::value::json::Json;
+use crate::value::jsonb::Jsonb;
 use crate::value::numeric::Numeric;
+
+/// A document that has no stored text.
+const JSON_TREE: u8 = 127;
 
 /// Appends the values, with their number.
 pub fn encode_exact(values: &[Datum], out: &mut Vec<u8>) {
@@ -41,8 +45,8 @@ fn damaged() -> Error {
 fn put_value(value: &Datum, out: &mut Vec<u8>) {
     match value {
         Datum::Numeric(number) => put_numeric(number, out),
-        Datum::Json(json) => {
-            out.push(JSON);
+        Datum::Json(Jsonb::Tree(json)) => {
+            out.push(JSON_TREE);
             put_json(json, out);
         }
         Datum::Array(array) => {
@@ -134,7 +138,7 @@ fn unsigned(reader: &mut Reader) -> Option<u32> {
 
 fn value(reader: &mut Reader) -> Option<Datum> {
     let (&kind, rest) = reader.rest.split_first()?;
-    if ![NUMERIC, JSON, ARRAY, RECORD].contains(&kind) {
+    if ![NUMERIC, JSON_TREE, ARRAY, RECORD].contains(&kind) {
         return reader.value(0);
     }
     reader.rest = rest;
@@ -144,7 +148,7 @@ fn value(reader: &mut Reader) -> Option<Datum> {
             let digits = i128::from(high) << 64 | i128::from(low.cast_unsigned());
             Datum::numeric(Numeric::Small { digits, scale })
         }
-        JSON => Datum::Json(Arc::new(json(reader)?)),
+        JSON_TREE => Datum::json(json(reader)?),
         ARRAY => {
             let element = unsigned(reader)?;
             let dimensions = list(reader, |reader| Some((int(reader)?, int(reader)?)))?;
@@ -202,7 +206,8 @@ mod tests {
             Datum::Folded(Folded::new("MiXed")),
             Datum::Bytes([0, 255].into()),
             Datum::Interval(Interval { months: 1, days: -30, micros: 5 }),
-            Datum::Json(Arc::new(Json::parse(json).unwrap())),
+            Datum::json(Json::parse(json).unwrap()),
+            Datum::Json(Jsonb::stored("[1.0]")),
         ]);
         let mut nested = Datum::Array(Arc::new(Array::list(23, -4, row.clone())));
         for depth in 0..12 {
