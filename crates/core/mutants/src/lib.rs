@@ -289,6 +289,8 @@ pub enum Bug {
     LastRowUnchecked,
     /// The walker of stored jsonb ends a string at an escaped quote.
     EscapedQuoteEndsString,
+    /// An update deletes the pieces of a large value that its row keeps.
+    KeptPiecesDeleted,
     /// A scan that reads backward ignores committed stages.
     LayerSkippedBackward,
     /// The commit of a stage does not count its entries.

@@ -132,6 +132,8 @@ thresholds! {
     SegmentBytes,
     /// Rows that one read of a table scan fetches.
     ScanChunk,
+    /// Bytes of a value in its row. A longer one lies apart.
+    InlineBytes,
     /// Rows that a SQL session hands out before its host may do something else.
     RowsPerTurn,
     /// Keys in one entry of a stage. A transaction with more is staged.

@@ -61,6 +61,7 @@ fn tiny_values(threshold: Threshold) -> RangeInclusive<usize> {
         Threshold::DeletedElements | Threshold::SweptRecords | Threshold::ShiftedElements => 1..=4,
         Threshold::SpanElements | Threshold::NodeParts => 4..=8,
         Threshold::IndexedRows => 4..=16,
+        Threshold::InlineBytes => 2..=6,
         Threshold::StagedBlockBytes | Threshold::SpillBlockBytes => 1..=200,
         Threshold::SpilledWriteBytes | Threshold::SpooledBytes | Threshold::WorkMemory => 1..=800,
         Threshold::MergedUpdates | Threshold::BatchedUpdates => 2..=4,

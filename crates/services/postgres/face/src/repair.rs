@@ -8,7 +8,7 @@ use crate::front_end::Shared;
 use crate::session_calls;
 use node::{NodeHandle, Pending, RepairReport, RepairRequest};
 use sql::stored_tables::{
-    Rebuild, ReferenceCheck, TableIntegrity, Unread, table_integrity, unused_storages,
+    PieceCheck, Rebuild, ReferenceCheck, TableIntegrity, Unread, table_integrity, unused_storages,
 };
 use sql::{DataRow, Error, Request, Session};
 use sql_rows::Span;
@@ -47,7 +47,7 @@ pub(crate) async fn run(
     let Some(findings) = repair.run().await.map_err(unfinished)? else {
         return Ok(RepairReport::default());
     };
-    let tables = tables(&host, &shared).await?;
+    let tables = read(&host, &shared, table_integrity).await?;
     let mut check =
         Check { node: &node, host: &host, shared: &shared, report: describe(&findings, &tables) };
     if findings.has_old_sequences {
@@ -63,18 +63,24 @@ pub(crate) async fn run(
         }
         for table in &tables {
             check.check_references(table).await;
+            check.check_pieces(table).await;
         }
     }
     Ok(check.report)
 }
 
-async fn tables(host: &SharedHost, shared: &Shared) -> Result<Vec<TableIntegrity>, String> {
+/// Reads from a new view, and waits for the transactions that it meets.
+async fn read<T: Send + 'static>(
+    host: &SharedHost,
+    shared: &Shared,
+    read: impl Fn(&Arc<dyn RowView>) -> Result<T, Unread> + Clone + Send + 'static,
+) -> Result<T, String> {
     let met = MetObstacle::default();
     let view: Arc<dyn RowView> = Arc::new(shared.tables.read(host, &met).await?);
     for _ in 0..ATTEMPTS {
-        let view = Arc::clone(&view);
-        match host.read(move |_| table_integrity(&view)).await.ok_or("the node stops")? {
-            Ok(tables) => return Ok(tables),
+        let (view, read) = (Arc::clone(&view), read.clone());
+        match host.read(move |_| read(&view)).await.ok_or("the node stops")? {
+            Ok(found) => return Ok(found),
             Err(Unread::Failed(error)) => return Err(error.message.clone()),
             Err(Unread::Unsettled) => {}
         }
@@ -83,7 +89,7 @@ async fn tables(host: &SharedHost, shared: &Shared) -> Result<Vec<TableIntegrity
             shared.tables.settle(&**host, obstacle).await?;
         }
     }
-    Err("the definitions of the tables cannot be read now".to_owned())
+    Err("the tables cannot be read now".to_owned())
 }
 
 fn describe(findings: &Findings, tables: &[TableIntegrity]) -> RepairReport {
@@ -162,6 +168,28 @@ impl Check<'_> {
                 }
                 Err(error) => self.on_failure(&format!("{key} is not checked"), &error),
             }
+        }
+    }
+
+    async fn check_pieces(&mut self, table: &TableIntegrity) {
+        let (name, mut check) = (&table.name, PieceCheck::new(table.storage));
+        while !check.is_done() {
+            match read(self.host, self.shared, move |view| check.step(view)).await {
+                Ok(next) => check = next,
+                Err(why) => {
+                    self.report
+                        .unrepaired
+                        .push(format!("large values of {name} are not checked: {why}"));
+                    self.report.is_incomplete = true;
+                    return;
+                }
+            }
+        }
+        let PieceCheck { missing, orphaned, .. } = check;
+        if missing + orphaned > 0 {
+            self.report.unrepaired.push(format!(
+                "{name} lacks {missing} pieces of large values, and has {orphaned} without a row"
+            ));
         }
     }
 

@@ -92,6 +92,8 @@ struct Round {
     horizon: Timestamp,
     /// The round goes through the engine once. It has come to this key.
     next: Bytes,
+    /// The same for the pieces of old copies, which lie behind all else.
+    next_piece: Bytes,
 }
 
 impl Collection {
@@ -140,19 +142,19 @@ impl Collection {
         budget: usize,
     ) -> Result<WriteBatch, StoreFailure> {
         if self.round.is_none() && std::mem::take(&mut self.is_due) {
-            self.round = Some(Round { horizon, next: Bytes::new() });
+            self.round = Some(Round { horizon, next: Bytes::new(), next_piece: Bytes::new() });
         }
-        let Some(Round { horizon, mut next }) = self.round.take() else {
+        let Some(Round { horizon, mut next, mut next_piece }) = self.round.take() else {
             return Ok(WriteBatch::default());
         };
         let removed = WriteBatch::default();
         let mut step = Step { state, layout, horizon, left: budget, removed };
         // In the order of their keys.
-        let is_done = self.remove_old_copies(&mut step, shards, &mut next)?
+        let is_done = self.remove_old_copies(&mut step, shards, &mut next, &mut next_piece)?
             && self.remove_lists(&mut step)?
             && step.remove_parts(&mut next)?
             && step.remove_decisions(&mut next)?;
-        self.round = (!is_done).then_some(Round { horizon, next });
+        self.round = (!is_done).then_some(Round { horizon, next, next_piece });
         Ok(step.removed)
     }
 
@@ -163,6 +165,7 @@ impl Collection {
         step: &mut Step<'_>,
         shards: &ShardTable,
         next: &mut Bytes,
+        next_piece: &mut Bytes,
     ) -> Result<bool, StoreFailure> {
         if self.left_until >= step.horizon {
             return Ok(true);
@@ -175,9 +178,10 @@ impl Collection {
         };
         let old = shards.iter().filter(|shard| is_old(shard.place));
         let old = old.map(|shard| key_layout::of_span(step.layout, &shard.span));
-        let old: Vec<[Bounds; 2]> = old.collect();
+        let old: Vec<[Bounds; 3]> = old.collect();
         // All newest versions have smaller keys than replaced ones.
-        for space in 0..2 {
+        for space in 0..3 {
+            let next = if space == 2 { &mut *next_piece } else { &mut *next };
             for rows in &old {
                 if !step.remove(rows[space].clone(), next, |_| true)? {
                     return Ok(false);

@@ -3,7 +3,8 @@
 
 use crate::commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write};
 use crate::fence::RepairCommand;
-use crate::limits::{LEVEL_4_STORAGE, REPAIR_LEVEL, STAGES_LEVEL};
+use crate::limits::{LEVEL_4_STORAGE, PIECES_LEVEL, REPAIR_LEVEL, STAGES_LEVEL};
+use crate::piece::is_piece;
 use crate::reservations::Reservation;
 use crate::shard_command::ShardCommand;
 use crate::span::Span;
@@ -429,10 +430,15 @@ impl Proposable for Command {
     }
 }
 
-/// See [`LEVEL_4_STORAGE`].
+/// See [`LEVEL_4_STORAGE`] and [`PIECES_LEVEL`].
 fn level_of(writes: &[Write]) -> u32 {
     let mark = LEVEL_4_STORAGE.to_be_bytes();
-    if writes.iter().any(|write| write.key.starts_with(&mark)) { 4 } else { 3 }
+    let level = |write: &Write| match write.key.starts_with(&mark) {
+        true => 4,
+        false if is_piece(&write.key) => PIECES_LEVEL,
+        false => 3,
+    };
+    writes.iter().map(level).max().unwrap_or(3)
 }
 
 impl TypedCommand for Command {
@@ -454,6 +460,8 @@ mod tests {
         assert_eq!(level(Command::Commit(commit(vec![write(1), write(20_000)]))), 3);
         let marked = vec![write(1), write(LEVEL_4_STORAGE), write(20_000)];
         assert_eq!(level(Command::Commit(commit(marked))), 4);
+        let piece = Write { key: crate::piece_key(b"tab:row", &[0; 26]), value: None };
+        assert_eq!(level(Command::Commit(commit(vec![write(LEVEL_4_STORAGE), piece]))), 7);
     }
 
     #[test]

@@ -3,10 +3,11 @@
 //! Optimistic concurrency control by backward validation (Kung and Robinson 1981); FoundationDB's
 //! resolvers ask the same question. The answer depends only on the replicated state. Recent changes
 //! are also kept in memory, where the check is cheap; how many a member has there depends on its
-//! restarts, and the answer does not.
+//! restarts, and the answer does not. So the pieces of rows count neither there nor in the engine.
 
 use crate::commit::{Read, Timestamp};
 use crate::limits::{CHECKED_BYTES, MOVES_LEVEL, RECENT_BYTES, RECENT_CHANGES};
+use crate::piece::is_piece;
 use crate::reader::Reader;
 use crate::span::Span;
 use crate::stages::{Blocks, is_among_layers};
@@ -51,6 +52,9 @@ impl RecentChanges {
 
     /// The key is copied, since it may be a part of a large log entry.
     pub(crate) fn add(&mut self, at: Timestamp, key: &[u8]) {
+        if is_piece(key) {
+            return;
+        }
         let key = Bytes::copy_from_slice(key);
         self.rows.insert(key.clone(), at);
         self.bytes += key.len();
@@ -180,7 +184,7 @@ fn has_changed_since(batch: &Batch, reads: &ReadPieces) -> Result<bool, Stop> {
         if span.is_empty() {
             continue;
         }
-        let [newest, _] = key_layout::of_span(batch.layout, &span);
+        let newest = key_layout::in_space(batch.layout, key_layout::NOW, &span);
         let (from, to) = as_slices(&newest);
         for pair in batch.overlay.scan(from, to) {
             let (key, record) = pair?;
@@ -209,7 +213,7 @@ fn is_among_changes(
     for pair in state.scan(from, to) {
         let (key, record) = pair?;
         let (at, changes) = collection::read_changes(&key, record).map_err(corrupt)?;
-        if changes.iter().any(|change| reads.miss(&change.key, at)) {
+        if changes.iter().any(|change| !is_piece(&change.key) && reads.miss(&change.key, at)) {
             return Ok(true);
         }
     }

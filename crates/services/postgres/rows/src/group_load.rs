@@ -1,9 +1,9 @@
 //! What a group of rows has to keep, and what was changed there last. Groups are compared by it.
 
-use crate::Direction;
 use crate::collection::read_changes;
 use crate::key_layout::{self, COUNTS, changed_at};
 use crate::limits::{SAMPLED_CHANGES_MAX, STORAGE_BYTES};
+use crate::piece::{is_piece, row_of_piece};
 use crate::reader::Reader;
 use crate::row_counts::RowCount;
 use crate::span::Span;
@@ -53,7 +53,8 @@ impl Reader {
             let changes = read_changes(&key, record);
             let (at, changes) = changes.map_err(|_| self.view.corrupt("a list of changes"))?;
             read += changes.len();
-            let keys = changes.into_iter().map(|change| change.key);
+            // A split at the key of a piece would part it from its row.
+            let keys = changes.into_iter().map(|change| change.key).filter(|key| !is_piece(key));
             match transactions.last_mut().filter(|_| last == Some(at)) {
                 Some(transaction) => transaction.extend(keys),
                 None => transactions.push(keys.collect()),
@@ -64,21 +65,26 @@ impl Reader {
         Ok(transactions)
     }
 
-    /// The keys of a span's first rows, with their bytes as [`Reader::sizes`] counts them: none for
-    /// a deleted row. It reads about `bytes`, and at least one row if there is any.
+    /// The keys of a span's first rows, with their bytes as [`Reader::sizes`] counts them: with
+    /// their pieces, and none for a deleted row. It reads about `bytes`, and at least one row if
+    /// there is any.
     ///
     /// # Errors
     /// If the engine fails.
     pub fn row_sizes(&self, span: &Span, bytes: u64) -> Result<Vec<(Bytes, u64)>, StoreFailure> {
-        let (mut sizes, mut read) = (Vec::new(), 0);
-        for pair in self.newest_versions(span, Direction::Ascending) {
+        let (mut sizes, mut read): (Vec<(Bytes, u64)>, _) = (Vec::new(), 0);
+        for pair in self.newest_with_pieces(span) {
             let (key, version) = pair?;
-            let size = version.value.map_or(0, |value| key.len() + value.len());
-            read += size.max(key.len()) as u64;
-            sizes.push((key, size as u64));
-            if read >= bytes {
-                break;
+            let size = version.value.map_or(0, |value| key.len() + value.len()) as u64;
+            let length = key.len() as u64;
+            match (row_of_piece(&key), sizes.last_mut()) {
+                (Some(row), Some((last, total))) if last == row => *total += size,
+                // Its row lies before the span.
+                (Some(_), _) => continue,
+                (None, Some(_)) if read >= bytes => break,
+                (None, _) => sizes.push((key, size)),
             }
+            read += size.max(length);
         }
         Ok(sizes)
     }

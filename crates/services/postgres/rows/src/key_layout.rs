@@ -1,6 +1,7 @@
 //! The engine keys of a group of rows (docs/internals/formats.md, State).
 
 use crate::limits::STORAGE_BYTES;
+use crate::piece::is_piece;
 use crate::{Span, Timestamp};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::Bound;
@@ -32,14 +33,22 @@ pub(crate) const STAGES: u8 = 13;
 pub(crate) const STAGED: u8 = 14;
 /// Member → the oldest snapshot that it uses.
 pub(crate) const HOLDS: u8 = 15;
+/// As [`NOW`], for pieces.
+pub(crate) const PIECES: u8 = 16;
 
 /// Length of a transaction's number in a key.
 pub(crate) const TRANSACTION_BYTES: usize = 16;
 
 const ESCAPED: u8 = 0xff;
 
+/// The space with the newest version of a row or piece.
+pub(crate) fn space_of(key: &[u8]) -> u8 {
+    if is_piece(key) { PIECES } else { NOW }
+}
+
+/// Where that version lies. Not for the bounds of a span, which may end as a piece's key does.
 pub(crate) fn now(layout: Layout, key: &[u8]) -> Bytes {
-    layout.key(NOW, key)
+    layout.key(space_of(key), key)
 }
 
 /// Versions of a row are neighbours, the newest first. Zero bytes are escaped, so that a key that
@@ -71,13 +80,13 @@ fn put_beginning(out: &mut BytesMut, key: &[u8]) {
     }
 }
 
-/// All versions of a storage's rows: the newest, and the replaced ones.
-pub(crate) fn of_storage(layout: Layout, storage: &[u8; STORAGE_BYTES]) -> [Bounds; 2] {
-    [NOW, PAST].map(|space| {
+/// All versions of a storage's rows: the newest, the replaced ones, and the newest of their pieces.
+pub(crate) fn of_storage(layout: Layout, storage: &[u8; STORAGE_BYTES]) -> [Bounds; 3] {
+    [NOW, PAST, PIECES].map(|space| {
         let mut first = layout.prefix(space, 2 * STORAGE_BYTES);
         match space {
-            NOW => first.put_slice(storage),
-            _ => put_beginning(&mut first, storage),
+            PAST => put_beginning(&mut first, storage),
+            _ => first.put_slice(storage),
         }
         // The prefix of the space holds a byte below 255.
         let Span { start, end } = Span::prefix(&first);
@@ -98,19 +107,22 @@ pub(crate) fn row_of_past(key: &[u8]) -> Bytes {
     row.into()
 }
 
-/// All versions of the rows of a span.
-pub(crate) fn of_span(layout: Layout, span: &Span) -> [Bounds; 2] {
-    [NOW, PAST].map(|space| {
-        let bound = |key: &[u8]| {
+/// The same for the rows of a span.
+pub(crate) fn of_span(layout: Layout, span: &Span) -> [Bounds; 3] {
+    [NOW, PAST, PIECES].map(|space| in_space(layout, space, span))
+}
+
+/// One of these three.
+pub(crate) fn in_space(layout: Layout, space: u8, span: &Span) -> Bounds {
+    let bound = |key: &[u8]| match space {
+        PAST => {
             let mut out = layout.prefix(space, 2 * key.len());
-            match space {
-                NOW => out.put_slice(key),
-                _ => put_beginning(&mut out, key),
-            }
+            put_beginning(&mut out, key);
             out.freeze()
-        };
-        (Bound::Included(bound(&span.start)), Bound::Excluded(bound(&span.end)))
-    })
+        }
+        _ => layout.key(space, key),
+    };
+    (Bound::Included(bound(&span.start)), Bound::Excluded(bound(&span.end)))
 }
 
 pub(crate) fn changes(layout: Layout, at: Timestamp, part: u32) -> Bytes {

@@ -60,6 +60,8 @@ pub const MARKED_DELETIONS_LEVEL: u32 = 5;
 pub const STAGES_LEVEL: u32 = 6;
 /// The feature level from which a revived group is fenced until it is repaired.
 pub const REPAIR_LEVEL: u32 = 6;
+/// The feature level from which rows have pieces.
+pub const PIECES_LEVEL: u32 = 7;
 /// Keys in one entry of a stage. A transaction with more is staged.
 pub const STAGED_KEYS: usize = 2_000;
 /// The same in bytes. A larger row is an entry of its own.

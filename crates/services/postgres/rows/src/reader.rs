@@ -3,14 +3,14 @@
 use crate::commit::{Holder, Timestamp};
 use crate::fence::Fence;
 use crate::held_transactions::{Held, decode_row, heads, holder_of_head};
-use crate::key_layout::{self, DECISIONS, HELD_ROWS};
+use crate::key_layout::{self, DECISIONS, HELD_ROWS, NOW, PIECES};
 use crate::limits::{KEY_BYTES_MAX, SHARED_STORAGES};
 use crate::main_record::MainRecord;
 use crate::participant::Decision;
 use crate::row_counts::RowCount;
 use crate::shard_table::ShardTable;
 use crate::span::Span;
-use crate::stages::Stages;
+use crate::stages::{Stages, Versions, latest};
 use crate::version::Version;
 use bytes::{Buf, Bytes};
 use clocks::GroupId;
@@ -369,6 +369,28 @@ impl Reader {
         self.checked_scan(span, direction, limit, at, scan, key_at)
     }
 
+    /// The keys of the first `limit` pieces in a span at a timestamp. Fewer mean that there are no
+    /// more.
+    ///
+    /// # Errors
+    /// See [`ReadError`].
+    pub fn piece_keys(
+        &self,
+        span: &Span,
+        limit: usize,
+        at: Timestamp,
+    ) -> Result<Vec<Bytes>, ReadError> {
+        self.check(at)?;
+        let span = span.with_short_bounds();
+        if span.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.check_held(&span, at)?;
+        let versions = self.layered_versions(PIECES, &span, Direction::Ascending, at)?;
+        let pieces = self.first_rows(versions, limit, at)?;
+        Ok(pieces.iter().map(|(key, _)| Bytes::copy_from_slice(key)).collect())
+    }
+
     fn first_rows(
         &self,
         versions: impl Iterator<Item = Result<(Bytes, Version), StoreFailure>>,
@@ -399,9 +421,9 @@ impl Reader {
             return Ok(Vec::new().into());
         }
         let rows = match self.is_layered(&span, at)? {
-            true => {
-                self.first_rows(self.layered_versions(&span, direction, at)?, limit, at)?.into()
-            }
+            true => self
+                .first_rows(self.layered_versions(NOW, &span, direction, at)?, limit, at)?
+                .into(),
             false => scan(&span)?,
         };
         if self.main.held > 0 {
@@ -416,9 +438,24 @@ impl Reader {
         span: &Span,
         direction: Direction,
     ) -> impl Iterator<Item = Result<(Bytes, Version), StoreFailure>> + use<'_> {
+        self.newest_in(NOW, span, direction)
+    }
+
+    /// The same for the rows and their pieces, ascending.
+    pub(crate) fn newest_with_pieces(&self, span: &Span) -> Versions<'_> {
+        let versions = |space| Box::new(self.newest_in(space, span, Direction::Ascending));
+        latest(versions(NOW), versions(PIECES), Direction::Ascending)
+    }
+
+    /// The same for either of them.
+    pub(crate) fn newest_in(
+        &self,
+        space: u8,
+        span: &Span,
+        direction: Direction,
+    ) -> impl Iterator<Item = Result<(Bytes, Version), StoreFailure>> + use<'_> {
         let pairs = (!span.is_empty()).then(|| {
-            let bound = |key| key_layout::now(self.view.layout(), key);
-            let bounds = (Bound::Included(bound(&span.start)), Bound::Excluded(bound(&span.end)));
+            let bounds = key_layout::in_space(self.view.layout(), space, span);
             let (from, to) = as_slices(&bounds);
             match direction {
                 Direction::Ascending => self.view.snapshot().scan(from, to),
@@ -442,8 +479,7 @@ impl Reader {
         if span.is_empty() {
             return Ok(());
         }
-        let [start, end] =
-            [&span.start, &span.end].map(|key| key_layout::now(self.view.layout(), key));
+        let [start, end] = [&span.start, &span.end].map(|key| self.view.layout().key(NOW, key));
         let (from, to) = (Bound::Included(&start[..]), Bound::Excluded(&end[..]));
         let first = match direction {
             Direction::Ascending => Ordering::Less,

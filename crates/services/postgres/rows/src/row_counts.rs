@@ -1,7 +1,8 @@
 //! Row Counts: number and size of the rows of each storage, exact after every commit.
 
 use crate::key_layout::{self, COUNTS};
-use crate::limits::STORAGE_BYTES;
+use crate::limits::{PIECES_LEVEL, STORAGE_BYTES};
+use crate::piece::is_piece;
 use bytes::{BufMut, Bytes, BytesMut};
 use std::collections::BTreeMap;
 use store::codec::get_u64;
@@ -11,7 +12,7 @@ use store::{Batch, DecodeError, PREFIX_LENGTH, StateView, StoreFailure, as_slice
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RowCount {
     pub rows: u64,
-    /// Of keys and values.
+    /// Of keys and values, with those of pieces.
     pub bytes: u64,
 }
 
@@ -54,13 +55,14 @@ impl RowCounts {
     pub(crate) fn change(&mut self, key: &[u8], before: Option<usize>, after: Option<usize>) {
         let count = self.0.entry(storage_of(key)).or_default();
         let size = |value: usize| (key.len() + value) as u64;
+        let rows = u64::from(!is_piece(key));
         // A wrong count misleads a planner; it must not stop the members.
         if let Some(value) = before {
-            count.rows = count.rows.saturating_sub(1);
+            count.rows = count.rows.saturating_sub(rows);
             count.bytes = count.bytes.saturating_sub(size(value));
         }
         if let Some(value) = after {
-            count.rows += 1;
+            count.rows += rows;
             count.bytes += size(value);
         }
     }
@@ -86,9 +88,10 @@ impl RowCounts {
     pub(crate) fn write(&self, batch: &mut Batch, storage: [u8; STORAGE_BYTES]) {
         let count = self.0.get(&storage).copied().unwrap_or_default();
         let key = key_layout::counts(batch.layout, storage);
-        match count {
-            RowCount { rows: 0, .. } => batch.overlay.delete(key),
-            count => batch.overlay.put(key, count.encode()),
+        // A fold can delete the last row before its pieces.
+        match count.rows == 0 && (count.bytes == 0 || batch.feature_level < PIECES_LEVEL) {
+            true => batch.overlay.delete(key),
+            false => batch.overlay.put(key, count.encode()),
         }
     }
 }

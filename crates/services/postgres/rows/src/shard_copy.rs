@@ -2,34 +2,29 @@
 
 use crate::collection::read_changes;
 use crate::commit::Timestamp;
-use crate::key_layout::{self, NOW};
+use crate::key_layout::{self, NOW, PIECES};
 use crate::limits::{CLEARED_AT_ONCE, MOVED_CHANGES_MAX};
-use crate::reader::Reader;
-use crate::row_counts::{RowCount, storage_of};
+use crate::reader::{Direction, Reader};
+use crate::row_counts::RowCounts;
 use crate::shard_command::{MovedRow, StorageCount};
 use crate::span::Span;
 use bytes::Bytes;
 use mutants::Threshold;
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::collections::BTreeSet;
 use store::{PREFIX_LENGTH, StoreFailure, as_slices};
 
 impl Reader {
-    /// Rows of a span, of about `bytes` together. Fewer mean that there are no more.
+    /// Rows and pieces of a span, of about `bytes` together. Fewer mean that there are no more.
     ///
     /// # Errors
     /// If the engine fails.
     pub fn copy(&self, span: &Span, bytes: usize) -> Result<(Vec<MovedRow>, bool), StoreFailure> {
         let (mut rows, mut weight) = (Vec::new(), 0);
-        let layout = self.view.layout();
-        let bound = |key| layout.key(NOW, key);
-        let bounds = (Bound::Included(bound(&span.start)), Bound::Excluded(bound(&span.end)));
-        let (from, to) = as_slices(&bounds);
-        for pair in self.view.snapshot().scan(from, to) {
+        for pair in self.newest_with_pieces(span) {
             if weight >= bytes {
                 return Ok((rows, false));
             }
-            let key = pair?.0.slice(PREFIX_LENGTH..);
+            let (key, _) = pair?;
             if let Some(row) = self.copy_row(key)? {
                 weight += row.weight();
                 rows.push(row);
@@ -38,15 +33,13 @@ impl Reader {
         Ok((rows, true))
     }
 
-    /// The last row of a span that has a version here.
+    /// The last row or piece of a span that has a version here.
     ///
     /// # Errors
     /// If the engine fails.
     pub fn last_row(&self, span: &Span) -> Result<Option<Bytes>, StoreFailure> {
-        let [newest, _] = key_layout::of_span(self.view.layout(), span);
-        let (from, to) = as_slices(&newest);
-        let last = self.view.snapshot().scan_back(from, to).next().transpose()?;
-        Ok(last.map(|(key, _)| key.slice(PREFIX_LENGTH..)))
+        let last = |space| self.newest_in(space, span, Direction::Descending).next().transpose();
+        Ok([last(NOW)?, last(PIECES)?].into_iter().flatten().map(|(key, _)| key).max())
     }
 
     /// The beginning of a span with about [`CLEARED_AT_ONCE`] versions of any rows.
@@ -55,13 +48,13 @@ impl Reader {
     /// If the engine fails.
     pub fn clearable(&self, span: &Span) -> Result<Span, StoreFailure> {
         let mut end = span.end.clone();
-        let [now, past] = key_layout::of_span(self.view.layout(), span);
+        let [now, past, pieces] = key_layout::of_span(self.view.layout(), span);
         let versions = Threshold::ClearedVersions.of(CLEARED_AT_ONCE);
         let next = |bounds| {
             let (from, to) = as_slices(&bounds);
             self.view.snapshot().scan(from, to).nth(versions).transpose()
         };
-        if let Some((key, _)) = next(now)? {
+        for (key, _) in [next(now)?, next(pieces)?].into_iter().flatten() {
             end = end.min(key.slice(PREFIX_LENGTH..));
         }
         if let Some((key, _)) = next(past)? {
@@ -124,20 +117,13 @@ impl Reader {
     /// # Errors
     /// If the engine fails.
     pub fn counts(&self, span: &Span) -> Result<Vec<StorageCount>, StoreFailure> {
-        let mut counts: BTreeMap<_, RowCount> = BTreeMap::new();
-        let layout = self.view.layout();
-        let bound = |key| layout.key(NOW, key);
-        let bounds = (Bound::Included(bound(&span.start)), Bound::Excluded(bound(&span.end)));
-        let (from, to) = as_slices(&bounds);
-        for pair in self.view.snapshot().scan(from, to) {
-            let (key, record) = pair?;
-            let key = &key[PREFIX_LENGTH..];
-            if let Some(value) = self.version(record)?.value {
-                let count = counts.entry(storage_of(key)).or_default();
-                count.rows += 1;
-                count.bytes += (key.len() + value.len()) as u64;
+        let mut counts = RowCounts::default();
+        for pair in self.newest_with_pieces(span) {
+            let (key, version) = pair?;
+            if version.value.is_some() {
+                counts.change(&key, None, version.size());
             }
         }
-        Ok(counts.into_iter().collect())
+        Ok(counts.iter().collect())
     }
 }

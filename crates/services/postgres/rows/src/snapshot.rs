@@ -5,8 +5,8 @@ use crate::command::get_writes;
 use crate::held_transactions::{Held, decode_row};
 use crate::holds::Hold;
 use crate::key_layout::{
-    CHANGES, COUNTS, DECISIONS, HELD, HELD_ROWS, HOLDS, NOW, PARTS, PAST, RESERVATIONS, SHARDS,
-    STAGED, STAGES, is_first_list,
+    CHANGES, COUNTS, DECISIONS, HELD, HELD_ROWS, HOLDS, NOW, PARTS, PAST, PIECES, RESERVATIONS,
+    SHARDS, STAGED, STAGES, is_first_list,
 };
 use crate::participant::Decision;
 use crate::reservations;
@@ -37,6 +37,7 @@ const RECORDS: SnapshotRecords = SnapshotRecords {
         Space { space: STAGES, tag: 50 },
         Space { space: STAGED, tag: 51 },
         Space { space: HOLDS, tag: 59 },
+        Space { space: PIECES, tag: 60 },
     ],
     before_sessions: 0,
     check,

@@ -21,7 +21,7 @@ pub(crate) use blocks::Blocks;
 pub use command::{StageCommand, StageEntry};
 pub(crate) use head::Head;
 pub use head::{StageHolder, StageState, StageStatus};
-pub(crate) use layer::is_among_layers;
+pub(crate) use layer::{Versions, is_among_layers, latest};
 
 use crate::command::Outcome;
 use crate::commit::Timestamp;

@@ -42,8 +42,6 @@ use sql_transactions::spill::TempSpace;
 use sql_transactions::{Check, Direction, RowView, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::functions::CallContext;
-use sql_types::value::datum::Datum;
-use sql_types::value::row_encoding::{encode_row, is_old};
 use sql_types::value::text_form::Forms;
 use sql_types::work::Work;
 
@@ -69,7 +67,6 @@ use crate::catalog::databases::DEFAULT_DATABASE;
 use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
 use crate::changefeeds::KnownFeeds;
 use crate::effects::{Nothing, Outside};
-use crate::limits;
 use crate::locks::{Locks, Owner};
 use crate::named_statements::NamedStatements;
 use crate::notifications::Notifications;
@@ -421,16 +418,12 @@ impl Context {
         Ok(rows)
     }
 
-    /// Writes a row of a table. If there was one, its pieces were deleted before.
-    pub(crate) fn put_row(&mut self, key: Bytes, row: &[Datum]) -> Result<()> {
-        self.work.reserve_for(row, 1)?;
-        let (is_old, row) = (is_old(row), encode_row(row));
-        let name = self.hidden_key();
+    /// Has the commit refused below feature level 4.
+    pub(crate) fn require_level_4(&mut self) -> Result<()> {
         let transaction = self.transaction()?;
-        if !is_old && !transaction.writes(&LEVEL_4_STORAGE.to_be_bytes()) {
+        if !transaction.writes(&LEVEL_4_STORAGE.to_be_bytes()) {
             transaction.put(catalog::storage_prefix(LEVEL_4_STORAGE).into(), Bytes::new());
         }
-        transaction.put_row(key, row, limits::PIECE_BYTES, name);
         Ok(())
     }
 

@@ -57,7 +57,9 @@ pub(crate) use meter::{Measure, Meter};
 pub(crate) use restart::{DetachedQuery, Restartable};
 pub(crate) use row_queue::{RowHistory, RowQueue};
 pub(crate) use row_spool::{RowSpool, SpooledRows};
-pub(crate) use scan::{row_key, stored_row, visit_rows};
+pub(crate) use scan::{
+    large_value, row_key, stored_columns, stored_row, visit_rows, whole_bytes, whole_row,
+};
 
 pub(crate) trait Cursor: Send {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>>;

@@ -2,7 +2,10 @@
 
 pub use sql_types::limits::*;
 
-/// Rows of more bytes are stored in pieces of this size. Four fit into a part of a large
+/// Values of more bytes lie apart from their row.
+pub const INLINE_BYTES: usize = 8 << 10;
+
+/// Longer values and rows are stored in pieces of this size. Four fit into a part of a large
 /// transaction.
 pub const PIECE_BYTES: usize = 255 << 10;
 

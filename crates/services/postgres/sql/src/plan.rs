@@ -12,6 +12,7 @@ mod scan;
 mod traversal;
 mod window_reach;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::value::data_type::DataType;
@@ -85,6 +86,20 @@ pub(crate) enum PlanKind {
 }
 
 impl PlanKind {
+    /// The columns of its source that it reads. `None` for all.
+    pub(crate) fn source_columns(&mut self) -> Option<BTreeSet<usize>> {
+        let (Self::Update(Update { writer, .. }) | Self::Delete(Delete { writer, .. })) = self
+        else {
+            return None;
+        };
+        let read = writer.columns_read()?;
+        // The key follows the columns.
+        let mut used: BTreeSet<_> =
+            (0..=read.len()).filter(|at| read.get(*at) != Some(&false)).collect();
+        used.extend(self.expressions_mut().into_iter().flat_map(|expr| expr.columns()));
+        Some(used)
+    }
+
     /// The rows that a query returns, or that a write works through.
     pub(crate) fn source_mut(&mut self) -> Option<&mut Arc<Node>> {
         match self {

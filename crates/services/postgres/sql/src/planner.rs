@@ -154,8 +154,9 @@ impl<'a> Planner<'a> {
 
     fn statement(&mut self, bound: &PlanKind) -> Result<(PlanKind, Estimate)> {
         let (mut kind, mut estimate) = (bound.clone(), Estimate::default());
+        let used = kind.source_columns();
         if let Some(source) = kind.source_mut() {
-            Planned { node: *source, estimate, .. } = self.query(source, &Goal::ALL, None)?;
+            Planned { node: *source, estimate, .. } = self.query(source, &Goal::ALL, used)?;
         }
         for expr in kind.expressions_mut() {
             self.complete_expression(expr, estimate.rows)?;

@@ -4,14 +4,16 @@
 //! of a user runs.
 
 mod integrity;
+mod pieces;
 
 pub use integrity::{Rebuild, ReferenceCheck, TableIntegrity, table_integrity, unused_storages};
+pub use pieces::PieceCheck;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::Span;
-use sql_transactions::{Check, Direction, Pieces, RowView, Transaction};
+use sql_transactions::{Check, Direction, RowView, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::identifier::quoted;
 use sql_types::value::composite::name_fields;
@@ -22,6 +24,7 @@ use sql_types::value::text_form::{Forms, Style, to_text_within};
 use crate::access::{Accounts, Directory, DirectoryCache, Principal, Privileges, Roles};
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, Column, Relation, RelationKind, load, storage_prefix};
+use crate::execute::{whole_bytes, whole_row};
 use crate::outcome::{Fail, Result, refuse};
 
 /// Rows that are longer, as stored or as text, are not shown.
@@ -238,10 +241,10 @@ impl StoredDatabase {
         key: &[u8],
         stored: &Bytes,
     ) -> Result<Option<Vec<Option<String>>>> {
-        if Pieces::of(key, stored).is_some_and(|pieces| pieces.bytes() > ROW_BYTES_MAX) {
+        if whole_bytes(key, stored) > ROW_BYTES_MAX {
             return Ok(None);
         }
-        match self.texts(table, &self.transaction.whole(key, stored)?) {
+        match self.texts(table, &whole_row(&self.transaction, key, stored)?) {
             Err(Fail::Error(error))
                 if [state::PROGRAM_LIMIT, state::OUT_OF_MEMORY].contains(&error.code) =>
             {

@@ -15,6 +15,7 @@ mod keys;
 mod new_entries;
 mod partitions;
 mod queue;
+mod stored_rows;
 mod triggers;
 mod updates;
 
@@ -22,11 +23,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_transactions::{Check, RowSorter};
+use sql_transactions::RowSorter;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::row_encoding::encode;
 use sql_types::value::text_form::to_text;
 
 pub(crate) use after::{AfterMark, AfterTriggers};
@@ -43,7 +43,7 @@ use crate::catalog::{Constraint, ConstraintKind, Relation, RelationKind, Trigger
 use crate::changefeeds::{RowChange, capture};
 use crate::context::Context;
 use crate::execute::evaluate::{evaluate, is_true};
-use crate::execute::{row_key, stored_row};
+use crate::execute::row_key;
 use crate::functions::domain::DomainRules;
 use crate::outcome::Result;
 use crate::parser::parse_expression;
@@ -79,6 +79,8 @@ pub(crate) struct TableWriter {
     /// Conditions of the views through which the rows come, by name.
     pub(crate) views: Vec<(String, Expr)>,
     belonging: Option<Belonging>,
+    /// See [`Self::columns_read`].
+    read: Option<Vec<bool>>,
 }
 
 /// A foreign key that refers to a table, or to one that it is a partition of.
@@ -189,13 +191,19 @@ impl TableWriter {
             parent_layout: None,
             views: Vec::new(),
             belonging,
+            read: None,
         })
     }
 
     /// Fills in generated columns, and checks what a row alone can violate.
     pub(crate) fn completed(&self, mut row: Row, context: &mut Context) -> Result<Row> {
+        self.complete(&mut row, context)?;
+        Ok(row)
+    }
+
+    fn complete(&self, row: &mut [Datum], context: &mut Context) -> Result<()> {
         for (column, value) in &self.generated {
-            row[*column] = evaluate_stored(value, &row, context)?;
+            row[*column] = evaluate_stored(value, row, context)?;
         }
         for (position, rules) in &self.domains {
             rules.check(&row[*position], context)?;
@@ -209,41 +217,41 @@ impl TableWriter {
                 let message = format!("the type of the value for \"{}\" was altered", column.name);
                 return Err(Error::new(state::DATATYPE_MISMATCH, message).into());
             }
-            if column.not_null && row[position].is_null() {
+            if column.not_null && row[position].is_null() && !self.is_unread(position) {
                 let message = format!(
                     "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
                     column.name, self.table.name
                 );
                 let error = Error::new(state::NOT_NULL_VIOLATION, message)
-                    .detail(format!("Failing row contains {}.", self.shown(&row, context)))
+                    .detail(format!("Failing row contains {}.", self.shown(row, context)))
                     .of_column(&column.name);
                 return Err(self.located(error, context).into());
             }
         }
         for (name, condition) in &self.checks {
-            if evaluate(condition, &row, context)?.as_bool() == Some(false) {
+            if evaluate(condition, row, context)?.as_bool() == Some(false) {
                 let message = format!(
                     "new row for relation \"{}\" violates check constraint \"{name}\"",
                     self.table.name
                 );
                 let error = Error::new(state::CHECK_VIOLATION, message)
-                    .detail(format!("Failing row contains {}.", self.shown(&row, context)))
+                    .detail(format!("Failing row contains {}.", self.shown(row, context)))
                     .of_constraint(name);
                 return Err(self.located(error, context).into());
             }
         }
         if let Some(belonging) = &self.belonging
-            && !belonging.holds(&row, context)?
+            && !belonging.holds(row, context)?
         {
             let message = format!(
                 "new row for relation \"{}\" violates partition constraint",
                 self.table.name
             );
             let error = Error::new(state::CHECK_VIOLATION, message)
-                .detail(format!("Failing row contains {}.", self.shown(&row, context)));
+                .detail(format!("Failing row contains {}.", self.shown(row, context)));
             return Err(self.located(error, context).into());
         }
-        Ok(row)
+        Ok(())
     }
 
     /// Refuses a row that was written through views which do not show it.
@@ -347,7 +355,7 @@ impl TableWriter {
         self.write_entries(&key, &row, context)?;
         self.queue_key_checks(&key, &row, None, context)?;
         self.write_witness(&key, context)?;
-        context.put_row(key.clone(), &row)?;
+        self.put_row(key.clone(), &row, context)?;
         capture::record(context, &self.table, &key, RowChange::Create(&row))?;
         context.tally.of(self.table.oid).inserted += 1;
         context.note_written(&key)?;
@@ -357,38 +365,6 @@ impl TableWriter {
         }
         self.check_views(&row, context)?;
         Ok(row)
-    }
-
-    /// Relies on a row that is about to be deleted or written again, and deletes its pieces.
-    ///
-    /// Index entries are removed by the values of `old`. So the row is refused if a function or
-    /// trigger has changed it since the statement read it.
-    fn take_row(
-        &self,
-        done: &str,
-        key: &Bytes,
-        old: &[Datum],
-        context: &mut Context,
-    ) -> Result<()> {
-        let live = |row: &[Datum]| {
-            let mut encoded = Vec::new();
-            self.table.live_columns().for_each(|(place, _)| encode(&row[place], &mut encoded));
-            encoded
-        };
-        if let Some(stored) = context.get(key, Check::AtCommit)? {
-            let read = live(old);
-            if read == stored || read == live(&stored_row(&self.table, key, &stored, context)?) {
-                context.transaction()?.delete_pieces(key, &stored);
-                return context.note_written(key);
-            }
-        }
-        let message = format!(
-            "tuple to be {done} was already modified by an operation triggered by the current \
-             command"
-        );
-        let hint = "Consider using an AFTER trigger instead of a BEFORE trigger to propagate \
-                    changes to other rows.";
-        Err(Error::new(state::TRIGGERED_CHANGE, message).hint(hint).into())
     }
 
     /// Whether the table holds its rows itself, and has no triggers.
@@ -447,9 +423,9 @@ impl TableWriter {
         if self.is_view() {
             return Ok(true);
         }
-        self.take_row("deleted", key, row, context)?;
+        let stored = self.take_row("deleted", key, row, context)?;
         self.remove_entries(key, row, None, true, context)?;
-        context.transaction()?.delete(key.clone());
+        self.delete_row(key, &stored, context)?;
         capture::record(context, &self.table, key, RowChange::Delete(row))?;
         context.tally.of(self.table.oid).deleted += 1;
         self.remove_witness(key, context)?;
@@ -486,6 +462,6 @@ impl TableWriter {
         };
         self.collect_entries(None, &key, row, entries, context)?;
         self.write_witness(&key, context)?;
-        context.put_row(key, row)
+        self.put_row(key, row, context)
     }
 }

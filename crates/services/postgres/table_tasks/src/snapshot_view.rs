@@ -310,6 +310,18 @@ impl RowView for SnapshotView {
         self.own(|| self.find_all(span, direction, limit), |rows| 1 + rows.len(), PackedRows::clone)
     }
 
+    fn piece_keys(&self, span: &Span, limit: usize) -> Result<Vec<Bytes>, Unready> {
+        let (snapshots, mut keys) = (self.snapshots()?, Vec::new());
+        for (part, route) in snapshots.routes.cut(span) {
+            let left = limit - keys.len();
+            let list = |reader: &Reader| {
+                reader.piece_keys(&part, left, self.moment_of(&part.start, reader))
+            };
+            keys.extend(self.read(&snapshots, route, list)?);
+        }
+        Ok(keys)
+    }
+
     fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
         let pieces = self.snapshots()?.routes.cut(span).into_iter();
         Ok(pieces

@@ -6,6 +6,7 @@
 
 mod bulk;
 mod delegations;
+mod large_value;
 mod lock_call;
 mod lock_keeper;
 mod lock_names;
@@ -27,6 +28,7 @@ mod two_phase_commit;
 
 pub use bulk::{Bulk, KeyStream, SortedKeys};
 pub use delegations::{Admission, Delegation, Delegations, Extent, Grant, OwnDelegations, Recall};
+pub use large_value::{LargeValue, REFERENCE_BYTES};
 pub use lock_call::{
     FreedLocks, GUARD_STORAGE, Given, GivenEnd, Handover, LockAnswer, LockAsk, LockCall, Patience,
     SessionReport, guard_key,

@@ -4,6 +4,9 @@
 //! the same transactions as the row, so that readers find all of them or none. Invariant: no piece
 //! changes; a row that is written again gets new ones.
 //!
+//! From feature level 7 on, large values lie apart instead (`large_value`), except in temporary
+//! tables and under the longest keys. Older long rows are converted when they are written.
+//!
 //! Not here: which rows may be long. Their own bytes must not begin with [`MARK`], and the keys of
 //! a storage with long rows must not begin with [`BEHIND_ROWS`].
 

@@ -37,6 +37,7 @@ pub trait RowView: Send + Sync {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready>;
 
     /// The first `limit` rows of `span` in this direction. Fewer mean that there are no more.
+    /// Pieces (`sql_rows::is_piece`) are no rows: only [`RowView::get`] reads them.
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready>;
 
     /// The same in one buffer. A view of the engine overrides this, and allocates nothing per row.
@@ -47,6 +48,11 @@ pub trait RowView: Send + Sync {
         limit: usize,
     ) -> Result<PackedRows, Unready> {
         self.scan(span, direction, limit).map(PackedRows::from)
+    }
+
+    /// The keys of the first `limit` pieces in `span`, for checks of integrity.
+    fn piece_keys(&self, _span: &Span, _limit: usize) -> Result<Vec<Bytes>, Unready> {
+        Err(Unready::Failed("this view cannot list the pieces of rows".to_owned()))
     }
 
     /// Cuts a span where its rows change groups, with the number of each group.

@@ -9,6 +9,7 @@ mod filter;
 mod gaps;
 mod key_reads;
 mod key_set;
+mod large_values;
 mod merge;
 mod numbering;
 mod read_ahead;
@@ -27,7 +28,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use sql_rows::limits::STAGES_LEVEL;
-use sql_rows::{Commit, PackedRows, Read, RowCount, Span, Timestamp};
+use sql_rows::{Commit, PackedRows, Read, RowCount, Span, Timestamp, is_piece};
 
 use self::block::Record;
 use self::gaps::Gaps;
@@ -226,7 +227,8 @@ impl Transaction {
             return 0;
         }
         let written = self.writes.scan(span, Direction::Ascending, self.visible(u64::MAX));
-        written.take(limit).map_while(Result::ok).filter(|write| write.value.is_some()).count()
+        let written = written.take(limit).map_while(Result::ok);
+        written.filter(|write| write.value.is_some() && !is_piece(&write.key)).count()
     }
 
     /// Cuts a span where its rows change groups, with the number of each group.
@@ -324,6 +326,7 @@ impl Transaction {
                 None => (rest, None),
             };
             let own = self.writes.scan(&read, direction, self.visible(below));
+            let own = own.filter(|write| !matches!(write, Ok(write) if is_piece(&write.key)));
             merge(committed, own, direction, limit, &mut rows).map_err(unreadable)?;
             match behind.filter(|behind| rows.len() < limit && !behind.is_empty()) {
                 Some(behind) => rest = behind,
@@ -351,7 +354,8 @@ impl Transaction {
         };
         let mut row = Vec::with_capacity(pieces.bytes());
         for key in pieces.keys() {
-            row.extend_from_slice(&self.piece(&key)?);
+            // Without it, others have written the row since it was read, and the view is newer.
+            row.extend_from_slice(&self.piece(&key)?.ok_or(Unready::Missed)?);
         }
         match row.len() == pieces.bytes() {
             true => Ok(row.into()),
@@ -360,11 +364,10 @@ impl Transaction {
     }
 
     /// A piece of a row that was read, even if the transaction has deleted the row since.
-    fn piece(&self, key: &Bytes) -> Result<Bytes, Unready> {
+    fn piece(&self, key: &Bytes) -> Result<Option<Bytes>, Unready> {
         match self.writes.any_value(key).map_err(unreadable)? {
-            Some(written) => Ok(written),
-            // Without it, others have written the row since it was read, and the view is newer.
-            None => self.view.get(key)?.ok_or(Unready::Missed),
+            Some(written) => Ok(Some(written)),
+            None => self.view.get(key),
         }
     }
 

@@ -4,6 +4,7 @@ use crate::command::{get_list, put_list};
 use crate::commit::{Holder, Timestamp};
 use crate::held_transactions::{get_holder, put_holder};
 use crate::limits::STORAGE_BYTES;
+use crate::piece::is_piece;
 use crate::row_counts::{RowCount, storage_of};
 use crate::span::Span;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -87,7 +88,9 @@ impl Growths {
     pub(super) fn change(&mut self, key: &[u8], before: Option<usize>, after: Option<usize>) {
         let growth = self.0.entry(storage_of(key)).or_default();
         let bytes = |size: Option<usize>| size.map_or(0, |size| (key.len() + size) as i64);
-        growth.rows += i64::from(after.is_some()) - i64::from(before.is_some());
+        if !is_piece(key) {
+            growth.rows += i64::from(after.is_some()) - i64::from(before.is_some());
+        }
         growth.bytes += bytes(after) - bytes(before);
     }
 

@@ -8,6 +8,7 @@ use super::Stages;
 use super::blocks::{Blocks, Probe};
 use super::head::{Lane, StageHolder, StageState, StageStatus};
 use crate::commit::{Holder, Read, Timestamp, Write};
+use crate::key_layout::space_of;
 use crate::reader::{Direction, Reader};
 use crate::row_counts::RowCount;
 use crate::span::Span;
@@ -125,14 +126,15 @@ impl Reader {
             }))
     }
 
-    /// As [`Reader::newest_at`], for each row of a span.
+    /// As [`Reader::newest_at`], for each row of a span, or each piece if `space` is theirs.
     pub(crate) fn layered_versions(
         &self,
+        space: u8,
         span: &Span,
         direction: Direction,
         until: Timestamp,
     ) -> Result<Versions<'_>, StoreFailure> {
-        let mut versions: Versions<'_> = Box::new(self.newest_versions(span, direction));
+        let mut versions: Versions<'_> = Box::new(self.newest_in(space, span, direction));
         if direction == Direction::Descending && planted(Bug::LayerSkippedBackward) {
             return Ok(versions);
         }
@@ -140,6 +142,10 @@ impl Reader {
             let writes =
                 Blocks::of_view(&self.view).within((head, Lane::Written), span, direction)?;
             let version = move |Write { key, value }| (key, staged_version(at, value));
+            let writes = writes.filter(move |write| match write {
+                Ok(write) => space_of(&write.key) == space,
+                Err(_) => true,
+            });
             let staged = Box::new(writes.map(move |write| write.map(version)));
             versions = latest(versions, staged, direction);
         }
@@ -185,7 +191,11 @@ impl Reader {
 }
 
 /// Merges two lists in the same order. Of two versions of a row, the later one counts.
-fn latest<'a>(below: Versions<'a>, above: Versions<'a>, direction: Direction) -> Versions<'a> {
+pub(crate) fn latest<'a>(
+    below: Versions<'a>,
+    above: Versions<'a>,
+    direction: Direction,
+) -> Versions<'a> {
     let (mut below, mut above) = (below.peekable(), above.peekable());
     Box::new(std::iter::from_fn(move || {
         let (order, is_above_later) = match (below.peek(), above.peek()) {

@@ -4,7 +4,8 @@
 //! load costs one seek. Where other rows lie between the keys, it asks for each key instead.
 
 use super::blocks::Blocks;
-use crate::key_layout;
+use crate::key_layout::{self, NOW};
+use crate::piece::is_piece;
 use crate::version::Version;
 use bytes::Bytes;
 use std::ops::Bound;
@@ -39,7 +40,7 @@ impl<'a> NewestVersions<'a> {
         let Some((first, last)) = keys.next().zip(keys.next_back()).filter(|_| is_worth) else {
             return Ok(NewestVersions { rows, scan: None });
         };
-        let [first, last] = [first, last].map(|key| key_layout::now(rows.layout, key));
+        let [first, last] = [first, last].map(|key| rows.layout.key(NOW, key));
         let mut pairs = rows.state.scan(Bound::Included(&first), Bound::Included(&last));
         let next = pairs.next().transpose()?;
         Ok(NewestVersions { rows, scan: Some(Scan { pairs, next, may_pass: SCANNED_KEYS_MIN }) })
@@ -47,10 +48,12 @@ impl<'a> NewestVersions<'a> {
 
     pub(super) fn next(&mut self, key: &[u8]) -> Result<Option<Version>, StoreFailure> {
         let Blocks { state, layout } = self.rows;
-        let record = match self.scan.as_mut().map(|scan| scan.find(key)).transpose()?.flatten() {
+        // The scan does not meet pieces.
+        let scan = self.scan.as_mut().filter(|_| !is_piece(key));
+        let record = match scan.map(|scan| scan.find(key)).transpose()?.flatten() {
             Some(answer) => answer,
             None => {
-                self.scan = None;
+                self.scan.take_if(|_| !is_piece(key));
                 state.get(&key_layout::now(layout, key))?
             }
         };

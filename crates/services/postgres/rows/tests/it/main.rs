@@ -8,6 +8,7 @@ mod holds;
 mod metered_engine;
 mod moves;
 mod participants;
+mod pieces;
 mod refounding;
 mod reservations;
 mod scripts;

@@ -476,7 +476,7 @@ impl Binder<'_> {
     }
 
     /// Writes to the target's table, and checks what its views want of new rows.
-    pub(super) fn writer(&mut self, target: &Target) -> Result<Arc<TableWriter>> {
+    pub(super) fn writer(&mut self, target: &Target) -> Result<TableWriter> {
         let table = &target.table;
         let mut writer = TableWriter::new(self.context, table)?;
         for one in target.conditions.iter().filter(|one| one.is_checked) {
@@ -488,7 +488,7 @@ impl Binder<'_> {
             let condition = self.view_condition(target, one, columns)?;
             writer.views.push((one.layer.view.name.clone(), condition));
         }
-        Ok(Arc::new(writer))
+        Ok(writer)
     }
 }
 

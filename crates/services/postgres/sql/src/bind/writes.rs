@@ -124,7 +124,7 @@ impl Binder<'_> {
         let alias = insert.table_alias.as_ref().map(|alias| folded(&alias.alias));
         let alias = alias.unwrap_or_else(|| target.name.clone());
         let columns = target.named(table_columns(&table, &alias, false), &alias);
-        let writer = self.writer(&target)?;
+        let writer = Arc::new(self.writer(&target)?);
         let conflict = match &insert.on {
             None => None,
             Some(OnInsert::OnConflict(on)) => Some(self.on_conflict(&target, &columns, on)?),
@@ -471,10 +471,14 @@ impl Binder<'_> {
         })?;
         let source = source.node.filtered(condition.unwrap_or(Expr::TRUE));
         let (returning, output) = self.returning(update.returning.as_deref(), columns)?;
-        let writer = self.writer(&target)?;
-        let source = Arc::new(source);
+        let mut writer = self.writer(&target)?;
         let has_where = update.selection.is_some();
         let checks = self.check_update(&target.access, &assignments)?;
+        let (assigned, mut exprs): (Vec<usize>, Vec<&Expr>) =
+            assignments.iter().map(|(column, value)| (*column, value)).unzip();
+        exprs.extend(checks.conditions().chain(&returning));
+        writer.leave_unread(&assigned, &exprs, &source);
+        let (writer, source) = (Arc::new(writer), Arc::new(source));
         let update = Update { table, writer, source, assignments, checks, has_where, returning };
         Ok((PlanKind::Update(update), output))
     }
@@ -495,8 +499,9 @@ impl Binder<'_> {
         })?;
         let source = source.node.filtered(condition.unwrap_or(Expr::TRUE));
         let (returning, output) = self.returning(delete.returning.as_deref(), columns)?;
-        let writer = Arc::new(TableWriter::new(self.context, &table)?);
-        let source = Arc::new(source);
+        let mut writer = TableWriter::new(self.context, &table)?;
+        writer.leave_unread(&[], &returning.iter().collect::<Vec<_>>(), &source);
+        let (writer, source) = (Arc::new(writer), Arc::new(source));
         self.check_delete(&target.access)?;
         let has_where = delete.selection.is_some();
         Ok((PlanKind::Delete(Delete { table, writer, source, has_where, returning }), output))

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use sql_rows::Span;
 use sql_rows::limits::{STAGED_BYTES, STAGED_KEYS};
-use sql_transactions::{Check, Direction, Phase, Pieces};
+use sql_transactions::{Check, Direction, Phase};
 use sql_types::error::{Error, state};
 use sqlparser::ast::CreateIndex;
 
@@ -27,7 +27,7 @@ use super::constraints::create_index;
 use super::{rebuild, reindex};
 use crate::catalog::{Catalog, Index, Relation, storage_prefix};
 use crate::context::{Context, TableUse};
-use crate::execute::stored_row;
+use crate::execute::{stored_row, whole_bytes};
 use crate::limits::CHUNK_BYTES;
 use crate::outcome::Result;
 use crate::parser::Reindex;
@@ -371,7 +371,7 @@ impl Batch<'_> {
             return Ok(false);
         }
         size.rows += 1;
-        size.row_bytes += Pieces::of(key, stored).map_or(stored.len(), |pieces| pieces.bytes());
+        size.row_bytes += whole_bytes(key, stored);
         Ok(true)
     }
 }

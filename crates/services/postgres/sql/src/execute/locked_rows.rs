@@ -68,7 +68,8 @@ impl Children {
             let key = Bytes::copy_from_slice(key);
             are_known = false;
             if let Some(stored) = earlier.get(&key, Check::Never)? {
-                let old = stored_row(&self.table, &key, &earlier.whole(&key, &stored)?, context)?;
+                let whole = super::whole_row(&earlier, &key, &stored)?;
+                let old = stored_row(&self.table, &key, &whole, context)?;
                 are_known = self.columns.iter().all(|at| is_same(&old[*at], &row[*at]));
             }
             Ok(if are_known { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })

@@ -16,8 +16,8 @@ use sql_transactions::{Check, Direction};
 use sql_types::error::{Error, state};
 use sql_types::value::datum::{Datum, Row};
 
-pub(crate) use self::decoding::stored_row;
 use self::decoding::{Decoder, meets_condition};
+pub(crate) use self::decoding::{large_value, stored_columns, stored_row, whole_bytes, whole_row};
 use super::intersection::{self, Intersection, Method, is_element};
 use super::neighbours::Neighbours;
 use super::sorted_rows::RowSet;

@@ -180,11 +180,11 @@ pub(super) fn values_of(part: &KeyPart, context: &mut Context) -> Result<Vec<Dat
     Ok(values)
 }
 
-/// A client can write any key as a `ctid`, also one of another table or of a long row's piece.
+/// A client can write any key as a `ctid`, also one of another table or of a piece.
 fn span_of_row(table: &Relation, key: &Datum) -> Option<Span> {
     let Datum::Bytes(key) = key else { return None };
     let place = key.strip_prefix(&storage_prefix(table.storage)[..])?;
-    (!place.starts_with(&PIECES)).then(|| Span::of_key(key.to_vec()))
+    (!place.starts_with(&PIECES) && !sql_rows::is_piece(key)).then(|| Span::of_key(key.to_vec()))
 }
 
 /// The same keys in ascending spans that do not meet.

@@ -12,7 +12,7 @@ use sql_types::error::state;
 use sql_types::value::datum::Datum;
 use sql_types::work::footprint;
 
-use super::{Row, RowSpool, evaluate, evaluate_all, is_true, merge, open as open_node, stored_row};
+use super::{Row, RowSpool, evaluate, evaluate_all, is_true, merge, open as open_node};
 use crate::catalog::TriggerEvent;
 use crate::context::{ChangedRows, Context};
 use crate::outcome::{Result, refuse};
@@ -337,7 +337,7 @@ fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
         let (key, mut row) = target?;
         if row.is_empty() {
             let Some(stored) = context.get(&key, Check::AtCommit)? else { continue };
-            row = stored_row(&delete.table, &key, &stored, context)?;
+            row = delete.writer.decoded(&key, &stored, context)?;
         }
         context.burn(4)?;
         context.report(Phase::Writing, number);

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use sql_rows::Span;
-use sql_transactions::{Check, Direction, Pieces, Row};
+use sql_transactions::{Check, Direction, Row};
 use sql_types::error::{Error, state};
 use sql_types::value::datum::{self, Datum};
 use sql_types::value::key_encoding;
@@ -21,7 +21,8 @@ use super::costs::{UNKNOWN_ELEMENTS, UNKNOWN_ROWS};
 use crate::catalog::{Relation, storage_prefix};
 use crate::execute::evaluate::evaluate;
 use crate::execute::spans::Spans;
-use crate::execute::{row_key, stored_row};
+use crate::execute::{row_key, stored_row, whole_bytes};
+use crate::limits::PIECE_BYTES;
 use crate::outcome::{Fail, Result};
 use crate::plan::{Access, Expr};
 
@@ -241,7 +242,7 @@ impl Planner<'_> {
                 (key, stored.ok().flatten())
             }
         };
-        let Some(stored) = stored.filter(|stored| Pieces::of(&key, stored).is_none()) else {
+        let Some(stored) = stored.filter(|stored| whole_bytes(&key, stored) <= PIECE_BYTES) else {
             return Ok(None);
         };
         let Some(row) = unless_refused(stored_row(table, &key, &stored, self.context))? else {

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use sql_rows::Span;
-use sql_transactions::{Direction, Pieces};
+use sql_transactions::Direction;
 use sql_types::value::datum::Row;
 
 use super::Planner;
@@ -15,7 +15,8 @@ use super::costs::selectivity_of_all;
 use super::probes::{key_number, shared_bytes, unless_refused};
 use crate::catalog::{Relation, storage_prefix};
 use crate::execute::evaluate::is_true;
-use crate::execute::stored_row;
+use crate::execute::{stored_row, whole_bytes};
+use crate::limits::PIECE_BYTES;
 use crate::outcome::Result;
 use crate::plan::Expr;
 
@@ -57,7 +58,7 @@ impl Planner<'_> {
         }
         let mut rows = Vec::new();
         for (key, stored) in self.spread_rows(table.storage)? {
-            if Pieces::of(&key, &stored).is_none() {
+            if whole_bytes(&key, &stored) <= PIECE_BYTES {
                 rows.extend(unless_refused(stored_row(table, &key, &stored, self.context))?);
             }
         }

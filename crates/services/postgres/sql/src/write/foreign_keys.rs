@@ -152,7 +152,7 @@ impl ForeignKey {
     }
 }
 
-fn foreign_key(constraint: &Constraint) -> &ForeignKey {
+pub(super) fn foreign_key(constraint: &Constraint) -> &ForeignKey {
     match &constraint.kind {
         ConstraintKind::ForeignKey(key) => key,
         ConstraintKind::Check(_) => unreachable!("only foreign keys are queued"),

@@ -224,10 +224,22 @@ impl TableWriter {
     }
 
     /// Completes and checks the new row, or deletes the old one if it leaves its partition.
-    pub(super) fn settled(&self, change: Change, context: &mut Context) -> Result<Option<Change>> {
-        match &self.parts {
-            Some(parts) => parts.settled(change, context),
-            None => Ok(Some(Change { new: self.completed(change.new, context)?, ..change })),
+    pub(super) fn settled(
+        &self,
+        mut change: Change,
+        context: &mut Context,
+    ) -> Result<Option<Change>> {
+        if let Some(parts) = &self.parts {
+            return parts.settled(change, context);
+        }
+        match self.complete(&mut change.new, context) {
+            Err(Fail::Error(error)) if self.read.is_some() && error.code.0.starts_with("23") => {
+                // The error shows the whole row.
+                self.read_rest(&change.key, &mut change.new, context)?;
+                self.complete(&mut change.new, context)?;
+                Err(Fail::Error(error))
+            }
+            completed => completed.map(|()| Some(change)),
         }
     }
 
@@ -255,18 +267,20 @@ impl TableWriter {
         }
     }
 
-    /// Removes what a changed row no longer has: entries, and its place if its key changes.
+    /// Removes what a changed row no longer has: entries, and its place if its key changes. A row
+    /// that stays is written here, where its stored form is at hand.
     fn clear_old(&self, change: &Change, context: &mut Context) -> Result<()> {
-        self.take_row("updated", &change.key, &change.old, context)?;
+        let stored = self.take_row("updated", &change.key, &change.old, context)?;
         let moves = self.moves(&change.old, &change.new);
         if moves {
-            context.transaction()?.delete(change.key.clone());
+            self.delete_row(&change.key, &stored, context)?;
             self.remove_witness(&change.key, context)?;
         }
         if self.changes_record_key(change, context)? {
             capture::record(context, &self.table, &change.key, RowChange::Delete(&change.old))?;
         }
-        self.remove_entries(&change.key, &change.old, Some(&change.new), moves, context)
+        self.remove_entries(&change.key, &change.old, Some(&change.new), moves, context)?;
+        if moves { Ok(()) } else { self.replace_row(change, &stored, context) }
     }
 
     /// Whether changefeeds see a deletion and a new row. All deletions come first, or a tombstone
@@ -277,10 +291,11 @@ impl TableWriter {
             && (self.moves(old, new) || capture::has_other_key(context, &self.table, old, new)?))
     }
 
-    /// Writes a changed row whose old entries are gone.
+    /// Writes the entries of a changed row, and the row itself if its key changes.
     fn write_new(&self, change: &Change, context: &mut Context) -> Result<()> {
         let mut key = change.key.clone();
-        if self.moves(&change.old, &change.new) {
+        let moves = self.moves(&change.old, &change.new);
+        if moves {
             key = self.new_key(&change.new, context)?;
             self.write_witness(&key, context)?;
             context.note_written(&key)?;
@@ -293,7 +308,9 @@ impl TableWriter {
             false => RowChange::Update { old: &change.old, new: &change.new },
         };
         capture::record(context, &self.table, &key, captured)?;
-        context.put_row(key, &change.new)?;
+        if moves {
+            self.put_row(key, &change.new, context)?;
+        }
         context.tally.of(self.table.oid).updated += 1;
         self.queue_references(&change.new, Some(&change.old), context)?;
         self.queue_referring(&change.old, Some(&change.new), context)

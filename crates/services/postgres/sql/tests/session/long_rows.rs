@@ -1,5 +1,8 @@
 //! Long rows: statements see them as all others, and leave no pieces behind.
 
+mod large_values;
+mod model;
+
 use crate::memory_host::{Client, MemoryHost};
 
 /// A text of a megabyte, which does not fit into one write.

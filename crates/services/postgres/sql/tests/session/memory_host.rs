@@ -2,6 +2,7 @@
 //!
 //! Results are shown as `psql -A` shows them, so that PostgreSQL can make the expectations.
 
+mod pieces;
 mod shared_locks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +13,7 @@ use sql::{
     Activity, DataRow, Error, Interrupt, LockAnswer, Login, Need, Outcome, Outside, Request,
     Session, StatementCost, Step, WorkflowStart, state,
 };
-use sql_rows::{Commit, Read, RowCount, Span, Timestamp};
+use sql_rows::{Commit, Read, RowCount, Span, Timestamp, is_piece};
 use sql_transactions::{Bulk, Direction, LockKeeper, Patience, Row, RowView, Unready};
 
 use self::shared_locks::SharedLocks;
@@ -25,6 +26,7 @@ struct Store {
     rows: Versions,
     clock: u64,
     reads: Reads,
+    pieces_read: usize,
     /// Members of an earlier release are left.
     /// `None` for the newest one.
     feature_level: Option<u32>,
@@ -150,6 +152,7 @@ impl RowView for View {
         self.wait(key, &[])?;
         let mut store = self.store.lock().unwrap();
         store.reads.gets += usize::from(is_of_table(key));
+        store.pieces_read += usize::from(is_piece(key));
         store.reads.rows += usize::from(is_of_table(key));
         Ok(store.rows.get(key).and_then(|versions| self.seen(versions)))
     }
@@ -158,6 +161,7 @@ impl RowView for View {
         self.wait(&span.start, &span.end)?;
         let mut store = self.store.lock().unwrap();
         let rows = store.rows.range(span.start.clone()..span.end.clone());
+        let rows = rows.filter(|(key, _)| !is_piece(key));
         let seen = |(key, versions): (&Bytes, &Vec<_>)| Some((key.clone(), self.seen(versions)?));
         let rows: Vec<Row> = match direction {
             Direction::Ascending => rows.filter_map(seen).take(limit).collect(),
@@ -170,6 +174,13 @@ impl RowView for View {
         Ok(rows)
     }
 
+    fn piece_keys(&self, span: &Span, limit: usize) -> Result<Vec<Bytes>, Unready> {
+        let store = self.store.lock().unwrap();
+        let all = store.rows.range(span.start.clone()..span.end.clone());
+        let pieces = all.filter(|(key, versions)| is_piece(key) && self.seen(versions).is_some());
+        Ok(pieces.take(limit).map(|(key, _)| key.clone()).collect())
+    }
+
     fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
         Ok(vec![(span.clone(), 0)])
     }
@@ -177,11 +188,14 @@ impl RowView for View {
     fn count(&self, storage: u32) -> Result<RowCount, Unready> {
         let Span { start, end } = Span::prefix(&storage.to_be_bytes());
         let store = self.store.lock().unwrap();
-        let size =
-            |(key, versions): (&Bytes, &Vec<_>)| Some(key.len() + self.seen(versions)?.len());
-        let add =
-            |all: RowCount, bytes| RowCount { rows: all.rows + 1, bytes: all.bytes + bytes as u64 };
-        Ok(store.rows.range(start..end).filter_map(size).fold(RowCount::default(), add))
+        let mut count = RowCount::default();
+        for (key, versions) in store.rows.range(start..end) {
+            if let Some(value) = self.seen(versions) {
+                count.rows += u64::from(!is_piece(key));
+                count.bytes += (key.len() + value.len()) as u64;
+            }
+        }
+        Ok(count)
     }
 }
 

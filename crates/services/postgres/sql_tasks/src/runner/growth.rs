@@ -74,7 +74,9 @@ fn net_growth(view: &dyn RowView, writes: impl Iterator<Item = Write>) -> u64 {
     let (mut rows, mut replaced, mut bytes) = (0, 0, 0);
     for write in writes {
         let old = view.get(&write.key).ok().flatten();
-        rows += i64::from(write.value.is_some()) - i64::from(old.is_some());
+        if !sql_rows::is_piece(&write.key) {
+            rows += i64::from(write.value.is_some()) - i64::from(old.is_some());
+        }
         replaced += i64::from(write.value.is_some() && old.is_some());
         bytes += new_bytes(&write) as i64 - old.map_or(0, |old| write.key.len() + old.len()) as i64;
     }

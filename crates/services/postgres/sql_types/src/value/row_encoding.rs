@@ -34,18 +34,68 @@ const RECORD: u8 = 11;
 const FOLDED: u8 = 12;
 /// A numeric that the older form does not hold, as text.
 const WIDE_NUMERIC: u8 = 13;
+/// A reference to a column's value that lies apart from the row, in the same encoding.
+const APART: u8 = 14;
 
 /// Shorter arrays are read even if memory is short.
 const UNCHECKED_ELEMENTS: usize = 1 << 16;
 
-pub fn encode_row(row: &[Datum]) -> Bytes {
-    let bytes = |value: &Datum| match value {
+/// What a stored row holds for one column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Field<'a> {
+    /// The encoded value.
+    Inline(&'a [u8]),
+    /// A reference, which only the storage can follow.
+    Apart(&'a [u8]),
+}
+
+impl Field<'_> {
+    pub const NULL: Self = Self::Inline(&[NULL]);
+
+    pub fn encode(self, out: &mut Vec<u8>) {
+        match self {
+            Self::Inline(value) => out.extend_from_slice(value),
+            Self::Apart(reference) => {
+                out.push(APART);
+                put_bytes(reference, out);
+            }
+        }
+    }
+}
+
+/// The fields of a row, of which none is decoded. It ends after an error.
+pub struct Fields<'a>(&'a [u8]);
+
+pub fn fields(row: &[u8]) -> Fields<'_> {
+    Fields(row)
+}
+
+impl<'a> Iterator for Fields<'a> {
+    type Item = Result<Field<'a>, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let row = std::mem::take(&mut self.0);
+        let mut reader = Reader { rest: row, failure: None };
+        let field = match row.split_first()? {
+            (&APART, _) => reader.take(1).and_then(|_| reader.bytes()).map(Field::Apart),
+            _ => reader.skip(0).map(|()| Field::Inline(&row[..row.len() - reader.rest.len()])),
+        };
+        Some(field.inspect(|_| self.0 = reader.rest).ok_or_else(damaged))
+    }
+}
+
+/// How long the encoding of a value is, about.
+pub fn encoded_bytes(value: &Datum) -> usize {
+    match value {
         Datum::Text(text) => 4 + text.len(),
         Datum::Bytes(bytes) => 4 + bytes.len(),
         Datum::Json(json @ Jsonb::Stored(_)) => 4 + json.text().len(),
         _ => 9,
-    };
-    let mut out = Vec::with_capacity(row.iter().map(bytes).sum());
+    }
+}
+
+pub fn encode_row(row: &[Datum]) -> Bytes {
+    let mut out = Vec::with_capacity(row.iter().map(encoded_bytes).sum());
     for value in row {
         encode(value, &mut out);
     }
@@ -116,15 +166,15 @@ pub fn encode(value: &Datum, out: &mut Vec<u8>) {
     }
 }
 
-/// Whether members below feature level 4 can read the row.
-pub fn is_old(row: &[Datum]) -> bool {
-    row.iter().all(|value| match value {
+/// Whether members below feature level 4 can read the value.
+pub fn is_old(value: &Datum) -> bool {
+    match value {
         Datum::Numeric(number) => number.small_parts().is_some(),
         Datum::Json(json) => !json.has_wide_number(),
-        Datum::Array(array) => is_old(&array.values),
-        Datum::Record(record) => is_old(&record.values),
+        Datum::Array(array) => array.values.iter().all(is_old),
+        Datum::Record(record) => record.values.iter().all(is_old),
         _ => true,
-    })
+    }
 }
 
 fn put_number(mut number: u64, out: &mut Vec<u8>) {
@@ -145,27 +195,41 @@ fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(bytes);
 }
 
+/// For a row whose values all lie within it.
 pub fn decode_row(bytes: &[u8]) -> Result<Row, Error> {
     let mut row = Row::with_capacity(8);
-    decode_columns(bytes, None, &mut row)?;
-    Ok(row)
+    match decode_columns(bytes, None, &mut row)?.is_empty() {
+        true => Ok(row),
+        false => Err(damaged()),
+    }
 }
 
 /// Replaces the values of `row` by the wanted columns; `None` wants all. Other columns are NULL,
 /// and the row ends with the last wanted one.
-pub fn decode_columns(bytes: &[u8], wanted: Option<&[bool]>, row: &mut Row) -> Result<(), Error> {
+///
+/// Returns the wanted columns whose values lie apart, with their references. They are NULL so far.
+pub fn decode_columns<'a>(
+    bytes: &'a [u8],
+    wanted: Option<&[bool]>,
+    row: &mut Row,
+) -> Result<Vec<(usize, &'a [u8])>, Error> {
     let last = |wanted: &[bool]| wanted.iter().rposition(|is_wanted| *is_wanted);
     let width = wanted.map_or(usize::MAX, |wanted| last(wanted).map_or(0, |last| last + 1));
-    let mut reader = Reader { rest: bytes, failure: None };
+    let (mut reader, mut apart) = (Reader { rest: bytes, failure: None }, Vec::new());
     row.clear();
-    while !reader.rest.is_empty() && row.len() < width {
+    while let Some((&kind, rest)) = reader.rest.split_first().filter(|_| row.len() < width) {
         let read = match wanted.is_none_or(|wanted| wanted[row.len()]) {
+            true if kind == APART => {
+                reader.rest = rest;
+                row.push(Datum::Null);
+                reader.bytes().map(|reference| apart.push((row.len() - 1, reference)))
+            }
             true => reader.push_value(row),
-            false => reader.skip().map(|()| row.push(Datum::Null)),
+            false => reader.skip(0).map(|()| row.push(Datum::Null)),
         };
         read.ok_or_else(|| reader.failure.take().unwrap_or_else(damaged))?;
     }
-    Ok(())
+    Ok(apart)
 }
 
 fn damaged() -> Error {
@@ -239,24 +303,23 @@ impl<'a> Reader<'a> {
     }
 
     /// Passes a value.
-    fn skip(&mut self) -> Option<()> {
-        match *self.rest.first()? {
-            INT => {
-                self.take(1)?;
-                self.number()?;
+    fn skip(&mut self, depth: usize) -> Option<()> {
+        match *self.take(1)?.first()? {
+            NULL | FALSE | TRUE => Some(()),
+            INT => self.number().map(drop),
+            FLOAT => self.take(8).map(drop),
+            TEXT | FOLDED | BYTES | JSON | WIDE_NUMERIC | APART => self.bytes().map(drop),
+            NUMERIC => self.number().and_then(|_| self.take(16)).map(drop),
+            INTERVAL => (0..3).try_for_each(|_| self.number().map(drop)),
+            kind @ (ARRAY | RECORD) if depth <= crate::limits::STORED_DEPTH => {
+                if kind == ARRAY {
+                    let (_element, dimensions) = (self.number()?, self.number()?.min(64));
+                    (0..2 * dimensions).try_for_each(|_| self.number().map(drop))?;
+                }
+                (0..self.number()?).try_for_each(|_| self.skip(depth + 1))
             }
-            TEXT | FOLDED | BYTES | JSON | WIDE_NUMERIC => {
-                self.take(1)?;
-                self.bytes()?;
-            }
-            NUMERIC => {
-                self.take(1)?;
-                self.number()?;
-                self.take(16)?;
-            }
-            _ => drop(self.value(0)?),
+            _ => None,
         }
-        Some(())
     }
 
     fn value(&mut self, depth: usize) -> Option<Datum> {
@@ -320,6 +383,8 @@ mod tests {
             Datum::numeric(Numeric::parse("-1.5e100").unwrap().unwrap()),
             Datum::numeric(Numeric::NotANumber),
             Datum::text("naïve"),
+            Datum::Interval(Interval { months: 1, days: -300, micros: 5 }),
+            Datum::Record(Arc::new(Record { fields: Arc::from([]), values: vec![Datum::Int(1)] })),
             Datum::array(23, vec![Datum::Int(1), Datum::Null]),
             Datum::json(Json::parse("{\"a\":[1]}").unwrap()),
         ];
@@ -335,5 +400,19 @@ mod tests {
             decode_columns(&bytes, Some(&columns), &mut reused).unwrap();
             assert_eq!(reused, expected);
         }
+        let encoded: Vec<Bytes> = row.chunks(1).map(encode_row).collect();
+        assert!(
+            fields(&bytes).map(Result::unwrap).eq(encoded.iter().map(|one| Field::Inline(one)))
+        );
+    }
+
+    #[test]
+    fn a_value_that_lies_apart_is_never_taken_for_null() {
+        let (bytes, mut row) = ([INT, 2, APART, 2, b'a', b'b', TRUE], Row::new());
+        assert_eq!(decode_columns(&bytes, None, &mut row).unwrap(), [(1, &b"ab"[..])]);
+        assert!(decode_columns(&bytes, Some(&[true, false, true]), &mut row).unwrap().is_empty());
+        assert_eq!(row, [Datum::Int(1), Datum::Null, Datum::Bool(true)]);
+        assert_eq!(fields(&bytes).nth(1).unwrap().unwrap(), Field::Apart(b"ab"));
+        assert!(decode_row(&bytes).is_err() && fields(&bytes[..5]).last().unwrap().is_err());
     }
 }

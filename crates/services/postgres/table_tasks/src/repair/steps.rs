@@ -27,7 +27,8 @@ struct Tally {
 impl Tally {
     fn add(&mut self, ChangeList { at, keys }: &ChangeList) {
         // A sequence advances in a commit of its own.
-        for storage in keys.iter().map(storage_of).filter(|one| *one != SEQUENCE_STORAGE) {
+        let rows = keys.iter().filter(|key| !sql_rows::is_piece(key));
+        for storage in rows.map(storage_of).filter(|one| *one != SEQUENCE_STORAGE) {
             *self.writes.entry(storage).or_default() += 1;
             if self.commits.len() < COUNTED_COMMITS_MAX {
                 self.commits.insert(*at);

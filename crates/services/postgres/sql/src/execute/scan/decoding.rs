@@ -1,11 +1,13 @@
 //! Decoding: stored rows become values. A scan decodes the columns of its condition first, and the
-//! others only for rows that pass (late materialization).
+//! others only for rows that pass (late materialization). A value that lies apart is fetched only
+//! if its column is wanted.
 
 use bytes::Bytes;
-use sql_transactions::Pieces;
+use sql_transactions::{LargeValue, Pieces, Transaction};
+use sql_types::error::{Error, state};
 use sql_types::value::composite::name_fields;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::row_encoding::{decode_columns, decode_row};
+use sql_types::value::row_encoding::{Field, decode_columns, decode_row, fields};
 
 use crate::catalog::Relation;
 use crate::context::Context;
@@ -118,7 +120,7 @@ pub(crate) fn stored_row(
 }
 
 /// As [`stored_row`], for some columns: see [`Scan::columns`].
-fn stored_columns(
+pub(crate) fn stored_columns(
     table: &Relation,
     key: &[u8],
     stored: &[u8],
@@ -130,15 +132,23 @@ fn stored_columns(
     row.clear();
     // The key may follow the columns.
     row.reserve_exact(table.columns.len() + 1);
-    match Pieces::of(key, stored) {
+    let whole;
+    let stored = match Pieces::of(key, stored) {
         Some(pieces) => {
             context.work.reserve(2 * pieces.bytes())?;
-            context.burn(1 + pieces.bytes() / 1024)?;
-            decode_columns(&context.transaction()?.whole(key, stored)?, columns, row)?;
+            whole = context.transaction()?.whole(key, stored)?;
+            &whole[..]
         }
-        None => {
-            context.burn(1 + stored.len() / 1024)?;
-            decode_columns(stored, columns, row)?;
+        None => stored,
+    };
+    context.burn(1 + stored.len() / 1024)?;
+    for (column, reference) in decode_columns(stored, columns, row)? {
+        if table.columns.get(column).is_some_and(|column| !column.dropped) {
+            let value = large_value(reference)?;
+            context.work.reserve(value.bytes().saturating_mul(2))?;
+            context.burn(1 + value.bytes() / 1024)?;
+            let encoded = context.transaction()?.value(key, value)?;
+            row[column] = decode_row(&encoded)?.pop().ok_or_else(damaged)?;
         }
     }
     for column in &table.columns[row.len().min(table.columns.len())..] {
@@ -154,4 +164,39 @@ fn stored_columns(
         }
     }
     Ok(())
+}
+
+/// What the reference of a [`Field::Apart`] names.
+pub(crate) fn large_value(reference: &[u8]) -> Result<LargeValue> {
+    Ok(LargeValue::decode(reference).ok_or_else(damaged)?)
+}
+
+fn damaged() -> Error {
+    Error::new(state::IO_ERROR, "the reference to a large value is damaged")
+}
+
+/// The size of a row with all that lies apart from it. None of that is read.
+pub(crate) fn whole_bytes(key: &[u8], stored: &[u8]) -> usize {
+    if let Some(pieces) = Pieces::of(key, stored) {
+        return pieces.bytes();
+    }
+    let bytes = |field| match field {
+        Field::Inline(value) => value.len(),
+        Field::Apart(reference) => LargeValue::decode(reference).map_or(0, |value| value.bytes()),
+    };
+    fields(stored).flatten().map(bytes).fold(0, usize::saturating_add)
+}
+
+/// That row, for a reader whose transaction is not its session's.
+pub(crate) fn whole_row(transaction: &Transaction, key: &[u8], stored: &[u8]) -> Result<Bytes> {
+    let mut whole = Vec::new();
+    for field in fields(&transaction.whole(key, stored)?) {
+        match field? {
+            Field::Inline(value) => whole.extend_from_slice(value),
+            Field::Apart(reference) => {
+                whole.extend_from_slice(&transaction.value(key, large_value(reference)?)?);
+            }
+        }
+    }
+    Ok(whole.into())
 }
