@@ -32,7 +32,7 @@ const PLANTERS: [&str; 9] = [
     "crates/services/postgres/rows/tests/",
     "crates/services/postgres/sql/tests/",
     "crates/services/postgres/sql_tasks/tests/",
-    "crates/services/postgres/sql_types/src/value/jsonb/tests.rs",
+    "crates/services/postgres/sql_types/tests/",
     "crates/services/postgres/table_tasks/tests/",
     "crates/lab/catalogue/",
 ];

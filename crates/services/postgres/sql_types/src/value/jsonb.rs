@@ -336,6 +336,3 @@ impl PartialEq for Jsonb {
 }
 
 impl Eq for Jsonb {}
-
-#[cfg(test)]
-mod tests;

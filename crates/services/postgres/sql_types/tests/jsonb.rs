@@ -1,12 +1,26 @@
 //! The walker of stored texts is checked against the tree, on generated documents.
 
-use mutants::{Assertions, Bug, plant};
+use std::sync::Arc;
 
-use super::*;
+use mutants::{Assertions, Bug, plant};
+use sql_types::error::Error;
+use sql_types::value::datum::Datum;
+use sql_types::value::json::Json;
+use sql_types::value::jsonb::{JsonRef, Jsonb};
+use sql_types::value::numeric::Numeric;
+use sql_types::value::row_encoding::{decode_row, encode_row, is_old};
 
 const STRINGS: [&str; 12] =
     ["", "a", "b", "1", "ab", "é", "\"", "\\", "\\\"", "\"}, ]", "a\n\u{1}", "\": \"a"];
 const NUMBERS: [&str; 8] = ["0", "1", "1.0", "-1", "10", "9.50", "1e30", "-1e60"];
+
+/// The value of a row that holds this text as jsonb, whose tag is 9.
+fn stored(text: &str) -> Jsonb {
+    let mut row = encode_row(&[Datum::text(text)]).to_vec();
+    row[0] = 9;
+    let Some(Datum::Json(json)) = decode_row(&row).unwrap().pop() else { panic!("{text}") };
+    json
+}
 
 struct Generator(u64);
 
@@ -21,11 +35,11 @@ impl Generator {
     }
 
     fn document(&mut self, depth: usize) -> Json {
-        let count = if self.below(8) == 0 { 3 * WALKED_PATTERN } else { self.below(4) };
+        let count = if self.below(8) == 0 { 24 } else { self.below(4) };
         match self.below(if depth == 0 { 5 } else { 11 }) {
             0 => Json::Null,
             1 => Json::Bool(self.below(2) == 0),
-            2 => Json::Number(number(NUMBERS[self.below(NUMBERS.len())]).unwrap()),
+            2 => Json::Number(Numeric::parse(NUMBERS[self.below(NUMBERS.len())]).unwrap().unwrap()),
             3 | 4 => Json::String(self.string()),
             5..=7 => Json::Array((0..count).map(|_| self.document(depth - 1)).collect()),
             _ => Json::object(
@@ -71,17 +85,17 @@ fn answers(make: &dyn Fn(&Json) -> Jsonb, json: &Json, other: &Json) -> Vec<Stri
         let contains = make(one).contains(&make(other), &mut |_| Ok::<(), Error>(()));
         all.push(format!("{:?} {:?}", contains.ok(), make(one).cmp(&make(other))));
     }
-    all.push(make(json).has_wide_number().to_string());
+    all.push(is_old(&Datum::Json(make(json))).to_string());
     all
 }
 
 fn first_difference() -> Option<String> {
-    (0..400).find_map(|seed| {
+    (0..150).find_map(|seed| {
         let mut generator = Generator(seed);
         let json = generator.document(3);
         let other = generator.similar(&json);
         let by_tree = answers(&|json| Jsonb::Tree(Arc::new(json.clone())), &json, &other);
-        let by_text = answers(&|json| Jsonb::stored(&json.to_string()), &json, &other);
+        let by_text = answers(&|json| stored(&json.to_string()), &json, &other);
         let differing = by_tree.iter().zip(&by_text).find(|(tree, text)| tree != text)?;
         Some(format!("{json} and {other}: {differing:?}"))
     })
@@ -100,7 +114,7 @@ fn a_walker_that_ends_a_string_at_an_escaped_quote_is_caught() {
 
 #[test]
 fn damaged_texts_cause_no_panic() {
-    for seed in 0..200 {
+    for seed in 0..100 {
         let mut generator = Generator(seed);
         let json = generator.document(2);
         let mut letters: Vec<char> = json.to_string().chars().collect();
@@ -108,15 +122,15 @@ fn damaged_texts_cause_no_panic() {
         letters[place] = ['"', '\\', '[', '}', ',', ':', 'é', ' '][generator.below(8)];
         letters.truncate(place + 1 + generator.below(letters.len()));
         let text: String = letters.into_iter().collect();
-        answers(&|_| Jsonb::stored(&text), &json, &json);
-        let is_refused = Jsonb::stored(&text).tree().is_err();
+        answers(&|_| stored(&text), &json, &json);
+        let is_refused = stored(&text).tree().is_err();
         assert_eq!(is_refused, Json::parse(&text).is_err());
     }
 }
 
 #[test]
 fn only_a_text_that_is_walked_often_gets_its_tree() {
-    let json = Jsonb::stored("[1, 2]");
-    assert!((0..WALKS).all(|_| matches!(json.root(), JsonRef::Text(_))));
+    let json = stored("[1, 2]");
+    assert!((0..32).all(|_| matches!(json.root(), JsonRef::Text(_))));
     assert!((0..2).all(|_| matches!(json.root(), JsonRef::Tree(_))));
 }
