@@ -69,6 +69,32 @@ fn a_table_in_two_groups_answers_as_one() {
 }
 
 #[test]
+#[ignore = "processes"]
+fn large_values_stay_with_their_rows() {
+    let server = Server::start();
+    let mut client = server.log_in();
+    let mut expect = |query: &str, answer: &str| assert_eq!(client.query(query)[0], answer);
+    let body = "repeat(md5(n || ':' || abs(a)), case abs(a) when 7 then 9000 else 1000 end)";
+    let check = format!("select count(*), sum(views) from t where body = {body}");
+    expect("create table t (a int primary key, views int, n int, body text)", "CREATE TABLE");
+    // These are staged.
+    let rows = "from generate_series(1, 20) a, (values (0)) v (n)";
+    expect(&format!("insert into t select a, 0, n, {body} {rows}"), "INSERT 0 20");
+    expect("alter table t split at values (11)", "ALTER TABLE");
+    expect("update t set views = 1", "UPDATE 20");
+    expect(&check, "20|20");
+    let sizes = "select count(*) from quorate_shard_sizes where tablename = 't' and bytes > 320000";
+    expect(sizes, "2");
+    expect("select reltuples from pg_class where relname = 't'", "20");
+    expect(&format!("update t set n = 1, body = {}", body.replace("n ||", "1 ||")), "UPDATE 20");
+    expect("update t set a = -a where a > 15", "UPDATE 5");
+    expect("alter table t move to group 17", "ALTER TABLE");
+    expect(&check, "20|20");
+    expect("delete from t", "DELETE 20");
+    expect("select pg_relation_size('t')", "0");
+}
+
+#[test]
 fn half_of_a_busy_table_moves_by_itself() {
     let limits = SpreadLimits { interval: Duration::from_millis(300), busy: 5, large: None };
     let server = Server::with(PostgresFace::new(Some(limits), Default::default()));
