@@ -115,6 +115,14 @@ pub enum Bug {
     ReadsRenewed,
     /// A prepared statement begins with a view from before its request arrived.
     ViewBeforeRequest,
+    /// The counter of a sequence gives a number before the mark that covers it is committed.
+    NumberBeforeMark,
+    /// The counter of a sequence goes on although another transaction has written its row.
+    CounterSurvivesSetval,
+    /// A deposed leader gives numbers of a sequence without a read barrier.
+    DeposedCounterCounts,
+    /// The counter of a sequence gives a number while its exact value is being written back.
+    NumberDuringWriteBack,
     /// A group that learns of a commit keeps its clock, and may commit before it.
     ResolvedWithoutClock,
     /// An abort that a member was told is not recorded, so that the transaction can still commit.

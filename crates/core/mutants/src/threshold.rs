@@ -156,6 +156,8 @@ thresholds! {
     IndexedRows,
     /// Existing rows that a statement changes before it reserves their spans.
     ReservedRows,
+    /// Numbers by which the logged mark of a sequence lies ahead.
+    SequenceLookahead,
 }
 
 /// A shrunk value for some thresholds.

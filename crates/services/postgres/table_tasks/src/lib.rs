@@ -11,6 +11,7 @@ mod changefeeds;
 mod commit;
 mod holds;
 mod idle;
+mod latch;
 pub mod limits;
 mod lock_leader;
 mod lock_recalls;
@@ -22,6 +23,8 @@ mod range_sizes;
 mod recovery;
 mod relay;
 mod repair;
+mod sequence_leader;
+mod sequences;
 mod settlement;
 mod shard_moves;
 mod silent_groups;
@@ -85,6 +88,9 @@ pub struct Tables {
     locks: locks::MemberLocks,
     /// The locks of all members, if this one leads.
     keeper: lock_leader::Keeper,
+    /// The sequences that count in this member's memory.
+    counters: Mutex<sequence_leader::Counters>,
+    sequence_calls: Mutex<sequences::Calls>,
     undelivered: Undelivered,
     holds: holds::Holds,
 }
@@ -175,6 +181,8 @@ impl Tables {
             folding: Mutex::default(),
             locks: locks::MemberLocks::default(),
             keeper: lock_leader::Keeper::default(),
+            counters: Mutex::default(),
+            sequence_calls: Mutex::default(),
             undelivered: Undelivered::default(),
             holds: holds::Holds::default(),
         }

@@ -105,6 +105,23 @@ pub(crate) const LOCK_BYTES_MAX: usize = 8 << 20;
 /// Keys of one call, in bytes. A session asks for the others later.
 pub(crate) const ASKED_BYTES_MAX: usize = 1 << 20;
 
+/// How long the leader lets a request wait for the mark of a sequence. The member then asks again.
+pub(crate) const COUNTER_WAIT: Duration = Duration::from_millis(500);
+/// How long the leader may take to answer a call about sequences.
+pub(crate) const COUNTER_CALL: Duration = Duration::from_secs(1);
+/// Pause before a request to a counter is sent again …
+pub(crate) const COUNTER_INTERVAL: Duration = Duration::from_millis(30);
+/// … and after how long the session uses the sequence's row instead.
+pub(crate) const COUNTER_PATIENCE: Duration = Duration::from_secs(8);
+/// A counter that has given no number for this long is written back within as long again.
+pub(crate) const COUNTER_IDLE: Duration = Duration::from_secs(1);
+/// Most counters of a member. Further sequences use their rows.
+pub const COUNTERS_MAX: usize = 1_024;
+/// Most requests in one call about sequences.
+pub(crate) const REQUESTS_PER_CALL: usize = 256;
+/// Counters that are written back at once.
+pub(crate) const WRITE_BACKS_UNDER_WAY: usize = 256;
+
 /// How long notifications stay for the nodes that have listeners …
 pub(crate) const NOTIFICATIONS_KEPT: Duration = Duration::from_secs(60);
 /// … and how often old ones are removed.
@@ -126,6 +143,7 @@ const _: () = assert!(
 );
 const _: () = assert!(RECALL_WAIT.as_millis() < LOCK_CALL.as_millis());
 const _: () = assert!(LOCK_SILENCE.as_secs() + LOCK_CALL.as_secs() < WRITER_PATIENCE.as_secs());
+const _: () = assert!(COUNTER_WAIT.as_millis() < COUNTER_CALL.as_millis());
 const _: () = assert!(2 * PART_BYTES < replica::COMMAND_BYTES);
 const _: () = assert!(RESERVED_MAX.as_secs() < CLUSTER_TIMEOUT.as_secs());
 const _: () = assert!(SIGN_PATIENCE.as_secs() < RESERVING_PATIENCE.as_secs());

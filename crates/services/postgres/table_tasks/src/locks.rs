@@ -368,21 +368,29 @@ impl Tables {
         first: GroupId,
         call: &LockCall,
     ) -> Option<LockAnswer> {
-        // A member without a copy of the group does not know its leader, but others do.
-        let leader = host.leader(first).or(*lock(&self.locks.leader));
-        let leader = leader.or_else(|| {
+        let leader = self.likely_leader(host, first)?;
+        let answer = call_member(host, leader, call).await;
+        self.note_leader(match answer {
+            Some(LockAnswer::Elsewhere(leader)) => leader,
+            Some(_) => Some(leader),
+            None => None,
+        });
+        answer
+    }
+
+    /// A member without a copy of the group does not know its leader, but others do.
+    pub(crate) fn likely_leader(&self, host: &dyn Host, first: GroupId) -> Option<NodeId> {
+        host.leader(first).or(*lock(&self.locks.leader)).or_else(|| {
             let members = host.cluster().and_then(|core| core.members()).unwrap_or_default();
             let others = members.len().max(1);
             let place = usize::try_from(host.random() % others as u128).unwrap_or(0);
             members.get(place).map(|member| member.id)
-        })?;
-        let answer = call_member(host, leader, call).await;
-        *lock(&self.locks.leader) = match answer {
-            Some(LockAnswer::Elsewhere(leader)) => leader,
-            Some(_) => Some(leader),
-            None => None,
-        };
-        answer
+        })
+    }
+
+    /// Notes what the last call has shown about the leader.
+    pub(crate) fn note_leader(&self, leader: Option<NodeId>) {
+        *lock(&self.locks.leader) = leader;
     }
 
     /// Frees those of these locks that the session has.
@@ -455,6 +463,9 @@ impl Tables {
 
     /// Begins to answer a call of another member's tasks. `None`: it is not known here.
     pub fn on_call(self: &Arc<Tables>, host: SharedHost, content: Bytes) -> Pending<Option<Bytes>> {
+        if content.first() == Some(&sql_transactions::SequenceCall::KIND) {
+            return self.on_sequence_call(host, content);
+        }
         let answer = match LockCall::decode(content) {
             Ok(LockCall::Ask(ask)) => return self.on_ask(host, ask),
             Ok(LockCall::Free(freed)) => self.on_free(&host, &freed),

@@ -20,6 +20,9 @@ mod reserved_rows;
 mod routes;
 mod row_set;
 mod row_view;
+mod sequence_call;
+mod sequence_counter;
+mod sequence_row;
 mod shard_mover;
 mod size_balance;
 pub mod spill;
@@ -45,6 +48,12 @@ pub use reserved_rows::{ReservationRequests, ReservedRows};
 pub use routes::{Route, Routes};
 pub use row_set::{ROW_SETS_LEVEL, RowParts, RowSet, locks_overlap, row_hash};
 pub use row_view::{Direction, Row, RowView, Unready};
+pub use sequence_call::{
+    SequenceAction, SequenceAnswer, SequenceCall, SequenceDefinition, SequenceReply,
+    SequenceRequest,
+};
+pub use sequence_counter::{COUNTERS_LEVEL, NextMark, SequenceCounter};
+pub use sequence_row::{NumberBlock, SequenceRow, SequenceState, SequenceSteps, UnusedNumbers};
 pub use shard_mover::{Errand, ShardMover};
 pub use size_balance::{
     GroupSize, KeyRange, SizeBalance, SizeStep, StepKind, detach, is_anchored, is_detached,

@@ -13,6 +13,7 @@ mod moves;
 mod reads;
 mod repairs;
 mod reservations;
+mod sequences;
 mod slot;
 mod stages;
 mod table_reservations;
