@@ -43,9 +43,9 @@ pub(crate) use partition::{
 };
 pub(crate) use routine::{Language, Parameter, Routine, Trigger, TriggerEvent, Volatility};
 pub(crate) use storage::{
-    ABANDONED_STORAGE, FIRST_STORAGE, KnownRoot, Root, SEQUENCE_STORAGE, changed_descriptors,
-    clear, create, damaged, descriptor_key, differing_descriptors, encode, load, load_sequence,
-    next_temporary_root, reload, root_key, save, storage_prefix,
+    ABANDONED_STORAGE, FIRST_STORAGE, KnownRoot, Root, changed_descriptors, clear, create, damaged,
+    descriptor_key, differing_descriptors, encode, load, load_sequence, next_temporary_root,
+    reload, root_key, save, storage_prefix,
 };
 
 use crate::access::DefaultPrivileges;

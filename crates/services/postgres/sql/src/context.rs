@@ -225,6 +225,7 @@ impl Context {
             rows.map(|rows| (rows.savepoint(), rows.read_mark())).unwrap_or_default();
         self.shared_locks.begin_statement();
         self.session_locks.begin_statement();
+        self.sequences.begin_statement();
         self.transaction.table_locks.begin_statement();
         self.begin_row_sets();
         // A transaction that begins with locks takes its view afterwards.

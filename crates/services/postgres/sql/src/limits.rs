@@ -42,10 +42,13 @@ pub const CONNECTED_CONDITIONS: usize = 20_000;
 pub const COMBINED_QUERIES: usize = 100;
 
 /// Numbers that a COPY takes from a sequence at once, at most.
-pub const SEQUENCE_BLOCK: i64 = 10_000;
+pub const SEQUENCE_BLOCK: u32 = 10_000;
 
 /// The same for other statements, which begin anew after each block.
-pub const RESTARTED_SEQUENCE_BLOCK: i64 = 4_000_000;
+pub const RESTARTED_SEQUENCE_BLOCK: u32 = 4_000_000;
+
+/// Sequences whose values a statement asks for one by one. Then it asks for all of its database.
+pub const SINGLE_SEQUENCE_READS: usize = 3;
 
 /// How often a statement is repeated by itself because other transactions came first.
 pub const STATEMENT_ATTEMPTS: u32 = 100;

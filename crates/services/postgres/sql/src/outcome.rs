@@ -29,7 +29,7 @@ pub(crate) enum Pause {
     /// A schema change needs so many numbers, none of them below `least`.
     Numbers { least: u32, count: u32 },
     /// A sequence's numbers are used up. How many more are wanted.
-    Sequence { oid: u32, count: i64 },
+    Sequence { oid: u32, count: u32 },
     /// `setval`, which no rollback takes back.
     SetSequence { oid: u32, last: i64, called: bool },
     /// What a sequence has reached, which belongs to no snapshot.

@@ -1,7 +1,8 @@
 //! Sequences: the numbers that a session has taken, and has not used yet.
 //!
-//! A sequence is a row that transactions of its own change, so that a rollback takes no number
-//! back and no one waits for another's commit.
+//! Numbers come from a counter at the leader, or from a transaction of their own on the sequence's
+//! row (`session::errand`). So a rollback takes no number back, and no session waits for another's
+//! commit.
 //!
 //! A transaction that is repeated gets the same numbers again, unless the sequence was set back
 //! meanwhile and will give them to others. So the row has an *epoch*, which changes then.
@@ -11,24 +12,20 @@
 //! are dropped if another session has taken greater ones.
 
 mod number_list;
+mod stored_row;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use sql_transactions::Transaction;
-use sql_types::error::{Error, state};
-use sql_types::value::datum::Datum;
-use sql_types::value::row_encoding::{decode_row, encode_row};
+use sql_transactions::{NumberBlock, SequenceState, UnusedNumbers};
 
 use self::number_list::NumberList;
-use crate::catalog::{SEQUENCE_STORAGE, Sequence, storage_prefix};
+pub(crate) use self::stored_row::{
+    new_epoch, next_block, put_own, read_row, sequence_key, void_counter,
+};
 use crate::context::{LazyMap, LazySet};
 use crate::limits::{RESTARTED_SEQUENCE_BLOCK, SEQUENCE_BLOCK};
 use crate::temporary;
-
-/// The feature level from which the row of a sequence has an epoch.
-const EPOCH_LEVEL: u32 = 5;
 
 #[derive(Debug, Default)]
 pub(crate) struct Sequences {
@@ -40,6 +37,8 @@ pub(crate) struct Sequences {
     repeated: BTreeMap<u32, NumberList>,
     /// In which epoch of each sequence the session took its last numbers.
     epochs: BTreeMap<u32, i64>,
+    /// The last numbers that it took, as far as they follow each other.
+    blocks: BTreeMap<u32, (NumberBlock, Source)>,
     /// How many rows the running statement inserts, if it is known.
     rows: usize,
     /// Numbers that the running statement has used, and that are free again if it has to wait.
@@ -73,98 +72,18 @@ struct Current {
     last: Option<u32>,
 }
 
-/// What the row of a sequence says.
+/// What has given a block of numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SequenceState {
-    pub(crate) last: i64,
-    /// Whether `last` was given out.
-    pub(crate) called: bool,
+pub(crate) enum Source {
+    Counter,
+    Row,
 }
 
-pub(crate) fn sequence_key(oid: u32) -> Bytes {
-    if temporary::is_number(oid) {
-        return temporary::sequence_key(oid);
-    }
-    let mut key = storage_prefix(SEQUENCE_STORAGE);
-    key.extend_from_slice(&oid.to_be_bytes());
-    key.into()
-}
-
-/// The epoch in the row of a sequence; 0 if it was never set back.
-pub(crate) fn epoch_of(stored: Option<&[u8]>) -> i64 {
-    let row = stored.and_then(|stored| decode_row(stored).ok()).unwrap_or_default();
-    row.get(2).and_then(Datum::as_int).unwrap_or(0)
-}
-
-/// An epoch that no row in the transaction's view has.
-pub(crate) fn new_epoch(transaction: &Transaction) -> i64 {
-    match transaction.feature_level() >= EPOCH_LEVEL {
-        true => transaction.timestamp().0.cast_signed(),
-        false => 0,
-    }
-}
-
-impl SequenceState {
-    pub(crate) fn initial(sequence: &Sequence) -> Self {
-        Self { last: sequence.start, called: false }
-    }
-
-    pub(crate) fn encode(self, epoch: i64) -> Bytes {
-        let row = [Datum::Int(self.last), Datum::Bool(self.called), Datum::Int(epoch)];
-        encode_row(&row[..if epoch == 0 { 2 } else { 3 }])
-    }
-
-    /// Writes it for a transaction that has created or restarted the sequence.
-    pub(crate) fn put_own(self, transaction: &mut Transaction, oid: u32) {
-        transaction.put(sequence_key(oid), self.encode(new_epoch(transaction)));
-    }
-
-    /// Whether numbers come again that were given out before `other`.
-    pub(crate) fn is_before(self, other: Self, increment: i64) -> bool {
-        let place = |state: Self| (i128::from(state.last) * i128::from(increment), state.called);
-        place(self) < place(other)
-    }
-
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Error> {
-        let row = decode_row(bytes)?;
-        let last = row.first().and_then(Datum::as_int).unwrap_or(0);
-        Ok(Self { last, called: row.get(1).is_some_and(Datum::is_true) })
-    }
-
-    /// Takes up to `count` numbers; one at least, or the sequence has reached its limit.
-    pub(crate) fn advance(
-        &mut self,
-        sequence: &Sequence,
-        name: &str,
-        count: i64,
-    ) -> Result<Vec<i64>, Error> {
-        let mut numbers = Vec::new();
-        for _ in 0..count.max(1) {
-            let next = match self.called {
-                false => Some(self.last),
-                true => self.last.checked_add(sequence.increment),
-            };
-            let inside = next.filter(|next| (sequence.least..=sequence.greatest).contains(next));
-            let next = match inside {
-                Some(next) => next,
-                None if sequence.cycle && sequence.increment > 0 => sequence.least,
-                None if sequence.cycle => sequence.greatest,
-                None if numbers.is_empty() => {
-                    let (end, limit) = match sequence.increment > 0 {
-                        true => ("maximum", sequence.greatest),
-                        false => ("minimum", sequence.least),
-                    };
-                    let message =
-                        format!("nextval: reached {end} value of sequence \"{name}\" ({limit})");
-                    return Err(Error::new(state::SEQUENCE_LIMIT, message));
-                }
-                None => break,
-            };
-            numbers.push(next);
-            *self = Self { last: next, called: true };
-        }
-        Ok(numbers)
-    }
+/// Numbers that a statement has taken and not used.
+pub(crate) struct LeftOver {
+    pub(crate) oid: u32,
+    pub(crate) numbers: UnusedNumbers,
+    pub(crate) source: Source,
 }
 
 impl Sequences {
@@ -246,8 +165,11 @@ impl Sequences {
         Arc::make_mut(&mut self.current).numbers.insert(oid, number);
     }
 
-    pub(crate) fn provide(&mut self, oid: u32, numbers: Vec<i64>) {
-        self.taken.entry(oid).or_default().extend(numbers);
+    pub(crate) fn provide(&mut self, oid: u32, block: NumberBlock, source: Source) {
+        self.note_epoch(oid, block.before.epoch);
+        self.taken.entry(oid).or_default().extend(block.numbers());
+        let joined = self.blocks.get(&oid).and_then(|(earlier, _)| earlier.joined(block));
+        self.blocks.insert(oid, (joined.unwrap_or(block), source));
     }
 
     /// The sequence is in this epoch. Numbers of another one are not used again.
@@ -269,21 +191,25 @@ impl Sequences {
     }
 
     /// How many numbers to take: one for each row to come, or as many as the statement has used.
-    pub(crate) fn wanted(&self, oid: u32) -> i64 {
+    pub(crate) fn wanted(&self, oid: u32) -> u32 {
         let kept = self.kept.get(&oid).copied().unwrap_or(0);
         let used = kept + self.used.get(&oid).map_or(0, NumberList::len);
         let wanted = self.rows.saturating_sub(used).max(used);
         let most = if kept > 0 { SEQUENCE_BLOCK } else { RESTARTED_SEQUENCE_BLOCK };
-        i64::try_from(wanted).unwrap_or(i64::MAX).clamp(1, most)
+        u32::try_from(wanted).unwrap_or(u32::MAX).clamp(1, most)
     }
 
     /// Numbers of a sequence that were taken for a statement which has ended without them. Later
     /// ones cannot have them: others may have greater numbers by then.
-    pub(crate) fn left_over(&mut self) -> Option<(u32, VecDeque<i64>)> {
+    pub(crate) fn left_over(&mut self) -> Option<LeftOver> {
         let mut left = std::iter::from_fn(|| self.taken.pop_first());
         // Giving back to an own one would wait for the transaction's own lock.
         let is_shared = |oid: &u32| !temporary::is_number(*oid) && !self.own.contains(oid);
-        left.find(|(oid, numbers)| !numbers.is_empty() && is_shared(oid))
+        left.find_map(|(oid, numbers)| {
+            let (block, source) = *self.blocks.get(&oid).filter(|_| is_shared(&oid))?;
+            // Other sessions have the numbers between its blocks.
+            Some(LeftOver { oid, numbers: block.unused_end(numbers.into_iter().rev())?, source })
+        })
     }
 
     /// The statement runs again: its numbers are free again, in the same order.
@@ -342,6 +268,23 @@ impl Sequences {
 
     pub(crate) fn seen(&self, oid: u32) -> Option<SequenceState> {
         self.seen.get(&oid).copied()
+    }
+
+    pub(crate) fn seen_count(&self) -> usize {
+        self.seen.len()
+    }
+
+    /// A query that sends its rows as it goes may have looked after its [end](Self::end_statement).
+    pub(crate) fn begin_statement(&mut self) {
+        self.seen.clear();
+    }
+
+    /// The last number that the run has drawn, unless it has also set the sequence. The sequence
+    /// itself is beyond that by the numbers that were taken ahead.
+    pub(crate) fn drawn_last(&self, oid: u32) -> Option<i64> {
+        let is_set = self.set.iter().take(self.set_again).any(|(set, _)| *set == oid);
+        let has_drawn = self.used.get(&oid).is_some_and(|used| used.len() > 0);
+        self.current(oid).filter(|_| has_drawn && !is_set)
     }
 
     /// Whether the call of `setval` at hand has had its effect before the statement had to wait.

@@ -28,7 +28,7 @@ use bytes::Bytes;
 use memory::{Account, Share};
 use sql_rows::Timestamp;
 use sql_transactions::spill::Scratch;
-use sql_transactions::{Progress, RowView};
+use sql_transactions::{Progress, RowView, SequenceState};
 use sql_types::error::{Error, state};
 use sql_types::work::Interrupter;
 
@@ -44,7 +44,6 @@ use crate::locks::{LockAnswer, Locks};
 use crate::outcome::{Fail, Pause, Result};
 use crate::parser;
 use crate::prepared::{PlanCache, Prepared};
-use crate::sequences::SequenceState;
 use crate::settings::{Settings, Timeout};
 use crate::step::{CommitKind, Need, Outcome, Request, Step, TransactionStatus};
 
@@ -500,8 +499,7 @@ impl Session {
                 return step;
             }
             let Some(mut task) = self.task.take() else {
-                let left = self.context.sequences.left_over();
-                self.errand = left.and_then(|(oid, left)| Errand::give_back(oid, &left));
+                self.errand = self.context.sequences.left_over().map(Errand::give_back);
                 match self.errand {
                     Some(_) => continue,
                     None => return self.failure.take().map_or(Step::Done, Step::Failed),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use sql_rows::{Commit, Span, Timestamp};
-use sql_transactions::Bulk;
+use sql_transactions::{Bulk, SequenceRequest};
 
 use crate::Error;
 use crate::locks::LockRequest;
@@ -179,6 +179,10 @@ pub enum Need {
     /// [`provide_staged`](crate::Session::provide_staged). The next [`Need::Commit`] that is no
     /// errand's commits it too. If the request ends before, it is discarded.
     Stage(Box<Bulk>),
+    /// Ask the counters of sequences, and call
+    /// [`provide_sequences`](crate::Session::provide_sequences). If the host sends none of the
+    /// requests, the session uses the sequences' rows.
+    Sequences(Vec<SequenceRequest>),
     /// End what the last view's rows depend on: the view knows what that is.
     Settle,
     /// Move rows, and call [`provide_moved`](crate::Session::provide_moved).
@@ -204,7 +208,8 @@ pub enum Need {
     ClusterLocks(Box<LockRequest>),
     /// Keep the commits of others away from these rows, as long as the session
     /// [`holds_tables`](crate::Session::holds_tables). They replace those of the need before. If
-    /// the host fails to, the transaction may be refused.
+    /// the host fails to, the transaction may be refused. Counters of sequences are written back
+    /// to their rows first.
     Reserve(Vec<Span>),
     /// A procedure has ended a transaction, and goes on in another one. The request must not be
     /// repeated any more. Send the answer so far, and tell a later time from now on.

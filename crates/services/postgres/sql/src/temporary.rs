@@ -9,10 +9,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::{Commit, PackedRows, RowCount, Span, Timestamp, Write};
-use sql_transactions::{Direction, Row, RowView, Unready};
+use sql_transactions::{Direction, Row, RowView, SequenceRow, SequenceState, Unready};
 
 use crate::catalog::{Catalog, OnCommit, Relation, Sequence, next_temporary_root, storage_prefix};
-use crate::sequences::SequenceState;
 
 /// Numbers of temporary relations, and so of the storages of their rows. No other relation may
 /// have one.
@@ -110,7 +109,7 @@ impl TemporaryRows {
 
     pub(crate) fn sequence(&self, oid: u32, sequence: &Sequence) -> SequenceState {
         let reached = self.sequences.get(&oid).copied();
-        reached.unwrap_or_else(|| SequenceState::initial(sequence))
+        reached.unwrap_or_else(|| SequenceRow::initial(sequence.start).state)
     }
 
     pub(crate) fn set_sequence(&mut self, oid: u32, state: SequenceState) {
@@ -131,7 +130,7 @@ impl TemporaryRows {
             match (storage_of(&key), value) {
                 (Some(ABANDONED), _) => self.clear(number),
                 (Some(SEQUENCES), Some(value)) => {
-                    let state = SequenceState::decode(&value).ok();
+                    let state = SequenceRow::decode(value).ok().map(|row| row.state);
                     self.sequences.extend(state.map(|state| (number, state)));
                 }
                 (Some(SEQUENCES), None) => {}

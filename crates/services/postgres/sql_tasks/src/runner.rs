@@ -8,6 +8,7 @@
 mod commits;
 mod growth;
 mod large_commits;
+mod sequences;
 mod waits;
 
 use crate::client::{Client, Right, Turn};
@@ -370,7 +371,11 @@ impl SessionRunner {
             Need::Snapshot(at) => Box::pin(self.import_snapshot(client, session, at)).await,
             Need::Commit(commit) => Box::pin(self.commit(client, session, *commit)).await,
             Need::Stage(bulk) => Box::pin(self.stage(client, session, *bulk)).await,
-            Need::Reserve(rows) => Box::pin(self.reserve_tables(client, session, rows)).await,
+            Need::Sequences(asked) => Box::pin(self.count(client, session, &asked)).await,
+            Need::Reserve(rows) => {
+                Box::pin(self.write_back_sequences(&rows)).await;
+                Box::pin(self.reserve_tables(client, session, rows)).await;
+            }
             Need::Statistics(request) => {
                 let others = Box::pin(client.ask_other_nodes(&request)).await;
                 session.provide_statistics(*request, others);

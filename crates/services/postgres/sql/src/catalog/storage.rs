@@ -26,7 +26,6 @@ use crate::temporary;
 
 /// The first four bytes of a key name the storage that the row lies in.
 const DESCRIPTOR_STORAGE: u32 = 1;
-pub(crate) const SEQUENCE_STORAGE: u32 = sql_rows::limits::SEQUENCE_STORAGE;
 /// Holds the numbers of storages that nothing uses any more.
 pub(crate) const ABANDONED_STORAGE: u32 = 5;
 /// Storages of tables and indexes begin here.

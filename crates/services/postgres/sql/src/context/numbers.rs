@@ -5,6 +5,9 @@
 
 use std::ops::Range;
 
+use sql_rows::Timestamp;
+use sql_transactions::COUNTERS_LEVEL;
+
 use super::Context;
 use crate::catalog::Catalog;
 use crate::outcome::{Fail, Pause, Result};
@@ -40,6 +43,12 @@ impl Context {
             return Err(Fail::Pause(Pause::Numbers { least, count }));
         }
         Ok(result)
+    }
+
+    /// The timestamp of the transaction's view, if sequences count in memory by then.
+    pub(crate) fn view_for_counters(&self) -> Option<Timestamp> {
+        let rows = self.transaction.rows.as_ref()?;
+        (rows.feature_level() >= COUNTERS_LEVEL).then(|| rows.timestamp())
     }
 
     pub(crate) fn provide_numbers(&mut self, new: Range<u32>) {

@@ -31,7 +31,7 @@ use crate::catalog::{Relation, RelationKind, descriptor_key, storage_prefix};
 use crate::limits::{TABLE_LOCK_RESTARTS, TABLE_LOCK_YIELDS};
 use crate::locks::Strength;
 use crate::outcome::{Fail, Result};
-use crate::sequences::sequence_key;
+use crate::sequences::{sequence_key, void_counter};
 use crate::step::Need;
 use crate::temporary;
 
@@ -293,6 +293,9 @@ impl Context {
                 && let Some(descriptor) = transaction.get(&key, Check::Never)?
             {
                 transaction.put(key.clone(), descriptor);
+            }
+            if rows.as_ref().is_some_and(|rows| rows.start == sequence_key(oid)) {
+                void_counter(transaction, oid)?;
             }
             transaction.rely_on(Span::key(&key), since);
             if let Some(rows) = rows.filter(|_| !planted(Bug::MigrationUnchecked)) {

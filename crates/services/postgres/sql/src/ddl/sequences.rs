@@ -1,5 +1,6 @@
 //! Sequences, those of serial and identity columns included.
 
+use sql_transactions::SequenceState;
 use sql_types::error::state;
 use sql_types::value::data_type::{DataType, oid};
 use sqlparser::ast::{ObjectName, SequenceOptions};
@@ -11,6 +12,7 @@ use crate::context::Context;
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser::{SequenceChange, sequence_name};
+use crate::sequences::put_own;
 
 fn limits(kind: u32) -> (i64, i64) {
     match kind {
@@ -255,8 +257,7 @@ pub(super) fn change_sequence(
 pub(super) fn restart_at(context: &mut Context, oid: u32, last: i64) -> Result<()> {
     context.refuse_if_read_only("DDL")?;
     super::locked_tables::lock_rows(context, oid)?;
-    let state = crate::sequences::SequenceState { last, called: false };
-    state.put_own(context.transaction()?, oid);
+    put_own(context.transaction()?, oid, SequenceState { last, called: false });
     context.sequences.restarted(oid);
     Ok(())
 }

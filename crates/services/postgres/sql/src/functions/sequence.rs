@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_transactions::Check;
+use sql_transactions::{Check, SequenceRow, SequenceState};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::oid::*;
 use sql_types::value::datum::{Datum, Record};
@@ -13,7 +13,7 @@ use crate::catalog::{Relation, Sequence};
 use crate::context::{Context, Isolation, TableMode, TableUse};
 use crate::outcome::{Fail, Pause, Result, refuse};
 use crate::plan::Signature;
-use crate::sequences::{SequenceState, epoch_of, sequence_key};
+use crate::sequences::{Source, next_block, put_own, read_row};
 
 /// An identity column needs no privilege on its sequence.
 pub(crate) static NEXT_IDENTITY: Function =
@@ -90,16 +90,15 @@ pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
     if context.sequences.is_own(oid) {
         // The transaction itself counts. ROLLBACK TO may have undone its restart: then others count
         // too, and the commit is refused if they did.
-        context.get(&sequence_key(oid), Check::AtCommit)?;
-        let mut state = own_state(context, &relation, &sequence)?;
-        let numbers = state.advance(&sequence, &relation.name, 1)?;
-        state.put_own(context.transaction()?, oid);
+        let row = row_in_view(context, oid, &sequence, Check::AtCommit)?;
+        let state = next_block(row, &sequence, &relation.name, 1)?.end().state;
+        put_own(context.transaction()?, oid, state);
         context.sequences.note(oid, state.last);
-        return Ok(numbers.first().copied().unwrap_or(state.last));
+        return Ok(state.last);
     }
     if context.sequences.repeats(oid) {
-        let stored = context.get(&sequence_key(oid), Check::Never)?;
-        context.sequences.note_epoch(oid, epoch_of(stored.as_deref()));
+        let row = row_in_view(context, oid, &sequence, Check::Never)?;
+        context.sequences.note_epoch(oid, row.epoch);
     }
     // The client of a repeated transaction may know its numbers.
     if !context.is_repeating() && context.sequences.is_next_doubtful(oid) {
@@ -114,10 +113,10 @@ pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
             Ok(number)
         }
         None if relation.is_temporary() => {
-            let mut state = context.temporary_rows.sequence(oid, &sequence);
-            let numbers = state.advance(&sequence, &relation.name, 1)?;
-            context.temporary_rows.set_sequence(oid, state);
-            context.sequences.provide(oid, numbers);
+            let state = context.temporary_rows.sequence(oid, &sequence);
+            let block = next_block(SequenceRow { state, epoch: 0 }, &sequence, &relation.name, 1)?;
+            context.temporary_rows.set_sequence(oid, block.end().state);
+            context.sequences.provide(oid, block, Source::Row);
             next_value(context, value)
         }
         None => {
@@ -135,21 +134,26 @@ fn share(context: &mut Context, oid: u32) -> Result<()> {
     context.share_table(oid, TableUse::Write, true).map(drop)
 }
 
-fn own_state(
+fn row_in_view(
     context: &mut Context,
-    relation: &Relation,
+    oid: u32,
     sequence: &Sequence,
-) -> Result<SequenceState> {
-    Ok(match context.get(&sequence_key(relation.oid), Check::Never)? {
-        Some(value) => SequenceState::decode(&value)?,
-        None => SequenceState::initial(sequence),
-    })
+    check: Check,
+) -> Result<SequenceRow> {
+    context.burn(1)?;
+    let row = read_row(context.transaction()?, oid, check)?;
+    Ok(row.unwrap_or(SequenceRow::initial(sequence.start)))
 }
 
 fn state_of(context: &mut Context, value: &Datum) -> Result<SequenceState> {
     require(context, value, Privileges::USAGE | Privileges::SELECT)?;
     let (relation, sequence) = sequence(context, value)?;
-    newest_state(context, &relation, &sequence)
+    match context.sequences.drawn_last(relation.oid) {
+        Some(last) if !context.sequences.is_own(relation.oid) => {
+            Ok(SequenceState { last, called: true })
+        }
+        _ => newest_state(context, &relation, &sequence),
+    }
 }
 
 fn newest_state(
@@ -161,11 +165,13 @@ fn newest_state(
     if relation.is_temporary() && !context.sequences.is_own(oid) {
         return Ok(context.temporary_rows.sequence(oid, sequence));
     }
-    // The snapshot of a long transaction may be old.
-    if context.transaction.isolation != Isolation::ReadCommitted && !context.sequences.is_own(oid) {
+    // The snapshot of a long transaction may be old, and the row of a counter has only its mark.
+    let is_exact = context.transaction.isolation == Isolation::ReadCommitted
+        && context.view_for_counters().is_none();
+    if !is_exact && !context.sequences.is_own(oid) {
         return context.sequences.seen(oid).ok_or(Fail::Pause(Pause::ReadSequence(oid)));
     }
-    own_state(context, relation, sequence)
+    Ok(row_in_view(context, oid, sequence, Check::Never)?.state)
 }
 
 fn set_value(context: &mut Context, name: &Datum, value: &Datum, called: bool) -> Result<Datum> {
@@ -181,8 +187,7 @@ fn set_value(context: &mut Context, name: &Datum, value: &Datum, called: bool) -
     }
     share(context, oid)?;
     if context.sequences.is_own(oid) {
-        let state = SequenceState { last, called };
-        state.put_own(context.transaction()?, oid);
+        put_own(context.transaction()?, oid, SequenceState { last, called });
     } else if !context.sequences.is_set(oid, last) {
         if relation.is_temporary() {
             context.temporary_rows.set_sequence(oid, SequenceState { last, called });

@@ -1,51 +1,50 @@
-//! Errand: a small transaction that a session makes on its own, beside the client's.
+//! Errand: what a session does on its own, beside the client's transaction.
 //!
 //! Sequences and schema changes need it: their numbers are taken for good, whatever becomes of the
-//! statement.
+//! statement. From feature level 7 an errand first asks the sequence's counter. Without one, it is
+//! a small transaction on the sequence's row, which voids any counter that it does not know of.
 
-use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use sql_transactions::{Check, RowView, Transaction};
+use sql_transactions::{
+    Check, NumberBlock, RowView, SequenceAction, SequenceAnswer, SequenceDefinition,
+    SequenceRequest, SequenceRow, SequenceState, Transaction, UnusedNumbers,
+};
 use sql_types::error::{Error, state};
 
 use super::Session;
-use crate::catalog::{Sequence, databases, load_sequence};
+use crate::catalog::{Relation, databases, descriptor_key, load_sequence};
 use crate::context::Context;
+use crate::limits::SINGLE_SEQUENCE_READS;
 use crate::outcome::{Fail, Result};
-use crate::sequences::{SequenceState, epoch_of, new_epoch, sequence_key};
+use crate::sequences::{LeftOver, Source, new_epoch, next_block, read_row, sequence_key};
 use crate::step::{Need, Outcome, Step};
 
 pub(super) struct Errand {
     oid: u32,
     change: Change,
+    /// What counters are asked first.
+    requests: Vec<SequenceRequest>,
     view: Option<Arc<dyn RowView>>,
     outcome: Option<Outcome>,
     /// What the session gets once the change is committed.
-    numbers: Vec<i64>,
-    /// The epoch of the sequence that they are from.
-    epoch: i64,
+    block: Option<NumberBlock>,
 }
 
 enum Change {
     Take {
         database: u32,
-        sequence: Sequence,
-        name: String,
-        count: i64,
+        relation: Arc<Relation>,
+        count: u32,
     },
     Set {
         next: SequenceState,
         increment: i64,
     },
-    /// Gives back numbers that no statement uses: from the first to the last.
-    GiveBack {
-        first: i64,
-        last: i64,
-    },
-    /// Changes nothing.
-    Read(Sequence),
+    GiveBack(UnusedNumbers),
+    /// Changes nothing. Has the sequences, each with its start.
+    Read(Vec<(u32, i64)>),
     /// Takes numbers for relations: these, or as many greater ones.
     Catalog(Range<u32>),
 }
@@ -53,21 +52,32 @@ enum Change {
 /// What an errand has come to.
 enum Work {
     Commit(sql_rows::Commit),
-    Seen(SequenceState),
+    Seen(Vec<(u32, SequenceState)>),
     Nothing,
 }
 
 impl Errand {
     fn new(oid: u32, change: Change) -> Self {
-        Self { oid, change, view: None, outcome: None, numbers: Vec::new(), epoch: 0 }
+        Self { oid, change, requests: Vec::new(), view: None, outcome: None, block: None }
     }
 
-    pub(super) fn take_numbers(context: &Context, oid: u32, count: i64) -> Option<Self> {
-        let relation = context.known_catalog.relation(oid)?;
-        let sequence = relation.sequence.clone()?;
-        let (database, name) = (context.known_catalog.database, relation.name.clone());
-        let change = Change::Take { database, sequence, name, count };
-        Some(Self::new(oid, change))
+    /// Has the sequence's counter asked first, if there is something to ask.
+    fn asking(self, action: Option<SequenceAction>) -> Self {
+        let request = action.map(|action| SequenceRequest { sequence: self.oid, action });
+        Self { requests: Vec::from_iter(request), ..self }
+    }
+
+    pub(super) fn take_numbers(context: &Context, oid: u32, count: u32) -> Option<Self> {
+        let (relation, database) =
+            (context.known_catalog.relation(oid)?.clone(), context.known_catalog.database);
+        let sequence = relation.sequence.as_ref()?;
+        let action = context.view_for_counters().map(|seen| {
+            let (start, steps) = (sequence.start, sequence.steps());
+            let definition =
+                SequenceDefinition { start, steps, key: descriptor_key(database, oid), seen };
+            SequenceAction::Take { count, definition }
+        });
+        Some(Self::new(oid, Change::Take { database, relation, count }).asking(action))
     }
 
     pub(super) fn take_catalog_numbers(least: u32, count: u32) -> Self {
@@ -75,9 +85,20 @@ impl Errand {
         Self::new(0, change)
     }
 
+    /// Each read begins the statement anew. So one that reads several sequences gets all others.
     pub(super) fn read_sequence(context: &Context, oid: u32) -> Option<Self> {
-        let change = Change::Read(context.known_catalog.relation(oid)?.sequence.clone()?);
-        Some(Self::new(oid, change))
+        let (catalog, known) = (&context.known_catalog, &context.sequences);
+        let start = |one: &Arc<Relation>| Some((one.oid, one.sequence.as_ref()?.start));
+        let mut wanted = vec![start(catalog.relation(oid)?)?];
+        if known.seen_count() >= SINGLE_SEQUENCE_READS {
+            let others = catalog.relations.values().filter(|one| !one.is_temporary());
+            let others = others.filter_map(start).filter(|(other, _)| *other != oid);
+            wanted.extend(others.filter(|(other, _)| known.seen(*other).is_none()));
+        }
+        let asked = if context.view_for_counters().is_some() { &wanted[..] } else { &[] };
+        let request = |&(sequence, _)| SequenceRequest { sequence, action: SequenceAction::Read };
+        let requests = asked.iter().map(request).collect();
+        Some(Self { requests, ..Self::new(oid, Change::Read(wanted)) })
     }
 
     pub(super) fn set_sequence(context: &Context, oid: u32, next: SequenceState) -> Self {
@@ -86,9 +107,9 @@ impl Errand {
         Self::new(oid, change)
     }
 
-    pub(super) fn give_back(oid: u32, numbers: &VecDeque<i64>) -> Option<Self> {
-        let change = Change::GiveBack { first: *numbers.front()?, last: *numbers.back()? };
-        Some(Self::new(oid, change))
+    pub(super) fn give_back(LeftOver { oid, numbers, source }: LeftOver) -> Self {
+        let action = (source == Source::Counter).then_some(SequenceAction::GiveBack(numbers));
+        Self::new(oid, Change::GiveBack(numbers)).asking(action)
     }
 
     pub(super) fn provide_view(&mut self, view: Arc<dyn RowView>) {
@@ -101,75 +122,98 @@ impl Errand {
 
     /// Whether it only counts on or back, which a transaction that runs again does not undo.
     pub(super) fn takes_numbers(&self) -> bool {
-        matches!(self.change, Change::Take { .. } | Change::GiveBack { .. } | Change::Catalog(_))
+        matches!(self.change, Change::Take { .. } | Change::GiveBack(_) | Change::Catalog(_))
     }
 
     fn work(&mut self, view: Arc<dyn RowView>) -> Result<Work> {
         let mut transaction = Transaction::new(view);
-        if let Change::Catalog(numbers) = &mut self.change {
-            *numbers = databases::take_numbers(&mut transaction, numbers)?;
-            return Ok(Work::Commit(transaction.commit()));
-        }
-        let key = sequence_key(self.oid);
-        let stored = transaction.get(&key, Check::AtCommit)?;
-        let state = |sequence: &Sequence| match &stored {
-            Some(value) => SequenceState::decode(value),
-            None => Ok(SequenceState::initial(sequence)),
-        };
-        self.epoch = epoch_of(stored.as_deref());
-        let next = match &self.change {
+        let stored =
+            |transaction: &mut Transaction| read_row(transaction, self.oid, Check::AtCommit);
+        let next = match &mut self.change {
+            Change::Catalog(numbers) => {
+                *numbers = databases::take_numbers(&mut transaction, numbers)?;
+                return Ok(Work::Commit(transaction.commit()));
+            }
+            Change::Read(wanted) => {
+                let read = |&(oid, start): &(u32, i64)| {
+                    let row = read_row(&mut transaction, oid, Check::Never)?;
+                    Ok((oid, row.unwrap_or(SequenceRow::initial(start)).state))
+                };
+                return wanted.iter().map(read).collect::<Result<_>>().map(Work::Seen);
+            }
             Change::Set { next, increment } => {
-                let reached = stored.as_deref().map(SequenceState::decode).transpose()?;
-                if reached.is_some_and(|reached| next.is_before(reached, *increment)) {
-                    self.epoch = new_epoch(&transaction);
-                }
-                *next
+                let epoch = match stored(&mut transaction)? {
+                    Some(row) if next.is_before(row.state, *increment) => new_epoch(&transaction),
+                    row => row.map_or(0, |row| row.epoch),
+                };
+                SequenceRow { state: *next, epoch }
             }
-            Change::GiveBack { first, last } => {
-                let reached = stored.as_deref().map(SequenceState::decode).transpose()?;
-                if reached != Some(SequenceState { last: *last, called: true }) {
-                    // Others have greater ones, so these are left out.
-                    return Ok(Work::Nothing);
-                }
-                SequenceState { last: *first, called: false }
-            }
-            Change::Catalog(_) => unreachable!("it concerns no sequence"),
-            Change::Read(sequence) => return Ok(Work::Seen(state(sequence)?)),
-            Change::Take { database, sequence, name, count } => {
+            Change::GiveBack(unused) => match stored(&mut transaction)? {
+                Some(row) if unused.are_last_of(row) => unused.before,
+                // Others have greater ones, so these are left out.
+                _ => return Ok(Work::Nothing),
+            },
+            Change::Take { database, relation, count } => {
+                let row = stored(&mut transaction)?;
                 // It may have waited for a change of the steps or limits.
                 let newest = load_sequence(&mut transaction, *database, self.oid)?;
-                let sequence = newest.as_ref().unwrap_or(sequence);
-                let mut next = state(sequence)?;
-                self.numbers = next.advance(sequence, name, *count)?;
-                next
+                let sequence = newest.as_ref().or(relation.sequence.as_ref());
+                let sequence = sequence.expect("only a sequence gives numbers");
+                let row = row.unwrap_or(SequenceRow::initial(sequence.start));
+                self.block.insert(next_block(row, sequence, &relation.name, *count)?).end()
             }
         };
-        transaction.put(key, next.encode(self.epoch));
+        transaction.put(sequence_key(self.oid), next.encode());
         Ok(Work::Commit(transaction.commit()))
     }
 }
 
 impl Session {
+    /// Answers [`Need::Sequences`], in the order of its requests.
+    pub fn provide_sequences(&mut self, answers: &[SequenceAnswer]) {
+        let (Some(errand), sequences) = (&mut self.errand, &mut self.context.sequences) else {
+            return;
+        };
+        let is_done = match (&mut errand.change, answers) {
+            (Change::Take { .. }, [SequenceAnswer::Taken(block)]) => {
+                sequences.provide(errand.oid, *block, Source::Counter);
+                true
+            }
+            (Change::GiveBack(_), [SequenceAnswer::Done]) => true,
+            (Change::Read(wanted), answers) => {
+                let mut answers = answers.iter();
+                wanted.retain(|&(oid, start)| {
+                    let Some(SequenceAnswer::Reached(state)) = answers.next() else { return true };
+                    sequences.note_seen(oid, state.unwrap_or(SequenceRow::initial(start).state));
+                    false
+                });
+                wanted.is_empty()
+            }
+            _ => false,
+        };
+        if is_done {
+            self.errand = None;
+        }
+    }
+
     /// Goes on with the errand, if there is one. Returns what the host has to do for it.
     pub(super) fn run_errand(&mut self) -> Option<Step> {
         let errand = self.errand.as_mut()?;
-        if errand.outcome.is_some() && matches!(errand.change, Change::GiveBack { .. }) {
+        if !errand.requests.is_empty() {
+            return Some(Step::Need(Need::Sequences(std::mem::take(&mut errand.requests))));
+        }
+        if errand.outcome.is_some() && matches!(errand.change, Change::GiveBack(_)) {
             self.errand = None;
             return None;
         }
         match errand.outcome.take() {
             Some(Outcome::Committed(_)) => {
-                let errand = self.errand.take()?;
-                match errand.change {
-                    Change::Take { .. } => {
-                        self.context.sequences.note_epoch(errand.oid, errand.epoch);
-                        self.context.sequences.provide(errand.oid, errand.numbers)
-                    }
-                    Change::Set { next, .. } => {
-                        self.context.sequences.set_done(errand.oid, next.last)
-                    }
+                let Errand { oid, change, block, .. } = self.errand.take()?;
+                match change {
+                    Change::Take { .. } => self.context.sequences.provide(oid, block?, Source::Row),
+                    Change::Set { next, .. } => self.context.sequences.set_done(oid, next.last),
                     Change::Catalog(numbers) => self.context.provide_numbers(numbers),
-                    Change::GiveBack { .. } | Change::Read(_) => {}
+                    Change::GiveBack(_) | Change::Read(_) => {}
                 }
                 return None;
             }
@@ -191,10 +235,10 @@ impl Session {
         let Some(view) = errand.view.take() else { return Some(Step::Need(Need::View)) };
         match errand.work(view.clone()) {
             Ok(Work::Commit(commit)) => Some(Step::Need(Need::Commit(Box::new(commit)))),
-            Ok(Work::Seen(state)) => {
-                let oid = errand.oid;
+            Ok(Work::Seen(states)) => {
                 self.errand = None;
-                self.context.sequences.note_seen(oid, state);
+                let sequences = &mut self.context.sequences;
+                states.into_iter().for_each(|(oid, state)| sequences.note_seen(oid, state));
                 None
             }
             Ok(Work::Nothing) => {
@@ -206,7 +250,7 @@ impl Session {
                 Some(Step::Need(Need::Settle))
             }
             // The statement has ended, and loses nothing.
-            Err(Fail::Error(_)) if matches!(errand.change, Change::GiveBack { .. }) => {
+            Err(Fail::Error(_)) if matches!(errand.change, Change::GiveBack(_)) => {
                 self.errand = None;
                 None
             }

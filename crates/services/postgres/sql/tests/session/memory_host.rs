@@ -502,6 +502,8 @@ impl Client {
                     self.session.begin_turn(None);
                 }
                 Step::Need(Need::Sleep { .. } | Need::NextTransaction) => {}
+                // As if no counter answered.
+                Step::Need(Need::Sequences(_)) => {}
                 // As if the reservation were lost.
                 Step::Need(Need::Reserve(spans)) => {
                     (self.reservations, self.reserved) = (self.reservations + 1, spans);

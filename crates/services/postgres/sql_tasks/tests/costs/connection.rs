@@ -1,5 +1,6 @@
-//! A session whose client sends the messages of libpq, and looks only at command tags.
+//! A session whose client sends the messages of libpq, and mostly looks only at command tags.
 
+use crate::lone_member::ROWS;
 use bytes::Bytes;
 use clocks::Monotonic;
 use sql::{Error, Format, Interrupter, Login, Request, Session, Step, TransactionStatus};
@@ -8,6 +9,7 @@ use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use table_tasks::Tables;
 use tasks::SharedHost;
 
 const SESSION: u64 = 1;
@@ -18,12 +20,17 @@ pub(crate) struct Connection {
     runner: SessionRunner,
     session: Option<Box<Session>>,
     last_tag: LastTag,
+    host: SharedHost,
+    tables: Arc<Tables>,
+    locks: Arc<SharedLocks>,
 }
 
 #[derive(Default)]
 struct LastTag {
     tag: String,
     turns: usize,
+    /// `None` while they are not wanted.
+    rows: Option<Vec<String>>,
 }
 
 struct NoOtherSessions;
@@ -38,12 +45,22 @@ fn without_waiting<T>(future: impl Future<Output = T>) -> T {
 impl Connection {
     pub(crate) fn open(host: SharedHost) -> Connection {
         let locks = Arc::new(SharedLocks::new(Arc::new(NoOtherSessions)));
-        let runner = SessionRunner::new(host, Arc::default(), locks, SESSION);
+        Connection::beside(host, Arc::default(), locks, SESSION)
+    }
+
+    /// A second session of its node.
+    pub(crate) fn another(&self) -> Connection {
+        Connection::beside(self.host(), self.tables.clone(), self.locks.clone(), SESSION + 1)
+    }
+
+    fn beside(host: SharedHost, tables: Arc<Tables>, locks: Arc<SharedLocks>, number: u64) -> Self {
+        let runner = SessionRunner::new(host.clone(), tables.clone(), locks.clone(), number);
         let (user, database) = ("postgres".to_owned(), "postgres".to_owned());
-        let login = Login { user, database, process_id: 1, session: SESSION, random_key: [1; 16] };
+        let login = Login { user, database, process_id: 1, session: number, random_key: [1; 16] };
         let session = Session::new(&login, &[], runner.session_locks()).expect("it sets nothing");
         let session = Some(Box::new(session));
-        let mut connection = Connection { runner, session, last_tag: LastTag::default() };
+        let mut connection =
+            Connection { runner, session, last_tag: LastTag::default(), host, tables, locks };
         connection.send([Request::Connect]);
         connection
     }
@@ -52,6 +69,23 @@ impl Connection {
     pub(crate) fn query(&mut self, text: &str, tag: &str) {
         self.send([Request::Query { text: text.to_owned() }]);
         assert_eq!(self.last_tag.tag, tag, "{text}");
+    }
+
+    /// The rows of all statements, or the code of the error.
+    pub(crate) fn rows(&mut self, text: &str) -> String {
+        self.last_tag.rows = Some(Vec::new());
+        let sent = self.try_send([Request::Query { text: text.to_owned() }]);
+        let rows = self.last_tag.rows.take().unwrap_or_default();
+        sent.map_or_else(|error| error.code.0.to_owned(), |()| rows.join(" "))
+    }
+
+    pub(crate) fn host(&self) -> SharedHost {
+        self.host.clone()
+    }
+
+    /// How many entries the group of rows has.
+    pub(crate) fn entries(&self) -> u64 {
+        self.host.visible(ROWS)
     }
 
     pub(crate) fn prepare(&mut self, name: &str, text: &str) {
@@ -85,15 +119,19 @@ impl Connection {
         &self.last_tag.tag
     }
 
-    /// Sends requests, and waits for the client's next turn.
     fn send(&mut self, requests: impl IntoIterator<Item = Request>) {
+        self.try_send(requests).expect("the requests succeed");
+    }
+
+    /// Sends requests, and waits for the client's next turn.
+    fn try_send(&mut self, requests: impl IntoIterator<Item = Request>) -> Result<(), Box<Error>> {
+        let mut ended = Ok(());
         let mut session = self.session.take().expect("no request has failed");
         self.last_tag.tag.clear();
         for request in requests {
             let answering = self.runner.answer(&mut self.last_tag, session, request, NOW);
             let Ok(Answered { session: after, result }) = without_waiting(answering);
-            result.expect("the request succeeds");
-            session = after;
+            (ended, session) = (ended.and(result), after);
         }
         let status = session.transaction_status();
         without_waiting(self.runner.get_ready(status));
@@ -101,6 +139,7 @@ impl Connection {
             self.runner.drop_view();
         }
         self.session = Some(session);
+        ended
     }
 }
 
@@ -119,6 +158,12 @@ impl Client for LastTag {
                 Step::Done => return Turn::Done,
                 Step::Failed(error) => return Turn::Failed(error),
                 Step::Complete(tag) => self.tag = tag,
+                Step::Row(row) => {
+                    if let Some(rows) = &mut self.rows {
+                        let text = |value: Option<_>| String::from_utf8_lossy(value.unwrap_or(b""));
+                        rows.push(row.values().map(text).collect::<Vec<_>>().join("|"));
+                    }
+                }
                 _ => {}
             }
         }

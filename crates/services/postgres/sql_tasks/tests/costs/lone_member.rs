@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::future::{pending, ready};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Waker};
 use store::{
     Content, Engine, Envelope, FrameCommand, Kind, Outcome, Proposal, SessionId, StateMachine,
     StoreLimits, ToApply,
@@ -19,18 +20,25 @@ const MEMBER: NodeId = NodeId(1);
 const TERM: Term = Term(1);
 const FEATURE_LEVEL: u32 = 5;
 /// The first group that is founded.
-const ROWS: GroupId = GroupId(16);
+pub(crate) const ROWS: GroupId = GroupId(16);
 
 pub(crate) struct LoneMember {
     engine: Arc<dyn Engine>,
     machines: Mutex<BTreeMap<GroupId, StateMachine>>,
     random: AtomicU64,
+    feature_level: u32,
+    sleeping: Mutex<Vec<Pending<()>>>,
 }
 
 impl LoneMember {
     pub(crate) fn found() -> SharedHost {
-        let engine = Arc::new(MeteredEngine::default());
-        let lone = LoneMember { engine, machines: Mutex::default(), random: AtomicU64::new(1) };
+        LoneMember::of_level(FEATURE_LEVEL)
+    }
+
+    pub(crate) fn of_level(feature_level: u32) -> SharedHost {
+        let (engine, random) = (Arc::new(MeteredEngine::default()), AtomicU64::new(1));
+        let (machines, sleeping) = Default::default();
+        let lone = LoneMember { engine, machines, random, feature_level, sleeping };
         lone.open(GroupId::CONSISTENT_CORE, cluster::kind());
         lone.open(ROWS, sql_rows::kind());
         let founder = cluster::Member {
@@ -38,7 +46,7 @@ impl LoneMember {
             name: "n1".to_owned(),
             peer_addresses: vec!["n1:1".to_owned()],
             directory_id: 1,
-            feature_level: FEATURE_LEVEL,
+            feature_level,
             ..cluster::Member::default()
         };
         let found = cluster::MembershipCommand::Found { founders: vec![founder] };
@@ -55,7 +63,7 @@ impl LoneMember {
         let machine = StateMachine::open(self.engine(), group, kind, StoreLimits::default());
         self.machines().insert(group, machine.expect("it is empty"));
         self.apply(group, FrameCommand::OpenSession.encode());
-        self.apply(group, FrameCommand::RaiseRules { level: FEATURE_LEVEL }.encode());
+        self.apply(group, FrameCommand::RaiseRules { level: self.feature_level }.encode());
     }
 
     fn apply(&self, group: GroupId, command: Bytes) -> Outcome {
@@ -104,8 +112,11 @@ impl Host for LoneMember {
         Box::pin(ready(()))
     }
 
-    fn spawn(&self, _: Pending<()>) {
-        panic!("a client without rivals needs no other task");
+    /// A task that waits does so for the clock, and would never go on.
+    fn spawn(&self, mut task: Pending<()>) {
+        if task.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
+            self.sleeping.lock().expect("no test has panicked").push(task);
+        }
     }
 
     fn engine(&self) -> Arc<dyn Engine> {

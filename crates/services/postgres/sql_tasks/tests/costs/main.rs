@@ -1,4 +1,4 @@
-//! What pgbench and scans cost in sessions, tasks and the state machine, against `table.txt`.
+//! What pgbench, scans and inserts cost in sessions, tasks and the rows, against `table.txt`.
 //!
 //! `UPDATE_GOLDENFILES=1 cargo t sql_tasks -- --include-ignored` writes the table. Not counted: the
 //! wire protocol, and consensus.
@@ -6,10 +6,12 @@
 mod batches;
 mod connection;
 mod lone_member;
+mod sequences;
 
 use connection::Connection;
-use costs::{MeteredAllocator, check_table, measure};
+use costs::{Costs, MeteredAllocator, check_table, measure};
 use lone_member::LoneMember;
+use sql_transactions::COUNTERS_LEVEL;
 use tasks::SharedHost;
 
 #[global_allocator]
@@ -76,6 +78,17 @@ fn pgbench(host: SharedHost) -> Connection {
     connection
 }
 
+/// A serial key must cost little more than one that the client chooses.
+fn inserts() -> [(&'static str, Costs); 2] {
+    let connection = &mut Connection::open(LoneMember::of_level(COUNTERS_LEVEL));
+    connection.query("create table notes (id bigserial primary key, size int)", "CREATE TABLE");
+    connection.prepare("given", "insert into notes values (-1 - $1, 7)");
+    connection.prepare("serial", "insert into notes (size) values ($1)");
+    [("insert-given-key", "given"), ("insert-serial-key", "serial")].map(|(load, statement)| {
+        (load, measure(|number| connection.execute(statement, &[number], "INSERT 0 1")))
+    })
+}
+
 #[test]
 #[ignore = "processes"]
 fn transactions_cost_what_the_table_says() {
@@ -93,5 +106,6 @@ fn transactions_cost_what_the_table_says() {
         connection.prepare(name, text);
         loads.push((name, measure(|_| connection.execute(name, &[], tag))));
     }
+    loads.extend(inserts());
     check_table(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/costs/table.txt"), &loads);
 }

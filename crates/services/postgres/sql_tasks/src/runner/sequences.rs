@@ -1,0 +1,31 @@
+//! Sequences: passes a session's requests on to their counters (`table_tasks`).
+
+use super::SessionRunner;
+use crate::client::{Client, Right};
+use sql::{CommitKind, Session};
+use sql_rows::Span;
+use sql_transactions::{COUNTERS_LEVEL, RowView, SequenceRequest};
+
+impl SessionRunner {
+    /// A session that may not write gets no numbers here, and is told why when it uses the row.
+    pub(super) async fn count(
+        &self,
+        client: &mut impl Client,
+        session: &mut Session,
+        requests: &[SequenceRequest],
+    ) {
+        let only_reads = session.commit_kind() != CommitKind::Numbers;
+        if only_reads || client.check_right(Right::Write.left_by(session)).is_ok() {
+            let answers = self.tables.count(&self.host, requests).await;
+            session.provide_sequences(&answers);
+        }
+    }
+
+    /// A transaction that has locked a sequence counts on from its row. Once that is reserved, no
+    /// counter can write it.
+    pub(super) async fn write_back_sequences(&self, rows: &[Span]) {
+        if self.view.as_ref().is_some_and(|view| view.feature_level() >= COUNTERS_LEVEL) {
+            self.tables.write_back_sequences(&self.host, rows).await;
+        }
+    }
+}
