@@ -62,6 +62,7 @@ impl DetachedNode {
             copies,
             archiver: None,
             answering: OnceLock::new(),
+            last_work: OnceLock::new(),
             reports: OnceLock::new(),
             started: crate::wall_now(),
             freeze: None,

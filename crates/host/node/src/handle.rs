@@ -30,7 +30,7 @@ use crate::runtime::update_queue::UpdateQueue;
 use crate::service::Service;
 use crate::storage::state_quota::StateQuota;
 use crate::storage::temporary_files::TemporaryFiles;
-use crate::task_host::Answering;
+use crate::task_host::{Answering, LastWork};
 use crate::{LogInput, monotonic_now, processor_time};
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term, WallTime};
 use cluster::MemberTable;
@@ -109,6 +109,8 @@ pub(crate) struct Shared {
     pub(crate) copies: DistantCopies,
     /// Answers the calls of other members' tasks.
     pub(crate) answering: OnceLock<Answering>,
+    /// See [`NodeHandle::before_stop`].
+    pub(crate) last_work: OnceLock<LastWork>,
     pub(crate) archiver: Option<Arc<archive::Archiver>>,
     pub(crate) reports: ReportQueue,
     pub(crate) started: WallTime,

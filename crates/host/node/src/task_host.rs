@@ -18,6 +18,8 @@ const IDLE_MAX: Duration = Duration::from_secs(5);
 /// Answers a call of another member, through the host that it gets.
 pub(crate) type Answering = Box<dyn Fn(SharedHost, Bytes) -> Pending<Option<Bytes>> + Send + Sync>;
 
+pub(crate) type LastWork = Box<dyn Fn(SharedHost) -> Pending<()> + Send + Sync>;
+
 /// The kinds of calls between members. Each has a handler of its own.
 ///
 /// A call begins with the number of its kind. Calls of tasks are older than the kinds: they have no
@@ -43,6 +45,19 @@ impl NodeHandle {
         answering: impl Fn(SharedHost, Bytes) -> Pending<Option<Bytes>> + Send + Sync + 'static,
     ) {
         let _ = self.shared.answering.set(Box::new(answering));
+    }
+
+    /// Sets what this member does before it stops in good order, while it still leads its groups.
+    /// There is one such task for each node.
+    pub fn before_stop(&self, work: impl Fn(SharedHost) -> Pending<()> + Send + Sync + 'static) {
+        let _ = self.shared.last_work.set(Box::new(work));
+    }
+
+    /// Runs that task for so long at most.
+    pub(crate) async fn do_last_work(&self, timeout: Duration) {
+        if let Some(work) = self.shared.last_work.get() {
+            let _ = tokio::time::timeout(timeout, work(Arc::new(self.clone()))).await;
+        }
     }
 
     /// Begins to answer a call.

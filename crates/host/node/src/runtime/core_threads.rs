@@ -76,7 +76,7 @@ impl Ending {
     }
 
     /// Transfers leadership before the node stops. Waits one election timeout at most: an election
-    /// would take as long.
+    /// would take as long. The last work of its tasks comes first, and has as much time.
     pub(super) fn hand_over(&self) {
         let handle = self.handle.clone();
         // Uses a thread of its own, because the caller may be a task of a runtime.
@@ -84,6 +84,7 @@ impl Ending {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
             if let Ok(runtime) = runtime {
                 let timeout = handle.timings().election_timeout;
+                runtime.block_on(handle.do_last_work(timeout));
                 runtime.block_on(handle.hand_over(timeout));
             }
         };

@@ -73,6 +73,7 @@ pub(super) fn shared(
         copies,
         archiver: None,
         answering: OnceLock::new(),
+        last_work: OnceLock::new(),
         reports: OnceLock::new(),
         started: crate::wall_now(),
         freeze: Freeze::of(&config.data_dir),

@@ -159,6 +159,11 @@ impl Face for PostgresFace {
             }
             _ => called.tables.on_call(host, content),
         });
+        let counting = Arc::clone(&tables);
+        node.before_stop(move |host| {
+            let tables = Arc::clone(&counting);
+            Box::pin(async move { tables.close_counters(&host).await })
+        });
         let host: SharedHost = Arc::new(node.clone());
         let mut tasks = leader_tasks(&host, &tables, sql::families, spread);
         let copier = FeedCopier {

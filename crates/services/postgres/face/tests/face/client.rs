@@ -13,7 +13,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Server {
     node: Node,
-    _root: tempfile::TempDir,
+    root: tempfile::TempDir,
     address: String,
 }
 
@@ -28,6 +28,15 @@ impl Server {
 
     pub(crate) fn with_settings(face: PostgresFace, lines: &str) -> Server {
         let root = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).expect("a directory");
+        Server::in_directory(root, face, lines, None)
+    }
+
+    fn in_directory(
+        root: tempfile::TempDir,
+        face: PostgresFace,
+        lines: &str,
+        old_address: Option<&str>,
+    ) -> Server {
         let text = format!(
             "data-dir = '{}'\netcd = '127.0.0.1:0'\npeer = '127.0.0.1:0'\nadmin = '127.0.0.1:0'\n\
              postgres = '127.0.0.1:0'\nfront-ends = 1\nreserve-mib = 0\ncache-mib = 8\n{lines}",
@@ -46,17 +55,27 @@ impl Server {
             let core = node.handle().cluster().expect("the engine works");
             let own: NodeId = node.handle().member_id();
             let addresses = core.addresses(own).expect("the engine works");
-            if let Some(own) = addresses.into_iter().find(|own| own.face == "postgres") {
+            // After a restart, the cluster still lists the port of the last process.
+            let listens =
+                |address: &str| old_address != Some(address) || TcpStream::connect(address).is_ok();
+            let mut own = addresses.into_iter().filter(|own| own.face == "postgres");
+            if let Some(own) = own.find(|own| listens(&own.address)) {
                 break own.address;
             }
             assert!(Instant::now() < give_up, "the node does not say where it listens");
             std::thread::sleep(Duration::from_millis(10));
         };
-        Server { node, _root: root, address }
+        Server { node, root, address }
     }
 
     pub(crate) fn stop(self) {
         self.node.stop().expect("it stops");
+    }
+
+    /// Stops it in good order, and starts it with the same data.
+    pub(crate) fn restart(self) -> Server {
+        self.node.stop().expect("it stops");
+        Server::in_directory(self.root, PostgresFace::default(), "", Some(&self.address))
     }
 
     pub(crate) fn handle(&self) -> &NodeHandle {

@@ -135,3 +135,12 @@ fn stop_busy_client(mut client: Client, observer: &mut Client) {
     sending.join().expect("it ends with the connection");
     reading.join().expect("it ends with the connection");
 }
+
+#[test]
+fn a_node_that_stops_leaves_no_gap_in_a_sequence() {
+    let server = Server::start();
+    let mut client = server.log_in();
+    client.query("create sequence s");
+    assert_eq!(client.query("select nextval('s')"), ["1", "SELECT 1"]);
+    assert_eq!(server.restart().log_in().query("select nextval('s')"), ["2", "SELECT 1"]);
+}
