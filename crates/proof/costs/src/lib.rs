@@ -13,7 +13,7 @@ mod metered_engine;
 mod table;
 mod time_limit;
 
-pub use meter::{Costs, count_entry, measure};
+pub use meter::{Costs, allocations_of, count_entry, measure};
 pub use metered_allocator::MeteredAllocator;
 pub use metered_engine::MeteredEngine;
 pub use table::check_table;

@@ -63,6 +63,13 @@ pub fn count_entry(bytes: usize) {
     Counter::LoggedBytes.add(bytes as u64);
 }
 
+/// How often one piece of work allocates.
+pub fn allocations_of(work: impl FnOnce()) -> u64 {
+    let before = Counter::Allocations.get();
+    work();
+    Counter::Allocations.get() - before
+}
+
 /// Runs requests, and counts all but the first ones. Each gets its number, from 0 on and below 120.
 pub fn measure(mut request: impl FnMut(u32)) -> Costs {
     (0..WARM_UP).for_each(&mut request);

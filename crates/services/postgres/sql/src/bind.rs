@@ -58,7 +58,7 @@ pub(crate) use self::target::{accepts_write, is_writable, refuse_wrong_check};
 pub(crate) use self::variables::{Fields, GivenTable, Preferred, Variable, Variables};
 use self::view_names::ViewNames;
 pub(crate) use self::view_names::{
-    PolicyNames, may_name, relations_of_view, view_text, view_text_in, views_of, views_of_column,
+    PolicyNames, relations_of_view, view_text, view_text_in, views_of, views_of_column,
 };
 pub(crate) use self::window_frame::check_offset;
 pub(crate) use self::writes::column_of;

@@ -16,6 +16,7 @@ pub(crate) mod operator_classes;
 pub(crate) mod partition;
 pub(crate) mod pretty;
 pub(crate) mod procedures;
+mod relation_names;
 pub(crate) mod relation_rows;
 pub(crate) mod routine;
 pub(crate) mod routine_text;
@@ -48,6 +49,7 @@ pub(crate) use storage::{
     reload, root_key, save, storage_prefix,
 };
 
+use self::relation_names::RelationNames;
 use crate::access::DefaultPrivileges;
 use crate::temporary;
 
@@ -77,7 +79,8 @@ pub(crate) struct Catalog {
     pub(crate) routines: BTreeMap<u32, Arc<Routine>>,
     pub(crate) extensions: BTreeMap<u32, Extension>,
     pub(crate) default_privileges: BTreeMap<u32, DefaultPrivileges>,
-    names: BTreeMap<(u32, String), u32>,
+    /// Shared with the catalog before, unless a name has changed.
+    names: Arc<RelationNames>,
 }
 
 impl Catalog {
@@ -118,15 +121,19 @@ impl Catalog {
     }
 
     pub(crate) fn relation_in(&self, schema: u32, name: &str) -> Option<&Arc<Relation>> {
-        self.relations.get(self.names.get(&(schema, name.to_owned()))?)
+        self.relations.get(self.names.relations.get(&(schema, name.to_owned()))?)
     }
 
     /// The index and the table that it belongs to.
     pub(crate) fn index_in(&self, schema: u32, name: &str) -> Option<(&Arc<Relation>, &Index)> {
-        let relations = self.relations.values().filter(|relation| relation.schema == schema);
-        relations
-            .flat_map(|relation| relation.indexes.iter().map(move |index| (relation, index)))
-            .find(|(_, index)| index.name == name)
+        let table = self.relations.get(self.names.indexes.get(&(schema, name.to_owned()))?)?;
+        Some((table, table.indexes.iter().find(|index| index.name == name)?))
+    }
+
+    /// As [`Self::index_in`], by its number.
+    pub(crate) fn index(&self, oid: u32) -> Option<(&Arc<Relation>, &Index)> {
+        let table = self.relations.get(self.names.index_numbers.get(&oid)?)?;
+        Some((table, table.indexes.iter().find(|index| index.oid == oid)?))
     }
 
     /// Whether a relation or index has this name.
@@ -149,16 +156,24 @@ impl Catalog {
     }
 
     pub(crate) fn put_relation(&mut self, relation: Relation) {
-        if let Some(before) = self.relations.get(&relation.oid) {
-            self.names.remove(&(before.schema, before.name.clone()));
+        self.put_shared_relation(Arc::new(relation));
+    }
+
+    fn put_shared_relation(&mut self, relation: Arc<Relation>) {
+        let before = self.relations.insert(relation.oid, relation.clone());
+        if before.as_ref().is_some_and(|before| RelationNames::are_same(before, &relation)) {
+            return;
         }
-        self.names.insert((relation.schema, relation.name.clone()), relation.oid);
-        self.relations.insert(relation.oid, Arc::new(relation));
+        let names = Arc::make_mut(&mut self.names);
+        if let Some(before) = before {
+            names.remove(&before);
+        }
+        names.add(&relation);
     }
 
     pub(crate) fn remove_relation(&mut self, oid: u32) {
         if let Some(relation) = self.relations.remove(&oid) {
-            self.names.remove(&(relation.schema, relation.name.clone()));
+            Arc::make_mut(&mut self.names).remove(&relation);
         }
     }
 

@@ -122,8 +122,7 @@ impl Catalog {
 
     /// The relation with this number, or the one that has such an index.
     pub(crate) fn relation_or_indexed(&self, oid: u32) -> Option<&Arc<Relation>> {
-        let has_index = |table: &&Arc<Relation>| table.indexes.iter().any(|one| one.oid == oid);
-        self.relation(oid).or_else(|| self.relations.values().find(has_index))
+        self.relation(oid).or_else(|| Some(self.index(oid)?.0))
     }
 
     /// What has the privileges of a type: its element, and for a row type the relation.

@@ -16,6 +16,7 @@ use sqlparser::tokenizer::{Span, Token, Tokenizer};
 use super::Binder;
 use super::policies::AS_QUERY;
 use super::scope::ScopeColumn;
+use crate::catalog::stored_text::may_hold_name;
 use crate::catalog::{Catalog, Column, Relation};
 use crate::context::Context;
 use crate::outcome::{Fail, Result};
@@ -316,12 +317,8 @@ pub(crate) fn relations_of_view(context: &mut Context, view: &Relation) -> Resul
 
 /// Whether the text of a view has the name of a relation. That is much cheaper than binding it.
 fn may_read(view: &Relation, relation: u32, catalog: &Catalog) -> bool {
-    catalog.relation(relation).is_none_or(|relation| may_name(view, &relation.name))
-}
-
-pub(crate) fn may_name(view: &Relation, name: &str) -> bool {
-    let query = view.query.as_deref().unwrap_or_default().to_ascii_lowercase();
-    !name.is_ascii() || query.contains(&name.replace('"', "\"\"").to_ascii_lowercase())
+    let query = view.query.as_deref().unwrap_or_default();
+    catalog.relation(relation).is_none_or(|relation| may_hold_name(query, &relation.name))
 }
 
 /// All views that read one of these relations.

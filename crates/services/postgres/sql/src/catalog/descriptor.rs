@@ -546,6 +546,23 @@ impl Relation {
         defaults.chain(checks).chain(indexes).chain(triggers).chain(keys).chain(&mut self.query)
     }
 
+    /// As [`Self::texts_mut`].
+    pub(crate) fn texts(&self) -> impl Iterator<Item = &str> {
+        let defaults = self.columns.iter().filter_map(|column| column.default.as_ref());
+        let checks = self.constraints.iter().filter_map(|found| match &found.kind {
+            ConstraintKind::Check(check) => Some(&check.condition),
+            ConstraintKind::ForeignKey(_) => None,
+        });
+        let indexes = self.indexes.iter().flat_map(|index| {
+            index.keys.iter().filter_map(|key| key.expression.as_ref()).chain(&index.predicate)
+        });
+        let triggers = self.triggers.iter().filter_map(|trigger| trigger.condition.as_ref());
+        let keys = self.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
+        let keys = keys.filter_map(|key| key.expression.as_ref());
+        let all = defaults.chain(checks).chain(indexes).chain(triggers).chain(keys);
+        all.chain(&self.query).map(String::as_str)
+    }
+
     pub(crate) fn primary_key(&self) -> Option<&Index> {
         self.indexes.iter().find(|index| index.primary)
     }

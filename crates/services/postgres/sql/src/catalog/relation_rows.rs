@@ -14,6 +14,7 @@ mod functions;
 mod locks;
 mod partitions;
 mod relations;
+mod reuse;
 pub(crate) mod search;
 mod server;
 mod session;
@@ -28,6 +29,7 @@ use sql_types::value::data_type::{self, DataType, category, is_textual, oid};
 use sql_types::value::datum::{Array, Datum, Row};
 
 pub(crate) use self::access::acl_value;
+pub(crate) use self::reuse::scan;
 pub(crate) use self::wanted::{Wanted, key_columns};
 use super::databases::{Databases, InitialSettings};
 use super::index_methods;
@@ -122,7 +124,7 @@ fn list(element: u32, values: impl Iterator<Item = i64>) -> Datum {
     Datum::array(element, values.map(Datum::Int).collect())
 }
 
-pub(crate) fn rows(
+fn rows(
     relation: &'static SystemRelation,
     wanted: Wanted,
     context: &mut Context,
@@ -219,7 +221,7 @@ fn enum_labels(catalog: &Catalog, table: &mut Table) {
 
 fn types(catalog: &Catalog, table: &mut Table) {
     for kind in data_type::builtins() {
-        if !table.wanted.has("oid", kind.oid) || !catalog.has_type(kind.oid) {
+        if !table.wanted.has_object(kind.oid, &kind.name) || !catalog.has_type(kind.oid) {
             continue;
         }
         let element = data_type::element_of(kind.oid).unwrap_or(kind.oid);
@@ -252,7 +254,8 @@ fn types(catalog: &Catalog, table: &mut Table) {
     for relation in system_relations() {
         row_types(relation.oid, super::PG_CATALOG, &relation.name, table);
     }
-    for relation in catalog.relations.values().filter(|it| it.kind != RelationKind::Sequence) {
+    let relations = table.wanted.relations(catalog).into_iter();
+    for relation in relations.filter(|it| it.kind != RelationKind::Sequence) {
         row_types(relation.oid, relation.schema, &relation.name, table);
     }
     enum_types(catalog, table);
@@ -263,6 +266,9 @@ fn domain_types(catalog: &Catalog, table: &mut Table) {
     for domain in catalog.domains.values() {
         if domain.is_range() {
             user_types::range_type(domain, table);
+            continue;
+        }
+        if !table.wanted.has_object(domain.oid, &domain.name) {
             continue;
         }
         let base = data_type::builtin(domain.base.oid);
@@ -296,6 +302,9 @@ fn domain_types(catalog: &Catalog, table: &mut Table) {
 
 fn enum_types(catalog: &Catalog, table: &mut Table) {
     for entry in catalog.enums.values() {
+        if !table.wanted.has_type_or_array(entry.oid, &entry.name) {
+            continue;
+        }
         let shared = [
             ("typnamespace", number(entry.schema)),
             ("typowner", number(OWNER)),
@@ -339,8 +348,7 @@ fn enum_types(catalog: &Catalog, table: &mut Table) {
 /// The type of a relation's rows, and that of arrays of them.
 fn row_types(relation: u32, schema: u32, name: &str, table: &mut Table) {
     let oid = data_type::row_type(relation);
-    let is_wanted = table.wanted.has("oid", oid) || table.wanted.has("oid", oid + 1);
-    if !is_wanted {
+    if !table.wanted.has_type_or_array(oid, name) {
         return;
     }
     let shared = [

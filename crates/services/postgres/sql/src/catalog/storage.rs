@@ -291,9 +291,7 @@ impl Catalog {
             to.extend(from.get(&oid).map(|entry| (oid, entry.clone())));
         }
         if let Some(relation) = other.relations.get(&oid) {
-            self.names.insert((relation.schema, relation.name.clone()), oid);
-            self.relations.insert(oid, unbound(relation));
-            return;
+            return self.put_shared_relation(unbound(relation));
         }
         add(&mut self.schemas, &other.schemas, oid);
         add(&mut self.enums, &other.enums, oid);

@@ -10,7 +10,7 @@ use sqlparser::tokenizer::Token;
 use super::Catalog;
 use super::extensions::of_type;
 use super::stored_calls::{folded, shown_calls, with_schemas_of};
-use super::stored_text::{Edit, edited, quoted_literal, string_in, tokens_of};
+use super::stored_text::{Edit, edited, may_hold_name, quoted_literal, string_in, tokens_of};
 
 /// Where plain names of stored expressions are looked up.
 fn home() -> [String; 1] {
@@ -19,15 +19,15 @@ fn home() -> [String; 1] {
 
 fn sequence(tokens: &[Token], catalog: &Catalog) -> Option<u32> {
     let [name, Token::DoubleColon, Token::Word(kind), ..] = tokens else { return None };
-    let parts = split_name(string_in(name)?);
+    let name = string_in(name).filter(|_| kind.value.eq_ignore_ascii_case("regclass"))?;
+    let parts = split_name(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-    let found = catalog.find_relation(&parts, &home());
-    found.filter(|_| kind.value.eq_ignore_ascii_case("regclass"))
+    catalog.find_relation(&parts, &home())
 }
 
 /// The sequences whose numbers an expression takes.
 pub(crate) fn sequences_of(expression: &str, catalog: &Catalog) -> Vec<u32> {
-    let tokens = tokens_of(expression);
+    let tokens = if may_hold_name(expression, "regclass") { tokens_of(expression) } else { vec![] };
     (0..tokens.len()).filter_map(|at| sequence(&tokens[at..], catalog)).collect()
 }
 

@@ -66,6 +66,13 @@ pub(crate) fn tokens_of(text: &str) -> Vec<Token> {
     StoredText::of(text).tokens
 }
 
+/// Whether a text may hold a name, also within a string. That is much cheaper than its tokens.
+pub(crate) fn may_hold_name(text: &str, name: &str) -> bool {
+    let is_name = |part: &[u8]| part.eq_ignore_ascii_case(name.as_bytes());
+    let may_be_escaped = name.bytes().any(|byte| !byte.is_ascii() || b"\"'\\".contains(&byte));
+    may_be_escaped || name.is_empty() || text.as_bytes().windows(name.len()).any(is_name)
+}
+
 /// The text with the edits that `edit_at` has for the places of its tokens. A text that cannot be
 /// read stays as it is.
 pub(crate) fn edited(text: &str, edit_at: impl Fn(&[Token], usize) -> Option<Edit>) -> String {

@@ -175,10 +175,7 @@ impl Catalog {
         if let Some(view) = OF_EXTENSION.iter().find(|view| view.oid == oid) {
             return Some((self.extension_named(STATEMENTS)?.schema, &view.name));
         }
-        self.relations.values().find_map(|relation| {
-            let index = relation.indexes.iter().find(|index| index.oid == oid)?;
-            Some((relation.schema, index.name.as_str()))
-        })
+        self.index(oid).map(|(table, index)| (table.schema, index.name.as_str()))
     }
 
     /// Whether the plain name of something in `schema` finds it.

@@ -8,15 +8,17 @@ use std::sync::Arc;
 use sql_types::value::data_type::row_type;
 
 use super::expression_text::renamed;
-use crate::bind::{may_name, view_text_in};
+use crate::bind::view_text_in;
 use crate::catalog::stored_names::with_names_of;
+use crate::catalog::stored_text::may_hold_name;
 use crate::catalog::{Catalog, Column, Relation};
 use crate::context::Context;
 use crate::outcome::Result;
 
 /// Has all that is stored use the names of `catalog`. The context still knows the catalog before.
 pub(super) fn follow(context: &mut Context, catalog: &mut Catalog) -> Result<()> {
-    follow_in(context, catalog, |_| true)
+    let relations = catalog.relations.values().cloned().collect();
+    follow_in(context, catalog, relations, |_| true, |_| true)
 }
 
 /// As [`follow`], if only one table has another name or other columns.
@@ -32,22 +34,32 @@ pub(super) fn follow_table(
     };
     let is_used_as_type = catalog.routines_with_rows_of(before.oid).next().is_some()
         || catalog.relations.values().flat_map(|one| &one.columns).any(is_type);
-    follow_in(context, catalog, |view| {
-        is_used_as_type || may_name(view, &before.name) || may_name(view, &after.name)
-    })
+    let names_it =
+        |text: &str| [before, after].iter().any(|table| may_hold_name(text, &table.name));
+    let view_may_change = |query: &str| is_used_as_type || names_it(query);
+    // Expressions name no columns of other tables.
+    let text_may_change = |text: &str| before.name != after.name && names_it(text);
+    let may_change = |relation: &&Arc<Relation>| {
+        relation.oid == after.oid
+            || relation.query.as_deref().is_some_and(view_may_change)
+            || relation.texts().any(text_may_change)
+    };
+    let relations = catalog.relations.values().filter(may_change).cloned().collect();
+    follow_in(context, catalog, relations, view_may_change, text_may_change)
 }
 
 fn follow_in(
     context: &mut Context,
     catalog: &mut Catalog,
-    may_change: impl Fn(&Relation) -> bool,
+    relations: Vec<Arc<Relation>>,
+    view_may_change: impl Fn(&str) -> bool,
+    text_may_change: impl Fn(&str) -> bool,
 ) -> Result<()> {
     let before = context.catalog()?;
-    let relations: Vec<Arc<Relation>> = catalog.relations.values().cloned().collect();
     for relation in relations {
         let mut changed = false;
         let mut after = (*relation).clone();
-        if relation.is_view() && may_change(&relation) {
+        if relation.is_view() && relation.query.as_deref().is_some_and(&view_may_change) {
             let query = after.query.take().unwrap_or_default();
             let text = view_text_in(context, &query, catalog)?;
             changed = text != query;
@@ -57,7 +69,7 @@ fn follow_in(
             changed |= follow_in_triggers(known, &mut after)?;
         }
         let query = after.query.take();
-        for text in after.texts_mut() {
+        for text in after.texts_mut().filter(|text| text_may_change(text)) {
             if let Some(renamed) = with_names_of(text, &before, catalog) {
                 *text = renamed;
                 changed = true;
@@ -69,7 +81,8 @@ fn follow_in(
     }
     let after = catalog.clone();
     let follow = |text: &mut String| {
-        with_names_of(text, &before, &after).map(|renamed| *text = renamed).is_some()
+        text_may_change(text)
+            && with_names_of(text, &before, &after).map(|renamed| *text = renamed).is_some()
     };
     for known in catalog.domains.values_mut() {
         let mut domain = (**known).clone();

@@ -22,7 +22,7 @@ use super::intersection::{self, Intersection, Method, is_element};
 use super::neighbours::Neighbours;
 use super::sorted_rows::RowSet;
 use super::spans::{Spans, values_of};
-use super::{Cursor, Demand, Ready, evaluate, next_owned, sort};
+use super::{Cursor, Demand, evaluate, next_owned, sort};
 use crate::bind::{bind_indexes, partition_rows};
 use crate::catalog::relation_rows::{self, Wanted};
 use crate::catalog::system::SystemRelation;
@@ -38,8 +38,6 @@ const FIRST_CHUNK: usize = 16;
 const LARGEST_CHUNK: usize = 1024;
 /// The first chunk under a LIMIT, at most: the size of the rows is not known yet.
 const LARGEST_FIRST_CHUNK: usize = 32;
-/// What a system relation costs besides its rows, since it passes all objects.
-const SYSTEM_SEARCH_COST: u64 = 50;
 
 struct TableScan {
     node: Arc<Node>,
@@ -139,9 +137,9 @@ pub(super) fn open_system(
         Some((column, values)) => Wanted::of(column, values_of(values, context)?),
         None => Wanted::default(),
     };
-    let rows = relation_rows::rows(relation, wanted, context)?;
-    context.statement.run.meter.note_read(0, SYSTEM_SEARCH_COST + rows.len() as u64);
-    Ok(Box::new(Ready(rows.into())))
+    let (cursor, cost) = relation_rows::scan(relation, wanted, context)?;
+    context.statement.run.meter.note_read(0, cost);
+    Ok(cursor)
 }
 
 fn scan_of(node: &Node) -> &Scan {

@@ -278,12 +278,7 @@ fn form(pretty: Option<&Datum>) -> Form {
 
 fn index_definition(context: &mut Context, arguments: &[Datum], column: i64) -> Result<Datum> {
     let catalog = context.catalog()?;
-    let oid = number(&arguments[0]);
-    let found = catalog
-        .relations
-        .values()
-        .find_map(|table| Some((table, table.indexes.iter().find(|index| index.oid == oid)?)));
-    let Some((table, index)) = found else { return Ok(Datum::Null) };
+    let Some((table, index)) = catalog.index(number(&arguments[0])) else { return Ok(Datum::Null) };
     let form = form(arguments.get(2));
     Ok(match usize::try_from(column) {
         Ok(0) | Err(_) => {

@@ -65,12 +65,7 @@ fn find(context: &mut Context, oid: &Datum) -> Result<(Option<Arc<Relation>>, Op
     if let Some(relation) = catalog.relation(oid) {
         return Ok((Some(Arc::clone(relation)), None));
     }
-    for relation in catalog.relations.values() {
-        if let Some(index) = relation.indexes.iter().find(|index| index.oid == oid) {
-            return Ok((Some(Arc::clone(relation)), Some(index.storage)));
-        }
-    }
-    Ok((None, None))
+    Ok(catalog.index(oid).map(|(table, index)| (Arc::clone(table), index.storage)).unzip())
 }
 
 fn table_storages(table: &Relation) -> Vec<u32> {

@@ -4,6 +4,7 @@
 //! wire protocol, and consensus.
 
 mod batches;
+mod catalogs;
 mod connection;
 mod lone_member;
 mod sequences;

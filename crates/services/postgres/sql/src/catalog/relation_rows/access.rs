@@ -121,16 +121,11 @@ impl Table {
 }
 
 fn classes<'a>(catalog: &'a Catalog, owners: &mut Owners<'a>, table: &mut Table) {
-    let indexed = std::cell::LazyCell::new(|| {
-        let all = catalog.relations.values();
-        let all = all.flat_map(|table| table.indexes.iter().map(move |index| (index.oid, table)));
-        all.collect::<BTreeMap<_, _>>()
-    });
     table.fill(
         ["oid"],
         ["relowner", "relacl", "relrowsecurity", "relforcerowsecurity"],
         |[oid]| {
-            let relation = catalog.relation(oid).or_else(|| indexed.get(&oid).copied())?;
+            let relation = catalog.relation_or_indexed(oid)?;
             let (object, security) = (relation.securable(), &relation.row_security);
             let is_own = relation.oid == oid && object.kind != ObjectKind::Type;
             let [owner, acl] = owners.of(object, is_own);

@@ -21,7 +21,7 @@ fn operator_class(relation: &Relation, index: &Index, key: &IndexKey) -> i64 {
 }
 
 pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
-    for relation in catalog.relations.values() {
+    for relation in table.wanted.relations(catalog) {
         for index in &relation.indexes {
             if !table.wanted.has("indrelid", relation.oid)
                 || !table.wanted.has("indexrelid", index.oid)
@@ -75,10 +75,7 @@ pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
 
 pub(super) fn constraints(catalog: &Catalog, table: &mut Table) {
     domain_constraints(catalog, table);
-    for relation in catalog.relations.values() {
-        if !table.wanted.has("conrelid", relation.oid) {
-            continue;
-        }
+    for relation in table.wanted.relations(catalog) {
         for index in relation.indexes.iter().filter(|index| index.constraint) {
             key_constraint(relation, index, table);
         }

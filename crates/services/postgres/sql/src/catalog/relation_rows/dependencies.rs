@@ -39,6 +39,9 @@ pub(super) fn rules(catalog: &Catalog, table: &mut Table) {
 
 /// One object needs another. Each is named by the relation that lists it, and its number there.
 fn add_whole(table: &mut Table, object: (u32, u32), on: (u32, u32), kind: char) {
+    if !table.wanted.has("refobjid", on.1) {
+        return;
+    }
     table.add(&[
         ("classid", number(object.0)),
         ("objid", number(object.1)),
@@ -81,6 +84,9 @@ struct Dependency {
 
 impl Dependency {
     fn add(&self, table: &mut Table) {
+        if !table.wanted.has("refobjid", self.on) {
+            return;
+        }
         table.add(&[
             ("classid", number(self.object.0)),
             ("objid", number(self.object.1)),
@@ -135,6 +141,7 @@ fn index_rows(relation: &Relation, index: &Index, table: &mut Table) {
 }
 
 pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
+    let may_be_named = table.wanted.may_be_named(catalog);
     programs(catalog, table);
     super::user_types::dependencies(catalog, table);
     for relation in catalog.relations.values() {
@@ -153,7 +160,10 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
         if relation.is_view() {
             let object = (PG_REWRITE, rule_oid(relation));
             Dependency { object, on: relation.oid, column: 0, kind: 'i' }.add(table);
-            let read = relations_of_view(context, relation)?;
+            let read = match relation.query.as_deref().is_some_and(&may_be_named) {
+                true => relations_of_view(context, relation)?,
+                false => Vec::new(),
+            };
             for on in read.into_iter().chain([relation.oid]) {
                 Dependency { object, on, column: 0, kind: 'n' }.add(table);
             }
@@ -165,6 +175,9 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
             };
             let object = (PG_ATTRDEF, default_oid(relation, position));
             Dependency { object, on: relation.oid, column: position + 1, kind: 'a' }.add(table);
+            if !may_be_named(default) {
+                continue;
+            }
             for on in sequences_of(default, catalog) {
                 Dependency { object, on, column: 0, kind: 'n' }.add(table);
             }

@@ -21,6 +21,9 @@ pub(super) fn language(language: Language) -> u32 {
 /// Functions that users have written.
 pub(super) fn routines(catalog: &Catalog, table: &mut Table) {
     for routine in catalog.routines.values() {
+        if !table.wanted.has_object(routine.oid, &routine.name) {
+            continue;
+        }
         let all = &routine.parameters;
         let types = || all.iter().map(|one| i64::from(one.data_type.oid));
         let modes = all.iter().map(|one| {
@@ -82,7 +85,7 @@ pub(super) fn routines(catalog: &Catalog, table: &mut Table) {
 }
 
 pub(super) fn triggers(catalog: &Catalog, table: &mut Table) {
-    for relation in catalog.relations.values() {
+    for relation in table.wanted.relations(catalog) {
         for trigger in &relation.triggers {
             let event = |event, bit| if trigger.events.contains(&event) { bit } else { 0 };
             let kind = i64::from(trigger.per_row)
@@ -121,6 +124,9 @@ pub(super) fn triggers(catalog: &Catalog, table: &mut Table) {
 
 pub(super) fn procedures(table: &mut Table) {
     for procedure in procedures::all() {
+        if !table.wanted.has_object(procedure.oid, procedure.name) {
+            continue;
+        }
         table.add(&[
             ("oid", number(procedure.oid)),
             ("proname", Datum::text(procedure.name)),

@@ -1,5 +1,6 @@
 //! pg_class, pg_attribute and what hangs on them.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -25,7 +26,9 @@ pub(super) const PG_CLASS: u32 = 1259;
 pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     let (view, forms) = (context.transaction()?.view(), context.forms());
     for relation in system_relations() {
-        if !table.wanted.has_class(relation.oid, &relation.name) {
+        if !table.wanted.has_object(relation.oid, &relation.name)
+            || !table.wanted.has("reltype", data_type::row_type(relation.oid))
+        {
             continue;
         }
         table.add(&[
@@ -47,15 +50,15 @@ pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Tabl
         ConstraintKind::ForeignKey(key) if !constraint.is_inherited => Some(key.table),
         _ => None,
     });
-    let referred: BTreeSet<u32> = referred.collect();
-    for relation in catalog.relations.values() {
-        if table.wanted.has_class(relation.oid, &relation.name) {
+    let referred = LazyCell::new(|| referred.collect::<BTreeSet<u32>>());
+    for relation in table.wanted.relations(catalog) {
+        if table.wanted.has_object(relation.oid, &relation.name) {
             let (is_referred, rows) =
                 (referred.contains(&relation.oid), tuples(&*view, catalog, relation));
             class(catalog, relation, is_referred, rows, &forms, table);
         }
         for index in &relation.indexes {
-            if table.wanted.has_class(index.oid, &index.name) {
+            if table.wanted.has_object(index.oid, &index.name) && table.wanted.has("reltype", 0) {
                 index_class(relation, index, entries(&*view, relation, index), table);
             }
         }
@@ -249,7 +252,7 @@ pub(super) fn attributes(catalog: &Catalog, table: &mut Table) {
             attribute.add(table, &[("attnotnull", Datum::Bool(position == 0))]);
         }
     }
-    for relation in catalog.relations.values() {
+    for relation in table.wanted.relations(catalog) {
         if table.wanted.has("attrelid", relation.oid) {
             own_attributes(catalog, relation, table);
         }
@@ -310,10 +313,7 @@ pub(super) fn default_oid(relation: &Relation, position: usize) -> u32 {
 }
 
 pub(super) fn defaults(catalog: &Catalog, table: &mut Table) {
-    for relation in catalog.relations.values() {
-        if !table.wanted.has("adrelid", relation.oid) {
-            continue;
-        }
+    for relation in table.wanted.relations(catalog) {
         for (position, column) in
             relation.live_columns().filter(|(_, column)| column.identity.is_none())
         {
@@ -381,7 +381,7 @@ pub(super) fn descriptions(catalog: &Catalog, table: &mut Table) {
 }
 
 pub(super) fn sequences(catalog: &Catalog, table: &mut Table) {
-    for relation in catalog.relations.values() {
+    for relation in table.wanted.relations(catalog) {
         let Some(sequence) = &relation.sequence else { continue };
         table.add(&[
             ("seqrelid", number(relation.oid)),

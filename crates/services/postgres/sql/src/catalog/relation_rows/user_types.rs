@@ -61,6 +61,9 @@ pub(super) fn ranges(catalog: &Catalog, table: &mut Table) {
 /// `pg_dump` orders types by these rows, and leaves out those that an extension brings.
 pub(super) fn dependencies(catalog: &Catalog, table: &mut Table) {
     let mut add = |object: [u32; 2], column: usize, on: [u32; 2], kind: char| {
+        if !table.wanted.has("refobjid", on[1]) {
+            return;
+        }
         table.add(&[
             ("classid", number(object[0])),
             ("objid", number(object[1])),

@@ -1,0 +1,37 @@
+-- Queries that name objects get the rows that a scan of all objects has.
+create table a (id serial primary key, n int generated always as identity, note text unique);
+create table "b'c" (id int references a);
+create schema s;
+create table s.a (x int default nextval('a_id_seq'));
+create view v as select id from a;
+create type mood as enum ('fine');
+create function f() returns trigger language plpgsql as $$ begin return new; end $$;
+create trigger t before insert on s.a for each row execute function f();
+select oid::regclass from pg_class where relname in ('a', 'a_pkey', 'b''c', null) order by oid;
+select relname from pg_class where reltype = 's.a'::regtype;
+select relname from pg_class where reltype = 0 and relname like 'a\_%' order by 1;
+select oid::regtype from pg_type where typname in ('_a', 'v', '_mood', 'int4', '_text') order by oid::regtype::text collate "C";
+select typname from pg_type where oid = any (array['a[]'::regtype, 'mood'::regtype, 'v'::regtype]::oid[]) order by 1;
+select attname from pg_attribute where attrelid = 'a_note_key'::regclass;
+select proname from pg_proc where proname in ('f', 'pi') order by 1;
+select tgname from pg_trigger where tgrelid = 's.a'::regclass;
+select seqtypid::regtype from pg_sequence where seqrelid = 'a_n_seq'::regclass;
+select count(*) from pg_depend where refobjid = 'a_id_seq'::regclass and classid = 'pg_attrdef'::regclass;
+select distinct classid::regclass::text from pg_depend where refobjid = 'a'::regclass order by 1;
+select column_name, identity_start from information_schema.columns where table_name = 'a' order by 1;
+select g, (select count(*) from pg_enum where enumsortorder < g) from generate_series(1, 3) g;
+-- Names follow renames, and old ones are free.
+alter index a_note_key rename to by_note;
+alter table a rename to "A";
+create index a_note_key on "b'c" (id);
+create table uses (a regclass default '"b''c"', b text default null::"A"::text, c regclass default '"A"');
+alter table "b'c" rename to b;
+alter table "A" rename to d;
+select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = 'uses'::regclass and adnum <> 2 order by adnum;
+insert into uses default values returning *;
+select indrelid::regclass from pg_index where indexrelid in ('by_note'::regclass, 'a_note_key'::regclass) order by indexrelid;
+alter table b set schema s;
+select to_regclass('a_note_key') a, to_regclass('s.a_note_key') b;
+drop table uses;
+drop table s.b;
+select to_regclass('s.a_note_key');
