@@ -269,6 +269,27 @@ pub(crate) fn bind_over(
     binder.coerce(typed, target, Strictness::Assignment)
 }
 
+/// Binds the condition of COPY FROM, over a row that is not written yet.
+pub(crate) fn copy_condition(
+    context: &mut Context,
+    expr: &ast::Expr,
+    table: &Relation,
+) -> Result<Expr> {
+    let mut binder = Binder::new(context, Vec::new());
+    binder.scopes.push(Scope::of_columns(Some(&table.name), &crate::write::named_columns(table)));
+    let condition = binder.condition(expr, "WHERE")?;
+    if condition.has_subquery() {
+        let message = "cannot use subquery in COPY FROM WHERE condition";
+        return refuse(state::FEATURE_NOT_SUPPORTED, message);
+    }
+    let is_generated = |at: usize| table.columns.get(at).is_some_and(|column| column.generated);
+    if condition.columns().into_iter().any(is_generated) {
+        let message = "generated columns are not supported in COPY FROM WHERE conditions";
+        return refuse(state::INVALID_COLUMN_REFERENCE, message);
+    }
+    Ok(condition)
+}
+
 /// Binds the condition of a trigger, over the old row and then the new one.
 pub(crate) fn trigger_condition(
     context: &mut Context,

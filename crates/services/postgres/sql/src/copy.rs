@@ -24,7 +24,7 @@ use self::lines::{Field, Forced, Lines};
 use crate::bind::{self, Binder, column_of};
 use crate::catalog::{Relation, TriggerEvent};
 use crate::context::Context;
-use crate::execute::evaluate::evaluate_all;
+use crate::execute::evaluate::{evaluate_all, is_true};
 use crate::execute::{Cursor, Restartable, Running};
 use crate::limits;
 use crate::names::folded;
@@ -222,6 +222,8 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
     let columns = chosen(&table, columns)?;
     binder.check_copy_into(&table, &columns)?;
     let defaults = binder.defaults(&table)?;
+    let condition = copy.condition.as_ref().map(|it| bind::copy_condition(context, it, &table));
+    let condition = condition.transpose()?;
     let writer = TableWriter::new(context, &table)?;
     context.note_written_table(table.oid);
     context.feeds.expect_bulk();
@@ -250,6 +252,7 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
         writer,
         columns,
         defaults,
+        condition,
         options: copy.options.clone(),
         encoding: Encoding::of(&copy.options),
         undecodable: None,
@@ -275,6 +278,7 @@ pub(crate) struct CopyIn {
     writer: TableWriter,
     columns: Vec<usize>,
     defaults: Vec<Expr>,
+    condition: Option<Expr>,
     options: CopyOptions,
     encoding: Encoding,
     /// Why some data could not be decoded.
@@ -285,7 +289,7 @@ pub(crate) struct CopyIn {
     waiting: VecDeque<Result<Vec<Field>, Error>>,
     /// Rows that were written.
     count: u64,
-    /// Rows that were read, those included that triggers have left out.
+    /// Rows that were read, those included that WHERE or triggers have left out.
     read: u64,
 }
 
@@ -362,10 +366,15 @@ impl CopyIn {
         self.waiting.len() >= count
     }
 
-    /// Writes one of the rows that wait. Returns false if a trigger has left it out.
+    /// Writes one of the rows that wait. Returns false if WHERE or a trigger has left it out.
     fn insert(&mut self, place: usize, context: &mut Context) -> Result<bool> {
         let fields = self.waiting[place].as_ref().map_err(Error::clone)?;
         let row = self.row(fields, context)?;
+        if let Some(condition) = &self.condition
+            && !is_true(condition, &row, context)?
+        {
+            return Ok(false);
+        }
         Ok(self.writer.insert(row, context)?.is_some())
     }
 

@@ -114,6 +114,8 @@ pub(crate) struct Copy {
     pub(crate) source: CopySource,
     pub(crate) to_client: bool,
     pub(crate) options: CopyOptions,
+    /// The rows of COPY FROM that are written.
+    pub(crate) condition: Option<Box<Expr>>,
 }
 
 #[derive(Debug)]
@@ -403,14 +405,18 @@ fn parse_copy(parser: &mut Parser<'_>) -> Parsing<Copy> {
         return Err(ParserError::ParserError("COPY serves STDIN and STDOUT only".to_owned()));
     }
     let options = parse_copy_options(parser)?;
-    Ok(Copy { source, to_client, options })
+    let has_condition = !to_client && take_words(parser, &["where"]);
+    let condition = has_condition.then(|| parser.parse_expr()).transpose()?.map(Box::new);
+    Ok(Copy { source, to_client, options, condition })
 }
 
 fn parse_copy_options(parser: &mut Parser<'_>) -> Parsing<CopyOptions> {
     let mut options = CopyOptions::default();
     take_words(parser, &["with"]);
     let listed = parser.consume_token(&Token::LParen);
-    while !matches!(parser.peek_token_ref().token, Token::EOF | Token::RParen) {
+    while !matches!(parser.peek_token_ref().token, Token::EOF | Token::RParen)
+        && !parser.peek_keyword(Keyword::WHERE)
+    {
         parse_copy_option(parser, &mut options)?;
         if listed && !parser.consume_token(&Token::Comma) {
             break;
