@@ -36,11 +36,6 @@ ORDERING = r"(?=.*( [<>]=? | between |^greatest|^least|order by x))"
 PATTERN = r"(?=regexp_|substring|.* !?~\*? |.* similar to )"
 KNOWN = [
     Known(
-        "A lookbehind must have a fixed length.",
-        PATTERN + r".*\(\?<[=!][^)]+([*+?]|,\d?\})\)",
-        are("error 2201B", VALUE),
-    ),
-    Known(
         "With lookaround or back references, the first match counts, not the longest or shortest.",
         r"^(?!regexp_like)(regexp_|substring)(?=.*(\(\?<?[=!]|\)\\1)).*(\||[*+?}]\?|\)[*+?{])",
         VALUES,

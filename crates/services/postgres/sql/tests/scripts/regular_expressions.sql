@@ -12,3 +12,5 @@ select regexp_match('abc123', '(.*?)(\d+)') a, regexp_match('<a><b>', ' *<.*?>')
 -- Empty matches, and a start within the text.
 select regexp_replace('abc', 'b*', '-', 'g') a, regexp_split_to_array('a b', ' *') b, regexp_replace('a', 'a', '\0') c;
 select regexp_count('aa', '^a', 2) a, regexp_instr('ab', '(?<=a)b', 2) b, regexp_count('a', '', 3) c, regexp_substr('ab', 'b', 1, 1, '', 1) d;
+-- A lookbehind may have any length.
+select regexp_replace('a:  b, c', '(?<=[:,]\s*)\w', '_', 'g') a, 'éé1' ~ '(?<=^é+)1' b, 'ab1' ~ '(?<!a\w?)1' c, substring('ké ok x', '(?<=\yk?é?\s+)\w+') d;
