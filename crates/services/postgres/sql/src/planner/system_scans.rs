@@ -11,6 +11,8 @@ use crate::plan::{Estimate, Expr, Node};
 
 /// Rows that are computed for the objects that a condition names.
 const KEYED_ROWS: f64 = 10.0;
+/// The columns of the catalog itself are about so many.
+const ATTRIBUTE_ROWS: f64 = 2000.0;
 
 impl Planner<'_> {
     pub(super) fn plan_system_scan(
@@ -23,7 +25,8 @@ impl Planner<'_> {
             Some((*name, values_for(column, &conditions)?.1))
         });
         let key = key.filter(|_| self.random().is_none_or(|random| random < 0.8));
-        let rows = if key.is_some() { KEYED_ROWS } else { UNKNOWN_ROWS };
+        let all = if relation.name == "pg_attribute" { ATTRIBUTE_ROWS } else { UNKNOWN_ROWS };
+        let rows = if key.is_some() { KEYED_ROWS } else { all };
         let estimate = Estimate { rows, ..Estimate::default() }.with_work(1.0 + ROW_WORK);
         let node = Arc::new(Node::SystemScan { relation, key });
         let planned = self.planned(node, estimate, 0);

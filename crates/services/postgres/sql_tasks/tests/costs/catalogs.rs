@@ -41,11 +41,13 @@ fn allocations(other_tables: u64) -> [u64; STATEMENTS.len()] {
 #[test]
 fn other_tables_add_few_allocations() {
     let (alone, beside) = (allocations(0), allocations(OTHER_TABLES));
-    for (place, (text, _)) in STATEMENTS.iter().enumerate() {
+    let excess = |(place, (text, _)): (usize, &(&str, &str))| {
         let each = beside[place].saturating_sub(alone[place]) / OTHER_TABLES;
         let most = if text.contains("rename") { 20 } else { 5 };
-        assert!(each <= most, "{each} for each other table: {text}");
-    }
+        (each > most).then(|| format!("{each} for each other table: {text}"))
+    };
+    let costly: Vec<String> = STATEMENTS.iter().enumerate().filter_map(excess).collect();
+    assert!(costly.is_empty(), "{costly:#?}");
 }
 
 #[test]
