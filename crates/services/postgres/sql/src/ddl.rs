@@ -137,8 +137,11 @@ fn run_authorized(context: &mut Context, utility: &Utility) -> Result<Option<Str
             skipping(context, state::SUCCESS, message + ", skipping");
             *tag
         }
-        Utility::CommentConstraint { constraint, owner, is_domain } => {
-            find_constraint(context, constraint, owner, *is_domain)?;
+        Utility::CommentConstraint { constraint, owner, is_domain, comment } => {
+            context.without_table_locks(|it| match is_domain {
+                true => constraints::comment::of_domain(it, constraint, owner),
+                false => constraints::comment::of_table(it, constraint, owner, comment.clone()),
+            })?;
             "COMMENT"
         }
         Utility::Unsupported(what) => return Err(Error::unsupported(what).into()),
@@ -173,36 +176,6 @@ fn create_schema(context: &mut Context, schema: &Command, elements: &[Command]) 
         context.settings.search_path = std::iter::once(name).chain(outside).collect();
         elements.iter().try_for_each(|element| run_one(context, element))
     })
-}
-
-/// A constraint that is commented on must exist.
-fn find_constraint(
-    context: &mut Context,
-    constraint: &ast::Ident,
-    owner: &ObjectName,
-    is_domain: bool,
-) -> Result<()> {
-    let name = names::folded(constraint);
-    let shown = names::parts(owner).pop().unwrap_or_default();
-    let (found, kind) = if is_domain {
-        let catalog = context.catalog()?;
-        let domain = catalog.domains.values().find(|domain| domain.name == shown);
-        let message = format!("type \"{shown}\" does not exist");
-        let domain = domain.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?;
-        (domain.checks.iter().any(|check| check.name == name), "domain")
-    } else {
-        let table = find_table(context, owner)?;
-        let is_key = |index: &crate::catalog::Index| index.name == name;
-        let found = table.constraints.iter().any(|one| one.name == name);
-        let mut triggers = table.triggers.iter().filter(|one| one.constraint.is_some());
-        let found = found || triggers.any(|one| one.name == name);
-        (found || table.indexes.iter().any(is_key), "table")
-    };
-    if found {
-        return Ok(());
-    }
-    let message = format!("constraint \"{name}\" for {kind} \"{shown}\" does not exist");
-    refuse(state::UNDEFINED_OBJECT, message)
 }
 
 fn change_object(context: &mut Context, change: &ObjectChange) -> Result<String> {

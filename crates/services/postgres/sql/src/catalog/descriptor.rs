@@ -180,6 +180,9 @@ pub(crate) struct Index {
     pub(crate) parent: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) comment: Option<String>,
+    /// The comment on the constraint that it stands for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) constraint_comment: Option<String>,
     /// It is being built concurrently, or that has failed. Writers keep it up; nothing reads it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) building: bool,

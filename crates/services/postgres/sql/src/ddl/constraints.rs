@@ -3,6 +3,7 @@
 //! Not here: what has to be done with rows that exist (`rebuild`).
 
 pub(super) mod alter_index;
+pub(super) mod comment;
 pub(super) mod deferral;
 mod exclusion;
 mod methods;
@@ -191,6 +192,7 @@ fn new_index(
         options: Vec::new(),
         parent: None,
         comment: None,
+        constraint_comment: None,
         building: false,
         copy_of: None,
         collation_version: None,

@@ -147,6 +147,7 @@ pub(super) fn placed(index: &Index, layout: &Layout) -> Index {
     Index {
         keys: index.keys.iter().map(key).collect(),
         included: index.included.iter().filter_map(|&column| layout.place(column)).collect(),
+        constraint_comment: None,
         ..index.clone()
     }
 }

@@ -341,10 +341,26 @@ fn description(context: &mut Context, value: &Datum, column: i64) -> Result<Datu
         _ => {
             let extension = installed(&catalog).find(|one| one.oid == oid);
             let of_extension = extension.and_then(|one| one.comment);
-            of_extension.or_else(|| crate::catalog::relation_rows::search::description(oid))
+            of_extension
+                .or_else(|| crate::catalog::relation_rows::search::description(oid))
+                .or_else(|| comment_within_table(&catalog, oid))
         }
     };
     Ok(comment.map_or(Datum::Null, Datum::text))
+}
+
+/// The comment on an index, constraint or trigger.
+fn comment_within_table(catalog: &crate::catalog::Catalog, oid: u32) -> Option<String> {
+    if let Some((_, index)) = catalog.index(oid) {
+        return index.comment.clone();
+    }
+    catalog.relations.values().find_map(|table| {
+        let keys = table.indexes.iter();
+        let keys = keys.map(|key| (definition::constraint_oid(key), &key.constraint_comment));
+        let constraints = table.constraints.iter().map(|one| (one.oid, &one.comment));
+        let triggers = table.triggers.iter().map(|one| (one.oid, &one.comment));
+        keys.chain(constraints).chain(triggers).find(|(own, _)| *own == oid)?.1.clone()
+    })
 }
 
 /// As a cast to the type of the result, but NULL if the name finds nothing.

@@ -4,6 +4,7 @@ use sqlparser::ast::ObjectName;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::routine::{expect_words, parse_text};
 use super::spelling::words_at;
 use super::utility::{Utility, take_words};
 
@@ -66,8 +67,9 @@ pub(super) fn parse(parser: &mut Parser<'_>) -> Parsing<Option<Utility>> {
         }
         let is_domain = take_words(parser, &["domain"]);
         let owner = parser.parse_object_name(false)?;
-        rest(parser);
-        return Ok(Some(Utility::CommentConstraint { constraint, owner, is_domain }));
+        expect_words(parser, &["is"])?;
+        let comment = if take_words(parser, &["null"]) { None } else { Some(parse_text(parser)?) };
+        return Ok(Some(Utility::CommentConstraint { constraint, owner, is_domain, comment }));
     }
     Ok(None)
 }

@@ -73,11 +73,11 @@ pub(crate) enum Utility {
         name: String,
         if_exists: bool,
     },
-    /// Comments on constraints are not kept.
     CommentConstraint {
         constraint: Ident,
         owner: ObjectName,
         is_domain: bool,
+        comment: Option<String>,
     },
     /// Known, and not served.
     Unsupported(&'static str),

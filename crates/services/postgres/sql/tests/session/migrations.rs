@@ -508,3 +508,17 @@ fn using_does_not_read_what_the_statement_has_changed_in_a_parent() {
     let swap = "alter table p alter a type int using b, alter b type int using a";
     fails(&client.query(swap, ""), "0A000");
 }
+
+#[test]
+fn the_comment_on_a_key_is_kept_from_feature_level_7_on() {
+    let mut host = MemoryHost::default();
+    let mut client = host.connect();
+    works(&mut client, "create table t (id int primary key)");
+    let shown = "select obj_description(oid, 'pg_constraint') a, description b from pg_constraint
+        left join pg_description on objoid = oid where conname = 't_pkey'";
+    for (level, expected) in [(6, "a|b\nNULL|NULL\n"), (7, "a|b\nkey|key\n")] {
+        host.set_feature_level(level);
+        works(&mut client, "comment on constraint t_pkey on t is 'key'");
+        assert_eq!(client.query(shown, ""), expected);
+    }
+}

@@ -14,7 +14,7 @@ use super::dependencies::{PG_PROC, PG_TRIGGER};
 use super::{
     OWNER, Table, access_method, int, letter, number, optional, partitions, system_relations,
 };
-use crate::catalog::definition::Form;
+use crate::catalog::definition::{Form, constraint_oid};
 use crate::catalog::{
     Catalog, ConstraintKind, Identity, Index, PG_CATALOG, Relation, RelationKind, extensions,
 };
@@ -370,6 +370,7 @@ pub(super) fn descriptions(catalog: &Catalog, table: &mut Table) {
         }
         for index in &relation.indexes {
             add(index.oid, PG_CLASS, 0, &index.comment);
+            add(constraint_oid(index), 2606, 0, &index.constraint_comment);
         }
         for trigger in &relation.triggers {
             add(trigger.oid, PG_TRIGGER, 0, &trigger.comment);

@@ -281,6 +281,8 @@ fn lets_writers_pass(known: &[&Arc<Relation>], now: &Relation) -> bool {
         (table.access, table.comment) = Default::default();
         table.columns.iter_mut().for_each(|column| column.comment = None);
         table.indexes.iter_mut().for_each(|index| index.comment = None);
+        table.indexes.iter_mut().for_each(|index| index.constraint_comment = None);
+        table.constraints.iter_mut().for_each(|constraint| constraint.comment = None);
         table.triggers.iter_mut().for_each(|trigger| trigger.comment = None);
         whole(&table)
     };

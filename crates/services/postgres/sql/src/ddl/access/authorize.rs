@@ -100,8 +100,9 @@ pub(crate) fn authorize_utility(context: &mut Context, utility: &Utility) -> Res
         | Utility::Access(_)
         | Utility::CreateSchema { .. }
         | Utility::DropMissing { .. }
-        | Utility::CommentConstraint { .. }
+        | Utility::CommentConstraint { is_domain: true, .. }
         | Utility::Unsupported(_) => return Ok(()),
+        Utility::CommentConstraint { owner, .. } => (Lookup::Relation, owner),
         Utility::SetSchema { tag: "ALTER TYPE", name, .. } => (Lookup::Type, name),
         Utility::AlterSequence { name, .. } | Utility::SetSchema { name, .. } => {
             (Lookup::Relation, name)
