@@ -20,15 +20,14 @@ def as_server(*command):
 
 
 @contextlib.contextmanager
-def stock_server(options=""):
+def stock_server(options="", binaries=BINARIES, ctype="C"):
     """Gives the directory of its socket. It ends with this program, also when a time limit ends it."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     with tempfile.TemporaryDirectory() as directory:
         shutil.chown(directory, "postgres")
-        control = [str(BINARIES / "pg_ctl"), "-D", f"{directory}/data", "-w", "-l", f"{directory}/log"]
-        as_server(
-            str(BINARIES / "initdb"), "-D", f"{directory}/data", "-A", "trust", "-E", "UTF8", "--locale", "C"
-        )
+        control = [str(binaries / "pg_ctl"), "-D", f"{directory}/data", "-w", "-l", f"{directory}/log"]
+        locale = ["-E", "UTF8", "--locale", "C", "--lc-ctype", ctype]
+        as_server(str(binaries / "initdb"), "-D", f"{directory}/data", "-A", "trust", *locale)
         as_server(*control, "-o", f"-k {directory} -c listen_addresses= -c fsync=off {options}", "start")
         try:
             yield directory

@@ -3,25 +3,31 @@
 Usage: with_values.py HOST:PORT… SEED=N chooses the expressions, and COUNT=N says how many.
 ONLY=WORD runs the families with that word in their name. All new differences go to standard error.
 `values/known.py` lists the accepted ones.
+
+PGVECTOR=FOLDER names the programs of a PostgreSQL with that extension, and runs vectors instead.
+CONDITIONS=FILE saves the boolean expressions whose opposite answer would be a new difference.
 """
 
 import collections
 import functools
 import itertools
 import os
+import pathlib
 import random
 import sys
 
 import psycopg
 from psycopg import pq
 from report import holds, title
-from stock_server import stock_server
-from values import expressions, patterns
+from stock_server import BINARIES, stock_server
+from values import expressions, literals, patterns, vectors
 from values.known import KNOWN
-from values.literals import SCHEMA
 
 HOST, PORT = sys.argv[1].rsplit(":", 1)
 SEED, COUNT = int(os.environ.get("SEED", "0")), int(os.environ.get("COUNT", "20000"))
+PGVECTOR = os.environ.get("PGVECTOR")
+SCHEMA = (vectors if PGVECTOR else literals).SCHEMA + "set timezone = 'Europe/Berlin'"
+CONDITIONS = pathlib.Path(os.environ.get("CONDITIONS", os.devnull))
 BATCH = 60
 # Types from here on have other OIDs in each database.
 FIRST_USER_OID = 10000
@@ -38,7 +44,7 @@ def connect(server):
     connection = psycopg.connect(
         server, user="postgres", dbname="generated_values", autocommit=True
     )
-    connection.execute(SCHEMA + "set timezone = 'Europe/Berlin'")
+    connection.execute(SCHEMA)
     return connection
 
 
@@ -110,6 +116,7 @@ def check(family, compare, count):
         for expression, got, wanted in compare(batch):
             errors += wanted.startswith("error")
             if got == wanted:
+                save_condition(expression, wanted)
                 continue
             if listed := next(
                 (one for one in KNOWN if one.covers(expression, got, wanted)), None
@@ -125,6 +132,14 @@ def check(family, compare, count):
     print(summary, *reasons, *new, sep="\n  ", file=sys.stderr)
     assert errors < count / 2, "most expressions must be valid"
     assert not new, f"seed {SEED}: {len(new)} of {count} differ, such as {new[0]}"
+
+
+def save_condition(expression, wanted):
+    opposite = {"16:t": "16:f", "16:f": "16:t"}.get(wanted)
+    if "CONDITIONS" not in os.environ or not opposite:
+        return
+    if not any(one.covers(expression, opposite, wanted) for one in KNOWN):
+        SAVED.write(f"{wanted[-1]}{expression}\0")
 
 
 def visible(text):
@@ -144,18 +159,25 @@ FAMILIES = [
     (patterns.regular_expressions, as_text, 17),
     (patterns.like_and_similar_to, as_text, 3),
 ]
+VECTOR_FAMILIES = [
+    (vectors.binary_vectors, as_binary, 10),
+    (vectors.vector_casts, as_text, 30),
+    (vectors.vector_functions, as_text, 60),
+]
 
 with (
-    stock_server() as socket,
+    CONDITIONS.open("w", newline="") as SAVED,
+    stock_server(binaries=pathlib.Path(PGVECTOR or BINARIES)) as socket,
     connect(f"host={socket}") as STOCK,
     connect(f"host={HOST} port={PORT}") as HERE,
 ):
+    SAVED.write(SCHEMA + "\0")
     results = [
         holds(
             title(family),
             functools.partial(check, family, compare, COUNT * percent // 100),
         )
-        for family, compare, percent in FAMILIES
+        for family, compare, percent in (VECTOR_FAMILIES if PGVECTOR else FAMILIES)
         if os.environ.get("ONLY", "") in family.__name__
     ]
     sys.exit(not (results and all(results)))

@@ -291,6 +291,10 @@ pub enum Bug {
     WaitingUpdatesDropped,
     /// A room does not pass on what a merged update of a document brings.
     MergedNotPassedOn,
+    /// IN joins a list of arrays into one array with more dimensions.
+    InListOfArraysJoined,
+    /// The classes of regular expressions, such as `[:alpha:]`, hold only ASCII.
+    ClassesOnlyAscii,
     /// A scan that reads backward takes its ranges in ascending order.
     RangesNotReversed,
     /// A scan that stops at its limit does not rely on its last row.
@@ -352,6 +356,9 @@ pub enum Bug {
 }
 
 impl Bug {
+    /// Those that generated values catch, beside PostgreSQL.
+    pub const OF_VALUES: [Bug; 2] = [Bug::InListOfArraysJoined, Bug::ClassesOnlyAscii];
+
     /// Those that generated queries catch, without a simulation.
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 

@@ -1,5 +1,6 @@
 """The accepted differences from PostgreSQL, each with its reason."""
 
+import math
 import re
 from collections.abc import Callable
 from typing import NamedTuple
@@ -28,6 +29,12 @@ def equal_without(part):
 
 def are_close(got, wanted):
     return VALUES(got, wanted) and abs(float(got[4:]) / float(wanted[4:]) - 1) < 1e-15
+
+
+def are_close_as_reals(got, wanted):
+    return are("701:", "701:")(got, wanted) and math.isclose(
+        float(got[4:]), float(wanted[4:]), rel_tol=1e-5, abs_tol=1e-6
+    )
 
 
 VALUE = "(?!error)"
@@ -130,6 +137,22 @@ KNOWN = [
         r" '(::\w+)?::varchar in \(.*::char\(5\), null\)",
         are("16:t", "16 null"),
     ),
+    Known(
+        "A vector with NaN or infinity and a later fault is invalid. The servers name different faults.",
+        r"(NaN|inf).*::(vector|halfvec)",
+        are("error 22(003|P02)", "error 22000"),
+    ),
+    Known(
+        "A number of an array that is too small for a real becomes 0 in a vector.",
+        r"1e-46.*::numeric\[\]::(vector|halfvec)",
+        are(VALUE, "error 22003"),
+    ),
+    Known(
+        "Distances of vectors add up in single precision. pgvector's order depends on its compiler.",
+        r"(?=.*(<->|<=>|<#>|<\+>|_distance|_product|_norm\()).*::(vector|halfvec)",
+        are_close_as_reals,
+    ),
+    Known("A vector stores -0 as 0.", "::(vector|halfvec)", equal_without("-(?=0[],}])")),
     Known("Cube roots differ from glibc's in the last digit.", r"^\|\|/", are_close),
     Known(
         "The distance to an infinite time is an error. btree_gist gives the largest interval.",

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use mutants::{Bug, planted};
 use sql_types::error::{Error, state};
 use sql_types::value::bits;
 use sql_types::value::cast::Strictness;
@@ -391,7 +392,7 @@ impl Binder<'_> {
         let (mut all, common) = self.unify(all, "IN")?;
         let value = Box::new(all.remove(0));
         // An array of arrays would be one array with more dimensions.
-        if element_of(common.oid).is_some() {
+        if element_of(common.oid).is_some() && !planted(Bug::InListOfArraysJoined) {
             let equal = all.into_iter().map(|other| Expr::Compare {
                 comparison: Comparison::Equal,
                 left: value.clone(),

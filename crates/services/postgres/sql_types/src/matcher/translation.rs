@@ -4,6 +4,8 @@
 //! Character classes are those of glibc's UTF-8 locales. A step returns `None` for a pattern that
 //! PostgreSQL rejects; `rust_dialect` reads those.
 
+use mutants::{Bug, planted};
+
 use super::{Length, Options};
 
 /// The greatest number in `{m,n}`, as in PostgreSQL.
@@ -264,6 +266,9 @@ impl Translator<'_> {
         if self.eat("[:") {
             let (name, rest) = self.rest.split_once(":]")?;
             self.rest = rest;
+            if planted(Bug::ClassesOnlyAscii) {
+                return Some(Member::Class(format!("[:{name}:]")));
+            }
             let has_any_case = self.options.ignore_case && matches!(name, "upper" | "lower");
             return Some(Member::Class(class(if has_any_case { "alpha" } else { name })?.into()));
         }
