@@ -179,7 +179,7 @@ enum Priority {
 pub(crate) const GATE: Suite = Suite { steps: gate::STEPS, profile: "debug", lanes: gate::LANES };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 43] = [
+pub(crate) const DEEP: [(&str, Suite); 44] = [
     ("core", Suite::deep(deep::CORE)),
     ("seeds", Suite::deep(deep::SEEDS)),
     ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
@@ -189,6 +189,7 @@ pub(crate) const DEEP: [(&str, Suite); 43] = [
     ("kubernetes", Suite::deep(deep::KUBERNETES)),
     ("postgres", Suite::deep(deep::POSTGRES)),
     ("oracle", Suite::deep(client_suites::oracle::DEEP)),
+    ("frameworks", Suite::deep(client_suites::frameworks::DEEP)),
     ("plans", Suite::deep(deep::PLANS)),
     ("sql-seeds", Suite::deep(deep::SQL_SEEDS)),
     ("moves", Suite::deep(deep::MOVES)),

@@ -9,6 +9,7 @@ pub(super) mod changefeeds;
 pub(super) mod console;
 pub(super) mod documents;
 pub(crate) mod files;
+pub(super) mod frameworks;
 pub(super) mod import;
 pub(super) mod kubernetes;
 pub(super) mod one_address;

@@ -1,0 +1,52 @@
+//! The database tests of Django, SQLAlchemy and asyncpg, from their source packages.
+//!
+//! The step `stock` runs them on Debian's PostgreSQL, to confirm which of them fail there too.
+
+use std::process::Command;
+
+use super::oracle::install_postgres;
+use super::{python_program_within, told};
+use crate::suites::tally::Tally;
+use crate::suites::{Context, Step, deep, postgres_clients};
+
+pub(in crate::suites) const DEEP: &[Step] = &[
+    ("build", deep::build),
+    ("django", django),
+    ("sqlalchemy", sqlalchemy),
+    ("asyncpg", asyncpg),
+    ("stock", stock),
+];
+
+const TIMEOUT_SECONDS: &str = "1800";
+
+fn django(context: &Context, tally: &mut Tally) {
+    run(context, tally, "django");
+}
+
+fn sqlalchemy(context: &Context, tally: &mut Tally) {
+    run(context, tally, "sqlalchemy");
+}
+
+fn asyncpg(context: &Context, tally: &mut Tally) {
+    run(context, tally, "asyncpg");
+}
+
+fn run(context: &Context, tally: &mut Tally, framework: &str) {
+    postgres_clients::run(context, tally, framework, || checks(context, framework));
+}
+
+fn stock(context: &Context, tally: &mut Tally) {
+    for framework in ["django", "sqlalchemy", "asyncpg"] {
+        let name = format!("{framework} on PostgreSQL");
+        let checks = install_postgres().and_then(|()| checks(context, framework));
+        if let Err(why) = checks.and_then(|mut checks| told(tally, &name, checks.arg("stock"))) {
+            tally.fail(&format!("{name}: the suite runs to its end"), &why);
+        }
+    }
+}
+
+fn checks(context: &Context, framework: &str) -> Result<Command, String> {
+    let mut checks = python_program_within(context, "frameworks", "checks.py", TIMEOUT_SECONDS)?;
+    checks.arg(framework).arg(context.target.join("ci").join("frameworks"));
+    Ok(checks)
+}
