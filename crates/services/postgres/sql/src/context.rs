@@ -478,7 +478,6 @@ impl Context {
         self.sequences.end_transaction();
         self.tuple_ids.end_transaction();
         self.feeds.end_transaction();
-        // Nothing may restart a COMMIT now: its next run would find no transaction, and succeed.
         self.shared_locks.staleness = Default::default();
         self.forget_assumed_rows();
         self.transaction.end();

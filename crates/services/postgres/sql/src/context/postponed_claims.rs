@@ -70,9 +70,8 @@ impl Context {
     pub(crate) fn claim_postponed<T>(&mut self, result: Result<T>) -> Result<T> {
         let wanted = std::mem::take(&mut self.statement.postponed_claims.wanted);
         // Other errors may come from a lock that the run lacks. These would be lost in a new run.
-        if let Err(Fail::Error(error)) = &result
-            && is_interruption(error)
-        {
+        let is_interrupted = matches!(&result, Err(Fail::Error(error)) if is_interruption(error));
+        if is_interrupted || self.statement.has_ended_transaction {
             self.forget_assumed();
             self.forget_assumed_rows();
             if !wanted.is_empty() {

@@ -38,6 +38,9 @@ pub(crate) struct StatementState {
     pub(super) began_at: (Savepoint, ReadMark),
     /// Rows that it was about to write when others changed one of them.
     pub(super) overtaken: Vec<Bytes>,
+    /// The run has ended its transaction, so nothing may restart it. The next run of a failed COMMIT
+    /// would find no transaction, and succeed.
+    pub(super) has_ended_transaction: bool,
     pub(super) tables_in_use: TablesInUse,
     pub(super) postponed_claims: PostponedClaims,
     pub(super) assumed: AssumedLocks,
@@ -65,7 +68,7 @@ impl StatementState {
     }
 
     pub(super) fn begin_attempt(&mut self, run: Run) {
-        self.run = run;
+        (self.run, self.has_ended_transaction) = (run, false);
         self.tables_in_use.clear();
         self.waiting.begin_attempt();
         self.forget_writes();
@@ -81,6 +84,7 @@ impl StatementState {
         self.forget_writes();
         self.gathered = Gathered::default();
         self.began_at = Default::default();
+        self.has_ended_transaction = true;
         self.cursors_before = Cursors::default();
         self.run = Run::default();
     }
