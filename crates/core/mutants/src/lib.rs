@@ -28,9 +28,9 @@ mod without_bugs;
 #[cfg(feature = "thresholds")]
 pub use threshold::{Crossings, ShrunkThresholds, Threshold, Thresholds};
 #[cfg(all(feature = "planted", any(debug_assertions, not(feature = "server"))))]
-pub use with_bugs::{COMPILED_IN, Planting, asserts, plant, planted};
+pub use with_bugs::{COMPILED_IN, Planting, asserts, plant, plant_in_process, planted};
 #[cfg(not(all(feature = "planted", any(debug_assertions, not(feature = "server")))))]
-pub use without_bugs::{COMPILED_IN, Planting, plant, planted};
+pub use without_bugs::{COMPILED_IN, Planting, plant, plant_in_process, planted};
 
 /// A mistake that the core avoids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -217,6 +217,12 @@ pub enum Bug {
     MigrationUnchecked,
     /// A member whose delegation is recalled does not hand over the row locks of its sessions.
     RowLocksNotHandedOver,
+    /// At READ COMMITTED, a commit that is refused over rows that it only passed is not sent again.
+    CommitNotRechecked,
+    /// A statement over many rows locks none of them.
+    RowSetsNotLocked,
+    /// A duplicate key does not wait for the open deletion of its rival.
+    OpenChangeIgnored,
     /// A writer of a row that a changefeed has not copied does not rely on the feed's mark.
     FeedMarkUnchecked,
     /// A changefeed's copier does not rely on the rows that it sends.
@@ -362,8 +368,12 @@ impl Bug {
     /// Those that generated queries catch, without a simulation.
     pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
 
+    /// Those that generated schedules catch in running servers, beside PostgreSQL.
+    pub const OF_SCHEDULES: [Bug; 3] =
+        [Bug::CommitNotRechecked, Bug::RowSetsNotLocked, Bug::OpenChangeIgnored];
+
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 125] = [
+    pub const ALL: [Bug; 126] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -442,6 +452,7 @@ impl Bug {
         Bug::LateLeaver,
         Bug::MigrationUnchecked,
         Bug::RowLocksNotHandedOver,
+        Bug::CommitNotRechecked,
         Bug::FeedMarkUnchecked,
         Bug::FeedCopyUnchecked,
         Bug::UncopiedRowsSend,

@@ -2,6 +2,7 @@
 
 use super::{Assertions, Bug};
 use std::cell::Cell;
+use std::sync::OnceLock;
 
 /// Whether bugs are compiled in. `quorate --version` shows it.
 pub const COMPILED_IN: bool = true;
@@ -11,9 +12,16 @@ thread_local! {
     static ASSERTIONS: Cell<Assertions> = const { Cell::new(Assertions::On) };
 }
 
+static BUG_OF_PROCESS: OnceLock<Bug> = OnceLock::new();
+
 #[must_use]
 pub fn planted(bug: Bug) -> bool {
-    BUG.get() == Some(bug)
+    BUG.get() == Some(bug) || BUG_OF_PROCESS.get() == Some(&bug)
+}
+
+/// Switches on a bug in all threads, for good. Returns whether it has.
+pub fn plant_in_process(bug: Bug) -> bool {
+    BUG_OF_PROCESS.set(bug).is_ok()
 }
 
 /// Whether a failed assertion panics.

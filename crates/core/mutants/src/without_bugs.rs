@@ -12,6 +12,11 @@ pub const fn planted(_: Bug) -> bool {
     false
 }
 
+/// Does nothing, and returns false.
+pub fn plant_in_process(_: Bug) -> bool {
+    false
+}
+
 /// Has no effect in this build.
 #[derive(Debug)]
 pub struct Planting(());

@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use sql_rows::Timestamp;
+pub use sql_transactions::Attempt;
 use sql_transactions::{LockMode, Patience, WantedLock};
 use sql_types::error::Error;
 
@@ -28,16 +29,6 @@ impl From<Strength> for LockMode {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Attempt {
-    /// The owner has it now, or had it already.
-    Taken,
-    /// Others hold it.
-    Held,
-    /// Others hold it, and wait for the owner.
-    Deadlock,
-}
-
 /// A table of locks that all sessions of a node share.
 pub trait Locks: Send + Sync {
     /// `waits` says that the owner will wait if the lock is held.
@@ -51,6 +42,12 @@ pub trait Locks: Send + Sync {
         strength: Strength,
         waits: bool,
     ) -> Option<Attempt>;
+
+    /// Takes no lock. The owner has to wait if another one of this node may have changed the row.
+    fn await_change(&self, owner: Owner, row: &Bytes) -> Attempt;
+
+    /// The exclusive lock of this row stands for no change, until its holder takes it again.
+    fn note_unchanged(&self, row: &Bytes);
 
     /// Whether locks are delegated, this one is not, and the owner does not hold it yet.
     fn needs_leader(&self, owner: Owner, key: &Bytes, mode: LockMode) -> bool;

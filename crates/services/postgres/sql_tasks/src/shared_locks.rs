@@ -141,6 +141,10 @@ impl LockOwners for SharedLocks {
         let lines = state.lines.extract_if(.., |key, _| recall.covers(key));
         lines.flat_map(|(_, line)| line).for_each(|waiting| _ = waiting.wake.send(()));
     }
+
+    fn has_open_change(&self, row: &Bytes) -> bool {
+        self.state().table.changers(row).next().is_some()
+    }
 }
 
 impl State {
@@ -152,11 +156,7 @@ impl State {
     }
 
     fn lock(&mut self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
-        match self.table.lock(owner.0, key, strength == Strength::Exclusive, waits) {
-            sql_transactions::Attempt::Taken => Attempt::Taken,
-            sql_transactions::Attempt::Held => Attempt::Held,
-            sql_transactions::Attempt::Deadlock => Attempt::Deadlock,
-        }
+        self.table.lock(owner.0, key, strength == Strength::Exclusive, waits)
     }
 
     /// Frees locks, and the session's place in line.
@@ -216,6 +216,21 @@ impl Locks for SessionLocks {
         let mut state = self.shared.state();
         let gives = !are_delegated || state.gives(owner.0, key, strength == Strength::Exclusive);
         gives.then(|| state.lock(owner, key, strength, waits))
+    }
+
+    fn await_change(&self, owner: Owner, row: &Bytes) -> Attempt {
+        let mut state = self.shared.state();
+        let was_in_line = state.table.wanted_by(owner.0) == Some(row);
+        let attempt = state.table.await_change(owner.0, row);
+        // It has taken nothing, so no release would wake the next one.
+        if was_in_line && attempt == Attempt::Taken {
+            state.wake_first(row);
+        }
+        attempt
+    }
+
+    fn note_unchanged(&self, row: &Bytes) {
+        self.shared.state().table.note_unchanged(row);
     }
 
     fn needs_leader(&self, owner: Owner, key: &Bytes, mode: LockMode) -> bool {

@@ -18,8 +18,8 @@ use clocks::{GroupId, Monotonic, NodeId, Term};
 use sql_rows::{Command, Commit, Direction, Outcome, Read, Reader, Span, Timestamp, Write};
 use sql_transactions::{
     Admission, Delegations, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Grant, LockAnswer, LockAsk,
-    LockCall, LockKeeper, LockName, Locked, Patience, Route, SessionReport, Wakes, WantedLock,
-    guard_key,
+    LockCall, LockKeeper, LockName, Locked, OpenChanges, Patience, Route, SessionReport, Wakes,
+    WantedLock, guard_key,
 };
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -48,12 +48,16 @@ pub(crate) struct Reach {
     refusals: u32,
 }
 
-/// What the keeper has given for a request.
-struct Admitted {
-    term: Term,
-    guard: u64,
-    grant: Option<Grant>,
-    locked: Locked,
+/// What the keeper has done with a request.
+enum Admitted {
+    Locks {
+        term: Term,
+        guard: u64,
+        grant: Option<Grant>,
+        locked: Locked,
+    },
+    /// Nothing yet: these members have to say which of these rows their sessions have changed.
+    HeldRows(BTreeMap<NodeId, Vec<Bytes>>),
 }
 
 impl Reach {
@@ -330,21 +334,39 @@ impl Tables {
         host: &SharedHost,
         ask: &LockAsk,
     ) -> Result<Given, LockAnswer> {
-        let admitted = match self.admit(host, ask, Waker::noop()) {
-            Poll::Ready(admitted) => admitted,
-            Poll::Pending => {
-                let admitted = poll_fn(|context| {
-                    match self.keep(&**host, |leading| leading.locks.knows(ask.session)) {
-                        Ok(true) => self.admit(host, ask, context.waker()),
-                        _ => Poll::Ready(Err(LockAnswer::Later)),
-                    }
-                });
-                host.within(RECALL_WAIT, admitted).await.unwrap_or(Err(LockAnswer::Later))
+        let mut changes = None;
+        loop {
+            match self.after_recalls(host, ask, changes.as_ref()).await? {
+                Admitted::HeldRows(held) => changes = Some(open_changes(&**host, held).await),
+                Admitted::Locks { term, guard, grant, locked } => {
+                    let (taken, examined, end) = self.examine(host, ask, locked).await?;
+                    return Ok(Given { term, guard, taken, examined, end, grant });
+                }
             }
+        }
+    }
+
+    async fn after_recalls(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        ask: &LockAsk,
+        changes: Option<&OpenChanges>,
+    ) -> Result<Admitted, LockAnswer> {
+        // A request that has waited is void if its session has ended meanwhile.
+        let resume =
+            |waker: &Waker| match self.keep(&**host, |leading| leading.locks.knows(ask.session)) {
+                Ok(true) => self.admit(host, ask, changes, waker),
+                _ => Poll::Ready(Err(LockAnswer::Later)),
+            };
+        let first = match changes {
+            None => self.admit(host, ask, None, Waker::noop()),
+            Some(_) => resume(Waker::noop()),
         };
-        let Admitted { term, guard, grant, locked } = admitted?;
-        let (taken, examined, end) = self.examine(host, ask, locked).await?;
-        Ok(Given { term, guard, taken, examined, end, grant })
+        if let Poll::Ready(admitted) = first {
+            return admitted;
+        }
+        let admitted = poll_fn(|context| resume(context.waker()));
+        host.within(RECALL_WAIT, admitted).await.unwrap_or(Err(LockAnswer::Later))
     }
 
     /// Has the keeper give the locks, once no delegate can have given them too.
@@ -352,6 +374,7 @@ impl Tables {
         self: &Arc<Tables>,
         host: &SharedHost,
         ask: &LockAsk,
+        changes: Option<&OpenChanges>,
         waker: &Waker,
     ) -> Poll<Result<Admitted, LockAnswer>> {
         let (mut wakes, mut to_call) = (Wakes::new(), None);
@@ -367,8 +390,14 @@ impl Tables {
                     return None;
                 }
             };
-            let locked = leading.locks.ask(ask, (0, ask.enough as usize), &mut wakes);
-            locked.map(|locked| Admitted { term, guard, grant, locked })
+            let (held, none) = (leading.locks.held_rows(ask), OpenChanges::new());
+            if changes.is_none() && !held.is_empty() {
+                leading.locks.expect(ask);
+                return Some(Admitted::HeldRows(held));
+            }
+            let wanted = (0, ask.enough as usize);
+            let locked = leading.locks.ask(ask, wanted, changes.unwrap_or(&none), &mut wakes);
+            locked.map(|locked| Admitted::Locks { term, guard, grant, locked })
         });
         wake(host, wakes);
         if let Some((term, members)) = to_call {
@@ -415,7 +444,10 @@ impl Tables {
             let more = self.keep(&**host, |leading| {
                 let mut wakes = Wakes::new();
                 leading.locks.give_back(&freed, &mut wakes);
-                (leading.locks.ask(ask, (examined, missing), &mut wakes), wakes)
+                (
+                    leading.locks.ask(ask, (examined, missing), &OpenChanges::new(), &mut wakes),
+                    wakes,
+                )
             });
             let (more, wakes) = more?;
             wake(host, wakes);
@@ -469,6 +501,18 @@ impl Tables {
         wake(host, wakes);
         Ok(term)
     }
+}
+
+/// Asks members about the rows that their sessions hold. Those of a silent one count as changed.
+async fn open_changes(host: &dyn Host, held: BTreeMap<NodeId, Vec<Bytes>>) -> OpenChanges {
+    let ask = async |(member, rows): (NodeId, Vec<Bytes>)| {
+        let call = LockCall::OpenChanges(rows.clone());
+        match host.within(RECALL_WAIT, call_member(host, member, &call)).await.flatten() {
+            Some(LockAnswer::OpenChanges(changed)) => changed,
+            _ => rows,
+        }
+    };
+    all(held.into_iter().map(ask)).await.into_iter().flatten().collect()
 }
 
 /// The row that the holders of this lock change. A sequence has the name of its table's lock.

@@ -14,8 +14,8 @@ use clocks::{GroupId, NodeId, Term};
 use mutants::{Bug, planted};
 use sql_rows::Timestamp;
 use sql_transactions::{
-    FreedLocks, Given, GivenEnd, Grant, Handover, LockAnswer, LockAsk, LockCall, LockName,
-    Patience, Recall, Scope, SessionLock, SessionReport, WantedLock, is_advisory,
+    FreedLocks, Given, GivenEnd, Grant, Handover, LockAnswer, LockAsk, LockCall, LockMode,
+    LockName, Patience, Recall, Scope, SessionLock, SessionReport, WantedLock, is_advisory,
 };
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -77,6 +77,9 @@ pub trait LockOwners: Send + Sync {
     /// It gives these locks no more. Passes on those that its sessions hold, and lets none of them
     /// be freed before `note` returns.
     fn hand_over(&self, term: Term, recall: &Recall, note: &mut dyn FnMut(Vec<SessionLock>));
+
+    /// Whether an open transaction may have changed this row.
+    fn has_open_change(&self, row: &Bytes) -> bool;
 }
 
 #[derive(Default)]
@@ -227,7 +230,8 @@ impl<'a> Asking<'a> {
         let own = self.locks.guarded(&mut state.sessions, self.wish.session, given.guard);
         (own.is_asking, own.waits_for) = (false, None);
         for (place, _) in &given.taken {
-            let Some(lock) = self.wish.locks.get(*place as usize) else { continue };
+            let lock = self.wish.locks.get(*place as usize);
+            let Some(lock) = lock.filter(|lock| lock.mode != LockMode::WaitOnly) else { continue };
             let add = |name| own.add(name, lock.mode.is_exclusive());
             state.bytes += lock.names().map(add).sum::<usize>();
         }
@@ -400,8 +404,11 @@ impl Tables {
         let mut freed: Vec<Bytes> =
             keys.iter().filter(|key| own.keys.remove(*key).is_some()).cloned().collect();
         state.bytes -= freed.iter().map(Bytes::len).sum::<usize>();
-        freed.extend(own.waits_for.take().iter().flat_map(WantedLock::names));
-        if !freed.is_empty() {
+        // It may have waited for a stronger form of a lock that it keeps.
+        let wanted = own.waits_for.take();
+        let names = wanted.iter().flat_map(WantedLock::names);
+        freed.extend(names.filter(|name| !own.keys.contains_key(name)));
+        if !freed.is_empty() || wanted.is_some() {
             self.locks.free_later(state, session, freed);
         }
         MemberLocks::forget_if_idle(state, session);
@@ -484,6 +491,11 @@ impl Tables {
                     .into_iter()
                     .for_each(|all| all.hand_over(term, &recall, note));
                 LockAnswer::HandedOver(handover)
+            }
+            Ok(LockCall::OpenChanges(mut rows)) => {
+                let owners = self.locks.owners.get();
+                rows.retain(|row| owners.is_some_and(|all| all.has_open_change(row)));
+                LockAnswer::OpenChanges(rows)
             }
             Err(_) => return Box::pin(std::future::ready(None)),
         };

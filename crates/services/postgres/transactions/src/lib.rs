@@ -36,7 +36,7 @@ pub use lock_call::{
     FreedLocks, GUARD_STORAGE, Given, GivenEnd, Handover, LockAnswer, LockAsk, LockCall, Patience,
     SessionReport, guard_key,
 };
-pub use lock_keeper::{LockKeeper, Locked, Wakes};
+pub use lock_keeper::{LockKeeper, Locked, OpenChanges, Wakes};
 pub use lock_names::{LockMode, LockName, Scope, WantedLock, is_advisory};
 pub use lock_table::{Attempt, LockTable, SessionLock};
 pub use long_row::{LONG_ROWS_LEVEL, Pieces, RowName};

@@ -71,6 +71,8 @@ pub enum LockCall {
     Wake(Vec<u64>),
     /// From the leader of this term: the member has to hand over locks that it has given.
     Recall { term: Term, guard: u64, recall: Recall },
+    /// From the leader: which of these rows has an open transaction of the member changed?
+    OpenChanges(Vec<Bytes>),
 }
 
 /// How an [`LockAsk`] went.
@@ -126,6 +128,7 @@ pub enum LockAnswer {
     Report(Vec<SessionReport>),
     Done,
     HandedOver(Handover),
+    OpenChanges(Vec<Bytes>),
 }
 
 /// The storage of the guards. Its rows stay in the first group.
@@ -144,6 +147,7 @@ const REPORT: u8 = 3;
 const WAKE: u8 = 4;
 const ASK_OF_DELEGATE: u8 = 5;
 const RECALL: u8 = 6;
+const OPEN_CHANGES: u8 = 7;
 
 const ELSEWHERE: u8 = 1;
 const LATER: u8 = 2;
@@ -153,6 +157,7 @@ const REPORTED: u8 = 5;
 const DONE: u8 = 6;
 const GIVEN_WITH_GRANT: u8 = 7;
 const HANDED_OVER: u8 = 8;
+const CHANGED: u8 = 9;
 
 const WHOLE: u8 = 0;
 const HELD: u8 = 1;
@@ -201,6 +206,7 @@ fn get_mode(input: &mut Bytes) -> Reading<LockMode> {
         0 => Ok(LockMode::Shared),
         1 => Ok(LockMode::Exclusive),
         2 => Ok(LockMode::WithKeys),
+        3 => Ok(LockMode::WaitOnly),
         _ => Err(DecodeError("the mode is unknown")),
     }
 }
@@ -210,6 +216,7 @@ fn put_mode(out: &mut BytesMut, mode: LockMode) {
         LockMode::Shared => 0,
         LockMode::Exclusive => 1,
         LockMode::WithKeys => 2,
+        LockMode::WaitOnly => 3,
     });
 }
 
@@ -351,6 +358,7 @@ impl LockCall {
                 let (term, guard) = (Term(get_u64(input)?), get_u64(input)?);
                 LockCall::Recall { term, guard, recall: get_recall(input)? }
             }
+            OPEN_CHANGES => LockCall::OpenChanges(get_list(input, get_bytes)?),
             _ => return Err(DecodeError("the call is unknown")),
         };
         finish(&bytes, call)
@@ -383,6 +391,10 @@ impl LockCall {
                 out.put_u64(term.0);
                 out.put_u64(*guard);
                 put_recall(&mut out, recall);
+            }
+            LockCall::OpenChanges(rows) => {
+                out.put_u8(OPEN_CHANGES);
+                put_list(&mut out, rows, put_key);
             }
         }
         out.freeze()
@@ -447,6 +459,7 @@ impl LockAnswer {
                 let (turn, sessions) = (get_u64(input)?, get_list(input, SessionReport::get)?);
                 LockAnswer::HandedOver(Handover { turn, sessions })
             }
+            CHANGED => LockAnswer::OpenChanges(get_list(input, get_bytes)?),
             _ => return Err(DecodeError("the answer is unknown")),
         };
         finish(&bytes, answer)
@@ -478,6 +491,10 @@ impl LockAnswer {
                 out.put_u8(HANDED_OVER);
                 out.put_u64(*turn);
                 put_list(&mut out, sessions, SessionReport::put);
+            }
+            LockAnswer::OpenChanges(rows) => {
+                out.put_u8(CHANGED);
+                put_list(&mut out, rows, put_key);
             }
         }
         out.freeze()
@@ -519,7 +536,8 @@ mod tests {
             waits: vec![(6, 7)],
             locks: keys.iter().map(|key| wanted(key, LockMode::Exclusive)).collect(),
         };
-        let locks = vec![wanted(&keys[0], LockMode::WithKeys), wanted(&keys[1], LockMode::Shared)];
+        let modes = [LockMode::WithKeys, LockMode::Shared, LockMode::WaitOnly];
+        let locks = modes.map(|mode| wanted(&keys[0], mode)).into();
         let recall = |scopes| LockCall::Recall {
             term: Term(1),
             guard: 2,
@@ -530,6 +548,7 @@ mod tests {
             recall(None),
             recall(Some([Scope::Rows(4), Scope::Table(4)].into())),
             LockCall::Ask(ask),
+            LockCall::OpenChanges(keys.clone()),
             LockCall::Free(vec![FreedLocks { session: 1, turn: 2, keys }]),
             LockCall::Report { term: Term(3), guard: 4, is_whole: true },
             LockCall::Wake(vec![4, 5]),
@@ -557,6 +576,7 @@ mod tests {
             LockAnswer::Freed(Term(4)),
             LockAnswer::Report(sessions),
             LockAnswer::Done,
+            LockAnswer::OpenChanges(vec![Bytes::from_static(b"row")]),
         ];
         check(&answers, LockAnswer::encode, LockAnswer::decode);
     }

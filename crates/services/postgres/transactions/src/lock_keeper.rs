@@ -18,6 +18,9 @@ use crate::{Attempt, LockTable};
 /// Sessions that can ask again, by member.
 pub type Wakes = BTreeMap<NodeId, Vec<u64>>;
 
+/// Rows with uncommitted changes, as the members of their holders have reported.
+pub type OpenChanges = BTreeSet<Bytes>;
+
 /// What a session got.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Locked {
@@ -116,12 +119,27 @@ impl LockKeeper {
         self.sessions.contains_key(&session)
     }
 
+    /// The rows of [`LockMode::WaitOnly`] that other sessions hold, by their members. Only a member
+    /// knows whether its session has changed a row, since that takes no further lock.
+    #[must_use]
+    pub fn held_rows(&self, ask: &LockAsk) -> BTreeMap<NodeId, Vec<Bytes>> {
+        let mut held = BTreeMap::<NodeId, Vec<Bytes>>::new();
+        for WantedLock { key, .. } in ask.locks.iter().filter(|it| it.mode == LockMode::WaitOnly) {
+            let others = self.table.changers(key).filter(|holder| *holder != ask.session);
+            for holder in others.filter_map(|holder| self.sessions.get(&holder)) {
+                held.entry(holder.member).or_default().push(key.clone());
+            }
+        }
+        held
+    }
+
     /// Gives a session the locks that are free, beginning with the one at `from`. `None`: it has
     /// stopped asking.
     pub fn ask(
         &mut self,
         ask: &LockAsk,
         (from, enough): (usize, usize),
+        changes: &OpenChanges,
         wakes: &mut Wakes,
     ) -> Option<Locked> {
         let round = self.round;
@@ -132,7 +150,7 @@ impl LockKeeper {
         (known.round, known.freed) = (round, ask.turn);
         let waited_for = known.waits_for.clone();
         self.hear_waits(ask);
-        let locked = self.lock_in_order(ask, from, enough);
+        let locked = self.lock_in_order(ask, (from, enough), changes);
         let wanted = self.table.wanted_by(ask.session).cloned();
         // Who asks again keeps its place.
         if wanted != waited_for {
@@ -147,14 +165,19 @@ impl LockKeeper {
         Some(locked)
     }
 
-    fn lock_in_order(&mut self, ask: &LockAsk, from: usize, enough: usize) -> Locked {
+    fn lock_in_order(
+        &mut self,
+        ask: &LockAsk,
+        (from, enough): (usize, usize),
+        changes: &OpenChanges,
+    ) -> Locked {
         let mut taken = Vec::new();
         for (place, wanted) in ask.locks.iter().enumerate().skip(from) {
             if ask.patience == Patience::Skips && taken.len() >= enough {
                 return Locked { taken, examined: place, end: GivenEnd::Whole };
             }
             let at = u32::try_from(place).unwrap_or(u32::MAX);
-            let end = match self.lock(ask, wanted) {
+            let end = match self.lock(ask, wanted, changes) {
                 Attempt::Taken => {
                     taken.push(place);
                     continue;
@@ -169,7 +192,14 @@ impl LockKeeper {
     }
 
     /// Takes all names of a lock, or none.
-    fn lock(&mut self, ask: &LockAsk, wanted: &WantedLock) -> Attempt {
+    fn lock(&mut self, ask: &LockAsk, wanted: &WantedLock, changes: &OpenChanges) -> Attempt {
+        if wanted.mode == LockMode::WaitOnly {
+            if changes.contains(&wanted.key) {
+                return self.table.await_change(ask.session, &wanted.key);
+            }
+            self.table.unlock(ask.session, &[]);
+            return Attempt::Taken;
+        }
         let (is_exclusive, waits) = (wanted.mode.is_exclusive(), ask.patience == Patience::Waits);
         if wanted.mode == LockMode::WithKeys
             && let Some(name) =
@@ -207,30 +237,34 @@ impl LockKeeper {
     }
 
     /// Frees locks, and says who can ask for them now. The session's calls of earlier turns count
-    /// no more.
+    /// no more, so it waits for nothing.
     pub fn free(&mut self, freed: &FreedLocks, wakes: &mut Wakes) {
-        if let Some(known) = self.sessions.get_mut(&freed.session) {
-            known.freed = known.freed.max(freed.turn);
-            self.give_back(freed, wakes);
-        }
+        let Some(known) = self.sessions.get_mut(&freed.session) else { return };
+        let is_latest = freed.turn > known.freed;
+        known.freed = known.freed.max(freed.turn);
+        self.release(freed, |wanted| is_latest || freed.keys.contains(wanted), wakes);
     }
 
     /// Frees locks that the session does not want after all.
     pub fn give_back(&mut self, freed: &FreedLocks, wakes: &mut Wakes) {
+        self.release(freed, |wanted| freed.keys.contains(wanted), wakes);
+    }
+
+    fn release(
+        &mut self,
+        freed: &FreedLocks,
+        ends_wait: impl Fn(&Bytes) -> bool,
+        wakes: &mut Wakes,
+    ) {
         let Some(known) = self.sessions.get_mut(&freed.session) else { return };
-        let mut wanted = Vec::new();
-        if let Some(key) = &known.waits_for
-            && freed.keys.contains(key)
-        {
-            wanted.push(key.clone());
-        }
+        let wanted = known.waits_for.clone().filter(ends_wait);
         let is_old = |key: &&Bytes| known.keys.get(*key).is_some_and(|turn| *turn < freed.turn);
         let keys: Vec<Bytes> = freed.keys.iter().filter(is_old).cloned().collect();
         keys.iter().for_each(|key| _ = known.keys.remove(key));
-        if !wanted.is_empty() {
+        if wanted.is_some() {
             self.leave_line(freed.session);
         }
-        if !wanted.is_empty() || !keys.is_empty() {
+        if wanted.is_some() || !keys.is_empty() {
             self.table.unlock(freed.session, &keys);
         }
         let freed = self.table.freed_from_sets();
@@ -341,7 +375,9 @@ mod tests {
     }
 
     fn taken(keeper: &mut LockKeeper, ask: &LockAsk) -> (Vec<usize>, GivenEnd) {
-        let locked = keeper.ask(ask, (0, 1), &mut Wakes::new()).expect("it has not stopped");
+        let locked = keeper
+            .ask(ask, (0, 1), &OpenChanges::new(), &mut Wakes::new())
+            .expect("it has not stopped");
         (locked.taken, locked.end)
     }
 
@@ -359,7 +395,12 @@ mod tests {
             assert_eq!(got, (vec![place], GivenEnd::Whole));
         }
         let got = keeper
-            .ask(&ask(40, 1, Patience::Skips, &ROWS), (0, 1), &mut Wakes::new())
+            .ask(
+                &ask(40, 1, Patience::Skips, &ROWS),
+                (0, 1),
+                &OpenChanges::new(),
+                &mut Wakes::new(),
+            )
             .expect("it asks");
         assert_eq!((got.taken, got.examined), (Vec::new(), 3));
         assert_eq!(free(&mut keeper, 20, 2, &ROWS), Wakes::new(), "none waits");
@@ -393,7 +434,12 @@ mod tests {
         assert_eq!(taken(&mut keeper, &others).1, GivenEnd::Held(0));
         free(&mut keeper, 10, 4, &ROWS);
         assert_eq!(
-            keeper.ask(&ask(10, 3, Patience::Waits, &ROWS), (0, 1), &mut Wakes::new()),
+            keeper.ask(
+                &ask(10, 3, Patience::Waits, &ROWS),
+                (0, 1),
+                &OpenChanges::new(),
+                &mut Wakes::new()
+            ),
             None
         );
         assert_eq!(taken(&mut keeper, &others).0, [0, 1, 2]);
@@ -408,8 +454,23 @@ mod tests {
         free(&mut keeper, 10, 2, &ROWS);
         taken(&mut keeper, &ask(20, 2, Patience::Waits, &[Bytes::from_static(b"other")]));
         for late in [freed, replaced] {
-            assert_eq!(keeper.ask(&late, (0, 1), &mut Wakes::new()), None);
+            assert_eq!(keeper.ask(&late, (0, 1), &OpenChanges::new(), &mut Wakes::new()), None);
         }
+    }
+
+    #[test]
+    fn a_session_that_gives_up_an_upgrade_keeps_its_lock_and_leaves_the_line() {
+        let (mut keeper, row) = (LockKeeper::default(), &ROWS[..1]);
+        let shares = |session| LockAsk {
+            locks: in_mode(row, LockMode::Shared),
+            ..ask(session, 1, Patience::Waits, row)
+        };
+        [10, 20].iter().for_each(|session| _ = taken(&mut keeper, &shares(*session)));
+        assert_eq!(taken(&mut keeper, &ask(10, 2, Patience::Waits, row)).1, GivenEnd::Held(0));
+        assert_eq!(taken(&mut keeper, &shares(30)).1, GivenEnd::Held(0));
+        assert_eq!(free(&mut keeper, 10, 3, &[]), [(NodeId(3), vec![30])].into());
+        [20, 30].iter().for_each(|session| _ = free(&mut keeper, *session, 2, row));
+        assert_eq!(taken(&mut keeper, &ask(40, 1, Patience::Refuses, row)).1, GivenEnd::Held(0));
     }
 
     #[test]
@@ -436,10 +497,19 @@ mod tests {
         keeper.on_report(NodeId(1), round, &report, &mut wakes);
         assert_eq!(wakes, [(NodeId(2), vec![20])].into());
         let others = ask(20, 2, Patience::Skips, &ROWS);
-        assert_eq!(keeper.ask(&others, (0, 3), &mut Wakes::new()).expect("it asks").taken, [1]);
+        assert_eq!(
+            keeper
+                .ask(&others, (0, 3), &OpenChanges::new(), &mut Wakes::new())
+                .expect("it asks")
+                .taken,
+            [1]
+        );
         keeper.end_member(NodeId(1), &mut wakes);
         assert_eq!(
-            keeper.ask(&others, (0, 3), &mut Wakes::new()).expect("it asks").taken,
+            keeper
+                .ask(&others, (0, 3), &OpenChanges::new(), &mut Wakes::new())
+                .expect("it asks")
+                .taken,
             [0, 1, 2]
         );
     }

@@ -48,6 +48,9 @@ pub enum Scope {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LockMode {
+    /// No lock: the session only waits until no other one has an open change of the row. From
+    /// feature level 7.
+    WaitOnly,
     Shared,
     Exclusive,
     /// A row and its keys, both exclusively. A session waits for one without the other, since the
@@ -122,7 +125,7 @@ impl Scope {
 impl LockMode {
     #[must_use]
     pub fn is_exclusive(self) -> bool {
-        self != LockMode::Shared
+        self >= LockMode::Exclusive
     }
 }
 

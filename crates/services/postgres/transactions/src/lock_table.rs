@@ -74,6 +74,8 @@ fn is_set(key: &[u8]) -> bool {
 #[derive(Debug, Default)]
 struct Lock {
     exclusive: bool,
+    /// Its exclusive holder has only selected the row.
+    is_unchanged: bool,
     owners: BTreeSet<u64>,
 }
 
@@ -141,6 +143,30 @@ impl LockTable {
             }
         }
         Attempt::Held
+    }
+
+    /// As [`LockTable::lock`] for an owner that takes nothing, and waits only for a change.
+    pub fn await_change(&mut self, owner: u64, row: &Bytes) -> Attempt {
+        if self.changers(row).any(|changer| changer != owner) {
+            return self.lock(owner, row, false, true);
+        }
+        self.stop_waiting(owner);
+        Attempt::Taken
+    }
+
+    /// The owners that may have changed a row. An exclusive set counts as a change of all its rows.
+    pub fn changers<'a>(&'a self, row: &'a Bytes) -> impl Iterator<Item = u64> + 'a {
+        let single = self.locks.get(row).filter(|lock| lock.exclusive && !lock.is_unchanged);
+        let in_sets = self.sets.iter().filter(|(holder, sets)| {
+            sets.iter().any(|set| locks_overlap(set, row) && self.has(**holder, set, true))
+        });
+        let single = single.into_iter().flat_map(|lock| &lock.owners);
+        single.chain(in_sets.map(|(holder, _)| holder)).copied()
+    }
+
+    /// The row's exclusive lock stands for no change, until its holder takes it again.
+    pub fn note_unchanged(&mut self, row: &Bytes) {
+        self.locks.get_mut(row).into_iter().for_each(|lock| lock.is_unchanged = true);
     }
 
     /// Whether the owner would get the lock now.
@@ -218,6 +244,7 @@ impl LockTable {
         let lock = self.locks.entry(key.clone()).or_default();
         lock.owners.insert(owner);
         lock.exclusive |= exclusive;
+        lock.is_unchanged &= !exclusive;
         if is_set(key) {
             self.sets.entry(owner).or_default().insert(key.clone());
         }

@@ -7,6 +7,7 @@
 //!   only to a transaction that goes on to search the referring table.
 //! - At READ COMMITTED, a commit that is refused over unlocked rows is sent again (`recheck`).
 
+mod duplicates;
 mod recheck;
 
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use sql_rows::{Read, Span};
 use sql_transactions::{ReadMark, RowView, Transaction};
 
+use self::duplicates::UnlockedKeys;
 use self::recheck::{KeptCommit, Recheck};
 use super::{Context, Isolation, TableUse};
 use crate::catalog::{Relation, descriptor_key};
@@ -39,6 +41,7 @@ pub(super) struct Reliance {
     kept: Option<Box<KeptCommit>>,
     /// It relies on rows that it has not locked, and cannot check them again.
     pub(super) lacks_locks: bool,
+    unlocked_keys: UnlockedKeys,
 }
 
 /// Where rows would be written that refer to a locked row.

@@ -3,6 +3,8 @@
 //! A session holds each of its locks in the table of its node. It has the leader's consent first,
 //! unless the lock is delegated to the node (`assumed_locks`, `shared_locks`).
 
+mod new_keys;
+mod open_changes;
 mod row_sets;
 
 use bytes::Bytes;
@@ -18,11 +20,23 @@ use crate::outcome::{Fail, Result, refuse};
 use crate::step::Need;
 use crate::temporary;
 
+/// Why a row is locked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Write,
+    Select { waits: bool },
+}
+
+impl Purpose {
+    fn waits(self) -> bool {
+        self != Purpose::Select { waits: false }
+    }
+}
+
 impl Context {
-    /// Locks a row that is about to be written. Returns false if `waits` is false and others hold
-    /// it.
+    /// Locks a row that the statement reads. Returns false if `waits` is false and others hold it.
     pub(crate) fn lock(&mut self, key: &Bytes, strength: Strength, waits: bool) -> Result<bool> {
-        self.lock_row(key, strength.into(), waits)
+        self.lock_row(key, strength.into(), Purpose::Select { waits })
     }
 
     /// Keeps away those who lock a row exclusively. At READ COMMITTED the statement begins anew if
@@ -40,7 +54,7 @@ impl Context {
             return Ok(());
         }
         for key in keys {
-            if let Err(fail) = self.lock_row(key, mode, true) {
+            if let Err(fail) = self.lock_row(key, mode, Purpose::Write) {
                 if !self.statement.overtaken.is_empty() {
                     self.statement.overtaken = keys.to_vec();
                 }
@@ -50,24 +64,33 @@ impl Context {
         self.claim_assumed_rows_early()
     }
 
-    fn lock_row(&mut self, key: &Bytes, mode: LockMode, waits: bool) -> Result<bool> {
-        Ok(self.lock_in_set(key, mode.into(), waits)? || self.lock_single_row(key, mode, waits)?)
+    fn lock_row(&mut self, key: &Bytes, mode: LockMode, purpose: Purpose) -> Result<bool> {
+        let is_in_set = self.lock_in_set(key, mode.into(), purpose.waits())?;
+        Ok(is_in_set || self.lock_single_row(key, mode, purpose)?)
     }
 
     /// The leader is asked in this mode. At this node, the keys of the row are locked later.
-    fn lock_single_row(&mut self, key: &Bytes, mode: LockMode, waits: bool) -> Result<bool> {
+    fn lock_single_row(&mut self, key: &Bytes, mode: LockMode, purpose: Purpose) -> Result<bool> {
         if temporary::is_key(key) {
             return Ok(true);
         }
         if let Some(refusal) = self.write_refusal() {
             return Err(refusal.clone().into());
         }
+        let waits = purpose.waits();
         if waits && self.assume(key, mode)? {
             return Ok(true);
         }
         let strength = if mode.is_exclusive() { Strength::Exclusive } else { Strength::Shared };
-        if !self.lock_here(key, strength, waits)? {
-            return Ok(false);
+        // Taking an exclusive lock again would say that the row is changed.
+        let only_selects = purpose != Purpose::Write && strength == Strength::Exclusive;
+        if !only_selects || !self.holds(key, strength) {
+            if !self.lock_here(key, strength, waits)? {
+                return Ok(false);
+            }
+            if only_selects {
+                self.locks.note_unchanged(key);
+            }
         }
         // This node may not have applied the change that the leader has seen.
         self.claimed(key)?;

@@ -12,7 +12,7 @@ use sql_types::error::{Error, state};
 
 use super::key_locks::Staleness;
 use super::{Context, LazySet};
-use crate::limits::ROW_LOCK_RESTARTS;
+use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
 use crate::locks::{GivenLocks, Guard, LockAnswer, LockRequest, Strength};
 use crate::outcome::{Fail, Result};
 use crate::step::Need;
@@ -31,6 +31,8 @@ pub(super) struct SharedLocks {
     /// Locks that it got, and rows that it has to do without.
     got: BTreeSet<Bytes>,
     refused: LazySet<Bytes>,
+    /// Rows whose open changes it has waited for. It asks about no more than `LOCKED_ROWS`.
+    awaited: LazySet<Bytes>,
     /// Those of the refused ones that it did not ask for, since it had enough.
     unasked: Vec<Bytes>,
     /// How many of the rows that it got were held by writers of this node.
@@ -79,6 +81,7 @@ impl SharedLocks {
     pub(super) fn begin_statement(&mut self) {
         self.got.clear();
         self.refused.clear();
+        self.awaited.clear();
         self.unasked.clear();
         self.passed = 0;
         (self.is_unknown, self.failure) = (false, None);
@@ -99,6 +102,11 @@ impl SharedLocks {
     }
 
     fn has(&self, key: &Bytes, mode: LockMode) -> bool {
+        if mode == LockMode::WaitOnly
+            && (self.awaited.contains(key) || self.awaited.len() >= LOCKED_ROWS)
+        {
+            return true;
+        }
         let is_enough = |taken: &Taken| taken.is_exclusive || !mode.is_exclusive();
         self.taken.get(key).is_some_and(is_enough)
             && (mode != LockMode::WithKeys
@@ -284,6 +292,10 @@ impl Context {
             locks.guard = guard;
         }
         for (lock, written) in taken {
+            if lock.mode == LockMode::WaitOnly {
+                locks.awaited.insert(lock.key);
+                continue;
+            }
             for key in lock.names() {
                 let is_exclusive = lock.mode.is_exclusive() || locks.has(&key, LockMode::Exclusive);
                 locks.refused.remove(&key);
@@ -318,6 +330,8 @@ impl Context {
             match LockName::of(key) {
                 LockName::Writers(_) | LockName::Referrers(_) => _ = self.renew_unused_view(),
                 LockName::GapBehind(_) if is_young => self.renew_view(),
+                // Without a lock, the row may have changed again in each view.
+                LockName::Row(_) if !is_young && *mode == LockMode::WaitOnly => {}
                 LockName::Row(_) if is_young && *mode == LockMode::WithKeys => self.renew_view(),
                 LockName::Row(_) | LockName::KeysOf(_) if *written > request.seen => {
                     self.renew_view()

@@ -139,6 +139,9 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
     if !context.statement.run.collects_first {
         source = Box::new(RowSpool::default().fill(source.as_mut(), context)?.into_rows());
     }
+    if insert.conflict.is_some() {
+        context.note_upsert();
+    }
     context.statement.run.notes_written |=
         insert.conflict.as_ref().is_some_and(|on| on.update.is_some());
     let (mut count, mut returned) = (0_u64, RowSpool::default());
@@ -180,7 +183,7 @@ fn upsert(
     let Some((key, old)) = context.only_looking(find)? else {
         return writer.insert_prepared(row, context).map(|row| Some((row, false)));
     };
-    let Some(update) = &conflict.update else { return Ok(None) };
+    let Some(update) = &conflict.update else { return context.await_change(&key).map(|()| None) };
     if context.is_written_now(&key)? {
         let message = "ON CONFLICT DO UPDATE command cannot affect row a second time";
         return refuse(state::CARDINALITY_VIOLATION, message);

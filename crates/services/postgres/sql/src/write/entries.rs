@@ -186,11 +186,23 @@ impl TableWriter {
         row: &[Datum],
         context: &mut Context,
     ) -> Result<()> {
-        context.lock_new_key(key)?;
-        match self.holder(writer, key, context)? {
-            None => Ok(()),
-            Some(_) => self.refuse_duplicate(writer, row, context),
+        let holder = self.holder(writer, key, context)?;
+        if holder.is_none() || !context.awaits_changes() {
+            context.lock_new_key(key)?;
         }
+        let Some(holder) = holder else { return Ok(()) };
+        context.await_change(&holder)?;
+        self.refuse_duplicate(writer, row, context)
+    }
+
+    /// Fails if a row has this key of a unique index.
+    pub(crate) fn refuse_taken(&self, key: &Bytes, context: &mut Context) -> Result<()> {
+        let has_key = |writer: &&IndexWriter| key.starts_with(&writer.index.storage.to_be_bytes());
+        let Some(writer) = self.indexes.iter().find(has_key) else { return Ok(()) };
+        let Some(holder) = self.holder(writer, key, context)? else { return Ok(()) };
+        let Some(stored) = context.get(&holder, Check::Never)? else { return Ok(()) };
+        let row = stored_row(&self.table, &holder, &stored, context)?;
+        self.refuse_duplicate(writer, &row, context)
     }
 
     pub(super) fn refuse_duplicate(

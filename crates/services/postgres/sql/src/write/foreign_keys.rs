@@ -374,13 +374,20 @@ fn is_among_rows(
 ) -> Result<bool> {
     let columns = &foreign_key(&check.constraint).referred;
     let found = check.search(context, |it| first_row(referred, columns, &check.values, it))?;
-    let Some(Datum::Bytes(key)) = found.and_then(|mut row| row.pop()) else { return Ok(false) };
-    let has_it = |leaf: &Arc<Relation>| key.starts_with(&leaf.storage.to_be_bytes());
-    let leaves = crate::partitions::leaves(&*context.catalog()?, referred);
-    if let (Some(leaf), CheckKind::Refers) = (leaves.into_iter().find(has_it), &check.kind) {
-        context.lock_key(&leaf, &Bytes::copy_from_slice(&key), Strength::Shared, true)?;
+    let Some(found) = found else { return Ok(false) };
+    if matches!(check.kind, CheckKind::Refers) {
+        share_key(referred, &found, context)?;
     }
     Ok(true)
+}
+
+/// Locks a row of [`first_row`] as FOR KEY SHARE does.
+fn share_key(table: &Arc<Relation>, row: &[Datum], context: &mut Context) -> Result<()> {
+    let Some(Datum::Bytes(key)) = row.last() else { return Ok(()) };
+    let has_it = |leaf: &Arc<Relation>| key.starts_with(&leaf.storage.to_be_bytes());
+    let leaves = crate::partitions::leaves(&*context.catalog()?, table);
+    let Some(leaf) = leaves.into_iter().find(has_it) else { return Ok(()) };
+    context.lock_key(&leaf, &Bytes::copy_from_slice(key), Strength::Shared, true).map(drop)
 }
 
 /// One of the rows in which columns have these values, with its key as last column.
@@ -441,13 +448,16 @@ fn refuse_referring(check: &DeferredCheck, strictly: bool, context: &mut Context
     let catalog = context.catalog()?;
     let Some(referred) = catalog.relation(key.table) else { return Ok(()) };
     use_referring(&check.table, TableUse::Refer, context)?;
-    let holds = check.search(context, |context| {
-        Ok(first_row(&check.table, &key.columns, &check.values, context)?.is_none()
-            || (!strictly && first_row(referred, &key.referred, &check.values, context)?.is_some()))
+    let orphan = check.search(context, |context| {
+        let child = first_row(&check.table, &key.columns, &check.values, context)?;
+        let has_parent = child.is_some()
+            && !strictly
+            && first_row(referred, &key.referred, &check.values, context)?.is_some();
+        Ok(child.filter(|_| !has_parent))
     })?;
-    if holds {
-        return Ok(());
-    }
+    let Some(orphan) = orphan else { return Ok(()) };
+    // An open transaction may have deleted it.
+    share_key(&check.table, &orphan, context)?;
     let (table, name) = (&check.table, &check.constraint.name);
     let message = format!(
         "update or delete on table \"{}\" violates foreign key constraint \"{name}\" on table \

@@ -218,6 +218,9 @@ impl KeyCheck {
         };
         let own = key.member(table, &place, Check::Never, context)?;
         let Some(other) = self.rival(table, &own.values, check, context)? else { return Ok(()) };
+        if self.locks_gap && check == Check::AtCommit {
+            context.await_change(&other.key)?;
+        }
         let types = &key.comparison.types;
         Err(violation(table, index, types, [&own.values, &other.values], context).into())
     }

@@ -1,6 +1,7 @@
 //! Locks of rows and advisory locks, at one node and at several.
 
 mod advisory_locks;
+mod open_changes;
 mod read_committed;
 mod row_locks;
 mod row_sets;

@@ -321,8 +321,8 @@ impl MemoryHost {
     /// has.
     pub(crate) fn another_node(&self) -> MemoryHost {
         let (store, keeper) = (self.locks.store.clone(), self.locks.keeper.clone());
-        let asks_for_writes = self.locks.asks_for_writes;
-        let locks = SharedLocks { store, keeper, asks_for_writes, ..SharedLocks::default() };
+        let (nodes, asks_for_writes) = (self.locks.nodes.clone(), self.locks.asks_for_writes);
+        let locks = SharedLocks { store, keeper, nodes, asks_for_writes, ..SharedLocks::default() };
         MemoryHost { locks: Arc::new(locks), sessions: self.sessions + 100, ..*self }
     }
 

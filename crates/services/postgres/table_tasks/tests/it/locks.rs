@@ -32,6 +32,10 @@ impl LockOwners for Ended {
     fn hand_over(&self, _: Term, _: &Recall, note: &mut dyn FnMut(Vec<SessionLock>)) {
         note(self.1.lock().expect("no test panics").clone());
     }
+
+    fn has_open_change(&self, row: &Bytes) -> bool {
+        self.1.lock().expect("no test panics").iter().any(|lock| lock.key == row)
+    }
 }
 
 /// Three members at work, and rows that all of them have read.

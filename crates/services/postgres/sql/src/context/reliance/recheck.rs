@@ -11,6 +11,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use mutants::{Bug, planted};
 use sql_rows::limits::FIXED_STORAGES;
 use sql_rows::{Commit, Intent, Read, Span, StagedKey};
 use sql_transactions::{Bulk, KeyStream, ReadMark, compact_reads};
@@ -53,12 +54,15 @@ pub(super) struct KeptCommit {
 }
 
 impl KeptCommit {
-    fn staged_keys(&self) -> KeyStream {
+    /// The staged keys, and then the other writes.
+    fn keys(&self) -> KeyStream {
         let all = Span { start: Bytes::new(), end: Bytes::from_static(&[0xff; 5]) };
-        match &self.bulk {
-            Some(bulk) => bulk.keys.clone().within(&all),
-            None => Box::new(std::iter::empty()),
-        }
+        let staged = self.bulk.as_ref().map(|bulk| bulk.keys.clone().within(&all));
+        let rest = self.commit.writes.clone().into_iter().map(|write| {
+            let intent = write.value.map_or(Intent::Delete, Intent::Put);
+            Ok(StagedKey { key: write.key, since: None, intent })
+        });
+        Box::new(staged.into_iter().flatten().chain(rest))
     }
 
     fn resends(&self) -> u32 {
@@ -159,7 +163,10 @@ impl Context {
     /// What the host has to do next for the kept commit. `None` if its refusal is final.
     pub(crate) fn send_kept(&mut self) -> Result<Option<Need>> {
         let Some(mut kept) = self.transaction.reliance.kept.take() else { return Ok(None) };
-        let holds = if kept.is_refused { self.recheck(&mut kept) } else { Ok(true) };
+        let holds = match kept.is_refused.then(|| self.recheck(&mut kept)) {
+            Some(Ok(false)) => self.refuse_duplicates(kept.keys()).map(|()| false),
+            holds => holds.unwrap_or(Ok(true)),
+        };
         if holds.is_ok() {
             kept.is_refused = false;
             self.take_transaction();
@@ -185,7 +192,7 @@ impl Context {
 
     /// Returns whether the commit can succeed with newer reads. It begins again after a pause.
     fn recheck(&mut self, kept: &mut KeptCommit) -> Result<bool> {
-        if kept.refusals > kept.resends() {
+        if kept.refusals > kept.resends() || planted(Bug::CommitNotRechecked) {
             return Ok(false);
         }
         let transaction = self.transaction()?;
@@ -251,11 +258,7 @@ impl Context {
 
     /// Lets the checks see the kept writes. Returns false if others have changed a staged key.
     fn write_again(&mut self, kept: &KeptCommit) -> Result<bool> {
-        let rest = kept.commit.writes.iter().map(|write| {
-            let intent = write.value.clone().map_or(Intent::Delete, Intent::Put);
-            Ok(StagedKey { key: write.key.clone(), since: None, intent })
-        });
-        for staged in kept.staged_keys().chain(rest) {
+        for staged in kept.keys() {
             let StagedKey { key, since, intent } = staged?;
             self.burn(1)?;
             if since.is_some_and(|since| self.locks.is_written_after(&key, since)) {

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use mutants::Threshold;
+use mutants::{Bug, Threshold, planted};
 use sql_rows::Span;
 use sql_transactions::{LockMode, LockName, ROW_SETS_LEVEL, RowParts, RowSet, row_hash};
 
@@ -23,7 +23,7 @@ use crate::step::Need;
 use crate::temporary;
 
 /// Single locks that each further statement of a large transaction can take …
-const FEW_LOCKS: usize = 100;
+pub(super) const FEW_LOCKS: usize = 100;
 /// … until the transaction has so many.
 pub(super) const SINGLE_LOCKS_MAX: usize = 100_000;
 /// A large statement takes a range once its transaction would list this multiple of `LOCKED_ROWS`.
@@ -76,7 +76,7 @@ struct Gathered {
     keys: Option<Vec<Bytes>>,
 }
 
-fn many() -> usize {
+pub(super) fn many() -> usize {
     Threshold::ReservedRows.of(LOCKED_ROWS)
 }
 
@@ -87,7 +87,7 @@ fn strength(mode: RowLock) -> Strength {
 impl From<LockMode> for RowLock {
     fn from(mode: LockMode) -> RowLock {
         match mode {
-            LockMode::Shared => RowLock::Share,
+            LockMode::WaitOnly | LockMode::Shared => RowLock::Share,
             LockMode::Exclusive => RowLock::NoKeyUpdate,
             LockMode::WithKeys => RowLock::Update,
         }
@@ -167,6 +167,20 @@ impl RowSets {
         is_large && rows.keys.is_some()
     }
 
+    /// Single locks of new keys that the transaction had before the statement.
+    pub(super) fn new_keys_before(&self) -> usize {
+        self.statement.new_keys_before
+    }
+
+    /// The rows that are listed or about to be. `None` if the statement should list no more.
+    pub(super) fn listed_rows(&self) -> Option<usize> {
+        let StatementSets { gathered, needs_ranges, restarts, .. } = &self.statement;
+        let is_full = self.is_full || self.names.len() >= SETS_MAX;
+        let gathered = gathered.values().flat_map(|rows| &rows.hashes).map(BTreeSet::len);
+        (!is_full && !needs_ranges && *restarts <= 2 * ROW_LOCK_RESTARTS)
+            .then(|| self.listed.len() + gathered.sum::<usize>())
+    }
+
     /// Has many rows locked as a range.
     pub(in crate::context) fn prefer_ranges(&mut self) {
         self.statement.needs_ranges = true;
@@ -214,24 +228,6 @@ impl Context {
         let few = sets.statement.single_locks_before + FEW_LOCKS.min(many());
         let most = (many() + sets.new_keys).max(few).min(SINGLE_LOCKS_MAX);
         self.transaction.held.len() + self.statement.assumed.count() + rows <= most
-    }
-
-    /// Locks a unique value or a gap that a row is about to get. A bulk load goes without, since
-    /// another transaction seldom wants its keys.
-    pub(crate) fn lock_new_key(&mut self, key: &Bytes) -> Result<()> {
-        if temporary::is_key(key) {
-            return Ok(());
-        }
-        let RowSets { new_keys, statement, .. } = &self.transaction.row_sets;
-        let most = (statement.new_keys_before + FEW_LOCKS).clamp(LOCKED_ROWS, SINGLE_LOCKS_MAX / 2);
-        let varies =
-            self.statement.assumed.asks_in_vain() && self.lacks_claim(key, LockMode::Exclusive);
-        if *new_keys >= most || varies || !self.locks_single_rows() {
-            self.transaction.reliance.lacks_locks |= self.has_row_sets();
-            return Ok(());
-        }
-        self.transaction.row_sets.new_keys += 1;
-        self.lock_single_row(key, LockMode::Exclusive, true).map(drop)
     }
 
     /// Returns whether the row is in a set, or will be before the run ends. Otherwise it needs a
@@ -318,7 +314,9 @@ impl Context {
                 || sets.names.len() >= SETS_MAX;
             if is_own {
                 sets.ranges.push((Span::prefix(&storage), RowLock::Update));
-            } else if sets.statement.restarts >= RESTARTS_MAX || (is_full && rows.hashes.is_some())
+            } else if sets.statement.restarts >= RESTARTS_MAX
+                || (is_full && rows.hashes.is_some())
+                || planted(Bug::RowSetsNotLocked)
             {
                 self.transaction.reliance.lacks_locks = true;
             } else {

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use sql::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 use sql_rows::Timestamp;
 use sql_transactions::{
-    FreedLocks, GivenEnd, LockAsk, LockKeeper, LockMode, LockName, LockTable, Patience,
-    RecentReferences, Scope, Wakes, WantedLock, guard_key,
+    FreedLocks, GivenEnd, LockAsk, LockKeeper, LockMode, LockName, LockTable, OpenChanges,
+    Patience, RecentReferences, Scope, Wakes, WantedLock, guard_key,
 };
 
 use super::Store;
@@ -17,7 +17,9 @@ type Keeper = Arc<Mutex<(LockKeeper, u64)>>;
 
 #[derive(Default)]
 pub(super) struct SharedLocks {
-    pub(super) table: Mutex<LockTable>,
+    pub(super) table: Arc<Mutex<LockTable>>,
+    /// The tables of the nodes that have asked the leader.
+    pub(super) nodes: Arc<Mutex<Vec<Arc<Mutex<LockTable>>>>>,
     pub(super) store: Arc<Mutex<Store>>,
     pub(super) keeper: Option<Keeper>,
     /// As from feature level 6, for tables that other nodes use too: nothing is delegated.
@@ -29,6 +31,17 @@ pub(super) struct SharedLocks {
 }
 
 impl SharedLocks {
+    fn open_changes(&self, held: impl Iterator<Item = Bytes>) -> OpenChanges {
+        let mut nodes = self.nodes.lock().unwrap();
+        if !nodes.iter().any(|table| Arc::ptr_eq(table, &self.table)) {
+            nodes.push(self.table.clone());
+        }
+        let is_changed = |row: &Bytes| {
+            nodes.iter().any(|table| table.lock().unwrap().changers(row).next().is_some())
+        };
+        held.filter(is_changed).collect()
+    }
+
     /// Asks for locks that all nodes know, as the host's leader does.
     pub(super) fn ask(&self, session: u64, request: &LockRequest) -> LockAnswer {
         let mut keeper = self.keeper.as_ref().expect("no other session asks").lock().unwrap();
@@ -44,7 +57,8 @@ impl SharedLocks {
             waits: Vec::new(),
             locks: request.locks.clone(),
         };
-        let locked = keeper.0.ask(&ask, (0, request.enough), &mut Wakes::new());
+        let changes = self.open_changes(keeper.0.held_rows(&ask).into_values().flatten());
+        let locked = keeper.0.ask(&ask, (0, request.enough), &changes, &mut Wakes::new());
         let locked = locked.expect("calls come in their order");
         let store = self.store.lock().unwrap();
         let taken = |place: &usize| {
@@ -76,12 +90,15 @@ impl SharedLocks {
 
 impl Locks for SharedLocks {
     fn lock(&self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
-        let exclusive = strength == Strength::Exclusive;
-        match self.table.lock().unwrap().lock(owner.0, key, exclusive, waits) {
-            sql_transactions::Attempt::Taken => Attempt::Taken,
-            sql_transactions::Attempt::Held => Attempt::Held,
-            sql_transactions::Attempt::Deadlock => Attempt::Deadlock,
-        }
+        self.table.lock().unwrap().lock(owner.0, key, strength == Strength::Exclusive, waits)
+    }
+
+    fn await_change(&self, owner: Owner, row: &Bytes) -> Attempt {
+        self.table.lock().unwrap().await_change(owner.0, row)
+    }
+
+    fn note_unchanged(&self, row: &Bytes) {
+        self.table.lock().unwrap().note_unchanged(row);
     }
 
     fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool {
