@@ -257,6 +257,7 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
             swarm.faults.clear();
             swarm.nodes = 3;
         }
+        Bug::CommitNotRechecked => swarm.faults.clear(),
         Bug::MigrationUnchecked => {
             // A process outlives its stall, and then commits.
             swarm.faults.clear();

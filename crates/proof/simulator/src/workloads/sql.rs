@@ -6,6 +6,7 @@
 mod audits;
 mod closing;
 mod connection;
+mod contention;
 mod feed_judge;
 mod feeds;
 mod handover;
@@ -111,7 +112,7 @@ impl Workload for Sql {
 pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
     match bug {
         Bug::MigrationUnchecked => &[Feature::SQL, Feature::STALLED_MIGRATIONS],
-        Bug::RowLocksNotHandedOver => &[Feature::SQL],
+        Bug::RowLocksNotHandedOver | Bug::CommitNotRechecked => &[Feature::SQL],
         Bug::FeedMarkUnchecked
         | Bug::FeedCopyUnchecked
         | Bug::UncopiedRowsSend

@@ -1,8 +1,9 @@
 //! The closing: once all faults have ended, each kind of migration must end, while a writer works
-//! at every member. Then the locks of a table are handed over, and every member is audited.
-//! Changefeeds are judged meanwhile.
+//! at every member. Then the locks of a table are handed over, the writers contend for a few
+//! rows, and every member is audited. Changefeeds are judged meanwhile.
 
 use super::connection::Member;
+use super::contention::{Contention, Step, TRANSACTIONS};
 use super::handover::Handover;
 use super::ledger::SharedLedger;
 use super::migrations::Migration;
@@ -10,7 +11,8 @@ use super::sql_client::{Visitor, Work};
 use crate::cluster::client_driver::ClientState;
 use crate::cluster::witness::Violation;
 use crate::cluster::world::World;
-use determinism::{Instant, MILLISECOND, SECOND, Seed};
+use crate::feature::Feature;
+use determinism::{Chance, Instant, MILLISECOND, SECOND, Seed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -22,6 +24,8 @@ const PATIENCE: u64 = 90 * SECOND;
 const CONVERGENCE: u64 = 20 * SECOND;
 /// Mean nanoseconds between two transactions of a client.
 const PAUSE: u64 = 100 * MILLISECOND;
+/// How often a contending writer moves rows or leadership instead.
+const DISTURBANCES: Chance = Chance::percent(20);
 
 /// Kept in the world, from its beginning on.
 #[derive(Clone)]
@@ -29,6 +33,8 @@ struct Closing {
     deadline: Instant,
     progress: Arc<Mutex<Progress>>,
     handover: Handover,
+    contention: Contention,
+    may_move: bool,
 }
 
 #[derive(Default)]
@@ -69,6 +75,7 @@ pub(super) fn call_off(world: &mut World) {
     if let Some(closing) = world.workloads.of::<Option<Closing>>().take() {
         closing.progress().migrations.clear();
         closing.handover.call_off();
+        closing.contention.call_off();
     }
 }
 
@@ -81,6 +88,8 @@ fn begin(world: &mut World) {
         deadline,
         progress: Arc::new(Mutex::new(progress)),
         handover: Handover::default(),
+        contention: Contention::default(),
+        may_move: world.swarm.features.contains(&Feature::SQL_SHARDS),
     };
     world.plan.settle = deadline.0 + CONVERGENCE;
     let visitor = |world: &mut World, slot, client| Visitor {
@@ -122,11 +131,21 @@ impl Closing {
             rest(&mut visitor).await;
         }
         while self.handover.is_awaited() {
-            if let Err(why) = visitor.run(Work::Contend(self.handover.clone())).await {
+            if let Err(why) = visitor.run(Work::HandOver(self.handover.clone())).await {
                 self.progress().last_failure = why;
                 rest(&mut visitor).await;
             }
         }
+        while self.contention.is_awaited() {
+            if let Err(why) = self.contend(&mut visitor, Step::Create).await {
+                self.progress().last_failure = why;
+                rest(&mut visitor).await;
+            }
+        }
+    }
+
+    async fn contend(&self, visitor: &mut Visitor, step: Step) -> Result<(), String> {
+        visitor.run(Work::Contend(self.contention.clone(), step)).await
     }
 
     async fn write_and_audit(self, mut visitor: Visitor) {
@@ -139,7 +158,18 @@ impl Closing {
             rest(&mut visitor).await;
         }
         if self.handover.has_begun() {
-            drop(visitor.run(Work::Contend(self.handover.clone())).await);
+            drop(visitor.run(Work::HandOver(self.handover.clone())).await);
+        }
+        while self.contention.is_awaited() {
+            rest(&mut visitor).await;
+        }
+        for _ in 0..TRANSACTIONS {
+            let step = match visitor.rng.chance(DISTURBANCES) {
+                false => Step::Write,
+                true if self.may_move && visitor.rng.flip() => Step::Move,
+                true => Step::TransferLeadership,
+            };
+            drop(self.contend(&mut visitor, step).await);
         }
         self.audit(visitor, Work::Audit).await;
     }

@@ -30,7 +30,7 @@ const PART_BYTES: usize = 1 << 10;
 /// What the sessions of a process share.
 pub(super) struct Member {
     pub(super) host: SharedHost,
-    tables: Arc<Tables>,
+    pub(super) tables: Arc<Tables>,
     locks: Arc<SharedLocks>,
     sessions: Arc<Sessions>,
     catalogs: Arc<SharedCatalogs>,

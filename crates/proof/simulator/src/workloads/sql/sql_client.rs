@@ -2,6 +2,7 @@
 
 use super::audits::audit;
 use super::connection::{Connection, Member};
+use super::contention::{Contention, Step};
 use super::feed_judge::judge_feeds;
 use super::feeds::{create_items, manage_feeds, write_items};
 use super::handover::Handover;
@@ -49,7 +50,8 @@ pub(super) enum Role {
 #[derive(Clone)]
 pub(super) enum Work {
     Write,
-    Contend(Handover),
+    HandOver(Handover),
+    Contend(Contention, Step),
     Migrate(Migration),
     Audit,
     Move,
@@ -170,14 +172,17 @@ impl Visitor {
     }
 
     async fn work(&mut self, connection: &mut Connection, work: Work) -> Result<(), Stop> {
-        let Visitor { ledger, rng, .. } = self;
+        let Visitor { member, ledger, rng, .. } = self;
         create_tables(connection, ledger).await?;
         if matches!(work, Work::WriteItems | Work::ManageFeeds { .. } | Work::JudgeFeeds) {
             create_items(connection, ledger).await?;
         }
         match work {
             Work::Write => write(connection, ledger, rng).await,
-            Work::Contend(handover) => handover.write(connection, ledger, rng).await,
+            Work::HandOver(handover) => handover.write(connection, ledger, rng).await,
+            Work::Contend(contention, step) => {
+                contention.run(step, (member, connection), ledger, rng).await
+            }
             Work::Migrate(migration) => migration.run(connection, ledger, rng).await,
             Work::Audit => audit(connection, ledger).await,
             Work::Move => move_rows(connection, ledger, rng).await,
