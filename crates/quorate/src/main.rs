@@ -28,6 +28,13 @@ static ALLOCATOR: memory::CountingAllocator<memory::ThreadCache<mimalloc::MiMall
     memory::CountingAllocator(unsafe { memory::ThreadCache::new(mimalloc::MiMalloc) });
 
 fn main() -> ExitCode {
+    // The generator of schedules is tested with running servers.
+    if mutants::COMPILED_IN
+        && let Ok(name) = std::env::var("PLANTED_SQL_BUG")
+    {
+        let named = mutants::Bug::OF_SCHEDULES.into_iter().find(|bug| format!("{bug:?}") == name);
+        assert!(named.is_some_and(mutants::plant_in_process), "{name} is no bug of schedules");
+    }
     cli::run(&Quorate)
 }
 

@@ -4,7 +4,8 @@ Usage: checks.py BINARY DIRECTORY FIRST_PORT FIRST_SEED COUNT [STRIDE]
        checks.py BINARY DIRECTORY FIRST_PORT SCRIPT…
 
 PYTHONPATH must name xtask/clients/shared. A schedule that differs is shrunk, printed, and saved in
-DIRECTORY as a script for the second form. `SHRINK=0` turns shrinking off.
+DIRECTORY as a script for the second form. `SHRINK=0` turns shrinking off. With `PLANTED_SQL_BUG`,
+which an unoptimised server obeys, the program passes at the first schedule that differs.
 """
 
 import os
@@ -24,6 +25,7 @@ sys.path.append(str(pathlib.Path(__file__).parent.parent / "postgres"))
 from stock_server import stock_server
 
 SHRINK_ATTEMPTS = int(os.environ.get("SHRINK", "100"))
+PLANTED_BUG = os.environ.get("PLANTED_SQL_BUG")
 # With an immediate check, the session that closes a cycle is the victim, as in Quorate.
 POSTGRES_OPTIONS = "-c deadlock_timeout=1ms -c jit=off -c log_min_messages=fatal"
 
@@ -70,6 +72,15 @@ def check_all(
     assert not counts["failures"], f"{counts['failures']} of {counts['schedules']} schedules differ"
 
 
+def find_planted_bug(postgres: Server, quorate: Server, arguments: list[str]) -> None:
+    for name, schedule in schedules(arguments):
+        result = compare(postgres, quorate, schedule)
+        if result.failure():
+            print(f"{name} finds it: {result.difference}")
+            return
+    raise AssertionError("no schedule differs")
+
+
 def main() -> None:
     binary, folder, first_port, *arguments = sys.argv[1:]
     directory = pathlib.Path(folder)
@@ -81,8 +92,13 @@ def main() -> None:
         addresses = [
             "host={} port={}".format(*node.at["postgres"].split(":")) for node in cluster.nodes
         ]
-        check_all(Server([f"host={socket}"]), Server(addresses), directory, arguments)
+        postgres, quorate = Server([f"host={socket}"]), Server(addresses)
+        if PLANTED_BUG:
+            find_planted_bug(postgres, quorate, arguments)
+        else:
+            check_all(postgres, quorate, directory, arguments)
 
 
 if __name__ == "__main__":
-    sys.exit(not holds("schedules run as on PostgreSQL", main))
+    claim = f"schedules find {PLANTED_BUG}" if PLANTED_BUG else "schedules run as on PostgreSQL"
+    sys.exit(not holds(claim, main))

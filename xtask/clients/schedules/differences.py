@@ -65,9 +65,18 @@ def a_row_is_locked_before_its_check_constraints(difference: Difference) -> bool
     return is_rejected and difference.found == "waits"
 
 
-def a_duplicate_waits_for_a_locked_row(difference: Difference) -> bool:
-    """An insert locks its key first. PostgreSQL waits only if the holder has changed the row."""
-    return difference.found == "waits" and difference.expected in ("ERROR 23505", "INSERT 0 0")
+def a_duplicate_waits_for_an_unchanged_row(difference: Difference) -> bool:
+    """A lock counts as a change if a write or a large statement has taken it.
+
+    PostgreSQL does not wait if that write was skipped or rolled back, or the statement only selects.
+    """
+    earlier = [event.step for event in difference.quorate if event.step != difference.step]
+    holders = " ".join(step.sql for step in earlier if step.session in difference.blockers())
+    return (
+        difference.found == "waits"
+        and difference.expected in ("ERROR 23505", "INSERT 0 0")
+        and bool(re.search(r"rollback to|where tags\.n > 0|withdraw|\) locked", holders))
+    )
 
 
 def a_blocked_statement_holds_other_locks(difference: Difference) -> bool:
@@ -89,7 +98,7 @@ def a_holder_upgrades_an_advisory_lock_ahead_of_waiters(difference: Difference) 
 KNOWN = [
     a_statement_restarts_after_a_wait,
     a_row_is_locked_before_its_check_constraints,
-    a_duplicate_waits_for_a_locked_row,
+    a_duplicate_waits_for_an_unchanged_row,
     a_blocked_statement_holds_other_locks,
     a_holder_upgrades_an_advisory_lock_ahead_of_waiters,
 ]

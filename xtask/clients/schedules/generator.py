@@ -112,7 +112,9 @@ LARGE = [
     ["select count(*) from (select from items where expired for {update|share}) locked"],
     [f"update items set n = n + 1 where id between {batch}" for batch in BATCHES],
     [f"delete from items where expired and id between {batch}" for batch in BATCHES],
-    ["insert into items select g, false, 0 from generate_series(20001, 30500) g"],
+    [
+        "insert into items select g, false, 0 from generate_series(20001, 30500) g{| on conflict do nothing}"
+    ],
     [
         "insert into items select g, true, 0 from generate_series(101, 10500) g on conflict (id) do update set n = items.n + 1"
     ],
