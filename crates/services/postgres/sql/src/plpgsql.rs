@@ -357,6 +357,7 @@ fn rely_on(routine: &Routine, context: &mut Context) -> Result<()> {
     }
     let key = descriptor_key(context.known_catalog.database, routine.oid);
     context.get(&key, sql_transactions::Check::AtCommit)?;
+    context.note_called(routine.oid);
     Ok(())
 }
 

@@ -19,7 +19,7 @@ use sql_transactions::{ReadMark, RowView, Transaction};
 use self::duplicates::UnlockedKeys;
 use self::recheck::{KeptCommit, Recheck};
 use super::{Context, Isolation, TableUse};
-use crate::catalog::{Relation, descriptor_key};
+use crate::catalog::{Relation, Routine, descriptor_key};
 use crate::execute::Children;
 use crate::limits::LOCKED_ROWS;
 use crate::outcome::Result;
@@ -38,6 +38,8 @@ pub(super) struct Reliance {
     rechecks: Vec<Recheck>,
     /// Each form of the tables whose descriptors it relies on.
     tables: Vec<Arc<Relation>>,
+    /// The same for the functions that it has called.
+    routines: Vec<Arc<Routine>>,
     kept: Option<Box<KeptCommit>>,
     /// It relies on rows that it has not locked, and cannot check them again.
     pub(super) lacks_locks: bool,
@@ -106,6 +108,16 @@ impl Context {
             self.transaction.reliance.tables.push(table.clone());
         }
         Ok(())
+    }
+
+    /// The commit relies on this function, but not on its privileges or comment.
+    pub(crate) fn note_called(&mut self, oid: u32) {
+        if self.may_recheck()
+            && let Some(routine) = self.known_catalog.routines.get(&oid)
+            && !self.transaction.reliance.routines.iter().any(|known| Arc::ptr_eq(known, routine))
+        {
+            self.transaction.reliance.routines.push(routine.clone());
+        }
     }
 
     /// At READ COMMITTED, the commit does not rely on what `look` reads of tables.

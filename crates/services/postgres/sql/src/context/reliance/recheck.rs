@@ -16,8 +16,8 @@ use sql_rows::limits::FIXED_STORAGES;
 use sql_rows::{Commit, Intent, Read, Span, StagedKey};
 use sql_transactions::{Bulk, KeyStream, ReadMark, compact_reads};
 
-use super::References;
-use crate::catalog::{Relation, descriptor_key};
+use super::{References, Reliance};
+use crate::catalog::{Relation, Routine, descriptor_key};
 use crate::context::{Context, Isolation};
 use crate::outcome::Result;
 use crate::step::Need;
@@ -224,11 +224,19 @@ impl Context {
             if !self.locks.is_written_after(&span.start, *since) {
                 continue;
             }
-            let is_meant =
-                |old: &&Arc<Relation>| descriptor_key(catalog.database, old.oid) == span.start;
-            let known: Vec<_> = self.transaction.reliance.tables.iter().filter(is_meant).collect();
+            let Reliance { tables, routines, .. } = &self.transaction.reliance;
+            let is_meant = |oid| descriptor_key(catalog.database, oid) == span.start;
+            let known: Vec<_> = tables.iter().filter(|old| is_meant(old.oid)).collect();
             let now = known.first().and_then(|old| catalog.relation(old.oid));
-            if !now.is_some_and(|now| lets_writers_pass(&known, now)) {
+            let mut called = routines.iter().filter(|old| is_meant(old.oid)).peekable();
+            let is_unchanged = |old: &Arc<Routine>| {
+                catalog.routines.get(&old.oid).is_some_and(|now| behaves_alike(old, now))
+            };
+            let passes = match now {
+                Some(now) => lets_writers_pass(&known, now),
+                None => called.peek().is_some() && called.all(is_unchanged),
+            };
+            if !passes {
                 return Ok(None);
             }
             *since = self.seen();
@@ -291,4 +299,14 @@ fn lets_writers_pass(known: &[&Arc<Relation>], now: &Relation) -> bool {
     };
     known.iter().any(|old| whole(old) != whole(now))
         && known.iter().all(|old| bare(old) == bare(now))
+}
+
+/// Whether two forms of a function differ at most in their grants and comments.
+fn behaves_alike(old: &Routine, now: &Routine) -> bool {
+    let bare = |routine: &Routine| {
+        let mut routine = routine.clone();
+        (routine.access.acl, routine.comment) = (None, None);
+        serde_json::to_vec(&routine).ok()
+    };
+    bare(old) == bare(now)
 }

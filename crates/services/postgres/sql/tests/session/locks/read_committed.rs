@@ -14,7 +14,8 @@ const JOBS: &str = "
     create table tags (job varchar references jobs (name) deferrable);
     create table rooms (during int4range, exclude using gist (during with &&));
     insert into rooms values ('[3,4)');
-    create table log (n int)";
+    create table log (n int);
+    create function one() returns int language plpgsql as 'begin return 1; end'";
 const TOUCH: &str = "update jobs set n = n + 1 where id = 1";
 const DELETE: &str = "delete from jobs where id = 1";
 const SEARCH: &str = "select from jobs where id = 1 for update; select from notes where job = 1";
@@ -57,6 +58,10 @@ fn rows_that_a_constraint_has_passed_over_may_change() {
 fn privileges_and_comments_may_change() {
     both_commit(TOUCH, "grant select on jobs to public");
     both_commit(TOUCH, "comment on table jobs is 'a'; comment on column jobs.n is 'b'");
+    both_commit(
+        "select one()",
+        "revoke all on function one from public; comment on function one is 'c'",
+    );
 }
 
 #[test]
@@ -90,6 +95,7 @@ fn constraints_and_updates_survive_lost_locks() {
         ("insert into jobs values (1) on conflict (id) do update set n = 7", TOUCH),
         (&format!("{TOUCH}; savepoint s; {TOUCH}; rollback to s"), TOUCH),
         (TOUCH, "grant select on jobs to public; alter table jobs add check (n = 0)"),
+        ("insert into log values (one())", "drop function one"),
         (TOUCH, "begin; lock table jobs; insert into log values (1); commit"),
     ] {
         is_refused_without_locks(own, others);
