@@ -59,11 +59,11 @@ pub(super) fn files(context: &Context, tally: &mut Tally) {
     many_with(context, tally, &[("Files", MANY_SEEDS / 2), ("Files,Lifecycle", MANY_SEEDS / 2)]);
 }
 
-/// Writers, migrations and changefeeds, with the locks of all members.
+/// Writers, migrations, changefeeds and sequences, with the locks of all members.
 pub(super) fn sql(context: &Context, tally: &mut Tally) {
     let worlds = [
-        ("Sql,Changefeeds", 100),
-        ("Sql,Changefeeds,SqlShards,RivalMigrations,StalledMigrations", 200),
+        ("Sql,Changefeeds,Sequences", 100),
+        ("Sql,Changefeeds,Sequences,SqlShards,RivalMigrations,StalledMigrations", 200),
     ];
     many_with(context, tally, &worlds);
 }

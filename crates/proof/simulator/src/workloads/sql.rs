@@ -12,6 +12,7 @@ mod feeds;
 mod handover;
 mod ledger;
 mod migrations;
+mod sequences;
 mod sql_client;
 mod writes;
 
@@ -40,12 +41,14 @@ impl Feature {
     pub const RIVAL_MIGRATIONS: Feature = Feature::new(52, "RivalMigrations", 60);
     /// Changefeeds are created for a table that is being written.
     pub const CHANGEFEEDS: Feature = Feature::new(53, "Changefeeds", 50).late();
+    /// Clients draw numbers from a sequence.
+    pub const SEQUENCES: Feature = Feature::new(57, "Sequences", 50).late();
 }
 
 /// How long members keep replaced versions. A migration that was stalled can still commit.
 const RETENTION: Duration = Duration::from_secs(30);
 
-const ROLES: [(Feature, Role, usize); 7] = [
+const ROLES: [(Feature, Role, usize); 8] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
     (Feature::RIVAL_MIGRATIONS, Role::Migrator, 1),
@@ -53,6 +56,7 @@ const ROLES: [(Feature, Role, usize); 7] = [
     (Feature::SQL_SHARDS, Role::Mover, 1),
     (Feature::CHANGEFEEDS, Role::FeedWriter, 3),
     (Feature::CHANGEFEEDS, Role::FeedManager, 1),
+    (Feature::SEQUENCES, Role::SequenceUser, 4),
 ];
 
 pub(super) struct Sql;
@@ -65,6 +69,7 @@ impl Workload for Sql {
             Feature::STALLED_MIGRATIONS,
             Feature::RIVAL_MIGRATIONS,
             Feature::CHANGEFEEDS,
+            Feature::SEQUENCES,
         ]
     }
 
@@ -117,6 +122,10 @@ pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
         | Bug::FeedCopyUnchecked
         | Bug::UncopiedRowsSend
         | Bug::FeedMarkCommitsApart => &[Feature::SQL, Feature::CHANGEFEEDS],
+        Bug::NumberBeforeMark
+        | Bug::CounterSurvivesSetval
+        | Bug::DeposedCounterCounts
+        | Bug::NumberDuringWriteBack => &[Feature::SQL, Feature::SEQUENCES],
         _ => &[],
     }
 }

@@ -4,6 +4,7 @@
 //! Clients note that from within their tasks, which can end at any wait.
 
 use super::feeds::FeedLedger;
+use super::sequences::SequenceLedger;
 use crate::cluster::witness::Violation;
 use crate::mark::{Mark, Marks};
 use replica::RequestError;
@@ -34,6 +35,7 @@ pub(super) struct Ledger {
     /// A client has seen the tables.
     pub(super) has_tables: bool,
     pub(super) feeds: FeedLedger,
+    pub(super) sequence: SequenceLedger,
     marks: Marks,
     violation: Option<Violation>,
 }

@@ -8,6 +8,7 @@ use super::feeds::{create_items, manage_feeds, write_items};
 use super::handover::Handover;
 use super::ledger::{SharedLedger, Stop};
 use super::migrations::{Migration, create_tables, move_rows};
+use super::sequences::{self, use_sequence};
 use super::writes::write;
 use crate::client::{Action, Call, Client, Request, Response, Sent, Span};
 use crate::cluster::judges::Judges;
@@ -44,6 +45,7 @@ pub(super) enum Role {
     Mover,
     FeedWriter,
     FeedManager,
+    SequenceUser,
 }
 
 /// One transaction.
@@ -58,6 +60,7 @@ pub(super) enum Work {
     WriteItems,
     ManageFeeds { may_move: bool },
     JudgeFeeds,
+    UseSequence,
 }
 
 /// A client within its member.
@@ -95,6 +98,7 @@ impl Client for SqlClient {
             Role::Mover => Work::Move,
             Role::FeedWriter => Work::WriteItems,
             Role::FeedManager => Work::ManageFeeds { may_move: false },
+            Role::SequenceUser => Work::UseSequence,
         };
         let call = SqlCall { work, rng: Seed(self.rng.bits()).stream("transaction", 0) };
         Request { group: GroupId::CONSISTENT_CORE, caller: None, action: Action::call(call) }
@@ -104,8 +108,9 @@ impl Client for SqlClient {
         judges.of::<SharedLedger>().clone().report(&mut judges.marks)
     }
 
-    fn pause(&mut self, _: Instant) -> u64 {
+    fn pause(&mut self, now: Instant) -> u64 {
         self.rng.exponential(match self.role {
+            Role::SequenceUser => return sequences::pause(now, &mut self.rng),
             Role::FeedWriter => 60 * MILLISECOND,
             Role::FeedManager => 900 * MILLISECOND,
             Role::Writer => 150 * MILLISECOND,
@@ -189,6 +194,7 @@ impl Visitor {
             Work::WriteItems => write_items(connection, ledger, rng).await,
             Work::ManageFeeds { may_move } => manage_feeds(connection, ledger, rng, may_move).await,
             Work::JudgeFeeds => judge_feeds(connection, ledger).await,
+            Work::UseSequence => use_sequence(connection, ledger, rng).await,
         }
     }
 
