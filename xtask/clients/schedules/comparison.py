@@ -15,6 +15,7 @@ from psycopg.pq import TransactionStatus
 from server import Event, Run, Server
 
 DEADLOCK = "ERROR 40P01"
+REPETITIONS = 4
 # Aborts a transaction in place of a deadlock.
 FAILURE = "select 1 / 0"
 
@@ -32,7 +33,7 @@ class Result:
 
 
 def compare(postgres: Server, quorate: Server, schedule: Schedule) -> Result:
-    oracle = run_without_races(postgres, schedule)
+    oracle = run_with_certain_victims(postgres, schedule)
     schedule = replace(schedule, steps=[event.step for event in oracle.events])
     run, difference = Run(quorate, schedule), None
     for count, expected in enumerate(oracle.events, 1):
@@ -61,6 +62,16 @@ def differing_table(one: Run, other: Run) -> str | None:
         (name for name, rows in one.final_rows.items() if rows != other.final_rows.get(name, rows)),
         None,
     )
+
+
+def run_with_certain_victims(postgres: Server, schedule: Schedule) -> Run:
+    """On a busy machine, an earlier waiter's timer can fire after the step that closes a cycle."""
+    for _ in range(REPETITIONS):
+        run = run_without_races(postgres, schedule)
+        victims = [(event, step) for event in run.events for step in event.responses]
+        if all(step == event.step for event, step in victims if event.responses[step] == DEADLOCK):
+            break
+    return run
 
 
 def run_without_races(postgres: Server, schedule: Schedule) -> Run:

@@ -12,6 +12,8 @@ from report import title
 from server import Event
 
 FINAL_ROWS = Step("all", "final rows")
+# A condition on a column that other statements change.
+CHANGING_CONDITION = r"where .*\b(n|name|state|parent|expired)\b"
 
 
 @dataclass
@@ -89,6 +91,22 @@ def a_blocked_statement_holds_other_locks(difference: Difference) -> bool:
     return bool(blockers) and blockers <= blocked and difference.item() not in UNRELATED_ITEMS
 
 
+def a_row_that_no_longer_matches_is_not_locked(difference: Difference) -> bool:
+    """After a wait, PostgreSQL locks the row before it tests the condition again, and keeps it."""
+    waited = {step for event in difference.postgres[:-1] for step in event.waits}
+    sessions = {step.session for step in waited if re.search(CHANGING_CONDITION, step.sql)}
+    if difference.expected == "waits":
+        return bool(difference.blockers() & sessions)
+    never_waits = re.search("nowait|skip locked", difference.step.sql)
+    return bool(never_waits and sessions - {difference.step.session})
+
+
+def a_deadlock_is_found_after_a_third_holder_ends(difference: Difference) -> bool:
+    """A deletion waits for a row's writer first, and only then for those that refer to the row."""
+    has_two = any(len(holders) > 1 for holders in difference.quorate[-1].waits.values())
+    return has_two and difference.found == "waits" and difference.expected == "ERROR 40P01"
+
+
 def a_holder_upgrades_an_advisory_lock_ahead_of_waiters(difference: Difference) -> bool:
     """PostgreSQL allows that only to the functions that can wait."""
     is_granted = "pg_try_" in difference.step.sql and difference.found == "SELECT 1 (t)"
@@ -100,6 +118,8 @@ KNOWN = [
     a_row_is_locked_before_its_check_constraints,
     a_duplicate_waits_for_an_unchanged_row,
     a_blocked_statement_holds_other_locks,
+    a_row_that_no_longer_matches_is_not_locked,
+    a_deadlock_is_found_after_a_third_holder_ends,
     a_holder_upgrades_an_advisory_lock_ahead_of_waiters,
 ]
 

@@ -17,6 +17,8 @@ from psycopg import pq
 HANG_SECONDS = 120
 # How often in a row the server must report an unexpected wait. A lock may be on its way back.
 CONFIRMATIONS = 6
+# After so many reports, a cycle counts as a wait if it can outlast an idle session.
+PATIENT_POLLS = 12
 # All rows of the large table that small statements write, and a checksum of the others.
 ITEMS = "select expired, n, count(*), min(id), max(id), sum(id) from items group by 1, 2"
 
@@ -151,7 +153,8 @@ class Run:
                 polls = reports = 0
                 continue
             waits, polls = self.blockers(), polls + 1
-            reports = reports + 1 if not self.receive(event, 0) and is_stable(waits) else 0
+            is_still = is_stable(waits) or (polls > PATIENT_POLLS and has_idle_blocker(waits))
+            reports = reports + 1 if not self.receive(event, 0) and is_still else 0
             if reports >= (1 if is_expected else CONFIRMATIONS):
                 event.waits = {self.running[name]: holders for name, holders in waits.items()}
                 break
@@ -203,3 +206,9 @@ def is_stable(waits: dict[str, set[str]]) -> bool:
     ]:
         waits = {name: holders for name, holders in waits.items() if name not in settled}
     return not waits
+
+
+def has_idle_blocker(waits: dict[str, set[str]]) -> bool:
+    """Whether all sessions are blocked, and one both by a waiting session and by an idle one."""
+    is_mixed = (holders - waits.keys() and holders & waits.keys() for holders in waits.values())
+    return all(waits.values()) and any(is_mixed)
