@@ -22,7 +22,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use sql_rows::{Span, Timestamp};
-use sql_transactions::{Check, LockMode, LockName, Patience, is_advisory};
+use sql_transactions::{Check, LockMode, LockName, Patience, ROW_SETS_LEVEL, is_advisory};
 use sql_types::error::{Error, state};
 
 pub(crate) use self::changed_rows::ChangedRows;
@@ -34,6 +34,10 @@ use crate::outcome::{Fail, Result};
 use crate::sequences::{sequence_key, void_counter};
 use crate::step::Need;
 use crate::temporary;
+
+/// Ends the JSON of a descriptor that the holder of its table's lock has written, from feature level
+/// 7. A GRANT that changes nothing writes the same JSON without it.
+pub(super) const HOLDER_MARK: &[u8] = b" ";
 
 /// What a lock keeps away. Each mode includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -289,10 +293,12 @@ impl Context {
             let key = descriptor_key(self.known_catalog.database, oid);
             let transaction = self.transaction()?;
             if mode >= TableMode::Share
-                && !transaction.writes(&key)
                 && let Some(descriptor) = transaction.get(&key, Check::Never)?
             {
-                transaction.put(key.clone(), descriptor);
+                let marks = transaction.feature_level() >= ROW_SETS_LEVEL;
+                let mark =
+                    if marks && !descriptor.ends_with(HOLDER_MARK) { HOLDER_MARK } else { b"" };
+                transaction.put(key.clone(), [&descriptor, mark].concat().into());
             }
             if rows.as_ref().is_some_and(|rows| rows.start == sequence_key(oid)) {
                 void_counter(transaction, oid)?;

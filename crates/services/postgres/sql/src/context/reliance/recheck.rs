@@ -14,10 +14,11 @@ use bytes::Bytes;
 use mutants::{Bug, planted};
 use sql_rows::limits::FIXED_STORAGES;
 use sql_rows::{Commit, Intent, Read, Span, StagedKey};
-use sql_transactions::{Bulk, KeyStream, ReadMark, compact_reads};
+use sql_transactions::{Bulk, Check, KeyStream, ReadMark, compact_reads};
 
 use super::{References, Reliance};
 use crate::catalog::{Relation, Routine, descriptor_key};
+use crate::context::table_locks::HOLDER_MARK;
 use crate::context::{Context, Isolation};
 use crate::outcome::Result;
 use crate::step::Need;
@@ -65,10 +66,14 @@ impl KeptCommit {
         Box::new(staged.into_iter().flatten().chain(rest))
     }
 
-    fn resends(&self) -> u32 {
+    fn has_final_range(&self) -> bool {
         let staged = self.bulk.iter().flat_map(|bulk| &bulk.ranges);
         let is_range = |read: &Read| !read.span.is_key() && !read.span.is_empty();
-        if staged.chain(&self.commit.reads).any(is_range) { DOUBTFUL_RESENDS } else { RESENDS }
+        staged.chain(&self.commit.reads).any(is_range)
+    }
+
+    fn resends(&self) -> u32 {
+        if self.has_final_range() { DOUBTFUL_RESENDS } else { RESENDS }
     }
 }
 
@@ -199,7 +204,9 @@ impl Context {
         transaction.roll_back_to(Default::default());
         transaction.forget_reads_since(Default::default());
         let Some(reads) = self.renew_descriptors(kept)? else { return Ok(false) };
-        if reads == kept.commit.reads && kept.rechecks.is_empty() && kept.references.is_empty() {
+        // Without a range, the cause was no change: a commit over several groups was aborted.
+        let is_same = reads == kept.commit.reads && kept.rechecks.is_empty();
+        if is_same && kept.references.is_empty() && kept.has_final_range() {
             return Ok(false);
         }
         if !self.recheck_references(&mut kept.references)? || !self.write_again(kept)? {
@@ -216,7 +223,8 @@ impl Context {
     }
 
     /// The final reads, as of now where only privileges or comments have changed. `None` if another
-    /// of its single keys has.
+    /// of its single keys has. The holder of a table lock writes the descriptor unchanged, to refuse
+    /// writers that have lost their locks.
     fn renew_descriptors(&mut self, kept: &KeptCommit) -> Result<Option<Vec<Read>>> {
         let (catalog, mut reads) = (self.catalog()?, kept.commit.reads.clone());
         for Read { span, since } in reads.iter_mut().filter(|read| read.span.is_key()) {
@@ -224,6 +232,8 @@ impl Context {
             if !self.locks.is_written_after(&span.start, *since) {
                 continue;
             }
+            let stored = self.get(&span.start, Check::Never)?.unwrap_or_default();
+            let has_marks = self.has_row_sets();
             let Reliance { tables, routines, .. } = &self.transaction.reliance;
             let is_meant = |oid| descriptor_key(catalog.database, oid) == span.start;
             let known: Vec<_> = tables.iter().filter(|old| is_meant(old.oid)).collect();
@@ -233,7 +243,13 @@ impl Context {
                 catalog.routines.get(&old.oid).is_some_and(|now| behaves_alike(old, now))
             };
             let passes = match now {
-                Some(now) => lets_writers_pass(&known, now),
+                Some(now) => {
+                    let is_of_holder = match has_marks {
+                        true => stored.ends_with(HOLDER_MARK),
+                        false => known.iter().all(|old| json(old) == json(now)),
+                    };
+                    !is_of_holder && known.iter().all(|old| bare(old) == bare(now))
+                }
                 None => called.peek().is_some() && called.all(is_unchanged),
             };
             if !passes {
@@ -283,22 +299,20 @@ impl Context {
     }
 }
 
-/// Whether a table differs from its known forms, and only in privileges or comments. The holder of
-/// a table lock writes the descriptor unchanged, to refuse writers that have lost their locks.
-fn lets_writers_pass(known: &[&Arc<Relation>], now: &Relation) -> bool {
-    let whole = |table: &Relation| serde_json::to_vec(table).ok();
-    let bare = |table: &Relation| {
-        let mut table = table.clone();
-        (table.access, table.comment) = Default::default();
-        table.columns.iter_mut().for_each(|column| column.comment = None);
-        table.indexes.iter_mut().for_each(|index| index.comment = None);
-        table.indexes.iter_mut().for_each(|index| index.constraint_comment = None);
-        table.constraints.iter_mut().for_each(|constraint| constraint.comment = None);
-        table.triggers.iter_mut().for_each(|trigger| trigger.comment = None);
-        whole(&table)
-    };
-    known.iter().any(|old| whole(old) != whole(now))
-        && known.iter().all(|old| bare(old) == bare(now))
+fn json(table: &Relation) -> Option<Vec<u8>> {
+    serde_json::to_vec(table).ok()
+}
+
+/// A table without its privileges and comments.
+fn bare(table: &Relation) -> Option<Vec<u8>> {
+    let mut table = table.clone();
+    (table.access, table.comment) = Default::default();
+    table.columns.iter_mut().for_each(|column| column.comment = None);
+    table.indexes.iter_mut().for_each(|index| index.comment = None);
+    table.indexes.iter_mut().for_each(|index| index.constraint_comment = None);
+    table.constraints.iter_mut().for_each(|constraint| constraint.comment = None);
+    table.triggers.iter_mut().for_each(|trigger| trigger.comment = None);
+    json(&table)
 }
 
 /// Whether two forms of a function differ at most in their grants and comments.
