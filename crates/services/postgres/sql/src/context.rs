@@ -3,6 +3,7 @@
 //! The catalog, the settings and the clock belong to the session. See `transaction_state` and
 //! `statement_state` for the rest.
 
+mod abandoned_locks;
 mod assumed_locks;
 mod catalogs;
 mod cluster_activity;
@@ -45,6 +46,7 @@ use sql_types::functions::CallContext;
 use sql_types::value::text_form::Forms;
 use sql_types::work::Work;
 
+pub(crate) use self::abandoned_locks::LockUse;
 pub(crate) use self::assumed_locks::is_interruption;
 pub(crate) use self::lazy::{LazyMap, LazySet};
 use self::numbers::Numbers;
@@ -262,6 +264,7 @@ impl Context {
             transaction.begin_statement();
         }
         self.session_locks.begin_attempt();
+        self.shared_locks.uses.begin_run();
     }
 
     /// Runs a statement of a program, which ends before the one around it goes on. If the run

@@ -53,6 +53,9 @@ impl Context {
             Strength::Exclusive => waits && self.assume(row, LockMode::WithKeys)?,
         };
         if is_assumed {
+            if was_held {
+                self.hold(&key);
+            }
             return Ok(true);
         }
         if !self.lock_here(&key, strength, false)? {

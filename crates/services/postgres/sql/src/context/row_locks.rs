@@ -84,7 +84,9 @@ impl Context {
         let strength = if mode.is_exclusive() { Strength::Exclusive } else { Strength::Shared };
         // Taking an exclusive lock again would say that the row is changed.
         let only_selects = purpose != Purpose::Write && strength == Strength::Exclusive;
-        if !only_selects || !self.holds(key, strength) {
+        if only_selects && self.holds(key, strength) {
+            self.hold(key);
+        } else {
             if !self.lock_here(key, strength, waits)? {
                 return Ok(false);
             }

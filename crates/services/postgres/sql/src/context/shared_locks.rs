@@ -10,6 +10,7 @@ use sql_rows::Timestamp;
 use sql_transactions::{Check, LockMode, LockName, Patience, Scope, WantedLock, is_advisory};
 use sql_types::error::{Error, state};
 
+use super::abandoned_locks::{LockUse, LockUses};
 use super::key_locks::Staleness;
 use super::{Context, LazySet};
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
@@ -51,6 +52,7 @@ pub(super) struct SharedLocks {
     /// Locks that were taken within savepoints, the innermost last. Some are free again.
     nested: Vec<(usize, Bytes)>,
     pub(super) staleness: Staleness,
+    pub(super) uses: LockUses,
 }
 
 /// A lock that ends with the transaction.
@@ -61,6 +63,7 @@ pub(super) struct Held {
     statement: u64,
     /// As the table of this node has it. `None` if only the leader has it.
     strength: Option<Strength>,
+    used: LockUse,
 }
 
 struct Taken {
@@ -352,9 +355,12 @@ impl Context {
         if depth > 0 && !self.transaction.held.contains_key(key) {
             self.shared_locks.nested.push((depth, key.clone()));
         }
-        let held =
-            self.transaction.held.entry(key.clone()).or_insert(Held { depth, statement, strength });
-        held.strength = held.strength.max(strength);
+        let uses = &mut self.shared_locks.uses;
+        let again = |held: &mut Held| {
+            (held.strength, held.used) = (held.strength.max(strength), uses.note(Some(held.used)));
+        };
+        let held = self.transaction.held.entry(key.clone()).and_modify(again);
+        held.or_insert_with(|| Held { depth, statement, strength, used: uses.note(None) });
     }
 
     /// Whether the transaction has this lock of a row, at least as strongly.
@@ -364,7 +370,8 @@ impl Context {
 
     /// As [`Self::hold`], also past ROLLBACK TO.
     pub(super) fn hold_to_the_end(&mut self, key: Bytes) {
-        self.transaction.held.insert(key, Held { depth: 0, statement: 0, strength: None });
+        let used = LockUse::default();
+        self.transaction.held.insert(key, Held { depth: 0, statement: 0, strength: None, used });
     }
 
     /// Whether a wait has the running statement begin anew as a whole. A COPY goes on, and so does
@@ -394,10 +401,19 @@ impl Context {
         self.shared_locks.unused.contains(key)
     }
 
-    /// Frees the rows that the statement has asked for and has not returned.
+    /// Frees the rows that the statement has asked for and has not returned, and its abandoned locks.
     pub(super) fn free_unused_claims(&mut self) {
         self.shared_locks.can_unwind = false;
-        let unused = self.unused_claims();
+        let mut unused = self.unused_claims();
+        let SharedLocks { statement, uses, .. } = &self.shared_locks;
+        if uses.has_abandoned() {
+            // Statements use sets and the locks of tables again without taking them again.
+            let is_abandoned = |key: &Bytes, held: &mut Held| {
+                held.statement == *statement && uses.is_abandoned(held.used) && !is_coarse(key)
+            };
+            let abandoned = self.transaction.held.extract_if(.., is_abandoned);
+            unused.extend(abandoned.map(|(key, _)| key).filter(|key| !self.session_locks.has(key)));
+        }
         // It may not need the lock that it has waited for, and others are behind it in line.
         if std::mem::take(&mut self.shared_locks.has_waited) || !unused.is_empty() {
             self.unlock(&unused);

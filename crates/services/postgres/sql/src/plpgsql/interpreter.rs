@@ -10,7 +10,7 @@ use super::code::{Destination, Heights, Instruction, SQLERRM, SQLSTATE, Source, 
 use super::embedded::{Answer, Wanted};
 use super::exceptions;
 use super::frame::{Frame, convert};
-use crate::context::{Context, Savepoint};
+use crate::context::{Context, LockUse, Savepoint};
 use crate::execute::{DetachedQuery, RowHistory, RowQueue};
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::OutputColumn;
@@ -98,6 +98,7 @@ pub(super) struct Attempt {
     /// The instruction with its handlers.
     at: usize,
     savepoint: Savepoint,
+    locks: LockUse,
     loops: usize,
     errors: usize,
     changed_settings: usize,
@@ -157,6 +158,7 @@ impl Frame {
             };
             let Some(handler) = handlers.iter().find(fits) else { continue };
             context.roll_back_to(&attempt.savepoint);
+            context.abandon_locks_since(attempt.locks);
             context.changed_settings.truncate(attempt.changed_settings);
             context.settings = attempt.settings;
             self.loops.truncate(attempt.loops);
@@ -295,6 +297,7 @@ impl Frame {
         self.attempts.push(Attempt {
             at,
             savepoint: if is_plain { Savepoint::default() } else { context.savepoint() },
+            locks: context.next_lock_use(),
             loops: self.loops.len(),
             errors: self.errors.len(),
             changed_settings: context.changed_settings.len(),

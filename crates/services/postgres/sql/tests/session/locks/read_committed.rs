@@ -58,6 +58,8 @@ fn rows_that_a_constraint_has_passed_over_may_change() {
 fn privileges_and_comments_may_change() {
     both_commit(TOUCH, "grant select on jobs to public");
     both_commit(TOUCH, "comment on table jobs is 'a'; comment on column jobs.n is 'b'");
+    both_commit(TOUCH, "grant select on jobs to public; revoke select on jobs from public");
+    both_commit(TOUCH, "comment on table jobs is null");
     both_commit(
         "select one()",
         "revoke all on function one from public; comment on function one is 'c'",
@@ -136,9 +138,10 @@ fn a_copy_commits_after_its_trigger_has_waited() {
             return null; end $$;
         create trigger tally after insert on log for each row execute function tally()"
     );
-    for [mut first, mut second] in clusters(&schema) {
+    for [mut first, mut second, mut third] in clusters(&schema) {
         works(&mut first, &format!("begin; {TOUCH}"));
         assert_eq!(second.query("copy log from stdin", "1\n1\n"), "waits\n");
+        works(&mut third, "grant select on log to public");
         works(&mut first, "commit");
         is_done(&second.resume(), "copy");
         run(&mut first, "select n from jobs where id = 1", "n\n3");
@@ -185,5 +188,24 @@ fn a_commit_whose_deferred_check_had_an_old_view_reports_its_failure() {
         first.after_view = Some(Box::new(move || works(&mut second, rename)));
         let answer = first.query("commit", "");
         assert!(answer.contains("ERROR"), "{answer}");
+    }
+}
+
+#[test]
+fn a_block_whose_error_is_caught_keeps_only_the_locks_of_other_work() {
+    let fail = |id| {
+        format!(
+            "begin update jobs set n = 1 where id = {id}; raise 'no';
+        exception when others then end;"
+        )
+    };
+    let [one, two, three, four] = [1, 2, 3, 4].map(fail);
+    for [mut first, mut second] in clusters(JOBS) {
+        works(&mut first, &format!("begin; {TOUCH}"));
+        let lock = "perform from jobs where id =";
+        let program =
+            format!("{one} {lock} 2 for update; {two} {three} {lock} 3 for update; {four}");
+        works(&mut first, &format!("do $$ begin {program} end $$"));
+        run(&mut second, "select id from jobs for no key update skip locked", "id\n4\n5");
     }
 }
