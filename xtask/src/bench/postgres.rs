@@ -61,6 +61,21 @@ pub(super) fn client(program: &str, port: &str) -> Command {
     command
 }
 
+/// Runs pgbench for some time. Returns its transactions, and those of a second.
+pub(super) fn pgbench(run: &mut Command, time: Duration) -> Result<(f64, f64), String> {
+    let said = output(run.args(["-n", "-T", &time.as_secs().to_string()]))?;
+    let number = |name: &str| {
+        let value = said.lines().find_map(|line| line.strip_prefix(name));
+        let value = value.and_then(|value| value.split_whitespace().next()?.parse().ok());
+        value.ok_or_else(|| format!("pgbench gave no {name:?}: {said}"))
+    };
+    let failed: f64 = number("number of failed transactions: ")?;
+    if failed > 0.0 {
+        return Err(format!("{failed} transactions failed"));
+    }
+    Ok((number("number of transactions actually processed: ")?, number("tps = ")?))
+}
+
 pub(super) enum Server {
     Quorate(QuorateCluster),
     /// The primary's port, and all servers.
@@ -123,21 +138,9 @@ impl Server {
     }
 
     fn measure_at(&self, port: &str, load: &str, time: Duration) -> Result<Cell, String> {
-        let (before, seconds) = (self.processor_seconds()?, time.as_secs().to_string());
-        let mut run = client("pgbench", port);
-        run.args(["-n", "-M", "prepared", "-c", CLIENTS, "-b", load, "-T", &seconds]);
-        let said = output(&mut run)?;
-        let number = |name: &str| {
-            let value = said.lines().find_map(|line| line.strip_prefix(name));
-            let value = value.and_then(|value| value.split_whitespace().next()?.parse().ok());
-            value.ok_or_else(|| format!("pgbench gave no {name:?}: {said}"))
-        };
-        let failed: f64 = number("number of failed transactions: ")?;
-        if failed > 0.0 {
-            return Err(format!("{failed} transactions failed"));
-        }
-        let (transactions, per_second): (f64, f64) =
-            (number("number of transactions actually processed: ")?, number("tps = ")?);
+        let (before, mut run) = (self.processor_seconds()?, client("pgbench", port));
+        run.args(["-M", "prepared", "-c", CLIENTS, "-b", load]);
+        let (transactions, per_second) = pgbench(&mut run, time)?;
         let per_server_second = transactions / (self.processor_seconds()? - before);
         Ok(Cell { per_second, per_server_second, p99_ms: None })
     }

@@ -108,15 +108,22 @@ pub(super) fn python_environment(
     name: &str,
     requirements: &Path,
 ) -> Result<PathBuf, String> {
+    python_environment_in(&context.target.join("ci").join(name), requirements)
+}
+
+/// As [`python_environment`], in this directory.
+pub(crate) fn python_environment_in(
+    directory: &Path,
+    requirements: &Path,
+) -> Result<PathBuf, String> {
     ensure_installed("python3", "python3")?;
     if output(Command::new("python3").args(["-c", "import ensurepip, venv"])).is_err() {
         packages(&["install", "--no-install-recommends", "python3-venv"])?;
     }
-    let directory = context.target.join("ci").join(name);
     let python = directory.join("bin/python3");
     // What was interrupted when it was made has no pip.
     if output(Command::new(&python).args(["-m", "pip", "--version"])).is_err() {
-        output(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&directory))?;
+        output(Command::new("python3").args(["-m", "venv", "--clear"]).arg(directory))?;
     }
     let mut install = Command::new(&python);
     output(install.args(["-m", "pip", "install", "--quiet", "--requirement"]).arg(requirements))?;
