@@ -10,6 +10,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::key_encoding::{self, is_same};
+use sql_types::value::row_encoding::encode_row;
 use sql_types::value::text_form::to_text;
 
 use super::{Change, TableWriter, evaluate_stored};
@@ -357,13 +358,28 @@ impl TableWriter {
 }
 
 impl IndexWriter {
+    /// Whether both rows have the same entries, as far as their columns tell.
     pub(super) fn is_unchanged(&self, old: &[Datum], new: &[Datum]) -> bool {
-        let plain = self.predicate.is_none();
-        plain
+        let gives_the_same = |expr: &Expr| {
+            !self.varies
+                && !self.index.building
+                && expr.columns().iter().all(|column| is_identical(&old[*column], &new[*column]))
+        };
+        self.predicate.iter().all(gives_the_same)
             && self.keys.iter().all(|(expr, _, _)| match expr.split_key().0 {
                 Expr::Column(column) => is_same(&old[*column], &new[*column]),
-                _ => false,
+                expr => gives_the_same(expr),
             })
+    }
+}
+
+/// Whether no expression can tell two values apart. Equal ones may differ, as 1.0 and 1.00 do.
+fn is_identical(one: &Datum, other: &Datum) -> bool {
+    match one {
+        Datum::Null | Datum::Bool(_) | Datum::Int(_) | Datum::Text(_) | Datum::Bytes(_) => {
+            one == other
+        }
+        _ => encode_row(std::slice::from_ref(one)) == encode_row(std::slice::from_ref(other)),
     }
 }
 
