@@ -309,6 +309,10 @@ pub enum Bug {
     EscapedQuoteEndsString,
     /// An update deletes the pieces of a large value that its row keeps.
     KeptPiecesDeleted,
+    /// A bound on local times is not widened where clocks change.
+    BoundNotWidened,
+    /// A text search takes all rows with the words of a phrase for matches.
+    PhraseNotRechecked,
     /// A scan that reads backward ignores committed stages.
     LayerSkippedBackward,
     /// The commit of a stage does not count its entries.
@@ -366,7 +370,8 @@ impl Bug {
     pub const OF_VALUES: [Bug; 2] = [Bug::InListOfArraysJoined, Bug::ClassesOnlyAscii];
 
     /// Those that generated queries catch, without a simulation.
-    pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
+    pub const OF_PLANS: [Bug; 3] =
+        [Bug::RangesNotReversed, Bug::LastRowUnchecked, Bug::BoundNotWidened];
 
     /// Those that generated schedules catch in running servers, beside PostgreSQL.
     pub const OF_SCHEDULES: [Bug; 3] =

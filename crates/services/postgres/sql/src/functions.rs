@@ -12,6 +12,7 @@ mod effect;
 mod enums;
 mod hash;
 mod information;
+pub(crate) mod key_bounds;
 mod notify;
 mod privileges;
 mod properties;

@@ -133,6 +133,10 @@ pub const TABLE_LOCK_YIELDS: u32 = 4;
 /// Index entries that the planner counts for one estimate.
 pub const PROBED_ENTRIES: usize = 1000;
 
+/// Spans that the values of several lists multiply to, and their bytes. Later lists only filter.
+pub const MULTIPLIED_SPANS: usize = 10_000;
+pub const MULTIPLIED_SPAN_BYTES: usize = 4 << 20;
+
 /// Tables whose order the planner chooses at once. The first ones of a longer list count as one.
 pub const ORDERED_TABLES: usize = 60;
 

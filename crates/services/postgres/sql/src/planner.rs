@@ -10,6 +10,7 @@
 //! | File                      | Decides                                                  |
 //! |---------------------------|----------------------------------------------------------|
 //! | `rewrites`, `implied`     | what conditions say, and through which nodes they pass   |
+//! | `derived`                 | what they say about the bare keys of an index            |
 //! | `fallible`                | which conditions can fail, and so are computed late      |
 //! | `fixed_conditions`        | which conditions are computed once, and which ones now   |
 //! | `common_tables`           | which tables of WITH are computed in place               |
@@ -32,6 +33,7 @@ mod aggregates;
 mod columns_in_use;
 mod common_tables;
 mod costs;
+mod derived;
 mod fallible;
 mod fixed_conditions;
 mod functions;

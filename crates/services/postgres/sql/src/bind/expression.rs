@@ -6,7 +6,7 @@ use mutants::{Bug, planted};
 use sql_types::error::{Error, state};
 use sql_types::value::bits;
 use sql_types::value::cast::Strictness;
-use sql_types::value::data_type::{DataType, array_of, category, element_of, oid};
+use sql_types::value::data_type::{DataType, array_of, category, element_of, is_integer, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::interval_text::{self, Range};
 use sql_types::value::numeric::Numeric;
@@ -389,8 +389,11 @@ impl Binder<'_> {
         } else if has(oid::FLOAT4) && !has(oid::FLOAT8) {
             all = self.beside_reals(all)?;
         }
+        let integer = is_integer(all[0].data_type.oid).then(|| all[0].expr.clone());
         let (mut all, common) = self.unify(all, "IN")?;
-        let value = Box::new(all.remove(0));
+        // Integers compare as they are, and an index has them so.
+        let value = all.remove(0);
+        let value = Box::new(integer.filter(|_| is_integer(common.oid)).unwrap_or(value));
         // An array of arrays would be one array with more dimensions.
         if element_of(common.oid).is_some() && !planted(Bug::InListOfArraysJoined) {
             let equal = all.into_iter().map(|other| Expr::Compare {

@@ -4,10 +4,10 @@
 
 use std::borrow::Cow;
 
+use mutants::Threshold;
 use sql_rows::Span;
 use sql_types::matcher::beginning_of_matches;
-use sql_types::value::cast::{Strictness, cast};
-use sql_types::value::data_type::{DataType, category, is_integer, oid};
+use sql_types::value::data_type::{is_integer, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::key_encoding;
 
@@ -18,6 +18,7 @@ use crate::bind::Dependence;
 use crate::catalog::{Index, Relation, storage_prefix};
 use crate::context::Context;
 use crate::inverted::{Elements, Range, entry_prefix, similar};
+use crate::limits::{MULTIPLIED_SPAN_BYTES, MULTIPLIED_SPANS};
 use crate::outcome::Result;
 use crate::plan::{Access, Comparison, ElementSearch, KeyBound, KeyPart, KeyRange, Pattern};
 use crate::planner::unless_refused;
@@ -243,27 +244,25 @@ impl<'a> Key<'a> {
         key_encoding::encode_equal(value, self.is_descending(), nulls_first, key)
     }
 
-    fn fitted(&self, value: Datum, context: &Context) -> Result<KeyValue> {
+    fn fitted(&self, value: Datum) -> KeyValue {
         if value.is_null() {
-            return Ok(KeyValue::Never);
+            return KeyValue::Never;
         }
-        let Some(kind) = self.data_type else { return Ok(KeyValue::Unknown) };
-        Ok(match (&value, kind) {
-            (Datum::Int(_), kind)
-                if is_integer(kind) || kind == oid::OID || category(kind) != 'N' =>
-            {
-                KeyValue::Fits(value)
+        let Some(kind) = self.data_type else { return KeyValue::Unknown };
+        match (&value, kind) {
+            // Each of these is converted as its comparison with a key converts it.
+            (Datum::Int(_) | Datum::Numeric(_), oid::NUMERIC) => {
+                KeyValue::Fits(Datum::numeric(value.as_numeric()))
             }
-            (Datum::Int(_), oid::NUMERIC | oid::FLOAT8) => {
-                let (from, to) = (DataType::INT8, DataType::plain(kind));
-                KeyValue::Fits(cast(value, from, to, Strictness::Explicit, &context.forms())?)
+            (Datum::Int(_) | Datum::Numeric(_) | Datum::Float(_), oid::FLOAT8 | oid::FLOAT4) => {
+                KeyValue::Fits(Datum::Float(value.as_float()))
             }
-            (Datum::Numeric(_), oid::NUMERIC) | (Datum::Float(_), oid::FLOAT8 | oid::FLOAT4) => {
-                KeyValue::Fits(value)
+            (Datum::Numeric(number), kind) if is_integer(kind) && number.is_whole() => {
+                number.to_integer().map_or(KeyValue::Unknown, |it| KeyValue::Fits(Datum::Int(it)))
             }
-            (Datum::Int(_) | Datum::Numeric(_) | Datum::Float(_), _) => KeyValue::Unknown,
+            (Datum::Numeric(_) | Datum::Float(_), _) => KeyValue::Unknown,
             _ => KeyValue::Fits(value),
-        })
+        }
     }
 
     /// Appends each value of a part to each prefix. Returns whether further keys can follow.
@@ -278,7 +277,7 @@ impl<'a> Key<'a> {
                 return Ok(prefixes.iter_mut().all(|prefix| self.put(&Datum::Null, prefix)));
             }
             KeyPart::Equal(value) => {
-                return Ok(match self.fitted(evaluate(value, &[], context)?, context)? {
+                return Ok(match self.fitted(evaluate(value, &[], context)?) {
                     KeyValue::Fits(value) => {
                         context.burn(prefixes.len())?;
                         let mut is_whole = true;
@@ -301,9 +300,14 @@ impl<'a> Key<'a> {
                 _ => Vec::new(),
             },
         };
-        let (mut longer, mut is_whole) = (Vec::new(), true);
+        let spans = prefixes.len().saturating_mul(values.len());
+        let is_product = spans > prefixes.len().max(values.len());
+        if is_product && spans > Threshold::ScanChunk.of(MULTIPLIED_SPANS) {
+            return Ok(false);
+        }
+        let (mut longer, mut bytes, mut is_whole) = (Vec::new(), 0, true);
         for value in values {
-            let value = match self.fitted(value, context)? {
+            let value = match self.fitted(value) {
                 KeyValue::Fits(value) => value,
                 KeyValue::Never => continue,
                 KeyValue::Unknown => return Ok(false),
@@ -312,6 +316,10 @@ impl<'a> Key<'a> {
             for prefix in prefixes.iter() {
                 let mut key = prefix.clone();
                 is_whole &= self.put(&value, &mut key);
+                bytes += key.len();
+                if prefixes.len() > 1 && bytes > MULTIPLIED_SPAN_BYTES {
+                    return Ok(false);
+                }
                 longer.push(key);
             }
         }
@@ -338,14 +346,17 @@ impl<'a> Key<'a> {
                 KeyBound::Compare(comparison, value) => (*comparison, value),
                 KeyBound::Begins(kind, pattern) => {
                     let text = beginning(*kind, evaluate(pattern, &[], context)?.as_text());
+                    // A `char(n)` is stored without the blanks that a pattern sees.
+                    let is_padded = self.data_type == Some(oid::BPCHAR);
+                    let text = if is_padded { text.trim_end_matches(' ') } else { &text };
                     let descending = self.is_descending();
                     let like =
-                        behind(&|key| key_encoding::encode_beginning(&text, descending, key));
+                        behind(&|key| key_encoding::encode_beginning(text, descending, key));
                     span = Span { start: span.start.max(like.start), end: span.end.min(like.end) };
                     continue;
                 }
             };
-            let value = match self.fitted(evaluate(value, &[], context)?, context)? {
+            let value = match self.fitted(evaluate(value, &[], context)?) {
                 KeyValue::Fits(value) if key_encoding::sorts_as_value(&value) => value,
                 KeyValue::Never => return Ok(None),
                 KeyValue::Fits(_) | KeyValue::Unknown => continue,
@@ -372,8 +383,19 @@ fn beginning(kind: Pattern, pattern: &str) -> String {
     match kind {
         Pattern::Like => beginning_of_like(pattern),
         Pattern::Regex => beginning_of_matches(pattern),
+        Pattern::Similar => beginning_of_similar(pattern),
         Pattern::Prefix => pattern.to_owned(),
     }
+}
+
+fn beginning_of_similar(pattern: &str) -> String {
+    let end = pattern.find(|letter| r"%_*+?{}()[]\".contains(letter)).unwrap_or(pattern.len());
+    let mut beginning = if pattern.contains('|') { "" } else { &pattern[..end] }.to_owned();
+    // A quantifier may leave out the letter before it.
+    if pattern[end..].starts_with(|letter| !"%_[".contains(letter)) {
+        beginning.pop();
+    }
+    beginning
 }
 
 fn beginning_of_like(pattern: &str) -> String {
@@ -409,7 +431,7 @@ fn clauses_of(
     }
     let mut value = evaluate(&search.value, &[], context)?;
     if search.operator == "=" {
-        value = match key.fitted(value, context)? {
+        value = match key.fitted(value) {
             KeyValue::Fits(value) => value,
             KeyValue::Never => Datum::Null,
             KeyValue::Unknown => return Ok(Vec::new()),
@@ -428,7 +450,7 @@ fn clauses_of(
         let mut ranges = Vec::new();
         for value in array.values.iter().filter(|value| !value.is_null()) {
             context.burn(1)?;
-            match key.fitted(value.clone(), context)? {
+            match key.fitted(value.clone()) {
                 KeyValue::Fits(value) => {
                     ranges.extend(Elements::Whole.search("=", &value).concat())
                 }

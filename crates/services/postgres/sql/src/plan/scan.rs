@@ -107,6 +107,7 @@ pub(crate) enum KeyBound {
 pub(crate) enum Pattern {
     Like,
     Regex,
+    Similar,
     /// All letters are plain, as for `starts_with`.
     Prefix,
 }

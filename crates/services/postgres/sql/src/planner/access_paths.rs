@@ -5,6 +5,7 @@
 use sql_types::value::data_type::oid;
 use sql_types::value::key_encoding::keeps_order;
 
+use super::derived::derived_from;
 use super::rewrites::branches_of;
 use crate::bind::Dependence;
 use crate::catalog::{Index, Relation};
@@ -37,6 +38,13 @@ pub(super) struct Usable {
 /// Conditions with their places.
 type Numbered<'a> = Vec<(usize, &'a Expr)>;
 
+/// How many lists a range takes. Their values multiply, so the second may cost more than it saves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lists {
+    First,
+    All,
+}
+
 /// One for each index of the table.
 pub(super) fn usable_indexes(table: &Relation) -> Vec<Option<Usable>> {
     let usable = |(position, index): (usize, &Index)| {
@@ -56,9 +64,18 @@ pub(super) fn paths(
     indexes: &[Option<Usable>],
     conditions: &[Expr],
 ) -> Vec<Path> {
-    let numbered: Numbered<'_> = conditions.iter().map(Expr::stated).enumerate().collect();
+    let mut numbered: Numbered<'_> = conditions.iter().map(Expr::stated).enumerate().collect();
+    let derived = derived_with_places(&numbered);
+    numbered.extend(derived.iter().map(|(place, one)| (*place, one)));
     let indexes: Vec<&Usable> = indexes.iter().flatten().collect();
-    let mut all: Vec<Path> = indexes.iter().filter_map(|one| one.path(table, &numbered)).collect();
+    let mut all = Vec::new();
+    for index in &indexes {
+        let Some(path) = index.path(table, &numbered, Lists::All) else { continue };
+        if has_several_lists(&path.access) {
+            all.extend(index.path(table, &numbered, Lists::First));
+        }
+        all.push(path);
+    }
     intersect(&mut all);
     // Scans that return the row's key have it behind the columns.
     if let Some((place, keys)) = values_for(table.columns.len(), conditions) {
@@ -75,6 +92,20 @@ pub(super) fn paths(
         all.extend(split_paths(table, &indexes, &numbered, place, &branches));
     }
     all
+}
+
+/// Each has the place of the condition that it is derived from.
+fn derived_with_places(conditions: &[(usize, &Expr)]) -> Vec<(usize, Expr)> {
+    let derived = |&(place, one): &(usize, &Expr)| {
+        derived_from(one).into_iter().map(move |derived| (place, derived))
+    };
+    conditions.iter().flat_map(derived).collect()
+}
+
+fn has_several_lists(access: &Access) -> bool {
+    let Access::Index { ranges, .. } = access else { return false };
+    let parts = ranges.iter().flat_map(|range| &range.parts);
+    parts.filter(|part| matches!(part, KeyPart::Any(_))).count() > 1
 }
 
 /// Makes one path of those through inverted indexes, whose entries all have the order of the rows.
@@ -121,10 +152,12 @@ fn split_paths(
 ) -> Vec<Path> {
     let mut of_branches: Vec<Vec<Option<Path>>> = Vec::new();
     for branch in branches {
-        let own = branch.iter().map(|one| (place, *one));
-        let all: Numbered<'_> = own.chain(conditions.iter().copied()).collect();
-        let serving =
-            |index: &&Usable| index.path(table, &all).filter(|one| one.used.contains(&place));
+        let mut all: Numbered<'_> = branch.iter().map(|one| (place, *one)).collect();
+        let derived = derived_with_places(&all);
+        all.extend(derived.iter().map(|(place, one)| (*place, one)).chain(conditions.clone()));
+        let serving = |index: &&Usable| {
+            index.path(table, &all, Lists::All).filter(|one| one.used.contains(&place))
+        };
         let paths: Vec<Option<Path>> = indexes.iter().map(serving).collect();
         if paths.iter().all(Option::is_none) {
             return Vec::new();
@@ -202,7 +235,7 @@ fn among_rows(condition: &Expr) -> Option<Expr> {
 }
 
 impl Usable {
-    fn path(&self, table: &Relation, conditions: &Numbered<'_>) -> Option<Path> {
+    fn path(&self, table: &Relation, conditions: &Numbered<'_>, lists: Lists) -> Option<Path> {
         let mut path = Path { access: Access::All, guards: Vec::new(), used: Vec::new() };
         for wanted in &self.predicate {
             let proves = |one: &Expr, guards: &mut Vec<Guard>| {
@@ -216,7 +249,7 @@ impl Usable {
             false => {
                 // Nothing follows a unique key.
                 let keys = if index.unique { &self.keys[..index.keys.len()] } else { &self.keys };
-                let ranges = vec![key_range(keys, conditions, &mut path)];
+                let ranges = vec![key_range(keys, conditions, lists, &mut path)];
                 Access::Index { index: self.position, ranges }
             }
         };
@@ -264,16 +297,16 @@ impl Path {
     }
 }
 
-fn key_range(keys: &[EntryKey], conditions: &Numbered<'_>, path: &mut Path) -> KeyRange {
+fn key_range(keys: &[EntryKey], conditions: &Numbered<'_>, lists: Lists, path: &mut Path) -> KeyRange {
     let mut range = KeyRange::default();
     for key in keys {
-        // The values of two lists would multiply.
-        let has_list = range.parts.iter().any(|part| matches!(part, KeyPart::Any(_)));
+        let takes_list =
+            lists == Lists::All || !range.parts.iter().any(|part| matches!(part, KeyPart::Any(_)));
         let part =
             path.find(conditions, |one, guards| single_part(one, key, guards)).or_else(|| {
                 path.find(conditions, |one, guards| {
                     let (value, order) = key.value.split_key();
-                    let array = any_of(one, value, guards).filter(|_| !has_list)?;
+                    let array = any_of(one, value, guards).filter(|_| takes_list)?;
                     // Rows that are arrays would make one of more dimensions.
                     let fits = (keeps_order(key.data_type) && order.is_plain())
                         || !matches!(array, Expr::Subquery(_));
@@ -318,12 +351,13 @@ fn bound(condition: &Expr, key: &EntryKey, guards: &mut Vec<Guard>) -> Option<Ke
             let kind = match call.function.name {
                 "~~" => Pattern::Like,
                 "~" => Pattern::Regex,
+                "similar_to" => Pattern::Similar,
                 "^@" | "starts_with" => Pattern::Prefix,
                 _ => return None,
             };
             let [text, pattern] = &call.arguments[..] else { return None };
-            let serves = matches!(key.data_type, oid::TEXT | oid::VARCHAR)
-                && call.function.arguments == [oid::TEXT, oid::TEXT]
+            let serves = matches!(key.data_type, oid::TEXT | oid::VARCHAR | oid::BPCHAR)
+                && matches!(call.function.arguments, [oid::TEXT | oid::BPCHAR, oid::TEXT])
                 && pattern.is_fixed()
                 && is_text_or_plain(text, &key.value, guards);
             serves.then(|| KeyBound::Begins(kind, pattern.clone()))
@@ -341,11 +375,22 @@ fn searched(condition: &Expr, key: &Expr, guards: &mut Vec<Guard>) -> Option<(&'
         return Some(("=", value));
     }
     let Expr::Call(call) = condition else { return None };
-    let name = call.function.name;
-    let [left, right] = &call.arguments[..] else { return None };
+    let (name, left, right) = match (call.function.name, &call.arguments[..]) {
+        ("any_matches", [Expr::Constant(operator), left, right]) => match operator.as_text() {
+            "~~" | "~~*" | "LIKE" | "ILIKE" => ("~~ any", left, right),
+            "~" => ("~ any", left, right),
+            "~*" => ("~* any", left, right),
+            _ => return None,
+        },
+        ("@@@", [left, right]) => ("@@", left, right),
+        (name, [left, right]) => (name, left, right),
+        _ => return None,
+    };
     let (operator, value) = match name {
         // The value may stand first.
         "<@" if is_text_or_plain(right, key, guards) => ("@>", left),
+        "<%" if is_text_or_plain(right, key, guards) => ("%>", left),
+        "<<%" if is_text_or_plain(right, key, guards) => ("%>>", left),
         "@@" | "%" | "&&" if is_text_or_plain(right, key, guards) => (name, left),
         _ if is_text_or_plain(left, key, guards) => (name, right),
         _ => return None,

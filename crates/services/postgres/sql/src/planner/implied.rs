@@ -100,6 +100,10 @@ impl Planner<'_> {
 fn plain_form(condition: &Expr) -> Option<Expr> {
     let (value, truth) = match condition {
         Expr::Compare { comparison: Comparison::Equal, left, right } => (left, &**right),
+        Expr::Compare { comparison: Comparison::NotEqual, left, right } => {
+            let Expr::Constant(Datum::Bool(other)) = **right else { return None };
+            return plain_form(&Expr::equal((**left).clone(), Expr::Constant(Datum::Bool(!other))));
+        }
         Expr::Not(inner) => match &**inner {
             Expr::IsDistinct(left, right) => (left, &**right),
             Expr::Compare { comparison, left, right } if *comparison != Comparison::Equal => {

@@ -11,6 +11,7 @@ use super::costs::{
     EQUAL_SHARE, GET_COST, Goal, INDEX_PREFERENCE, RANGE_SHARE, SEEK_COST, UNKNOWN_ROWS,
     UNKNOWN_VALUES,
 };
+use super::derived::derived_from;
 use super::late_bounds::Choice;
 use super::orders::Order;
 use super::probes::unless_refused;
@@ -415,6 +416,8 @@ fn guessed_share(access: &Access) -> f64 {
 /// What conditions say about the columns that a table's partitions are made by.
 fn restrictions_of(table: &Relation, conditions: &[Expr]) -> Vec<Restriction> {
     let keys = table.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
+    let stated = || conditions.iter().map(Expr::stated);
+    let derived: Vec<Expr> = stated().flat_map(derived_from).collect();
     let mut found = Vec::new();
     for (position, key) in keys.enumerate() {
         // Numbers of other types may stand for these.
@@ -424,7 +427,7 @@ fn restrictions_of(table: &Relation, conditions: &[Expr]) -> Vec<Restriction> {
         };
         // Columns need no guards, which are for constants in expressions.
         let (column, guards) = (Expr::Column(column), &mut Vec::new());
-        for condition in conditions.iter().map(Expr::stated) {
+        for condition in stated().chain(&derived) {
             if let Some((comparison, value)) = compared(condition, &column, guards) {
                 found.push(Restriction { key: position, comparison, value, is_array: false });
             } else if let Some(value) = any_of(condition, &column, guards) {

@@ -90,6 +90,25 @@ impl Zone {
         timestamp.map_or(0, |timestamp| i64::from(self.rules.to_offset(timestamp).seconds()))
     }
 
+    /// The offsets with which [`Zone::to_utc`] gives times around this one: one, unless the clocks
+    /// change nearby. With the least and the greatest, they bound the local times on each side.
+    pub fn offsets_near(&self, micros: i64) -> Vec<i64> {
+        let within = |reach: i64| {
+            let [first, last] = [-reach, reach].map(|step| known_seconds(micros) + step);
+            let first = Timestamp::from_second(first).unwrap_or_default();
+            let changes = self.rules.following(first);
+            let changes = changes.take_while(|change| change.timestamp().as_second() <= last);
+            let all = changes.map(|change| change.offset()).chain([self.rules.to_offset(first)]);
+            all.map(|offset| i64::from(offset.seconds())).collect::<Vec<i64>>()
+        };
+        // A change moves a local time by its own size at most, and a skipped time by as much again.
+        let all = within(2 * OFFSET_SPREAD_SECONDS);
+        match all.iter().max().zip(all.iter().min()) {
+            Some((greatest, least)) if greatest > least => within(2 * (greatest - least) + 1),
+            _ => all,
+        }
+    }
+
     /// Turns what a clock shows here into microseconds since 2000-01-01 UTC.
     pub fn to_utc(&self, local: i64) -> i64 {
         if self.rules == TimeZone::UTC || local == i64::MAX || local == i64::MIN {
@@ -155,6 +174,9 @@ pub fn clocks_at(micros: i64) -> Vec<(String, Clock)> {
     };
     names.map(|name| name.to_string()).filter_map(clock).collect()
 }
+
+/// No two offsets differ by more.
+const OFFSET_SPREAD_SECONDS: i64 = 52 * 3600;
 
 /// The calendar repeats itself after so many years.
 const CYCLE_YEARS: i64 = 400;
