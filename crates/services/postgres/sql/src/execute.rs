@@ -20,7 +20,9 @@ mod members;
 mod merge;
 mod meter;
 mod neighbours;
+mod offset;
 mod paged_rows;
+mod proven;
 mod recursion;
 mod restart;
 mod row_map;
@@ -48,6 +50,7 @@ use crate::outcome::{Result, refuse};
 use crate::plan::{
     CommonTable, CommonTablePlan, Expr, Node, OutputColumn, Plan, PlanKind, SortKey,
 };
+use crate::planner::has_effects;
 
 pub(crate) use lists::{Lists, SHORT_LIST};
 pub(crate) use locked_rows::Children;
@@ -68,6 +71,11 @@ pub(crate) trait Cursor: Send {
     /// whether there was a row.
     fn next_into(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
         Ok(self.next(context)?.map(|next| *row = next).is_some())
+    }
+
+    /// Passes so many rows, whose values are not needed. Returns how many there were.
+    fn skip(&mut self, rows: u64, context: &mut Context) -> Result<u64> {
+        offset::read_and_drop(self, rows, context)
     }
 }
 
@@ -365,6 +373,13 @@ impl Cursor for Project {
         self.source.clear();
         Ok(is_found)
     }
+
+    fn skip(&mut self, rows: u64, context: &mut Context) -> Result<u64> {
+        match self.node.expressions().into_iter().any(has_effects) {
+            true => offset::read_and_drop(self, rows, context),
+            false => self.input.skip(rows, context),
+        }
+    }
 }
 
 struct Limit {
@@ -424,11 +439,9 @@ impl Cursor for Limit {
         if self.left == 0 {
             return self.next_tie(context);
         }
-        while self.skipped > 0 {
-            self.skipped -= 1;
-            if self.input.next(context)?.is_none() {
-                return Ok(None);
-            }
+        let skipped = std::mem::take(&mut self.skipped);
+        if skipped > 0 && self.input.skip(skipped, context)? < skipped {
+            return Ok(None);
         }
         self.left -= 1;
         let row = self.input.next(context)?;

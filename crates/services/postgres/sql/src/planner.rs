@@ -57,6 +57,7 @@ use std::sync::Arc;
 
 use sql_types::value::datum::Datum;
 
+pub(crate) use self::columns_in_use::has_effects;
 use self::common_tables::KnownTable;
 pub(crate) use self::costs::{GET_COST, SEEK_COST};
 use self::costs::{Goal, ROW_WORK, UNKNOWN_ROWS, selectivity_of_all, sort_cost};
@@ -161,7 +162,7 @@ impl<'a> Planner<'a> {
             Planned { node: *source, estimate, .. } = self.query(source, &Goal::ALL, used)?;
         }
         for expr in kind.expressions_mut() {
-            self.complete_expression(expr, estimate.rows)?;
+            self.complete_expression(expr, estimate)?;
         }
         Ok((kind, estimate))
     }
@@ -179,7 +180,7 @@ impl<'a> Planner<'a> {
         columns_in_use::narrow(&mut node, used.clone());
         let mut planned = self.plan(&node, Vec::new(), goal)?;
         columns_in_use::narrow(&mut planned.node, used);
-        self.complete(&mut planned.node, planned.estimate.rows)?;
+        self.complete(&mut planned.node, planned.estimate)?;
         Ok(planned)
     }
 
@@ -221,7 +222,11 @@ impl<'a> Planner<'a> {
             _ => {
                 let (below, above) = passing(node, conditions);
                 let node = &windows::up_to_rank(node, &above).unwrap_or_else(|| node.clone());
-                let planned = self.plan_operator(node, below, &goal.before(&above))?;
+                let mut own = goal.before(&above);
+                if above.is_empty() && matches!(**node, Node::Project { .. } | Node::Sort { .. }) {
+                    own.skipped = goal.skipped;
+                }
+                let planned = self.plan_operator(node, below, &own)?;
                 Ok(self.filtered(planned, above))
             }
         }
@@ -265,7 +270,11 @@ impl<'a> Planner<'a> {
             Node::Project { values, .. } => goal.through(values),
             Node::Distinct { on: None, .. } => goal.clone(),
             Node::Distinct { .. } | Node::Lock { .. } | Node::ProjectSet { .. } => goal.unordered(),
-            Node::Limit { .. } => Goal { order: Vec::new(), rows: limit },
+            Node::Limit { offset, .. } => {
+                let known = offset.as_ref().map(|offset| self.value_of(offset)).transpose()?;
+                let skipped = known.flatten().and_then(|rows| rows.as_int()).unwrap_or(0);
+                Goal { order: Vec::new(), rows: limit, skipped: skipped.max(0) as f64 }
+            }
             _ => Goal::ALL,
         };
         let input = self.plan(input, conditions, &below)?;
@@ -306,7 +315,9 @@ impl<'a> Planner<'a> {
         let is_plain = |key: &&SortKey| !key.value.has_subquery() && !key.value.is_volatile();
         let order: Vec<SortKey> = keys.iter().take_while(is_plain).cloned().collect();
         let rows = goal.unordered().rows.filter(|_| !order.is_empty());
-        let input = self.plan(input, conditions, &Goal { order, rows })?;
+        let is_last = goal.order.is_empty() && order.len() == keys.len();
+        let skipped = if is_last { goal.skipped } else { 0.0 };
+        let input = self.plan(input, conditions, &Goal { order, rows, skipped })?;
         Ok(Planned { sorted: 0, ..self.sorted(input, keys, rows) })
     }
 

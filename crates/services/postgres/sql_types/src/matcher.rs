@@ -3,6 +3,7 @@
 //! Most run in linear time (`regex`). Those that look around or refer back need to try again and
 //! again (`fancy_regex`), and give up after many steps.
 
+mod required_text;
 mod rust_dialect;
 mod translation;
 
@@ -13,6 +14,7 @@ use std::rc::Rc;
 use regex_automata::nfa::thompson::{self, pikevm};
 use regex_automata::{Anchored, Input, MatchKind};
 
+pub use self::required_text::{Required, required_text};
 use self::translation::{Bounds, Translation, translate};
 use crate::error::{Error, state};
 use crate::limits;

@@ -166,7 +166,7 @@ pub(crate) struct Index {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) included: Vec<usize>,
     pub(crate) method: String,
-    /// `None` for GIN and B-trees, and for all indexes of earlier releases.
+    /// `None` for B-trees and most GIN indexes, and for all indexes of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) structure: Option<Structure>,
     /// If there is one, the index is neither `unique` nor `primary`.
@@ -202,6 +202,8 @@ pub(crate) struct Index {
 pub(crate) enum Structure {
     Tree,
     Inverted,
+    /// An inverted index in `inverted::Format::Words`. From feature level 7.
+    Words,
     /// A tree over some keys of an exclusion constraint. Only its check reads it.
     Exclusion,
     /// Only the definition is stored.
@@ -365,7 +367,8 @@ impl Enum {
 impl Index {
     /// Whether it has an entry for each element of a row's values.
     pub(crate) fn is_inverted(&self) -> bool {
-        self.method == crate::inverted::METHOD || self.structure == Some(Structure::Inverted)
+        self.method == crate::inverted::METHOD
+            || matches!(self.structure, Some(Structure::Inverted | Structure::Words))
     }
 
     /// Whether queries can find rows by it.

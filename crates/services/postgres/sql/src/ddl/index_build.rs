@@ -269,6 +269,7 @@ impl Target {
                 if let Some(old) = old.filter(|old| !old.primary) {
                     std::mem::swap(&mut old.storage, &mut storage);
                     old.collation_version = built.collation_version;
+                    old.structure = built.structure;
                 }
                 rebuild::abandon(context, storage)?;
             }
@@ -299,7 +300,7 @@ fn define_again(context: &mut Context, id: IndexId) -> Result<Option<Target>> {
     if index.building {
         return Ok(Some(Target::new(table, index)));
     }
-    context.change_catalog(|_, catalog| {
+    context.change_catalog(|context, catalog| {
         let is_taken = |name: &str| catalog.is_taken(table.schema, name);
         let name = crate::names::made(&index.name, "", "ccnew", is_taken);
         let oid = catalog.take_oid();
@@ -308,6 +309,7 @@ fn define_again(context: &mut Context, id: IndexId) -> Result<Option<Target>> {
         let mut copy = Index { oid, name, storage: oid, building: true, ..index.clone() };
         (copy.constraint, copy.deferrable, copy.deferred) = (false, false, false);
         (copy.parent, copy.comment) = (None, None);
+        copy.take_newest_format(context.transaction()?.feature_level());
         let target = Target { replaces: Some(index.oid), ..Target::new(table, &copy) };
         let mut table = Relation::clone(table);
         table.indexes.push(copy);

@@ -70,6 +70,7 @@ pub(super) fn settle(
                 .into());
         }
     }
+    index.take_newest_format(context.transaction()?.feature_level());
     Ok(())
 }
 

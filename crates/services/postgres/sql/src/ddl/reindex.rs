@@ -101,6 +101,7 @@ pub(super) fn rebuild_now(context: &mut Context, indexes: &[IndexId]) -> Result<
             let all = table.indexes.iter_mut().filter(|one| !one.primary).chain(of_rows);
             for index in all.filter(|one| work.new_indexes.contains(&one.oid)) {
                 index.collation_version = index.collation_version.and(Some(VERSION));
+                index.take_newest_format(context.transaction()?.feature_level());
                 rebuild::abandon(context, index.storage)?;
                 (index.storage, index.building) = (catalog.take_oid_in(table.schema), false);
             }

@@ -15,7 +15,6 @@ use sql_transactions::{Check, Direction};
 
 use super::scan::Reader;
 use crate::context::Context;
-use crate::inverted::ENTRY_PREFIX_BYTES;
 use crate::outcome::Result;
 
 /// How many entries of a clause are counted, and of how many clauses.
@@ -67,15 +66,16 @@ struct Postings {
     hits: usize,
 }
 
-/// There is at least one clause.
+/// There is at least one clause. Also returns whether the rows that are found meet all of them.
 pub(super) fn choose(
     mut all: Vec<Clause>,
     reader: Reader,
     context: &mut Context,
-) -> Result<Method> {
+) -> Result<(Method, bool)> {
     if let [Clause { spans, needed: 1 }] = &mut all[..] {
-        return Ok(Method::Spans(std::mem::take(spans)));
+        return Ok((Method::Spans(std::mem::take(spans)), true));
     }
+    let count = all.len();
     all.truncate(CLAUSES_MAX);
     let (mut clauses, mut wide) = (Vec::new(), Vec::new());
     for clause in &all {
@@ -90,12 +90,13 @@ pub(super) fn choose(
         let narrow = narrow.take(COUNTED_CLAUSES / 2);
         let best = rarest(narrow.chain(wide.iter().copied()), context)?;
         if wide.contains(&best) {
-            return Ok(Method::Spans(best.to_vec()));
+            return Ok((Method::Spans(best.to_vec()), false));
         }
     }
     // A clause is asked only about rows that those before it allow.
     clauses.sort_by_key(|clause| clause.lists.len());
-    Ok(Method::Intersection(Intersection { clauses, from: Bytes::new() }))
+    let has_all = clauses.len() == count;
+    Ok((Method::Intersection(Intersection { clauses, from: Bytes::new() }), has_all))
 }
 
 /// Entries whose number tells how many rows a search finds at most, or about so many.
@@ -143,7 +144,7 @@ fn elements_of(
             let element = match is_element(span) {
                 true => span.clone(),
                 false => match reader.scan(&rest, Direction::Ascending, 1, context)?.get(0) {
-                    Some((key, _)) => Span::prefix(&key[..ENTRY_PREFIX_BYTES.min(key.len())]),
+                    Some((key, place)) => Span::prefix(key.strip_suffix(place).unwrap_or(key)),
                     None => break,
                 },
             };

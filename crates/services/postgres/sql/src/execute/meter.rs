@@ -107,4 +107,10 @@ impl Cursor for Measured {
         measure.rows += u64::from(row.is_some());
         Ok(row)
     }
+
+    fn skip(&mut self, rows: u64, context: &mut Context) -> Result<u64> {
+        let skipped = measured(self.id, context, |context| self.input.skip(rows, context))?;
+        context.statement.run.meter.measures.entry(self.id).or_default().rows += skipped;
+        Ok(skipped)
+    }
 }

@@ -22,7 +22,7 @@ use super::intersection::{self, Intersection, Method, is_element};
 use super::neighbours::Neighbours;
 use super::sorted_rows::RowSet;
 use super::spans::{Spans, values_of};
-use super::{Cursor, Demand, evaluate, next_owned, sort};
+use super::{Cursor, Demand, evaluate, next_owned, offset, proven, sort};
 use crate::bind::{bind_indexes, partition_rows};
 use crate::catalog::relation_rows::{self, Wanted};
 use crate::catalog::system::SystemRelation;
@@ -184,16 +184,25 @@ fn table_scan(
         }
         access => access,
     };
-    let Spans { mut spans, searches, keeps_order, mut repeats, searched, also_searched } =
-        match compares_with_null(scan.condition.as_ref(), context)? {
-            true => Spans::none(),
-            false => Spans::of(&scan.table, access, context)?,
-        };
+    let Spans {
+        mut spans,
+        searches,
+        keeps_order,
+        mut repeats,
+        searched,
+        also_searched,
+        mut proven,
+    } = match compares_with_null(scan.conjuncts(), context)? {
+        true => Spans::none(),
+        false => Spans::of(&scan.table, access, context)?,
+    };
     searched.into_iter().chain(also_searched).for_each(|oid| context.tally.of(oid).scans += 1);
     let reader = Reader { check, sees_earlier: context.statement.run.sees_earlier };
     let mut intersections = Vec::new();
     for clauses in searches {
-        match intersection::choose(clauses, reader, context)? {
+        let (method, has_all_clauses) = intersection::choose(clauses, reader, context)?;
+        proven.retain(|_| has_all_clauses);
+        match method {
             Method::Intersection(intersection) => intersections.push(intersection),
             Method::Spans(more) => {
                 repeats |= more.len() > 1 || !more.iter().all(is_element);
@@ -205,16 +214,13 @@ fn table_scan(
         spans.reverse();
     }
     let cursor = Box::new(TableScan {
-        node: node.clone(),
+        node: if proven.is_empty() { node.clone() } else { proven::without(scan, &proven) },
         reader,
         spans: spans.into(),
         intersections,
         ready: Fetched::none(),
         position: 0,
-        chunk: match demand {
-            Demand::All => FIRST_CHUNK,
-            Demand::About(rows) | Demand::AtMost(rows) => rows.clamp(1, LARGEST_FIRST_CHUNK),
-        },
+        chunk: first_chunk(demand),
         neighbours: Neighbours::default(),
         decoder: Decoder::default(),
         seen: repeats.then(RowSet::default),
@@ -228,11 +234,7 @@ fn table_scan(
 
 /// Whether a value from outside is NULL, so that no row can pass. A correlated query would read the
 /// whole table for each such value.
-fn compares_with_null(condition: Option<&Expr>, context: &mut Context) -> Result<bool> {
-    let conditions = match condition {
-        Some(Expr::And(conditions)) => &conditions[..],
-        other => other.map_or(&[][..], std::slice::from_ref),
-    };
+fn compares_with_null(conditions: &[Expr], context: &mut Context) -> Result<bool> {
     for condition in conditions {
         let Expr::Compare { left, right, .. } = condition else { continue };
         for side in [left, right] {
@@ -250,7 +252,7 @@ impl TableScan {
     fn fill(&mut self, context: &mut Context) -> Result<bool> {
         let direction = scan_of(&self.node).direction;
         (self.ready, self.position) = (Fetched::none(), 0);
-        while let Some(span) = self.next_span(context)? {
+        while let Some(span) = self.spans.pop_front() {
             if span.is_key() {
                 let Some(value) = self.reader.get(&span.start, context)? else { continue };
                 self.ready = Fetched::One { key: span.start, value };
@@ -273,20 +275,15 @@ impl TableScan {
             self.ready = Fetched::Chunk(found);
             return Ok(true);
         }
-        Ok(false)
-    }
-
-    fn next_span(&mut self, context: &mut Context) -> Result<Option<Span>> {
-        if let Some(span) = self.spans.pop_front() {
-            return Ok(Some(span));
-        }
         while let Some(intersection) = self.intersections.last_mut() {
             if let Some(place) = intersection.next(self.reader, context)? {
-                return Ok(Some(Span::key(&row_key(&scan_of(&self.node).table, &place))));
+                // It stands for an entry of each clause.
+                self.ready = Fetched::One { key: Bytes::new(), value: place };
+                return Ok(true);
             }
             self.intersections.pop();
         }
-        Ok(None)
+        Ok(false)
     }
 }
 
@@ -342,6 +339,15 @@ impl Cursor for TableScan {
             }
         }
     }
+
+    fn skip(&mut self, rows: u64, context: &mut Context) -> Result<u64> {
+        let counting = offset::counting(scan_of(&self.node));
+        // A decoder knows the columns of one scan.
+        let own = (std::mem::replace(&mut self.node, counting), std::mem::take(&mut self.decoder));
+        let skipped = offset::read_and_drop(self, rows, context);
+        (self.node, self.decoder) = own;
+        skipped
+    }
 }
 
 /// Whether spans have more than `entries_max` entries. That decides a plan only, so no commit
@@ -368,6 +374,13 @@ pub(super) fn has_more_entries(
         }
     }
     Ok(false)
+}
+
+fn first_chunk(demand: Demand) -> usize {
+    match demand {
+        Demand::All => FIRST_CHUNK,
+        Demand::About(rows) | Demand::AtMost(rows) => rows.clamp(1, LARGEST_FIRST_CHUNK),
+    }
 }
 
 /// How many rows to read after these: fewer if they are large.

@@ -10,6 +10,7 @@ use sql_types::matcher::beginning_of_matches;
 use sql_types::value::data_type::{is_integer, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::key_encoding;
+use sql_types::work::units;
 
 use super::evaluate::{evaluate, is_spilled};
 use super::intersection::{self, Clause};
@@ -17,11 +18,12 @@ use super::scan::has_more_entries;
 use crate::bind::Dependence;
 use crate::catalog::{Index, Relation, storage_prefix};
 use crate::context::Context;
-use crate::inverted::{Elements, Range, entry_prefix, similar};
+use crate::inverted::{Clauses, Elements, Range, entry_prefix, similar};
 use crate::limits::{MULTIPLIED_SPAN_BYTES, MULTIPLIED_SPANS};
 use crate::outcome::Result;
 use crate::plan::{Access, Comparison, ElementSearch, KeyBound, KeyPart, KeyRange, Pattern};
 use crate::planner::unless_refused;
+use crate::settings::{STRICT_WORD_SIMILARITY, WORD_SIMILARITY};
 
 /// How the keys of [`sql_transactions::Pieces`] go on behind their storage. No row's key does.
 const PIECES: [u8; 8] = [0xff; 8];
@@ -39,12 +41,14 @@ pub(crate) struct Spans {
     pub(super) searched: Option<u32>,
     /// Those of further indexes.
     pub(super) also_searched: Vec<u32>,
+    /// Conjuncts of the scan's condition that hold for each row which meets all clauses.
+    pub(super) proven: Vec<usize>,
 }
 
 impl Spans {
     pub(super) fn none() -> Self {
-        let (spans, searches, also_searched) = Default::default();
-        Self { spans, searches, keeps_order: true, repeats: false, searched: None, also_searched }
+        let (spans, searches, searched, also_searched, proven) = Default::default();
+        Self { spans, searches, keeps_order: true, repeats: false, searched, also_searched, proven }
     }
 
     fn unordered(spans: Vec<Span>) -> Self {
@@ -82,19 +86,7 @@ impl Spans {
                 }
                 Ok(Self { spans: without_overlaps(all.spans), searched: Some(index.oid), ..all })
             }
-            Access::Inverted(searches) => {
-                let mut clauses = clauses_of(table, &searches[0], context)?;
-                for search in &searches[1..] {
-                    // The conditions before it may leave no row for which it is computed.
-                    let more = unless_refused(clauses_of(table, search, context))?;
-                    clauses.extend(more.into_iter().flatten());
-                }
-                let indexes = searches.iter().map(|search| table.stored_index(search.index).oid);
-                Ok(match clauses.is_empty() {
-                    true => Self::whole(table),
-                    false => Self { searches: vec![clauses], ..Self::searching(indexes.collect()) },
-                })
-            }
+            Access::Inverted(searches) => Self::of_searches(table, searches, context),
             Access::Keys(KeyPart::Any(keys)) if is_spilled(keys, context)? => {
                 Ok(Self::whole(table))
             }
@@ -131,6 +123,28 @@ impl Spans {
                 }
             }
         }
+    }
+
+    fn of_searches(
+        table: &Relation,
+        searches: &[ElementSearch],
+        context: &mut Context,
+    ) -> Result<Self> {
+        let (mut clauses, mut proven) = (Vec::new(), Vec::new());
+        for (place, search) in searches.iter().enumerate() {
+            let (own, is_exact) = match clauses_of(table, search, context) {
+                found if place == 0 => found?,
+                // The conditions before it may leave no row for which it is computed.
+                found => unless_refused(found)?.unwrap_or_default(),
+            };
+            clauses.extend(own);
+            proven.extend(search.conjunct.filter(|_| is_exact));
+        }
+        let indexes = searches.iter().map(|search| table.stored_index(search.index).oid);
+        Ok(match clauses.is_empty() {
+            true => Self::whole(table),
+            false => Self { searches: vec![clauses], proven, ..Self::searching(indexes.collect()) },
+        })
     }
 
     fn add_range(
@@ -350,8 +364,7 @@ impl<'a> Key<'a> {
                     let is_padded = self.data_type == Some(oid::BPCHAR);
                     let text = if is_padded { text.trim_end_matches(' ') } else { &text };
                     let descending = self.is_descending();
-                    let like =
-                        behind(&|key| key_encoding::encode_beginning(text, descending, key));
+                    let like = behind(&|key| key_encoding::encode_beginning(text, descending, key));
                     span = Span { start: span.start.max(like.start), end: span.end.min(like.end) };
                     continue;
                 }
@@ -418,28 +431,29 @@ fn has_other_language(index: &Index, context: &Context) -> bool {
         && index.bound.get().is_some_and(|known| known.dependence == Dependence::SearchLanguage)
 }
 
-/// What entries all rows have that meet a condition. Without clauses, any row may meet it.
+/// What entries all rows have that meet a condition, and whether no other rows have them. Without
+/// clauses, any row may meet it.
 fn clauses_of(
     table: &Relation,
     search: &ElementSearch,
     context: &mut Context,
-) -> Result<Vec<Clause>> {
+) -> Result<(Vec<Clause>, bool)> {
     let key = Key::of(table, table.stored_index(search.index), search.key);
     let Key { index, position, data_type } = key;
     if is_unreliable(index, context)? {
-        return Ok(Vec::new());
+        return Ok(Default::default());
     }
-    let mut value = evaluate(&search.value, &[], context)?;
+    let (mut value, format) = (evaluate(&search.value, &[], context)?, index.format());
     if search.operator == "=" {
         value = match key.fitted(value) {
             KeyValue::Fits(value) => value,
             KeyValue::Never => Datum::Null,
-            KeyValue::Unknown => return Ok(Vec::new()),
+            KeyValue::Unknown => return Ok(Default::default()),
         };
     }
     let span = |(first, last): Range| {
         let [first, last] = [first, last]
-            .map(|element| Span::prefix(&entry_prefix(index.storage, position, element)));
+            .map(|element| Span::prefix(&entry_prefix(index.storage, position, &element)));
         Span { start: first.start, end: last.end }
     };
     let clause = |ranges: Vec<Range>, needed| Clause {
@@ -452,21 +466,33 @@ fn clauses_of(
             context.burn(1)?;
             match key.fitted(value.clone()) {
                 KeyValue::Fits(value) => {
-                    ranges.extend(Elements::Whole.search("=", &value).concat())
+                    ranges.extend(Elements::Whole.search("=", &value, format).all.concat())
                 }
                 KeyValue::Never => {}
-                KeyValue::Unknown => return Ok(Vec::new()),
+                KeyValue::Unknown => return Ok(Default::default()),
             }
         }
         ranges.sort_unstable();
         ranges.dedup();
-        return Ok(vec![clause(ranges, 1)]);
+        return Ok((vec![clause(ranges, 1)], false));
     }
-    if search.operator == "%" && !value.is_null() {
-        let shared = similar(value.as_text(), context.settings.similarity_threshold);
-        return Ok(Vec::from_iter(shared.map(|(ranges, needed)| clause(ranges, needed))));
+    if let Some(threshold) = threshold_of(search.operator, context).filter(|_| !value.is_null()) {
+        let shared = similar(value.as_text(), threshold, format);
+        return Ok((Vec::from_iter(shared.map(|(ranges, needed)| clause(ranges, needed))), false));
     }
+    context.burn(units(&value))?;
     let elements = Elements::of(&index.keys[position], data_type.unwrap_or(0));
-    let clauses = elements.search(search.operator, &value);
-    Ok(clauses.into_iter().map(|ranges| clause(ranges, 1)).collect())
+    let Clauses { all, is_exact } = elements.search(search.operator, &value, format);
+    Ok((all.into_iter().map(|ranges| clause(ranges, 1)).collect(), is_exact))
+}
+
+/// For the operators that compare texts by their trigrams.
+fn threshold_of(operator: &str, context: &Context) -> Option<f64> {
+    let name = match operator {
+        "%" => return Some(context.settings.similarity_threshold),
+        "%>" => WORD_SIMILARITY,
+        "%>>" => STRICT_WORD_SIMILARITY,
+        _ => return None,
+    };
+    Some(context.settings.get(name).and_then(|value| value.trim().parse().ok()).unwrap_or(0.0))
 }

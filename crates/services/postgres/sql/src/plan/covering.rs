@@ -12,7 +12,8 @@ use crate::catalog::{Index, Relation};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Covering {
-    storage: u32,
+    /// `None` if the entries of any index will do.
+    storage: Option<u32>,
     /// The first columns of an entry's key, and those of its value.
     keys: Vec<KeyColumn>,
     place: Vec<KeyColumn>,
@@ -48,13 +49,21 @@ impl Covering {
         let indexed = index.indexed(table)?;
         let fixed = indexed.predicate.iter().filter_map(|one| fixed_by(table, one));
         let fixed = fixed.filter(|(column, _)| std::mem::take(&mut open[*column])).collect();
-        let (storage, place) = (index.storage, place.unwrap_or_default());
+        let (storage, place) = (Some(index.storage), place.unwrap_or_default());
         (!open.contains(&true)).then_some(Self { storage, keys, place, fixed })
+    }
+
+    /// `None` unless the primary key has all columns that the scan uses.
+    pub(crate) fn of_places(scan: &Scan) -> Option<Self> {
+        let (table, mut open) = (&scan.table, scan.columns.clone()?);
+        let place = table.primary_key().map(|primary| key_columns(table, primary, &mut open));
+        let (place, keys, fixed) = (place.unwrap_or_default(), Vec::new(), Vec::new());
+        (!open.contains(&true)).then_some(Self { storage: None, keys, place, fixed })
     }
 
     /// The row of an entry, with room for its key. `None` for an entry of another index.
     pub(crate) fn row(&self, key: &[u8], place: &[u8], width: usize) -> Option<Row> {
-        let key = key.strip_prefix(&self.storage.to_be_bytes())?;
+        let key = self.storage.map_or(Some(key), |own| key.strip_prefix(&own.to_be_bytes()))?;
         let mut row = Row::with_capacity(width + 1);
         row.resize(width, Datum::Null);
         for (columns, mut rest) in [(&self.keys, key), (&self.place, place)] {

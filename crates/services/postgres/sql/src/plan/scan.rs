@@ -23,6 +23,8 @@ pub(crate) struct Scan {
     pub(crate) order: Vec<SortKey>,
     /// Whether each column is used; the others may be NULL. `None` if all are.
     pub(crate) columns: Option<Vec<bool>>,
+    /// The same for the nodes above alone.
+    pub(crate) returned: Option<Vec<bool>>,
     /// The entries of the index have these columns, so the rows are not read.
     pub(crate) covering: Option<Arc<Covering>>,
 }
@@ -73,6 +75,8 @@ pub(crate) struct ElementSearch {
     /// Stands between column and value.
     pub(crate) operator: &'static str,
     pub(crate) value: Expr,
+    /// The one of [`Scan::conjuncts`] that says just this. An exact search need not check it.
+    pub(crate) conjunct: Option<usize>,
 }
 
 impl ElementSearch {
@@ -130,8 +134,24 @@ impl Scan {
             direction: Direction::Ascending,
             order: Vec::new(),
             columns: None,
+            returned: None,
             covering: None,
         }
+    }
+
+    /// The conditions that all have to hold.
+    pub(crate) fn conjuncts(&self) -> &[Expr] {
+        match &self.condition {
+            Some(Expr::And(conditions)) => conditions,
+            other => other.as_slice(),
+        }
+    }
+
+    /// The same scan with only the columns that these conditions use.
+    pub(crate) fn for_checking<'a>(&self, conditions: impl IntoIterator<Item = &'a Expr>) -> Self {
+        let used: Vec<usize> = conditions.into_iter().flat_map(Expr::columns).collect();
+        let columns = (0..self.table.columns.len()).map(|column| used.contains(&column));
+        Self { columns: Some(columns.collect()), ..self.clone() }
     }
 }
 

@@ -6,7 +6,7 @@ use sql_types::value::data_type::oid;
 use sql_types::value::key_encoding::keeps_order;
 
 use super::derived::derived_from;
-use super::rewrites::branches_of;
+use super::rewrites::{branches_of, is_identical};
 use crate::bind::Dependence;
 use crate::catalog::{Index, Relation};
 use crate::inverted::Elements;
@@ -71,7 +71,7 @@ pub(super) fn paths(
     let mut all = Vec::new();
     for index in &indexes {
         let Some(path) = index.path(table, &numbered, Lists::All) else { continue };
-        if has_several_lists(&path.access) {
+        if index_with_several_lists(&path.access).is_some() {
             all.extend(index.path(table, &numbered, Lists::First));
         }
         all.push(path);
@@ -102,10 +102,11 @@ fn derived_with_places(conditions: &[(usize, &Expr)]) -> Vec<(usize, Expr)> {
     conditions.iter().flat_map(derived).collect()
 }
 
-fn has_several_lists(access: &Access) -> bool {
-    let Access::Index { ranges, .. } = access else { return false };
-    let parts = ranges.iter().flat_map(|range| &range.parts);
-    parts.filter(|part| matches!(part, KeyPart::Any(_))).count() > 1
+pub(super) fn index_with_several_lists(access: &Access) -> Option<usize> {
+    let Access::Index { index, ranges } = access else { return None };
+    let [range] = &ranges[..] else { return None };
+    let lists = range.parts.iter().filter(|part| matches!(part, KeyPart::Any(_)));
+    (lists.count() > 1).then_some(*index)
 }
 
 /// Makes one path of those through inverted indexes, whose entries all have the order of the rows.
@@ -271,7 +272,13 @@ impl Usable {
                     matches!(elements, Elements::Whole).then(|| any_of(one, &key.value, guards));
                 let list = list.flatten().map(|array| (ElementSearch::ANY, array));
                 let (operator, value) = list.or_else(|| searched(one, &key.value, guards))?;
-                let search = ElementSearch { index: self.position, key: place, operator, value };
+                let search = ElementSearch {
+                    index: self.position,
+                    key: place,
+                    operator,
+                    value,
+                    conjunct: None,
+                };
                 (operator == ElementSearch::ANY || elements.serves(operator)).then_some(search)
             };
             searches.extend(conditions.iter().filter_map(|one| path.find(&[*one], serves)));
@@ -281,6 +288,22 @@ impl Usable {
 }
 
 impl Path {
+    /// Tells each search for words which conjunct of the scan's condition it stands for.
+    pub(super) fn note_conjuncts(&mut self, indexes: &[Option<Usable>], conjuncts: &[Expr]) {
+        let Access::Inverted(searches) = &mut self.access else { return };
+        for search in searches {
+            let Some(index) = &indexes[search.index] else { continue };
+            let says_the_same = |conjunct: &Expr| {
+                let mut guards = Vec::new();
+                let said = searched(conjunct, &index.keys[search.key].value, &mut guards);
+                said.is_some_and(|(operator, value)| {
+                    operator == search.operator && is_identical(&value, &search.value)
+                }) && guards.iter().all(|guard| self.guards.contains(guard))
+            };
+            search.conjunct = conjuncts.iter().position(says_the_same);
+        }
+    }
+
     /// Uses the first condition that serves.
     fn find<T>(
         &mut self,
@@ -297,7 +320,12 @@ impl Path {
     }
 }
 
-fn key_range(keys: &[EntryKey], conditions: &Numbered<'_>, lists: Lists, path: &mut Path) -> KeyRange {
+fn key_range(
+    keys: &[EntryKey],
+    conditions: &Numbered<'_>,
+    lists: Lists,
+    path: &mut Path,
+) -> KeyRange {
     let mut range = KeyRange::default();
     for key in keys {
         let takes_list =

@@ -78,7 +78,7 @@ impl Planner<'_> {
         let mut found: Option<Planned> = None;
         for key in keys {
             let condition = Expr::is_not_null(key.value.split_key().0.clone());
-            let goal = Goal { order: vec![key], rows: Some(1.0) };
+            let goal = Goal { order: vec![key], rows: Some(1.0), skipped: 0.0 };
             let rows = self.plan(input, vec![condition], &goal)?;
             if rows.sorted == 0 {
                 return Ok(None);

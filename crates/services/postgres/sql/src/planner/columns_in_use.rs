@@ -11,7 +11,7 @@ use sql_types::value::datum::Datum;
 use super::join_graph::{kind_of, origin};
 use super::rewrites::split;
 use crate::catalog::IndexKey;
-use crate::plan::{Comparison, Covering, Expr, Join, JoinKind, Node, SetOperation};
+use crate::plan::{Comparison, Covering, Expr, Join, JoinKind, Node, Scan, SetOperation};
 
 /// Columns of a node's rows; `None` for all. It may name further ones, which the node lacks.
 type Used = Option<BTreeSet<usize>>;
@@ -47,14 +47,21 @@ pub(super) fn narrow(node: &mut Arc<Node>, used: Used) {
         Node::Distinct { on: None, .. } | Node::Combine { .. } => None,
         _ => used,
     };
+    if let Node::Scan(scan) = node {
+        scan.returned = flags(&below, scan);
+    }
     let below = with(below, node.expressions());
     if let Node::Scan(scan) = node {
-        let width = scan.table.columns.len();
-        scan.columns = below.map(|used| (0..width).map(|column| used.contains(&column)).collect());
+        scan.columns = flags(&below, scan);
         scan.covering = Covering::of(scan, &scan.access).map(Arc::new);
         return;
     }
     node.inputs_mut().into_iter().for_each(|(input, _)| narrow(input, below.clone()));
+}
+
+fn flags(used: &Used, scan: &Scan) -> Option<Vec<bool>> {
+    let used = used.as_ref()?;
+    Some((0..scan.table.columns.len()).map(|column| used.contains(&column)).collect())
 }
 
 fn narrow_join(join: &mut Join, used: Used) {
@@ -107,7 +114,8 @@ fn with<'a>(mut used: Used, exprs: impl IntoIterator<Item = &'a Expr>) -> Used {
     used
 }
 
-fn has_effects(value: &Expr) -> bool {
+/// Whether it has to be computed even if its value is not used.
+pub(crate) fn has_effects(value: &Expr) -> bool {
     value.contains(|part, _| match part {
         Expr::Subquery(subquery) => {
             subquery.plan.locks_or_writes()

@@ -3,6 +3,7 @@
 //! The unit is one row of a table scan, about a microsecond. Not here: estimates from the data
 //! (`probes`).
 
+use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 
 use super::rewrites::through_projection;
@@ -16,6 +17,10 @@ pub(crate) const SEEK_COST: u64 = 10;
 pub(super) const ROW_WORK: f64 = 0.3;
 /// Putting a row into a map.
 pub(super) const MAP_WORK: f64 = 1.0;
+
+/// For each byte of a text: finding its lexemes or trigrams, and looking through its lexemes.
+const PARSING_WORK: f64 = 0.1;
+const MATCHING_WORK: f64 = 0.005;
 
 /// Rows of a function or system relation. Smaller tables are taken to have as many.
 pub(super) const UNKNOWN_ROWS: f64 = 100.0;
@@ -39,20 +44,22 @@ pub(super) struct Goal {
     pub(super) order: Vec<SortKey>,
     /// It stops after so many rows in that order.
     pub(super) rows: Option<f64>,
+    /// It drops so many of the first rows unseen. Only projections and sorts pass this on.
+    pub(super) skipped: f64,
 }
 
 impl Goal {
-    pub(super) const ALL: Self = Self { order: Vec::new(), rows: None };
+    pub(super) const ALL: Self = Self { order: Vec::new(), rows: None, skipped: 0.0 };
 
     /// For the input of a node that does not keep the order.
     pub(super) fn unordered(&self) -> Self {
-        Self { order: Vec::new(), rows: self.rows.filter(|_| self.order.is_empty()) }
+        Self { rows: self.rows.filter(|_| self.order.is_empty()), ..Self::ALL }
     }
 
     /// For the rows that have yet to meet these conditions.
     pub(super) fn before(&self, conditions: &[Expr]) -> Self {
         let rows = self.rows.map(|rows| rows / selectivity_of_all(conditions));
-        Self { order: self.order.clone(), rows }
+        Self { order: self.order.clone(), rows, skipped: 0.0 }
     }
 
     /// The first keys, as far as `translate` can express them over other rows.
@@ -60,15 +67,17 @@ impl Goal {
         let key = |key: &SortKey| Some(SortKey { value: translate(&key.value)?, ..*key });
         let order: Vec<SortKey> = self.order.iter().map_while(key).collect();
         let rows = self.rows.filter(|_| order.is_empty() == self.order.is_empty());
-        Self { order, rows }
+        Self { order, rows, skipped: 0.0 }
     }
 
     /// For the input of a projection. One with effects computes all rows before they are sorted.
     pub(super) fn through(&self, values: &[Expr]) -> Self {
-        match self.order.is_empty() || values.iter().any(Expr::is_volatile) {
-            true => self.unordered(),
-            false => self.translated(|key| through_projection(key, values)),
+        if values.iter().any(Expr::is_volatile) {
+            return self.unordered();
         }
+        let below = self.translated(|key| through_projection(key, values));
+        let is_whole = below.order.len() == self.order.len();
+        Self { skipped: if is_whole { self.skipped } else { 0.0 }, ..below }
     }
 
     /// Whether the rows are read only until there are enough.
@@ -113,6 +122,28 @@ impl Estimate {
     pub(super) fn followed_by(self, next: Self) -> Self {
         Self { rows: self.rows + next.rows, total: self.total + next.total, ..self }
     }
+}
+
+/// What a condition costs for each byte of a row, if it works through a text.
+pub(super) fn work_per_byte(condition: &Expr) -> f64 {
+    let mut work = 0.0;
+    condition.walk(0, &mut |part, _| match part {
+        _ if parses_text(part) => work += PARSING_WORK,
+        Expr::Call(call) if matches!(call.function.name, "@@" | "@@@") => work += MATCHING_WORK,
+        _ => {}
+    });
+    work
+}
+
+/// Whether this is a call that splits a text of the row into words.
+pub(super) fn parses_text(expr: &Expr) -> bool {
+    let Expr::Call(call) = expr else { return false };
+    let parses = match call.function.name {
+        "to_tsvector" | "json_to_tsvector" | "jsonb_to_tsvector" | "ts_headline" => true,
+        "@@" | "%" | "<%" | "%>" | "<<%" | "%>>" => call.function.argument(0) == Some(oid::TEXT),
+        _ => false,
+    };
+    parses && !expr.is_fixed()
 }
 
 pub(super) fn selectivity_of_all<'a>(conditions: impl IntoIterator<Item = &'a Expr>) -> f64 {

@@ -6,10 +6,12 @@ use std::sync::Arc;
 
 use sql_types::value::data_type::{category, is_integer};
 
-use super::access_paths::{Path, Usable, any_of, compared, paths, usable_indexes, worth};
+use super::access_paths::{
+    Path, Usable, any_of, compared, index_with_several_lists, paths, usable_indexes, worth,
+};
 use super::costs::{
     EQUAL_SHARE, GET_COST, Goal, INDEX_PREFERENCE, RANGE_SHARE, SEEK_COST, UNKNOWN_ROWS,
-    UNKNOWN_VALUES,
+    UNKNOWN_VALUES, work_per_byte,
 };
 use super::derived::derived_from;
 use super::late_bounds::Choice;
@@ -18,6 +20,7 @@ use super::probes::unless_refused;
 use super::rewrites::conjunction;
 use super::{Planned, Planner};
 use crate::catalog::Relation;
+use crate::inverted::Format;
 use crate::limits::PROBED_ENTRIES;
 use crate::outcome::Result;
 use crate::partitions::Restriction;
@@ -56,7 +59,9 @@ impl Planner<'_> {
         conditions: Vec<Expr>,
         goal: &Goal,
     ) -> Result<Planned> {
-        let mut candidates = self.candidates(scan, &conditions, goal)?;
+        let indexes = usable_indexes(&scan.table);
+        let mut candidates = self.candidates(scan, &indexes, &conditions, goal)?;
+        self.add_work_on_texts(&scan.table, &conditions, &mut candidates)?;
         let fewest = candidates
             .iter()
             .rev()
@@ -65,6 +70,7 @@ impl Planner<'_> {
         let open = conditions.iter().enumerate().filter(|(at, _)| !fewest.path.used.contains(at));
         let share = self.share_of(&scan.table, open.map(|(_, condition)| condition).collect())?;
         let rows = (fewest.reading.entries * share).max(1.0);
+        self.spare_skipped_rows(scan, &conditions, goal, rows, &mut candidates)?;
         let estimate =
             |one: &Candidate| Estimate { rows, startup: one.startup, total: one.reading.cost };
         let mut costs = Vec::new();
@@ -83,7 +89,11 @@ impl Planner<'_> {
         };
         let (best, unguarded) = (cheapest(|_| true), cheapest(|path| path.guards.is_empty()));
         let otherwise = (best != unguarded).then(|| candidates[unguarded].path.access.clone());
-        let best = candidates.swap_remove(best);
+        let mut best = candidates.swap_remove(best);
+        let (count, order) = (conditions.len(), goal.order[..best.order.sorted].to_vec());
+        let condition = conjunction(conditions);
+        let scan = Scan { condition, order, columns: None, returned: None, ..scan.clone() };
+        best.path.note_conjuncts(&indexes, scan.conjuncts());
         let (estimate, Path { access, guards, .. }) = (estimate(&best), best.path);
         let access = match otherwise {
             Some(otherwise) => {
@@ -94,23 +104,73 @@ impl Planner<'_> {
         let Order { sorted, direction, .. } = best.order;
         let wanted = goal.rows.filter(|_| goal.streams(sorted));
         let choice = Choice { access, estimate, wanted, is_ordered: sorted > 0 };
-        let Choice { access, estimate, .. } =
-            self.with_late_bounds(choice, candidates, conditions.len());
-        let (condition, order) = (conjunction(conditions), goal.order[..sorted].to_vec());
-        let scan = Scan { access, condition, direction, order, columns: None, ..scan.clone() };
-        Ok(self.planned(Arc::new(Node::Scan(scan)), estimate, sorted))
+        let Choice { access, estimate, .. } = self.with_late_bounds(choice, candidates, count);
+        Ok(self.planned(Arc::new(Node::Scan(Scan { access, direction, ..scan })), estimate, sorted))
+    }
+
+    /// A condition that works through a text comes last, so it costs the same after all accesses
+    /// that do not serve it. The others leave it fewer rows.
+    fn add_work_on_texts(
+        &mut self,
+        table: &Relation,
+        conditions: &[Expr],
+        candidates: &mut [Candidate],
+    ) -> Result<()> {
+        for (place, condition) in conditions.iter().enumerate() {
+            let serves = |one: &Candidate| one.path.used.contains(&place);
+            let work = if candidates.iter().any(serves) { work_per_byte(condition) } else { 0.0 };
+            if work == 0.0 || matches!(condition, Expr::Implied(_)) {
+                continue;
+            }
+            let others = candidates.iter().filter(|one| !serves(one));
+            let checked = others.map(|one| one.reading.entries).reduce(f64::min).unwrap_or(0.0);
+            let work = work * self.row_bytes_in(table.storage)?;
+            for one in candidates.iter_mut() {
+                let rows = match (serves(one), is_exact(table, &one.path.access)) {
+                    (true, true) => 0.0,
+                    (true, false) => one.reading.entries.min(checked),
+                    (false, _) => checked,
+                };
+                one.reading.cost += work * rows;
+            }
+        }
+        Ok(())
+    }
+
+    /// An index in the wanted order passes an OFFSET without rows, if it has the columns of the
+    /// conditions. The scan has so many `rows` in all.
+    fn spare_skipped_rows(
+        &mut self,
+        scan: &Scan,
+        conditions: &[Expr],
+        goal: &Goal,
+        rows: f64,
+        candidates: &mut [Candidate],
+    ) -> Result<()> {
+        if goal.skipped == 0.0 {
+            return Ok(());
+        }
+        let checking = scan.for_checking(conditions);
+        let share = (goal.skipped / goal.rows.unwrap_or(rows).min(rows)).min(1.0);
+        for one in candidates.iter_mut().filter(|one| one.order.sorted == goal.order.len()) {
+            let access = &one.path.access;
+            let spared =
+                1.0 - self.entry_cost(&checking, access)? / self.entry_cost(scan, access)?;
+            one.reading.cost -= (one.reading.cost - one.startup) * share * spared.max(0.0);
+        }
+        Ok(())
     }
 
     /// At least one has no guards. Of those that cost the same, the better one comes first.
     fn candidates(
         &mut self,
         scan: &Scan,
+        indexes: &[Option<Usable>],
         conditions: &[Expr],
         goal: &Goal,
     ) -> Result<Vec<Candidate>> {
         let table = &*scan.table;
-        let indexes = usable_indexes(table);
-        let mut paths = paths(table, &indexes, conditions);
+        let mut paths = paths(table, indexes, conditions);
         let parameters = &self.context.statement.run.parameters;
         let may_hold =
             |guard: &Guard| guard.parameter >= parameters.len() || guard.holds(parameters);
@@ -124,7 +184,16 @@ impl Planner<'_> {
         }
         let mut candidates = Vec::new();
         for path in paths {
-            let order = order_of(table, &indexes, &path.access, conditions, goal);
+            // A probe of fewer lists would cost more than all of them do.
+            let is_better = |known: &Candidate| {
+                matches!(path.access, Access::Index { index, .. }
+                    if index_with_several_lists(&known.path.access) == Some(index))
+                    && known.reading.cost < INDEX_PREFERENCE
+            };
+            if self.random.is_none() && candidates.iter().any(is_better) {
+                continue;
+            }
+            let order = order_of(table, indexes, &path.access, conditions, goal);
             if order.sorted == 0 && is_needless_copy(table, &path.access) {
                 continue;
             }
@@ -374,6 +443,13 @@ fn order_of(
     let Access::Index { index, ranges } = access else { return Order::NONE };
     let Some(usable) = &indexes[*index] else { return Order::NONE };
     Order::of(table, &usable.keys, ranges, conditions, &goal.order)
+}
+
+/// Whether an access searches for whole lexemes, which spares most queries a check of their rows.
+fn is_exact(table: &Relation, access: &Access) -> bool {
+    matches!(access, Access::Inverted(searches) if searches.iter().any(|search| {
+        search.operator == "@@" && table.stored_index(search.index).format() == Format::Words
+    }))
 }
 
 /// Whether an access looks in a collated copy for equal values, which its index finds as well.

@@ -1,11 +1,12 @@
 //! Subqueries: the last pass over a plan, which plans the queries within its expressions.
 //!
-//! It also has arithmetic on constants and the lists of IN computed once. That comes last, since an
-//! index on an expression has to be recognised as it is written.
+//! It also has immutable calls without columns and the lists of IN computed once. That comes last,
+//! since an index on an expression has to be recognised as it is written.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 use sql_types::vector::is_vector;
 
@@ -13,44 +14,64 @@ use super::costs::Goal;
 use super::{Planned, Planner};
 use crate::bind::Dependence;
 use crate::execute::SHORT_LIST;
+use crate::functions::reads_search_language;
 use crate::outcome::Result;
-use crate::plan::{Expr, Node, Subquery, SubqueryKind};
+use crate::plan::{Estimate, Expr, Node, Subquery, SubqueryKind};
+
+/// A query that costs no more reads about one row.
+const ONE_ROW_COST: f64 = 30.0;
 
 impl Planner<'_> {
-    /// Completes the expressions of planned nodes, which may be computed `runs` times.
-    pub(super) fn complete(&mut self, node: &mut Arc<Node>, runs: f64) -> Result<()> {
+    /// Completes the expressions of the nodes of a query with this estimate.
+    pub(super) fn complete(&mut self, node: &mut Arc<Node>, query: Estimate) -> Result<()> {
         // A long list of values is not copied for nothing.
         if matches!(&**node, Node::Values(rows) if !rows.iter().flatten().any(Expr::has_subquery)) {
             return Ok(());
         }
         let node = Arc::make_mut(node);
         self.compute_bounds_once(node);
+        // The executor looks into the calls of these.
+        let keeps_calls = matches!(node, Node::FunctionScan { .. } | Node::ProjectSet { .. });
         for expr in node.expressions_mut() {
-            self.complete_expression(expr, runs)?;
+            match keeps_calls {
+                true => _ = self.complete_parts(expr, query)?,
+                false => self.complete_expression(expr, query)?,
+            }
         }
-        node.inputs_mut().into_iter().try_for_each(|(input, _)| self.complete(input, runs))
+        node.inputs_mut().into_iter().try_for_each(|(input, _)| self.complete(input, query))
     }
 
-    pub(super) fn complete_expression(&mut self, expr: &mut Expr, runs: f64) -> Result<()> {
-        for child in expr.children_mut() {
-            self.complete_expression(child, runs)?;
+    pub(super) fn complete_expression(&mut self, expr: &mut Expr, query: Estimate) -> Result<()> {
+        if self.complete_parts(expr, query)? && is_worth_keeping(expr, query) {
+            *expr = self.computed_once(expr.clone());
         }
+        Ok(())
+    }
+
+    /// Returns whether the expression has one value throughout a run. Otherwise its largest parts
+    /// that do are computed once.
+    fn complete_parts(&mut self, expr: &mut Expr, query: Estimate) -> Result<bool> {
+        let parts = expr.children_mut().into_iter().map(|part| self.complete_parts(part, query));
+        let are_same = parts.collect::<Result<Vec<bool>>>()?;
         if let Expr::Subquery(subquery) = expr {
             let planned = self.subquery(subquery)?;
             self.subquery_cost +=
-                planned.estimate.total * if subquery.correlated { runs } else { 1.0 };
+                planned.estimate.total * if subquery.correlated { query.rows } else { 1.0 };
             subquery.plan = planned.node;
-        } else if let Expr::Quantified { array, .. } = expr
-            && may_be_long(array)
-            && is_same_in_run(array)
-        {
-            **array = self.computed_once((**array).clone());
-        } else if makes_vector(expr) && is_same_in_run(expr) {
-            *expr = self.computed_once(expr.clone());
         } else if let Some(value) = self.folded(expr)? {
             *expr = Expr::Constant(value);
         }
-        Ok(())
+        if !varies(expr) && !are_same.contains(&false) {
+            return Ok(true);
+        }
+        let is_list = matches!(expr, Expr::Quantified { .. });
+        for (place, part) in expr.children_mut().into_iter().enumerate() {
+            let is_long = is_list && place == 1 && may_be_long(part);
+            if are_same[place] && (is_long || is_worth_keeping(part, query)) {
+                *part = self.computed_once(part.clone());
+            }
+        }
+        Ok(false)
     }
 
     /// A run keeps the value of a subquery.
@@ -82,11 +103,7 @@ impl Planner<'_> {
 
     /// The value of an operator or cast over constants, if it is small and the same in every run.
     fn folded(&mut self, expr: &Expr) -> Result<Option<Datum>> {
-        let is_arithmetic = match expr {
-            Expr::Call(call) => matches!(call.function.name, "+" | "-" | "*" | "/"),
-            expr => matches!(expr, Expr::Cast { .. }),
-        };
-        if !is_arithmetic
+        if !is_arithmetic(expr)
             || !expr.children().iter().all(|child| matches!(child, Expr::Constant(_)))
             || Dependence::of(self.context, [expr])? != Dependence::Nothing
         {
@@ -104,22 +121,40 @@ impl Planner<'_> {
     }
 }
 
-fn makes_vector(expr: &Expr) -> bool {
-    match expr {
+/// Whether it has a call that costs more than a look at a kept value, often enough.
+fn is_worth_keeping(value: &Expr, query: Estimate) -> bool {
+    let is_repeated = query.total > ONE_ROW_COST;
+    // A subquery keeps its own rows, and knows when they are out of date.
+    let is_plain = !value.has_subquery();
+    value.contains(|part, _| match part {
         Expr::Cast { to, .. } => is_vector(to.oid),
-        Expr::Call(call) => is_vector(call.signature.result.oid) && !expr.returns_set(),
+        Expr::Call(call) => {
+            let result = call.signature.result.oid;
+            let is_dear = result == oid::TSQUERY || (is_repeated && !is_arithmetic(part));
+            is_vector(result) || (is_plain && is_dear)
+        }
+        _ => false,
+    })
+}
+
+/// Whether this part of an expression may differ within a run, whatever its operands are.
+fn varies(part: &Expr) -> bool {
+    match part {
+        Expr::Column(_) | Expr::Outer { .. } | Expr::Program(_) => true,
+        Expr::Subquery(subquery) => subquery.correlated,
+        Expr::Call(call) => {
+            let function = call.function;
+            function.returns_set || !(function.is_immutable() || reads_search_language(function))
+        }
         _ => false,
     }
 }
 
-fn is_same_in_run(value: &Expr) -> bool {
-    let varies = |part: &Expr, _| match part {
-        Expr::Column(_) | Expr::Outer { .. } | Expr::Program(_) => true,
-        Expr::Subquery(subquery) => subquery.correlated,
-        Expr::Call(call) => !call.function.is_immutable(),
-        _ => false,
-    };
-    !value.contains(varies)
+fn is_arithmetic(expr: &Expr) -> bool {
+    match expr {
+        Expr::Call(call) => matches!(call.function.name, "+" | "-" | "*" | "/"),
+        expr => matches!(expr, Expr::Cast { .. }),
+    }
 }
 
 fn may_be_long(array: &Expr) -> bool {

@@ -27,7 +27,7 @@ impl Planner<'_> {
         let sorted = order.iter().flatten().zip(&goal.order).take_while(is_same).count();
         let below = match order {
             Some(order) if goal.rows.is_some() && goal.streams(sorted) => {
-                Goal { order, rows: goal.rows }
+                Goal { order, rows: goal.rows, skipped: 0.0 }
             }
             _ => Goal::ALL,
         };

@@ -1,7 +1,9 @@
 //! GIN indexes: which conditions they serve, and what a transaction relies on that reads them.
 
+use mutants::{Assertions, Bug, plant};
+
 use crate::concurrency::{fails, run};
-use crate::memory_host::MemoryHost;
+use crate::memory_host::{Client, MemoryHost};
 
 #[test]
 fn conditions_on_elements_are_served_by_an_index() {
@@ -48,4 +50,85 @@ fn a_row_that_a_search_would_have_found_is_a_conflict() {
             false => run(&mut first, "commit", "COMMIT"),
         }
     }
+}
+
+/// Texts with an index that was built at a feature level.
+fn texts(level: u32) -> (MemoryHost, Client) {
+    let mut host = MemoryHost::default();
+    host.set_feature_level(level);
+    let mut client = host.connect();
+    client.measure(
+        "create table t (id int primary key, body text, views numeric default 1.0);
+         create index words on t using gin (to_tsvector('simple', body));
+         insert into t select g, (array['red harbour', 'harbour red', 'harbours', 'blue sea', null])
+         [1 + g % 5] || ' w' || g from generate_series(1, 60) g",
+    );
+    (host, client)
+}
+
+/// Whether the index finds the rows of a table scan, and how many of them it reads for that.
+fn search(client: &mut Client, query: &str) -> (bool, usize) {
+    let [(plain, _), (found, reads)] = ["plain", "cheapest"].map(|plan| {
+        client.measure(&format!("set quorate.plan = {plan}"));
+        client.measure(&format!(
+            "select array_agg(id order by id) from t where to_tsvector('simple', body) @@ '{query}'"
+        ))
+    });
+    (plain == found, reads.gets)
+}
+
+/// The gets of a statement that reads no row.
+const CATALOG_GETS: usize = 4;
+
+#[test]
+fn a_search_for_whole_words_reads_no_rows() {
+    let (_host, mut client) = texts(7);
+    for query in ["harbour", "red & harbour", "harb:* & (red | w2)", "red & w5 | sea", "harbou"] {
+        let (is_right, gets) = search(&mut client, query);
+        assert!(is_right && gets <= CATALOG_GETS, "{query}: {gets} gets");
+    }
+    let rechecked = ["red <-> harbour", "harbour & !w5", "red:A", "!red", "sea | red <-> harbour"];
+    for query in ["harbour:*", "red | harbour", "w:* & red", "w:* & sea:*"].iter().chain(&rechecked)
+    {
+        assert!(search(&mut client, query).0, "{query}");
+    }
+    let other = "select count(*) from t where to_tsvector('simple', body) @@ 'red' and body < 'r'";
+    run(&mut client, other, "count\n12");
+    client.measure("update t set body = 'sea' where id < 30; delete from t where id > 50");
+    assert!(search(&mut client, "red").0 && search(&mut client, "sea").0);
+}
+
+#[test]
+fn a_phrase_that_skips_its_check_is_caught() {
+    let (_host, mut client) = texts(7);
+    let _planting = plant(Some(Bug::PhraseNotRechecked), Assertions::On);
+    assert!(!search(&mut client, "red <-> harbour").0);
+}
+
+#[test]
+fn an_older_index_checks_its_rows_until_it_is_rebuilt() {
+    for rebuild in ["reindex index words", "reindex index concurrently words"] {
+        let (host, mut client) = texts(6);
+        client.measure(rebuild);
+        host.set_feature_level(7);
+        client.measure("update t set body = 'sea' where id < 9");
+        let (is_right, gets) = search(&mut client, "red & harb:*");
+        assert!(is_right && gets > CATALOG_GETS, "{gets} gets");
+        client.measure(rebuild);
+        let (is_right, gets) = search(&mut client, "red & harb:*");
+        assert!(is_right && gets <= CATALOG_GETS, "{rebuild}: {gets} gets");
+    }
+}
+
+#[test]
+fn an_update_computes_only_the_entries_whose_columns_change() {
+    let (_host, mut client) = texts(7);
+    client.measure(
+        "create function loud(value text) returns text immutable language plpgsql as $$
+         begin raise notice 'computed'; return value; end $$;
+         create index on t (loud(body)) where loud(body) > ''; create index on t ((views::text))",
+    );
+    run(&mut client, "update t set views = 1.00, body = body || '' where id = 1", "UPDATE 1");
+    run(&mut client, "select id from t where views::text = '1.00'", "id\n1");
+    assert!(client.query("update t set body = 'new' where id = 1", "").contains("computed"));
 }

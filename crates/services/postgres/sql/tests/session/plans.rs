@@ -1,6 +1,7 @@
 //! Plans: all give the same rows, and the chosen one reads few.
 
 mod comparison;
+mod conditions;
 mod corrections;
 mod explain;
 mod generator;

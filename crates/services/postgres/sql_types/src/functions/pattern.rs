@@ -181,7 +181,7 @@ fn similar_expression(pattern: &str, escape: Option<char>, greedy: bool) -> Stri
     result
 }
 
-pub(super) fn similar_pattern(pattern: &str, escape: Option<char>) -> String {
+pub fn similar_pattern(pattern: &str, escape: Option<char>) -> String {
     format!("^(?:{})$", similar_expression(pattern, escape, true))
 }
 

@@ -40,6 +40,22 @@ pub(super) struct Translation {
     pub backtracks: bool,
     /// How often it names a class, such as `\w` or `[:alpha:]`.
     pub classes: usize,
+    /// Its outline, for `required_text`.
+    pub pieces: Vec<Piece>,
+}
+
+/// A part of a pattern's outline.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Piece {
+    Letter(char),
+    Open,
+    Close,
+    Bar,
+    /// A match need not contain the letter or group before.
+    Optional,
+    /// A match contains it at least once.
+    Repeated,
+    Other,
 }
 
 /// How `{m,n}` is compiled.
@@ -122,12 +138,13 @@ impl Translator<'_> {
     fn piece(&mut self) -> Option<()> {
         if let Some((_, constraint)) = CONSTRAINTS.iter().find(|(written, _)| self.eat(written)) {
             self.out.pattern.push_str(constraint);
+            self.out.pieces.push(Piece::Other);
             return Some(());
         }
         if self.at_quantifier() {
             return None;
         }
-        let start = self.out.pattern.len();
+        let (start, mut piece) = (self.out.pattern.len(), Piece::Other);
         match self.letter()? {
             '(' => return self.open_group(),
             ')' => return self.close_group(),
@@ -135,14 +152,21 @@ impl Translator<'_> {
                 self.open.last_mut()?.length = Some(Length::Longest);
                 self.is_ambiguous = true;
                 self.out.pattern.push('|');
+                self.out.pieces.push(Piece::Bar);
                 return Some(());
             }
             '.' => self.out.pattern.push('.'),
             '[' => self.bracket()?,
             '\\' if self.at_back_reference() => self.back_reference()?,
-            '\\' => self.escape().map(|member| self.put(&member))?,
-            letter => self.put(&Member::Letter(letter)),
+            letter => {
+                let member = if letter == '\\' { self.escape()? } else { Member::Letter(letter) };
+                self.put(&member);
+                if let Member::Letter(letter) = member {
+                    piece = Piece::Letter(letter);
+                }
+            }
         }
+        self.out.pieces.push(piece);
         self.quantifier(start, None)
     }
 
@@ -156,6 +180,7 @@ impl Translator<'_> {
         let captures = !is_lookaround && !self.eat("?:") && !within_lookaround;
         self.out.groups += usize::from(captures);
         self.out.backtracks |= is_lookaround;
+        self.out.pieces.push(Piece::Open);
         let (start, number) = (self.out.pattern.len(), captures.then_some(self.out.groups));
         self.open.push(Group { start, number, is_lookaround, within_lookaround, length: None });
         self.out.pattern.extend(["(", lookaround.unwrap_or(if captures { "" } else { "?:" })]);
@@ -165,7 +190,9 @@ impl Translator<'_> {
     fn close_group(&mut self) -> Option<()> {
         let group = self.open.pop().filter(|_| !self.open.is_empty())?;
         self.out.pattern.push(')');
+        self.out.pieces.push(Piece::Close);
         if group.is_lookaround {
+            self.out.pieces.push(Piece::Optional);
             return Some(());
         }
         self.skip_comments();
@@ -188,6 +215,8 @@ impl Translator<'_> {
             }
             let written = &written[..written.len() - self.rest.len()];
             self.out.pattern.push_str(written);
+            let may_lack = written.starts_with(['*', '?']) || written.starts_with("{0");
+            self.out.pieces.push(if may_lack { Piece::Optional } else { Piece::Repeated });
             let is_lazy = self.eat("?");
             // `{m}` has no preference of its own.
             if written.len() == 1 || written.contains(',') {

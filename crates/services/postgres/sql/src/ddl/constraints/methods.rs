@@ -74,6 +74,7 @@ pub(super) fn settle(
         Stored::Nothing => (Structure::Nothing, "is defined but not built: queries do not use it"),
     };
     index.structure = Some(structure);
+    index.take_newest_format(context.transaction()?.feature_level());
     let message = format!("{} index \"{}\" {built}", index.method, index.name);
     context.notice("NOTICE", Error::new(state::SUCCESS, message));
     Ok(())

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use mutants::{Assertions, Bug, plant};
 
-use super::generator::{Generator, NUMBER, Query};
+use super::generator::{Generator, NUMBER, Query, ZONE};
 use crate::memory_host::{Client, MemoryHost};
 use crate::spilling::spill_early;
 
@@ -90,7 +90,11 @@ impl World {
             rival.measure(statement);
         }
         rival.measure("create table commits (n int)");
-        Self { seed, generator, reader: host.connect(), rival, history }
+        let mut reader = host.connect();
+        for client in [&mut reader, &mut rival] {
+            client.measure(&format!("set timezone = '{ZONE}'"));
+        }
+        Self { seed, generator, reader, rival, history }
     }
 
     fn check(&mut self, counts: &mut Counts) -> Result<(), String> {

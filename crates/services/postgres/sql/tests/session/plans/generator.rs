@@ -7,6 +7,10 @@
 pub(super) const NUMBER: char = '§';
 
 const TEXTS: [&str; 8] = ["''", "'a'", "'ab'", "'abc'", "'a%'", "'b'", "'Ba'", "'bb'"];
+/// Around the hour that the clocks of [`ZONE`] showed twice.
+const TIMES: [&str; 6] = ["00:00", "01:40", "02:10", "02:30", "02:50", "03:10"];
+const INSTANTS: [&str; 5] = ["00:00+02", "02:00+02", "02:30+02", "02:30+01", "03:10+01"];
+pub(super) const ZONE: &str = "Europe/Berlin";
 const COMPARISONS: [&str; 8] = ["=", "=", "=", "<", "<=", ">", ">=", "<>"];
 const ORDERS: [&str; 6] = ["", "", " desc", " desc", " nulls first", " desc nulls last"];
 
@@ -116,7 +120,7 @@ impl Generator {
         let divided = parts.first().map_or(String::new(), |by| format!(" partition by {by}"));
         let mut all = vec![format!(
             "create table {name} (id int not null, a int, b int not null, c text, d numeric(4, 1), \
-             f bool, j jsonb, g int[]{key}){divided}"
+             f bool, j jsonb, g int[], e timestamp{key}){divided}"
         )];
         for (part, bound) in parts.iter().enumerate().skip(1) {
             all.push(format!("create table {name}_{part} partition of {name} {bound}"));
@@ -138,8 +142,9 @@ impl Generator {
         if self.one_in(10) {
             return format!("create index on t{table} using gin (g)");
         }
-        let values =
-            ["a", "a", "a", "b", "b", "c", "c", "id", "d", "f", "j", "(a + b)", "lower(c)"];
+        let values = [
+            "a", "a", "a", "b", "b", "c", "c", "id", "d", "f", "j", "(a + b)", "lower(c)", "e", "e",
+        ];
         let keys = (0..=self.below(3)).map(|_| (self.pick(&values), self.pick(&ORDERS)));
         let mut keys: Vec<_> = keys.collect();
         let unique = if may_be_unique && self.one_in(5) { "unique " } else { "" };
@@ -160,9 +165,10 @@ impl Generator {
         let f = self.pick(&["true", "false"]);
         let j = self.pick(&["'1'", "'1.0'", "'9'", "'10'", "'\"a\"'"]);
         let g = self.pick(&["'{}'", "'{1}'", "'{1,2}'", "'{2,3}'"]);
-        let [a, c, d, f, j, g] =
-            [a.as_str(), text, d, f, j, g].map(|value| if self.one_in(5) { "null" } else { value });
-        format!("({id}, {a}, {b}, {c}, {d}, {f}, {j}, {g})")
+        let e = format!("'2024-10-27 {}'", self.pick(&TIMES));
+        let [a, c, d, f, j, g, e] =
+            [&a, text, d, f, j, g, &e].map(|value| if self.one_in(5) { "null" } else { value });
+        format!("({id}, {a}, {b}, {c}, {d}, {f}, {j}, {g}, {e})")
     }
 
     /// A statement that adds rows, to the table of a page if there is one.
@@ -264,6 +270,9 @@ impl Generator {
             let (key, _) = keys.remove(0);
             conditions.push(match self.one_in(5) {
                 true => format!("{key} is null"),
+                false if self.one_in(3) => {
+                    format!("{key} in ({}, {})", self.value_for(key), self.value_for(key))
+                }
                 false => format!("{key} = {}", self.value_for(key)),
             });
         }
@@ -288,7 +297,7 @@ impl Generator {
         let order = order.collect::<Vec<_>>().join(", ");
         let values = keys.iter().map(|(key, _)| *key).collect::<Vec<_>>().join(", ");
         let rows = format!("from t{table} where {}", conditions.join(" and "));
-        let limit = self.pick(&["1", "1", "2", "3", "all"]);
+        let limit = self.pick(&["1", "1", "2", "3", "all", "2 offset 1", "all offset 3"]);
         let text = match self.below(9) {
             0 => format!("select {values}, count(*) {rows} group by {values}"),
             1 => {
@@ -340,6 +349,9 @@ impl Generator {
             "f" => self.pick(&["true", "false"]).to_owned(),
             "j" => self.pick(&["'1'", "'9'", "'10'"]).to_owned(),
             "id" => self.below(25).to_string(),
+            "e" if self.one_in(6) => "date '2024-10-27'".to_owned(),
+            "e" => format!("timestamptz '2024-10-27 {}'", self.pick(&INSTANTS)),
+            _ if self.one_in(8) => format!("{NUMBER}::bigint"),
             _ if self.one_in(12) => "2.0".to_owned(),
             _ => NUMBER.to_string(),
         }
@@ -451,7 +463,11 @@ impl Generator {
         let (from, scope) = self.from(around, depth);
         let own = scope[0].name.clone();
         let all = format!("{own}.id, {own}.a, {own}.b, {own}.c");
-        match self.below(9) {
+        match self.below(11) {
+            8 | 9 => format!(
+                "select {own}.id, {own}.a, {}::int, {own}.c from {from}",
+                self.scalar(&scope)
+            ),
             0 => format!("select distinct {own}.b, {own}.a, {own}.b, {own}.c from {from}"),
             1 => format!(
                 "select max({own}.id), {own}.a, count(*)::int, min({own}.c) from {from} group by 2"
@@ -552,7 +568,7 @@ impl Generator {
             10 => format!("{value} {how} {}", self.pick(&["2.0", "2.5", "1::float8", "null::int"])),
             11 => format!("{name}.a + {name}.b {how} {NUMBER}"),
             12 => format!("{value} {how} {}", self.integer(scope)),
-            13 | 14 if alias.is_table => {
+            13 if alias.is_table => {
                 let rest = [
                     "f",
                     "f is not true",
@@ -567,6 +583,7 @@ impl Generator {
                 ];
                 format!("{name}.{}", self.pick(&rest))
             }
+            14 if alias.is_table => format!("{name}.e {how} {}", self.value_for("e")),
             15 => format!("{name}.b = 1"),
             16 => self.optional(&format!("{value} {how}"), &value),
             19 | 20 => format!(
