@@ -20,6 +20,7 @@
 //! | `costs`                   | what reading them costs                                  |
 //! | `scans`                   | the access to a table or to its partitions               |
 //! | `late_bounds`             | which indexes a run counts before it chooses the access  |
+//! | `late_values`             | which subqueries of select lists wait for fewer rows     |
 //! | `system_scans`            | which objects a system relation is computed for          |
 //! | `aggregates`, `windows`   | which groups, extremes and windows an index serves       |
 //! | `join_graph`, `joins`     | the order of joins                                       |
@@ -42,6 +43,7 @@ mod join_graph;
 mod joins;
 mod kept_plan;
 mod late_bounds;
+mod late_values;
 mod lookups;
 mod orders;
 mod probes;
@@ -207,6 +209,9 @@ impl<'a> Planner<'a> {
         conditions: Vec<Expr>,
         goal: &Goal,
     ) -> Result<Planned> {
+        if let Some(planned) = self.plan_with_late_values(node, &conditions, goal)? {
+            return Ok(planned);
+        }
         match &**node {
             Node::Filter { input, condition } => {
                 // A view's own conditions come first: they may keep errors from the others.

@@ -6,5 +6,6 @@ mod corrections;
 mod explain;
 mod generator;
 mod late_bounds;
+mod late_values;
 mod reports;
 mod web;
