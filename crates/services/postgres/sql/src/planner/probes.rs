@@ -30,8 +30,9 @@ use crate::plan::{Access, Expr};
 const PROBED_SPANS: usize = 8;
 /// Entries with one key that a sample counts.
 const SAMPLED_ENTRIES: usize = 32;
-/// A transaction's own writes that count as rows of a table.
-const COUNTED_WRITES: usize = 20_000;
+/// A transaction's own writes to a table that are counted, and how many a probe may find instead.
+const COUNTED_WRITES: usize = 256;
+const PROBED_WRITES: f64 = 20_000.0;
 /// Entries of the first read of a probe, which tells how large they are.
 const FIRST_ENTRIES: usize = 16;
 /// What one probe reads at most, about.
@@ -80,9 +81,13 @@ impl Planner<'_> {
             rows: count.rows as f64,
             row_bytes: count.bytes as f64 / count.rows.max(1) as f64,
         });
-        let own =
-            transaction.count_written(&Span::prefix(&storage_prefix(storage)), COUNTED_WRITES);
-        let size = Size { rows: (committed.rows + own as f64).max(1.0), ..committed };
+        let span = Span::prefix(&storage_prefix(storage));
+        let own = transaction.count_written(&span, COUNTED_WRITES);
+        let mut rows = committed.rows + own as f64;
+        if own == COUNTED_WRITES {
+            rows = self.entries_in(&span, own)?.clamp(rows, committed.rows + PROBED_WRITES);
+        }
+        let size = Size { rows: rows.max(1.0), ..committed };
         self.statistics.sizes.insert(storage, size);
         Ok(size)
     }
