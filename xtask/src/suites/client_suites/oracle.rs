@@ -2,10 +2,11 @@
 //!
 //! Their seeds are fixed, so that the lists of known differences can be complete.
 
+use std::path::Path;
 use std::process::Command;
 
 use super::{python_program_within, told};
-use crate::suites::shell::{ensure_installed, output};
+use crate::suites::shell::{ensure_installed, output, run_to_end};
 use crate::suites::simulation_steps::some_pass;
 use crate::suites::tally::Tally;
 use crate::suites::{Context, Step, deep, postgres_clients};
@@ -16,6 +17,7 @@ pub(in crate::suites) const DEEP: &[Step] = &[
     ("vectors", vectors),
     ("planted-values", planted_values),
     ("schedules", schedules),
+    ("planted-schedules", planted_schedules),
 ];
 
 const EXPRESSIONS: &str = "1000000";
@@ -25,6 +27,9 @@ const FIRST_EXPRESSIONS: &str = "20000";
 /// Debian 12 lacks pgvector, and conda-forge builds this version only for PostgreSQL 18.
 const PGVECTOR: [&str; 2] = ["pgvector=0.8.1", "postgresql=18"];
 const SCHEDULES: &str = "5000";
+/// `Bug::OF_SCHEDULES`. Each must show within so many schedules.
+const PLANTED_BUGS: [&str; 3] = ["CommitNotRechecked", "RowSetsNotLocked", "OpenChangeIgnored"];
+const FIRST_SCHEDULES: &str = "500";
 const FIRST_PORT: &str = "2100";
 const TIMEOUT_SECONDS: &str = "3600";
 
@@ -67,15 +72,31 @@ fn generator(context: &Context, expressions: &str) -> Result<Command, String> {
 }
 
 fn schedules(context: &Context, tally: &mut Tally) {
-    let mut run = || {
-        install_postgres()?;
-        let mut checks = python_program_within(context, "schedules", "checks.py", TIMEOUT_SECONDS)?;
-        checks.arg(context.binary()).arg(context.scratch("schedules")?);
-        told(tally, "schedules", checks.args([FIRST_PORT, "1", SCHEDULES]))
-    };
-    if let Err(why) = run() {
+    let checks = schedule_checks(context, &context.binary(), SCHEDULES);
+    if let Err(why) = checks.and_then(|mut checks| told(tally, "schedules", &mut checks)) {
         tally.fail("schedules: the suite runs to its end", &why);
     }
+}
+
+/// Only the unoptimised server holds planted bugs.
+fn planted_schedules(context: &Context, tally: &mut Tally) {
+    let mut debug = context.cargo(&["build", "--quiet"]);
+    tally.check("the debug binary builds", || run_to_end(&mut debug));
+    for bug in PLANTED_BUGS {
+        let checks =
+            schedule_checks(context, &context.target.join("debug/quorate"), FIRST_SCHEDULES);
+        let run = |mut checks: Command| told(tally, "planted", checks.env("PLANTED_SQL_BUG", bug));
+        if let Err(why) = checks.and_then(run) {
+            tally.fail(&format!("{bug}: the suite runs to its end"), &why);
+        }
+    }
+}
+
+fn schedule_checks(context: &Context, binary: &Path, count: &str) -> Result<Command, String> {
+    install_postgres()?;
+    let mut checks = python_program_within(context, "schedules", "checks.py", TIMEOUT_SECONDS)?;
+    checks.arg(binary).arg(context.scratch("schedules")?).args([FIRST_PORT, "1", count]);
+    Ok(checks)
 }
 
 pub(super) fn install_postgres() -> Result<(), String> {
