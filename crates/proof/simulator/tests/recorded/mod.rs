@@ -265,11 +265,11 @@ macro_rules! recorded {
             fn row_locks_that_a_delegate_keeps_to_itself_are_caught() =
                 Mutant::Core(Bug::RowLocksNotHandedOver), 0, "one writer holds a row at a time";
             fn a_commit_that_is_not_checked_again_is_caught() =
-                Mutant::Core(Bug::CommitNotRechecked), 0, "without a fault, READ COMMITTED commits";
+                Mutant::Core(Bug::CommitNotRechecked), 3, "without a fault, READ COMMITTED commits";
             fn a_writer_that_ignores_the_mark_is_caught() =
                 Mutant::Core(Bug::FeedMarkUnchecked), 0, CHAIN;
             fn a_copier_that_does_not_check_its_rows_is_caught() =
-                Mutant::Core(Bug::FeedCopyUnchecked), 2, CHAIN;
+                Mutant::Core(Bug::FeedCopyUnchecked), 0, CHAIN;
             fn a_change_of_an_uncopied_row_is_caught() =
                 Mutant::Core(Bug::UncopiedRowsSend), 0, CHAIN;
             fn a_mark_that_commits_before_its_records_is_caught() =
