@@ -82,7 +82,7 @@ fn of_start(start: StoredStart) -> Result<Values> {
         ("workflow_type", Datum::text(start.workflow_type)),
         ("workflow_id", Datum::text(start.id)),
         ("task_queue", Datum::text(start.queue)),
-        ("input", input.map_or(Datum::Null, |input| Datum::json(input))),
+        ("input", input.map_or(Datum::Null, Datum::json)),
     ])
 }
 

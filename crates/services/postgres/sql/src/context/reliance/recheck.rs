@@ -232,6 +232,7 @@ impl Context {
             if !self.locks.is_written_after(&span.start, *since) {
                 continue;
             }
+            // A prepared part of the refused commit looks like a change, until this read ends it.
             let stored = self.get(&span.start, Check::Never)?.unwrap_or_default();
             let has_marks = self.has_row_sets();
             let Reliance { tables, routines, .. } = &self.transaction.reliance;
