@@ -37,6 +37,9 @@ const PLANTERS: [&str; 9] = [
     "crates/lab/catalogue/",
 ];
 
+/// It may plant a bug in its whole process, for the generator of schedules.
+const SERVER: &str = "crates/quorate/src/main.rs";
+
 /// Looks for the feature in every manifest, and for the crates that turn it on.
 pub(crate) fn check(tree: &SourceTree) -> Vec<Violation> {
     let manifests = tree.files().filter(|(path, _)| path.ends_with("Cargo.toml"));
@@ -51,8 +54,9 @@ fn plants(path: &str, file: &SourceFile) -> Option<Violation> {
         return None;
     }
     let is_word = |character: char| character.is_alphanumeric() || character == '_';
-    let names =
-        |line: &str| line.split(|character| !is_word(character)).any(|word| word == "plant");
+    let is_planting =
+        |word: &str| word == "plant" || (word == "plant_in_process" && path != SERVER);
+    let names = |line: &str| line.split(|character| !is_word(character)).any(is_planting);
     let line = file.masked.lines().position(names)?;
     Some(Violation {
         rule: "planted-bugs",
