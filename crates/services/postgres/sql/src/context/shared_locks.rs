@@ -401,7 +401,7 @@ impl Context {
         self.shared_locks.unused.contains(key)
     }
 
-    /// Frees the rows that the statement has asked for and has not returned, and its abandoned locks.
+    /// Frees the rows that the statement has asked for and not returned, and abandoned locks.
     pub(super) fn free_unused_claims(&mut self) {
         self.shared_locks.can_unwind = false;
         let mut unused = self.unused_claims();

@@ -38,8 +38,8 @@ pub(crate) struct StatementState {
     pub(super) began_at: (Savepoint, ReadMark),
     /// Rows that it was about to write when others changed one of them.
     pub(super) overtaken: Vec<Bytes>,
-    /// The run has ended its transaction, so nothing may restart it. The next run of a failed COMMIT
-    /// would find no transaction, and succeed.
+    /// The run has ended its transaction, so nothing may restart it. The next run of a failed
+    /// COMMIT would find no transaction, and succeed.
     pub(super) has_ended_transaction: bool,
     pub(super) tables_in_use: TablesInUse,
     pub(super) postponed_claims: PostponedClaims,

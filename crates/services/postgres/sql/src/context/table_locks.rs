@@ -35,8 +35,8 @@ use crate::sequences::{sequence_key, void_counter};
 use crate::step::Need;
 use crate::temporary;
 
-/// Ends the JSON of a descriptor that the holder of its table's lock has written, from feature level
-/// 7. A GRANT that changes nothing writes the same JSON without it.
+/// Ends the JSON of a descriptor that the holder of its table's lock has written, from feature
+/// level 7. A GRANT that changes nothing writes the same JSON without it.
 pub(super) const HOLDER_MARK: &[u8] = b" ";
 
 /// What a lock keeps away. Each mode includes those before it.

@@ -223,8 +223,8 @@ impl Context {
     }
 
     /// The final reads, as of now where only privileges or comments have changed. `None` if another
-    /// of its single keys has. The holder of a table lock writes the descriptor unchanged, to refuse
-    /// writers that have lost their locks.
+    /// of its single keys has. The holder of a table lock writes the descriptor unchanged, to
+    /// refuse writers that have lost their locks.
     fn renew_descriptors(&mut self, kept: &KeptCommit) -> Result<Option<Vec<Read>>> {
         let (catalog, mut reads) = (self.catalog()?, kept.commit.reads.clone());
         for Read { span, since } in reads.iter_mut().filter(|read| read.span.is_key()) {
