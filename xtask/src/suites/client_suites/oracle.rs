@@ -60,7 +60,7 @@ fn planted_values(context: &Context, tally: &mut Tally) {
         Ok(checks)
     });
     let mut tests = context.cargo(&["test", "--release", "--package", "sql", "--test", "session"]);
-    tests.arg("data_types::planted_bugs").env("CONDITIONS", &conditions);
+    tests.args(["--", "data_types::planted_bugs", &format!("conditions={}", conditions.display())]);
     tally.check("generated conditions find the planted bugs", || some_pass(&mut tests));
 }
 

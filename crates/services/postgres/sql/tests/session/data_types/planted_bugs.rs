@@ -1,7 +1,7 @@
 //! Conditions with PostgreSQL's answers find the planted bugs of values.
 //!
-//! `cargo xtask deep oracle` puts generated ones into the file that `CONDITIONS` names. Its parts
-//! end with NUL: the schema, and then each condition behind its answer, `t` or `f`.
+//! `cargo xtask deep oracle` puts generated ones into a file, and passes `conditions=PATH`. Its
+//! parts end with NUL: the schema, and then each condition behind its answer, `t` or `f`.
 
 use mutants::{Assertions, Bug, plant};
 
@@ -28,7 +28,9 @@ fn first_wrong(file: &str, bug: Option<Bug>) -> Option<&str> {
 
 #[test]
 fn conditions_find_the_planted_bugs_of_values() {
-    let generated = std::env::var("CONDITIONS").map(|path| std::fs::read_to_string(path).unwrap());
+    let path =
+        std::env::args().find_map(|word| word.strip_prefix("conditions=").map(str::to_owned));
+    let generated = path.map(|path| std::fs::read_to_string(path).unwrap());
     let file = generated.as_deref().unwrap_or(SAMPLES);
     assert_eq!(first_wrong(file, None), None);
     for bug in Bug::OF_VALUES {
