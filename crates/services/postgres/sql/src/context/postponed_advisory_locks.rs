@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use super::session_locks::CountedLock;
 use super::{Claim, Context};
 use crate::locks::{LockRequest, Strength};
 use crate::outcome::{Fail, Pause, Result};
@@ -21,7 +22,7 @@ pub(super) struct PostponedAdvisoryLocks {
     /// For those that the run has assumed.
     request: Option<LockRequest>,
     /// Those of them that the run holds for the session, as the client counts them.
-    of_session: Vec<Bytes>,
+    of_session: Vec<CountedLock>,
     /// Those of earlier requests, after each of which the view was renewed.
     asked: BTreeSet<Bytes>,
 }
@@ -71,7 +72,7 @@ impl Context {
             && self.claim_of(key) == Claim::Ours
     }
 
-    pub(super) fn assumed_session_locks(&mut self) -> &mut Vec<Bytes> {
+    pub(super) fn assumed_session_locks(&mut self) -> &mut Vec<CountedLock> {
         &mut self.statement.postponed_claims.advisory.of_session
     }
 

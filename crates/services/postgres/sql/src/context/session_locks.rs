@@ -13,21 +13,32 @@ use crate::locks::{Attempt, Strength};
 use crate::outcome::{Result, refuse};
 use crate::temporary;
 
+/// The client releases each mode of a key by a function of its own.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct CountedLock {
+    key: Bytes,
+    strength: Strength,
+}
+
 #[derive(Default)]
 pub(super) struct SessionLocks {
     /// As the client counts them: a lock that it took twice is there twice.
-    held: Vec<Bytes>,
-    at_statement: Vec<Bytes>,
-    at_transaction: Vec<Bytes>,
+    held: Vec<CountedLock>,
+    at_statement: Vec<CountedLock>,
+    at_transaction: Vec<CountedLock>,
     /// Taken by earlier runs, and not asked for again yet.
     kept: Vec<Bytes>,
     /// What the client knows of, while its transaction runs again.
-    told: Option<Vec<Bytes>>,
+    told: Option<Vec<CountedLock>>,
 }
 
 impl SessionLocks {
     pub(super) fn has(&self, key: &Bytes) -> bool {
-        self.held.contains(key) || self.kept.contains(key)
+        self.counts(key) || self.kept.contains(key)
+    }
+
+    fn counts(&self, key: &Bytes) -> bool {
+        self.held.iter().any(|held| held.key == key)
     }
 
     pub(super) fn begin_statement(&mut self) {
@@ -38,12 +49,12 @@ impl SessionLocks {
         self.return_to(self.at_statement.clone());
     }
 
-    fn return_to(&mut self, before: Vec<Bytes>) {
+    fn return_to(&mut self, before: Vec<CountedLock>) {
         let mut known = before.clone();
-        for key in std::mem::replace(&mut self.held, before) {
-            match known.iter().position(|before| *before == key) {
+        for lock in std::mem::replace(&mut self.held, before) {
+            match known.iter().position(|before| *before == lock) {
                 Some(place) => drop(known.swap_remove(place)),
-                None => self.kept.push(key),
+                None => self.kept.push(lock.key),
             }
         }
     }
@@ -78,7 +89,7 @@ impl Context {
         let told = self.session_locks.told.take();
         if let Some(told) = told.filter(|_| !is_same) {
             let held = std::mem::replace(&mut self.session_locks.held, told);
-            self.session_locks.kept.extend(held);
+            self.session_locks.kept.extend(held.into_iter().map(|lock| lock.key));
         }
         self.end_session_locks();
     }
@@ -113,10 +124,11 @@ impl Context {
         if !self.postpones() {
             self.claim_assumed_rows()?;
         }
+        let counted = CountedLock { key: key.clone(), strength };
         let grant = is_advisory(key).then(|| self.claim_advisory(key, strength, waits));
         let is_new = match grant.transpose()? {
             Some(Grant::Assumed) => {
-                self.assumed_session_locks().extend(session.then(|| key.clone()));
+                self.assumed_session_locks().extend(session.then_some(counted));
                 return Ok(true);
             }
             Some(Grant::Refused) => return Ok(false),
@@ -133,7 +145,7 @@ impl Context {
                     if let Some(place) = kept.iter().position(|kept| kept == key) {
                         kept.swap_remove(place);
                     }
-                    self.session_locks.held.push(key.clone());
+                    self.session_locks.held.push(counted);
                 } else {
                     self.hold(key);
                 }
@@ -145,16 +157,18 @@ impl Context {
         }
     }
 
-    /// Returns whether the session had it.
-    pub(crate) fn unlock_advisory(&mut self, key: &Bytes) -> bool {
+    /// Returns whether the session had it in this mode. A key keeps its strongest mode until the
+    /// session has released all of them.
+    pub(crate) fn unlock_advisory(&mut self, key: &Bytes, strength: Strength) -> bool {
+        let counted = CountedLock { key: key.clone(), strength };
         let held = &mut self.session_locks.held;
-        let Some(place) = held.iter().rposition(|held| held == key) else {
+        let Some(place) = held.iter().rposition(|held| *held == counted) else {
             let assumed = self.assumed_session_locks();
-            let place = assumed.iter().rposition(|assumed| assumed == key);
+            let place = assumed.iter().rposition(|assumed| *assumed == counted);
             return place.map(|place| assumed.remove(place)).is_some();
         };
         held.remove(place);
-        if !held.contains(key) {
+        if !self.session_locks.counts(key) {
             self.statements.forbid_repetition();
         }
         match self.postpones() || self.has_assumed_rows() {
@@ -174,11 +188,11 @@ impl Context {
         }
         self.assumed_session_locks().clear();
         let locks = &mut self.session_locks;
-        locks.kept.append(&mut locks.held);
+        locks.kept.extend(locks.held.drain(..).map(|lock| lock.key));
     }
 
     pub(crate) fn free_session_locks(&mut self) {
         let held = std::mem::take(&mut self.session_locks.held);
-        self.free_unused(held);
+        self.free_unused(held.into_iter().map(|lock| lock.key).collect());
     }
 }

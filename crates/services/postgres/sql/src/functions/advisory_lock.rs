@@ -28,8 +28,8 @@ pub(super) static FUNCTIONS: [[Function; 2]; 10] = [
     keyed("pg_try_advisory_xact_lock_shared", BOOL, |c, a, s| {
         lock(c, a, s, Shared, Scope::Transaction)
     }),
-    keyed("pg_advisory_unlock", BOOL, |c, a, _| Ok(unlock(c, a, "ExclusiveLock"))),
-    keyed("pg_advisory_unlock_shared", BOOL, |c, a, _| Ok(unlock(c, a, "ShareLock"))),
+    keyed("pg_advisory_unlock", BOOL, |c, a, _| Ok(unlock(c, a, Exclusive))),
+    keyed("pg_advisory_unlock_shared", BOOL, |c, a, _| Ok(unlock(c, a, Shared))),
 ];
 
 pub(super) static UNLOCK_ALL: &[Function] =
@@ -76,9 +76,10 @@ fn lock(
     Ok(if waits { Datum::text("") } else { Datum::Bool(taken) })
 }
 
-fn unlock(context: &mut Context, arguments: &[Datum], mode: &str) -> Datum {
-    let had = context.unlock_advisory(&key(context, arguments));
+fn unlock(context: &mut Context, arguments: &[Datum], strength: Strength) -> Datum {
+    let had = context.unlock_advisory(&key(context, arguments), strength);
     if !had {
+        let mode = if strength == Shared { "ShareLock" } else { "ExclusiveLock" };
         let message = format!("you don't own a lock of type {mode}");
         context.notice("WARNING", Error::new(state::WARNING, message));
     }

@@ -92,3 +92,18 @@ fn a_cursor_has_the_locks_of_its_query() {
     assert_eq!(free_locks(&mut other), "0");
     assert_eq!(client.measure("fetch c").0, "take\n100\n");
 }
+
+#[test]
+fn each_mode_of_a_lock_has_its_own_release() {
+    let (mut client, mut other) = two_nodes("null");
+    let mut released = |call: &str| client.measure(&format!("select {call} as it")).0;
+    released("pg_advisory_lock(1)");
+    let warning = "WARNING:  01000: you don't own a lock of type ShareLock\n";
+    let answer = released("pg_advisory_unlock_shared(1)");
+    assert!(answer.contains(warning) && answer.ends_with("f\n"), "{answer}");
+    released("pg_advisory_lock_shared(2)");
+    assert!(released("pg_advisory_unlock(2)").ends_with("f\n"));
+    assert_eq!(free_locks(&mut other), "98");
+    assert_eq!(released("pg_advisory_unlock(1) and pg_advisory_unlock_shared(2)"), "it\nt\n");
+    assert_eq!(free_locks(&mut other), "100");
+}
