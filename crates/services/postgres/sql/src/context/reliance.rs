@@ -16,7 +16,7 @@ use std::sync::Arc;
 use sql_rows::{Read, Span};
 use sql_transactions::{ReadMark, RowView, Transaction};
 
-use self::duplicates::UnlockedKeys;
+use self::duplicates::NewKeys;
 use self::recheck::{KeptCommit, Recheck};
 use super::{Context, Isolation, TableUse};
 use crate::catalog::{Relation, Routine, descriptor_key};
@@ -43,7 +43,7 @@ pub(super) struct Reliance {
     kept: Option<Box<KeptCommit>>,
     /// It relies on rows that it has not locked, and cannot check them again.
     pub(super) lacks_locks: bool,
-    unlocked_keys: UnlockedKeys,
+    new_keys: NewKeys,
 }
 
 /// Where rows would be written that refer to a locked row.

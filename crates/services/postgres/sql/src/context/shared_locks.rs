@@ -64,6 +64,8 @@ pub(super) struct Held {
     /// As the table of this node has it. `None` if only the leader has it.
     strength: Option<Strength>,
     used: LockUse,
+    /// For the lock of a new unique value: when no row had it.
+    pub(super) free_at: Option<Timestamp>,
 }
 
 struct Taken {
@@ -360,7 +362,13 @@ impl Context {
             (held.strength, held.used) = (held.strength.max(strength), uses.note(Some(held.used)));
         };
         let held = self.transaction.held.entry(key.clone()).and_modify(again);
-        held.or_insert_with(|| Held { depth, statement, strength, used: uses.note(None) });
+        held.or_insert_with(|| Held {
+            depth,
+            statement,
+            strength,
+            used: uses.note(None),
+            free_at: None,
+        });
     }
 
     /// Whether the transaction has this lock of a row, at least as strongly.
@@ -371,7 +379,9 @@ impl Context {
     /// As [`Self::hold`], also past ROLLBACK TO.
     pub(super) fn hold_to_the_end(&mut self, key: Bytes) {
         let used = LockUse::default();
-        self.transaction.held.insert(key, Held { depth: 0, statement: 0, strength: None, used });
+        self.transaction
+            .held
+            .insert(key, Held { depth: 0, statement: 0, strength: None, used, free_at: None });
     }
 
     /// Whether a wait has the running statement begin anew as a whole. A COPY goes on, and so does

@@ -74,7 +74,7 @@ impl Session {
             self.context.note_refusal();
         }
         if self.outcome.is_none() {
-            self.outcome = match self.context.send_kept() {
+            self.outcome = match self.context.send_kept(self.is_in_explicit_block()) {
                 Ok(Some(need)) => {
                     if matches!(need, Need::Stage(_)) {
                         self.context.temp_space.progress.begin(Some(Phase::Staging));
@@ -120,6 +120,10 @@ impl Session {
         Ok(self.take_commit(self.context.transaction.is_staged))
     }
 
+    fn is_in_explicit_block(&self) -> bool {
+        self.block.as_ref().is_some_and(|block| block.explicit)
+    }
+
     /// A lone statement can run again instead, which saves the copy.
     fn keeps_commit(&self) -> bool {
         let is_alone = self.block.as_ref().is_none_or(|one| !one.explicit && one.statements == 1);
@@ -153,7 +157,7 @@ impl Session {
                 Ok(End::Committed)
             }
             other => {
-                self.context.limit_replay(self.block.as_ref().is_some_and(|block| block.explicit));
+                self.context.limit_replay(self.is_in_explicit_block());
                 self.outcome = Some(other.clone());
                 self.roll_back();
                 match other {

@@ -27,6 +27,8 @@ struct Store {
     clock: u64,
     reads: Reads,
     pieces_read: usize,
+    /// Keys that a refused commit over several groups holds, until a read has settled it.
+    prepared: BTreeSet<Bytes>,
     /// Members of an earlier release are left.
     /// `None` for the newest one.
     feature_level: Option<u32>,
@@ -151,6 +153,11 @@ impl RowView for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         self.wait(key, &[])?;
         let mut store = self.store.lock().unwrap();
+        if store.prepared.contains(key) {
+            store.prepared.clear();
+            self.obstacles.lock().unwrap().met = Some(Reading::default());
+            return Err(Unready::Unsettled);
+        }
         store.reads.gets += usize::from(is_of_table(key));
         store.pieces_read += usize::from(is_piece(key));
         store.reads.rows += usize::from(is_of_table(key));
@@ -267,6 +274,8 @@ pub(crate) struct Client {
     pub(crate) overtakings: u32,
     /// The host does not learn what became of a commit.
     pub(crate) loses_outcomes: bool,
+    /// A commit that is refused stays prepared, as in a group that has not heard the decision.
+    pub(crate) stays_prepared: bool,
     /// What others do just before its next commit.
     pub(crate) rival: Option<Box<dyn FnOnce() + Send>>,
     /// So many of its commits come before that.
@@ -433,6 +442,7 @@ impl MemoryHost {
             commits_late: false,
             overtakings: 0,
             loses_outcomes: false,
+            stays_prepared: false,
             rival: None,
             rival_delay: 0,
             after_view: None,
@@ -536,7 +546,12 @@ impl Client {
             rival();
         }
         let commit = with_bulk(commit, self.take_staged());
+        let writes = commit.writes.iter().filter(|_| self.stays_prepared);
+        let written = writes.map(|write| write.key.clone()).collect();
         let outcome = self.store.lock().unwrap().commit(commit);
+        if outcome == Outcome::Conflict {
+            self.store.lock().unwrap().prepared = written;
+        }
         self.is_late = self.commits_late;
         self.session.provide_outcome(match self.loses_outcomes {
             true => Outcome::Unknown,

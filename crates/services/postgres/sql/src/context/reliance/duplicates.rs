@@ -1,9 +1,10 @@
-//! Duplicates: a bulk load does not lock all its new keys, so others can commit one of them first.
-//! The load's COMMIT then reports the unique violation, as its statement would have after a wait.
+//! Duplicates: a bulk load does not lock all its new keys, so it and another transaction can insert
+//! the same one. The second COMMIT reports the violation, as its statement would have after a wait.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use sql_rows::{Intent, StagedKey};
 use sql_transactions::{KeyStream, RowView};
 
@@ -14,9 +15,10 @@ use crate::write::TableWriter;
 
 /// Of one transaction.
 #[derive(Default)]
-pub(super) struct UnlockedKeys {
-    /// The view in which the first one was inserted.
+pub(super) struct NewKeys {
+    /// The view in which the first one without a lock of its own was inserted.
     view: Option<Arc<dyn RowView>>,
+    has_unlocked: bool,
     /// A duplicate may be no error, so the client has to retry.
     has_upserts: bool,
 }
@@ -24,26 +26,35 @@ pub(super) struct UnlockedKeys {
 impl Context {
     /// A row gets a unique value that the transaction has not locked.
     pub(in crate::context) fn note_unlocked_key(&mut self) -> Result<()> {
-        if self.has_row_sets() && self.transaction.reliance.unlocked_keys.view.is_none() {
-            self.transaction.reliance.unlocked_keys.view = Some(self.transaction()?.view());
+        if self.has_row_sets() {
+            self.note_listed_key()?;
+            self.transaction.reliance.new_keys.has_unlocked = true;
             self.transaction.reliance.lacks_locks = true;
+        }
+        Ok(())
+    }
+
+    /// A row gets a unique value that is locked in a list.
+    pub(in crate::context) fn note_listed_key(&mut self) -> Result<()> {
+        if self.transaction.reliance.new_keys.view.is_none() {
+            self.transaction.reliance.new_keys.view = Some(self.transaction()?.view());
         }
         Ok(())
     }
 
     /// The transaction runs an INSERT with ON CONFLICT.
     pub(crate) fn note_upsert(&mut self) {
-        self.transaction.reliance.unlocked_keys.has_upserts = true;
+        self.transaction.reliance.new_keys.has_upserts = true;
     }
 
     /// For a commit that was refused for good. Fails if others have taken one of its new keys.
-    pub(super) fn refuse_duplicates(&mut self, writes: KeyStream) -> Result<()> {
-        let UnlockedKeys { view: Some(earlier), has_upserts: false } =
-            &self.transaction.reliance.unlocked_keys
-        else {
+    /// Outside a block, only a bulk load does so: the others run again.
+    pub(super) fn refuse_duplicates(&mut self, writes: KeyStream, is_explicit: bool) -> Result<()> {
+        let NewKeys { has_unlocked, has_upserts, .. } = self.transaction.reliance.new_keys;
+        if has_upserts || !(has_unlocked || is_explicit) {
             return Ok(());
-        };
-        let (earlier, tables) = (earlier.clone(), self.transaction.reliance.tables.clone());
+        }
+        let tables = self.transaction.reliance.tables.clone();
         let unique_storages = |table: &Relation| {
             let unique = table.indexes.iter().filter(|index| index.unique && !index.building);
             unique.map(|index| index.storage.to_be_bytes()).collect::<BTreeSet<_>>()
@@ -55,12 +66,22 @@ impl Context {
             self.burn(1)?;
             let storage = key.first_chunk().copied().unwrap_or_default();
             if let Some((_, table)) = tables.iter().find(|(unique, _)| unique.contains(&storage))
-                && self.locks.is_written_after(&key, earlier.timestamp())
-                && earlier.get(&key)?.is_none()
+                && self.is_new_and_written(&key)?
             {
                 TableWriter::new(self, table)?.refuse_taken(&key, self)?;
             }
         }
         Ok(())
+    }
+
+    /// Whether the transaction found this key free, and others have written it since.
+    fn is_new_and_written(&mut self, key: &Bytes) -> Result<bool> {
+        if let Some(held) = self.transaction.held.get(key) {
+            return held.free_at.map_or(Ok(false), |at| self.is_changed_after(key, at));
+        }
+        let Some(earlier) = self.transaction.reliance.new_keys.view.clone() else {
+            return Ok(false);
+        };
+        Ok(self.is_changed_after(key, earlier.timestamp())? && earlier.get(key)?.is_none())
     }
 }

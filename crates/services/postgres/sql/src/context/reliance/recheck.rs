@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use sql_rows::limits::FIXED_STORAGES;
-use sql_rows::{Commit, Intent, Read, Span, StagedKey};
+use sql_rows::{Commit, Intent, Read, Span, StagedKey, Timestamp};
 use sql_transactions::{Bulk, Check, KeyStream, ReadMark, compact_reads};
 
 use super::{References, Reliance};
@@ -166,10 +166,10 @@ impl Context {
     }
 
     /// What the host has to do next for the kept commit. `None` if its refusal is final.
-    pub(crate) fn send_kept(&mut self) -> Result<Option<Need>> {
+    pub(crate) fn send_kept(&mut self, is_explicit: bool) -> Result<Option<Need>> {
         let Some(mut kept) = self.transaction.reliance.kept.take() else { return Ok(None) };
         let holds = match kept.is_refused.then(|| self.recheck(&mut kept)) {
-            Some(Ok(false)) => self.refuse_duplicates(kept.keys()).map(|()| false),
+            Some(Ok(false)) => self.refuse_duplicates(kept.keys(), is_explicit).map(|()| false),
             holds => holds.unwrap_or(Ok(true)),
         };
         if holds.is_ok() {
@@ -229,10 +229,9 @@ impl Context {
         let (catalog, mut reads) = (self.catalog()?, kept.commit.reads.clone());
         for Read { span, since } in reads.iter_mut().filter(|read| read.span.is_key()) {
             self.burn(1)?;
-            if !self.locks.is_written_after(&span.start, *since) {
+            if !self.is_changed_after(&span.start, *since)? {
                 continue;
             }
-            // A prepared part of the refused commit looks like a change, until this read ends it.
             let stored = self.get(&span.start, Check::Never)?.unwrap_or_default();
             let has_marks = self.has_row_sets();
             let Reliance { tables, routines, .. } = &self.transaction.reliance;
@@ -261,6 +260,15 @@ impl Context {
         Ok(Some(reads))
     }
 
+    /// A prepared part of the refused commit looks like a change, until a read has ended it.
+    pub(super) fn is_changed_after(&mut self, key: &Bytes, since: Timestamp) -> Result<bool> {
+        if !self.locks.is_written_after(key, since) {
+            return Ok(false);
+        }
+        self.get(key, Check::Never)?;
+        Ok(self.locks.is_written_after(key, since))
+    }
+
     fn recheck_references(&mut self, references: &mut Vec<References>) -> Result<bool> {
         let mut scanned = 0;
         for References { children, read, view, .. } in references.iter_mut() {
@@ -286,7 +294,9 @@ impl Context {
         for staged in kept.keys() {
             let StagedKey { key, since, intent } = staged?;
             self.burn(1)?;
-            if since.is_some_and(|since| self.locks.is_written_after(&key, since)) {
+            if let Some(since) = since
+                && self.is_changed_after(&key, since)?
+            {
                 return Ok(false);
             }
             match intent {

@@ -37,17 +37,29 @@ impl Context {
             self.statement.assumed.asks_in_vain() && self.lacks_claim(key, LockMode::Exclusive);
         if sets.new_keys < most && !varies && self.locks_single_rows() {
             self.transaction.row_sets.new_keys += 1;
-            return self.lock_single_row(key, LockMode::Exclusive, Purpose::Write).map(drop);
+            return self.lock_single_key(key);
         }
         if sets.has(key, RowLock::NoKeyUpdate) {
             return Ok(());
         }
         let Some(listed) = listed.filter(|_| !varies) else { return self.note_unlocked_key() };
+        self.note_listed_key()?;
         let is_complete = self.transaction.row_sets.gather(key, RowLock::NoKeyUpdate);
         // A request to the leader has the statement begin anew, which must not wait for its end.
         if (is_complete && !self.lacks_claim(key, LockMode::Exclusive)) || listed + 1 == LISTED_MAX
         {
             self.lock_gathered_early()?;
+        }
+        Ok(())
+    }
+
+    fn lock_single_key(&mut self, key: &Bytes) -> Result<()> {
+        // The transaction has deleted such a row, or has come to the key in an earlier run.
+        let was_held = self.transaction.held.contains_key(key);
+        self.lock_single_row(key, LockMode::Exclusive, Purpose::Write)?;
+        let seen = self.seen();
+        if let Some(held) = self.transaction.held.get_mut(key).filter(|_| !was_held) {
+            held.free_at = Some(seen);
         }
         Ok(())
     }

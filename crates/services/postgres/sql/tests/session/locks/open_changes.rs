@@ -116,3 +116,13 @@ fn a_copy_beyond_its_locks_reports_a_duplicate_at_commit() {
     assert!(answer.contains("23505") && answer.contains("(id)=(10001)"), "{answer}");
     run(&mut other, "select count(*) from t", "count\n1");
 }
+
+#[test]
+fn an_insert_that_a_copy_has_overtaken_reports_the_duplicate_at_commit() {
+    let [[mut batch, mut other], _] = clusters("create table t (id int primary key)");
+    let rows: String = (0..10_002).map(|id| format!("{id}\n")).collect();
+    works(&mut other, "begin; insert into t values (10001)");
+    is_done(&batch.query("copy t from stdin", &rows), "copy");
+    let answer = other.query("commit", "");
+    assert!(answer.contains("23505") && answer.contains("(id)=(10001)"), "{answer}");
+}

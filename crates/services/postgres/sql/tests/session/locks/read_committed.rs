@@ -75,6 +75,19 @@ fn a_staged_commit_is_checked_again() {
     is_refused_without_locks(DELETE, TOUCH);
 }
 
+#[test]
+fn its_own_prepared_part_does_not_refuse_a_commit() {
+    for thresholds in [[].into(), [(Threshold::StagedKeys, 1)].into()] {
+        let _shrunk = ShrunkThresholds::new(&thresholds);
+        for [mut first, mut second] in clusters(JOBS) {
+            first.stays_prepared = true;
+            works(&mut first, &format!("begin; {DELETE}"));
+            works(&mut second, "delete from jobs where id = 2");
+            assert_eq!(first.query("commit", ""), "COMMIT\n");
+        }
+    }
+}
+
 fn is_refused_without_locks(own: &str, others: &str) {
     let (host, [mut first, mut second]) = nodes(JOBS);
     works(&mut first, &format!("begin; {own}"));

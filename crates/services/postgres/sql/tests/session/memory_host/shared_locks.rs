@@ -104,7 +104,7 @@ impl Locks for SharedLocks {
     fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool {
         let store = self.store.lock().unwrap();
         let last = store.rows.get(key).and_then(|versions| versions.last());
-        last.is_some_and(|(written, _)| *written > seen)
+        store.prepared.contains(key) || last.is_some_and(|(written, _)| *written > seen)
     }
 
     fn note_reference(&self, lock: &Bytes, at: Timestamp) {
