@@ -43,6 +43,8 @@ pub(super) struct Reliance {
     kept: Option<Box<KeptCommit>>,
     /// It relies on rows that it has not locked, and cannot check them again.
     pub(super) lacks_locks: bool,
+    /// The reads that are being made will be taken out again, so a spill has to wait.
+    pub(super) is_looking: bool,
     new_keys: NewKeys,
 }
 
@@ -125,12 +127,23 @@ impl Context {
         &mut self,
         look: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let mark = self.transaction()?.read_mark();
-        let found = look(self)?;
+        let (found, mark) = self.marking_reads(look)?;
         if self.transaction.isolation == Isolation::ReadCommitted {
             self.transaction.reliance.lacks_locks |= self.take_row_reads(mark).is_none();
         }
         Ok(found)
+    }
+
+    /// Also returns where the reads of `look` begin. They stay in memory, unless that runs out.
+    fn marking_reads<T>(
+        &mut self,
+        look: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<(T, ReadMark)> {
+        let mark = self.transaction()?.read_mark();
+        let was_looking = std::mem::replace(&mut self.transaction.reliance.is_looking, true);
+        let found = look(self);
+        self.transaction.reliance.is_looking = was_looking;
+        Ok((found?, mark))
     }
 
     /// Rows that refer to a row which was just locked would be written within `span`.

@@ -25,7 +25,7 @@ use crate::step::Need;
 use crate::temporary;
 
 /// Reads of one transaction that can be checked again. Further ones are final.
-const RECHECKED_READS: usize = 20_000;
+const RECHECKED_READS: usize = 100_000;
 /// How often a commit is sent again …
 const RESENDS: u32 = 100;
 /// … and if a final range may be the reason for its refusals.
@@ -97,8 +97,7 @@ impl Context {
         check: impl FnOnce(&mut Self) -> Result<T>,
         holds: impl Fn(&mut Self) -> Result<bool> + Send + Sync + 'static,
     ) -> Result<T> {
-        let mark = self.transaction()?.read_mark();
-        let checked = check(self)?;
+        let (checked, mark) = self.marking_reads(check)?;
         if !self.may_recheck() {
             return Ok(checked);
         }
@@ -213,8 +212,8 @@ impl Context {
             return Ok(false);
         }
         for Recheck { holds, reads, .. } in &mut kept.rechecks {
-            let mark = self.transaction()?.read_mark();
-            let newer = holds(self)?.then(|| self.take_row_reads(mark));
+            let (still_holds, mark) = self.marking_reads(holds)?;
+            let newer = still_holds.then(|| self.take_row_reads(mark));
             let Some(newer) = newer.flatten() else { return Ok(false) };
             *reads = newer;
         }

@@ -76,6 +76,13 @@ fn a_staged_commit_is_checked_again() {
 }
 
 #[test]
+fn a_spill_does_not_make_the_reads_of_a_check_final() {
+    let _shrunk = ShrunkThresholds::new(&[(Threshold::SpilledWriteBytes, 1)].into());
+    both_commit("insert into jobs values (9), (1) on conflict do nothing", TOUCH);
+    both_commit(DELETE, "delete from jobs where id = 2");
+}
+
+#[test]
 fn its_own_prepared_part_does_not_refuse_a_commit() {
     for thresholds in [[].into(), [(Threshold::StagedKeys, 1)].into()] {
         let _shrunk = ShrunkThresholds::new(&thresholds);

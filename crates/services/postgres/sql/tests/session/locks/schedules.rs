@@ -52,7 +52,11 @@ fn no_commit_is_refused() {
             (state >> 33) as usize % end
         };
         let many = [2, 1, 4, 100][seed as usize % 4];
-        let _shrunk = ShrunkThresholds::new(&[(Threshold::ReservedRows, many)].into());
+        let mut thresholds = vec![(Threshold::ReservedRows, many)];
+        if seed % 3 > 0 {
+            thresholds.extend([(Threshold::SpilledWriteBytes, 70), (Threshold::StagedKeys, 3)]);
+        }
+        let _shrunk = ShrunkThresholds::new(&thresholds.into_iter().collect());
         for mut clients in clusters::<3>(TABLES) {
             let (mut waiting, mut log) = ([false; 3], format!("seed {seed}\n"));
             clients.iter_mut().for_each(|client| _ = client.measure("begin"));
