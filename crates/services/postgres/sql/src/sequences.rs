@@ -15,6 +15,7 @@ mod number_list;
 mod stored_row;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use sql_transactions::{NumberBlock, SequenceState, UnusedNumbers};
@@ -54,7 +55,7 @@ pub(crate) struct Sequences {
     current_before_statement: Arc<Current>,
     current_before_transaction: Arc<Current>,
     /// What calls of `setval` have set in the running statement, in their order.
-    set: Vec<(u32, i64)>,
+    set: Vec<SetCall>,
     /// How many of them the statement has reached again since it had to wait.
     set_again: usize,
     /// Numbers that the open transaction, or the one that has just ended, has used before.
@@ -70,6 +71,15 @@ pub(crate) struct Sequences {
 struct Current {
     numbers: BTreeMap<u32, i64>,
     last: Option<u32>,
+}
+
+/// A call of `setval` that has had its effect.
+#[derive(Debug)]
+struct SetCall {
+    oid: u32,
+    state: SequenceState,
+    /// How many numbers of the sequence the run had used before it.
+    used: usize,
 }
 
 /// What has given a block of numbers.
@@ -98,9 +108,18 @@ impl Sequences {
         Some(number)
     }
 
+    fn used_count(&self, oid: u32) -> usize {
+        self.used.get(&oid).map_or(0, NumberList::len)
+    }
+
+    fn has_set(&self, oid: u32) -> bool {
+        self.set.iter().any(|call| call.oid == oid)
+    }
+
     /// The run has drawn its last number while it had all its locks.
     pub(crate) fn note_firm(&mut self, oid: u32) {
-        self.firm.insert(oid, self.used.get(&oid).map_or(0, NumberList::len));
+        let used = self.used_count(oid);
+        self.firm.insert(oid, used);
     }
 
     /// Another transaction has come first, and may have taken numbers.
@@ -115,12 +134,12 @@ impl Sequences {
 
     /// Whether [`Self::settle_doubt`] must come before the next number.
     pub(crate) fn is_next_doubtful(&mut self, oid: u32) -> bool {
-        let used = self.used.get(&oid).map_or(0, NumberList::len);
+        let used = self.used_count(oid);
         if self.doubtful_from.get(&oid).is_none_or(|from| used < *from) {
             return false;
         }
         // Numbers from before the statement's own `setval` cannot be taken again.
-        let is_settled = self.unused(oid).is_none() || self.set.iter().any(|(set, _)| *set == oid);
+        let is_settled = self.unused(oid).is_none() || self.has_set(oid);
         if is_settled {
             self.doubtful_from.remove(&oid);
         }
@@ -193,7 +212,7 @@ impl Sequences {
     /// How many numbers to take: one for each row to come, or as many as the statement has used.
     pub(crate) fn wanted(&self, oid: u32) -> u32 {
         let kept = self.kept.get(&oid).copied().unwrap_or(0);
-        let used = kept + self.used.get(&oid).map_or(0, NumberList::len);
+        let used = kept + self.used_count(oid);
         let wanted = self.rows.saturating_sub(used).max(used);
         let most = if kept > 0 { SEQUENCE_BLOCK } else { RESTARTED_SEQUENCE_BLOCK };
         u32::try_from(wanted).unwrap_or(u32::MAX).clamp(1, most)
@@ -228,13 +247,16 @@ impl Sequences {
             *self.kept.entry(*oid).or_default() += numbers.len();
             self.spent.entry(*oid).or_default().append(numbers);
         }
+        if !self.set.is_empty() {
+            self.forget_looks();
+        }
         self.current_before_statement = self.current.clone();
     }
 
     pub(crate) fn end_statement(&mut self) {
         // It needs fewer the second time. Numbers from before a `setval` may come again.
         while let Some((oid, mut numbers)) = self.again.pop_first() {
-            if !self.set.iter().any(|(set, _)| *set == oid) {
+            if !self.has_set(oid) {
                 let taken = self.taken.entry(oid).or_default();
                 *taken =
                     std::iter::from_fn(|| numbers.pop_front()).chain(taken.drain(..)).collect();
@@ -243,6 +265,11 @@ impl Sequences {
         self.current_before_statement = self.current.clone();
         self.spend_used();
         self.rows = 0;
+        self.forget_looks();
+    }
+
+    /// No later run repeats the reads and the calls of `setval` so far.
+    fn forget_looks(&mut self) {
         self.seen.clear();
         self.set.clear();
         self.set_again = 0;
@@ -257,9 +284,9 @@ impl Sequences {
     }
 
     /// The session has written what `setval` asked for.
-    pub(crate) fn set_done(&mut self, oid: u32, last: i64) {
+    pub(crate) fn set_done(&mut self, oid: u32, state: SequenceState) {
         self.taken.remove(&oid);
-        self.set.push((oid, last));
+        self.set.push(SetCall { oid, state, used: 0 });
     }
 
     pub(crate) fn note_seen(&mut self, oid: u32, state: SequenceState) {
@@ -279,22 +306,27 @@ impl Sequences {
         self.seen.clear();
     }
 
-    /// The last number that the run has drawn, unless it has also set the sequence. The sequence
-    /// itself is beyond that by the numbers that were taken ahead.
-    pub(crate) fn drawn_last(&self, oid: u32) -> Option<i64> {
-        let is_set = self.set.iter().take(self.set_again).any(|(set, _)| *set == oid);
-        let has_drawn = self.used.get(&oid).is_some_and(|used| used.len() > 0);
-        self.current(oid).filter(|_| has_drawn && !is_set)
+    /// Where the run has left the sequence, if it has drawn from it or set it. The sequence itself
+    /// may be further: numbers are taken ahead, and an earlier run may have made later calls.
+    pub(crate) fn left_by_run(&self, oid: u32) -> Option<SequenceState> {
+        let set = self.set[..self.set_again].iter().rfind(|call| call.oid == oid);
+        if self.used_count(oid) == set.map_or(0, |call| call.used) {
+            return set.map(|call| call.state);
+        }
+        self.current(oid).map(|last| SequenceState { last, called: true })
     }
 
     /// Whether the call of `setval` at hand has had its effect before the statement had to wait.
-    pub(crate) fn is_set(&mut self, oid: u32, last: i64) -> bool {
-        let is_set = self.set.get(self.set_again) == Some(&(oid, last));
-        match is_set {
-            true => self.set_again += 1,
-            false => self.set.truncate(self.set_again),
-        }
-        is_set
+    pub(crate) fn is_set(&mut self, oid: u32, state: SequenceState) -> bool {
+        let used = self.used_count(oid);
+        let call = self.set.get_mut(self.set_again);
+        let Some(call) = call.filter(|call| (call.oid, call.state) == (oid, state)) else {
+            self.set.truncate(self.set_again);
+            return false;
+        };
+        call.used = used;
+        self.set_again += 1;
+        true
     }
 
     pub(crate) fn begin_transaction(&mut self) {
@@ -331,6 +363,11 @@ impl Sequences {
 
     pub(crate) fn created(&mut self, oid: u32) {
         self.own.insert(oid);
+    }
+
+    /// These numbers were provisional, and may belong to sequences of others.
+    pub(crate) fn forget_created(&mut self, oids: Range<u32>) {
+        oids.for_each(|oid| _ = self.own.remove(&oid));
     }
 
     /// The open transaction has set the sequence back, and takes that back if it fails.

@@ -32,7 +32,11 @@ impl Context {
         let least = before.max(self.next_number_of_others());
         let first = least.max(self.numbers.block.start);
         catalog.next_oid = first;
-        let result = change(self, catalog)?;
+        let result = change(self, catalog);
+        if catalog.next_oid > self.numbers.block.end {
+            self.sequences.forget_created(first..catalog.next_oid);
+        }
+        let result = result?;
         let taken = catalog.next_oid - first;
         if taken == 0 {
             catalog.next_oid = before;

@@ -148,10 +148,8 @@ fn row_in_view(
 fn state_of(context: &mut Context, value: &Datum) -> Result<SequenceState> {
     require(context, value, Privileges::USAGE | Privileges::SELECT)?;
     let (relation, sequence) = sequence(context, value)?;
-    match context.sequences.drawn_last(relation.oid) {
-        Some(last) if !context.sequences.is_own(relation.oid) => {
-            Ok(SequenceState { last, called: true })
-        }
+    match context.sequences.left_by_run(relation.oid) {
+        Some(state) if !context.sequences.is_own(relation.oid) => Ok(state),
         _ => newest_state(context, &relation, &sequence),
     }
 }
@@ -178,6 +176,9 @@ fn set_value(context: &mut Context, name: &Datum, value: &Datum, called: bool) -
     require(context, name, Privileges::UPDATE)?;
     let (relation, sequence) = sequence(context, name)?;
     let (oid, last) = (relation.oid, value.as_int().unwrap_or(0));
+    if !relation.is_temporary() {
+        context.refuse_if_read_only("setval()")?;
+    }
     if !(sequence.least..=sequence.greatest).contains(&last) {
         let message = format!(
             "setval: value {last} is out of bounds for sequence \"{}\" ({}..{})",
@@ -186,12 +187,13 @@ fn set_value(context: &mut Context, name: &Datum, value: &Datum, called: bool) -
         return refuse(state::NUMERIC_OUT_OF_RANGE, message);
     }
     share(context, oid)?;
+    let state = SequenceState { last, called };
     if context.sequences.is_own(oid) {
-        put_own(context.transaction()?, oid, SequenceState { last, called });
-    } else if !context.sequences.is_set(oid, last) {
+        put_own(context.transaction()?, oid, state);
+    } else if !context.sequences.is_set(oid, state) {
         if relation.is_temporary() {
-            context.temporary_rows.set_sequence(oid, SequenceState { last, called });
-            context.sequences.set_done(oid, last);
+            context.temporary_rows.set_sequence(oid, state);
+            context.sequences.set_done(oid, state);
             return set_value(context, name, value, called);
         }
         return Err(Fail::Pause(Pause::SetSequence { oid, last, called }));

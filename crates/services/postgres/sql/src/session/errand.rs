@@ -211,7 +211,7 @@ impl Session {
                 let Errand { oid, change, block, .. } = self.errand.take()?;
                 match change {
                     Change::Take { .. } => self.context.sequences.provide(oid, block?, Source::Row),
-                    Change::Set { next, .. } => self.context.sequences.set_done(oid, next.last),
+                    Change::Set { next, .. } => self.context.sequences.set_done(oid, next),
                     Change::Catalog(numbers) => self.context.provide_numbers(numbers),
                     Change::GiveBack(_) | Change::Read(_) => {}
                 }

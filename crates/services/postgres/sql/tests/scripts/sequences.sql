@@ -86,3 +86,40 @@ select last_value, is_called from seen_id_seq;
 select pg_sequence_last_value('seen_id_seq');
 rollback;
 select last_value from seen_id_seq;
+-- A statement sees its own setval.
+create sequence blocks;
+create function reserve(count int) returns bigint language plpgsql as $$
+declare first bigint := (select last_value from blocks) + 1;
+begin
+    perform setval('blocks', first + count - 1);
+    return first;
+end $$;
+select reserve(10) from generate_series(1, 3);
+create function around() returns text language plpgsql as $$
+declare seen text;
+begin
+    perform nextval('blocks'), setval('blocks', 100, false);
+    seen := (select last_value || ' ' || is_called from blocks);
+    perform nextval('blocks'), nextval('blocks');
+    return seen || (select ', ' || last_value || ' ' || is_called from blocks);
+end $$;
+select around();
+begin read only;
+select setval('blocks', 1);
+rollback;
+-- Each row of a COPY makes its own calls.
+create table renumbered (id int, n bigint);
+create function renumber() returns trigger language plpgsql as $$
+begin
+    perform setval('blocks', 100);
+    new.n := nextval('blocks');
+    return new;
+end $$;
+create trigger renumber before insert on renumbered for each row execute function renumber();
+copy renumbered (id) from stdin;
+1
+2
+3
+4
+\.
+select * from renumbered;

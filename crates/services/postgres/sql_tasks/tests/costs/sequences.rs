@@ -95,3 +95,13 @@ fn a_sequence_cycles_or_ends_at_its_limit() {
     assert_eq!(high, "6 7");
     assert_eq!(session.rows("select nextval('high')"), "2200H");
 }
+
+#[test]
+fn a_migration_does_not_count_the_new_sequence_of_another_one() {
+    let [mut first, mut second] = two_sessions("");
+    second.rows("begin; create table b (id serial)");
+    first.rows("begin; create table a (id serial)");
+    second.rows("commit");
+    let next = "select nextval('b_id_seq')";
+    assert_eq!([first.rows(next), second.rows(next), first.rows(next)], ["1", "2", "3"]);
+}
