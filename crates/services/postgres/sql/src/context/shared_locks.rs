@@ -239,7 +239,7 @@ impl Context {
         for key in std::mem::take(&mut locks.unasked) {
             locks.refused.remove(&key);
         }
-        locks.got.retain(|key| !keys.contains(key));
+        keys.iter().for_each(|key| _ = locks.got.remove(key));
         locks.refused.extend(keys);
         locks.passed += 1;
     }

@@ -72,6 +72,10 @@ fn second_lock(row: &[u8]) -> Bytes {
     LockName::SecondOf(row).key()
 }
 
+fn is_ours(claim: &Bytes, context: &Context) -> bool {
+    context.claim_of(claim) == Claim::Ours
+}
+
 fn key_of(row: &Row, column: usize) -> Option<Bytes> {
     match &row[column] {
         Datum::Bytes(key) => Some(Bytes::copy_from_slice(key)),
@@ -118,7 +122,7 @@ impl Lock {
         };
         // The second locks decide which rows are taken. If the row's own one is refused then,
         // another row takes its place.
-        let is_chosen = |key: &&Bytes| context.claim_of(&second_lock(key)) == Claim::Ours;
+        let is_chosen = |key: &&Bytes| is_ours(&second_lock(key), context);
         let chosen: Vec<Bytes> = keys.iter().filter(is_chosen).cloned().collect();
         context.claim_rows(&chosen, LockMode::Shared, patience, usize::MAX)?;
         let is_open = |key: &&Bytes| {
@@ -169,12 +173,13 @@ impl Lock {
         };
         if has {
             for claim in claims {
-                if context.claim_of(&claim) == Claim::Ours {
+                if is_ours(&claim, context) {
                     context.hold(&claim);
                 }
             }
             rows.add(key, context)?;
-        } else if self.wait == Waiting::Skip {
+        } else if self.wait == Waiting::Skip && claims.iter().any(|claim| is_ours(claim, context)) {
+            // The leader has counted this row among those that are enough.
             context.pass_claims(claims);
             self.read_ahead(context)?;
         }
