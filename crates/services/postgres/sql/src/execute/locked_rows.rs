@@ -19,11 +19,11 @@ use bytes::Bytes;
 use sql_rows::Span;
 use sql_transactions::{Check, RowView, Transaction};
 use sql_types::error::{Error, state};
-use sql_types::value::data_type::{is_integer, oid};
+use sql_types::value::data_type::have_same_keys;
 use sql_types::value::datum::Datum;
 use sql_types::value::key_encoding::{encode, is_same};
 
-use super::{stored_row, visit_rows};
+use super::{stored_columns, stored_row, visit_rows};
 use crate::catalog::{ConstraintKind, Index, Relation, storage_prefix};
 use crate::context::{Context, TableUse};
 use crate::outcome::Result;
@@ -38,6 +38,8 @@ pub(super) struct LockedRows {
     /// Unique indexes that foreign keys refer to, but for the primary key.
     referred: Vec<Entries>,
     referring: Vec<Referring>,
+    /// For each column, whether a foreign key refers to it. Empty if none does.
+    is_referred: Vec<bool>,
 }
 
 /// A table with a foreign key to the locked rows.
@@ -122,7 +124,13 @@ impl LockedRows {
             return Err(Error::new(state::NOT_IN_PREREQUISITE_STATE, message).into());
         };
         context.use_table(table.oid, TableUse::Refer)?;
-        let mut rows = Self { table, mode, referred: Vec::new(), referring: Vec::new() };
+        let mut rows = Self {
+            table,
+            mode,
+            referred: Vec::new(),
+            referring: Vec::new(),
+            is_referred: Vec::new(),
+        };
         if !matches!(mode, RowLock::Update | RowLock::KeyShare) {
             return Ok(rows);
         }
@@ -146,6 +154,12 @@ impl LockedRows {
                 rows.referring.push(Referring { table: leaf, pairs, entries });
             }
         }
+        let parts = rows.referred.iter().flat_map(|entries| &entries.parts);
+        let pairs = rows.referring.iter().flat_map(|referring| &referring.pairs);
+        for column in parts.map(|part| part.column).chain(pairs.map(|(_, column)| *column)) {
+            rows.is_referred.resize(rows.table.columns.len(), false);
+            rows.is_referred[column] = true;
+        }
         Ok(rows)
     }
 
@@ -158,10 +172,10 @@ impl LockedRows {
         let witness = witness_key(&self.table, key);
         let check = if self.mode == RowLock::KeyShare { Check::Never } else { Check::AtCommit };
         let Some(stored) = context.get(key, check)? else { return Ok(()) };
-        let row = match self.referred.is_empty() && self.referring.is_empty() {
-            true => Vec::new(),
-            false => stored_row(&self.table, key, &stored, context)?,
-        };
+        let mut row = Vec::new();
+        if !self.is_referred.is_empty() {
+            stored_columns(&self.table, key, &stored, Some(&self.is_referred), &mut row, context)?;
+        }
         let entries = self.referred.iter().filter_map(|entries| entries.prefix(&row));
         let keys = witness.iter().cloned().chain(entries.map(Bytes::from));
         match self.mode {
@@ -224,13 +238,8 @@ fn rewrite(key: Bytes, context: &mut Context) -> Result<()> {
 fn references(referring: &Relation, referred: &Relation, pairs: &[(usize, usize)]) -> Entries {
     let place = |column: usize| {
         let (_, other) = pairs.iter().find(|(own, _)| *own == column)?;
-        let types =
-            [referring.columns[column].data_type.oid, referred.columns[*other].data_type.oid];
-        let is_text = |kind: &u32| matches!(*kind, oid::TEXT | oid::VARCHAR);
-        let is_alike = types[0] == types[1]
-            || types.iter().all(|kind| is_integer(*kind))
-            || types.iter().all(is_text);
-        is_alike.then_some(*other)
+        let (own, referred) = (&referring.columns[column], &referred.columns[*other]);
+        have_same_keys(own.data_type.oid, referred.data_type.oid).then_some(*other)
     };
     let is_whole =
         |one: &&Index| one.is_searchable() && one.predicate.is_none() && !one.is_inverted();

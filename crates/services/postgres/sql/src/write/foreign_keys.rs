@@ -9,7 +9,7 @@ use bytes::Bytes;
 use sql_transactions::{Check, KeySet, LockMode};
 use sql_types::error::{Error, state};
 use sql_types::value::cast::{Strictness, cast};
-use sql_types::value::data_type::is_integer;
+use sql_types::value::data_type::have_same_keys;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::key_encoding::encode;
 use sql_types::value::text_form::to_text;
@@ -335,8 +335,10 @@ fn is_there(
     let storage =
         index.map(|index| if index.primary { referred.witness } else { Some(index.storage) });
     let same_form = key.columns.iter().zip(&key.referred).all(|(&own, &other)| {
-        let types = [check.table.columns[own].data_type.oid, referred.columns[other].data_type.oid];
-        types[0] == types[1] || types.iter().all(|&kind| is_integer(kind))
+        have_same_keys(
+            check.table.columns[own].data_type.oid,
+            referred.columns[other].data_type.oid,
+        )
     });
     let (Some(index), Some(Some(storage)), true) = (index, storage, same_form) else {
         return is_among_rows(referred, check, context);

@@ -299,6 +299,12 @@ pub fn is_integer(oid: u32) -> bool {
     matches!(oid, oid::INT2 | oid::INT4 | oid::INT8)
 }
 
+/// Whether equal values of two types have equal keys in an index.
+pub fn have_same_keys(one: u32, other: u32) -> bool {
+    let is_text = |kind| matches!(kind, oid::TEXT | oid::VARCHAR);
+    one == other || (is_integer(one) && is_integer(other)) || (is_text(one) && is_text(other))
+}
+
 /// Types whose values are texts in memory.
 pub fn is_textual(oid: u32) -> bool {
     matches!(

@@ -150,3 +150,12 @@ fn missing_and_orphaned_pieces_are_found() {
     }
     assert_eq!(host.piece_faults(), (1, 2));
 }
+
+#[test]
+fn the_lock_of_a_referred_row_reads_none_of_its_values() {
+    let (host, mut client) = host();
+    works(&mut client, "create table notes (t int references t)");
+    host.pieces_read();
+    works(&mut client, "select id from t for update");
+    assert_eq!(host.pieces_read(), 0);
+}
