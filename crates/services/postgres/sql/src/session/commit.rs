@@ -8,7 +8,7 @@ use sql_transactions::Phase;
 use sql_types::error::state;
 
 use super::Session;
-use super::transaction_block::End;
+use super::transaction_block::{Block, End};
 use crate::context::Run;
 use crate::outcome::{Fail, Result, refuse};
 use crate::step::{Need, Outcome};
@@ -126,8 +126,9 @@ impl Session {
 
     /// A lone statement can run again instead, which saves the copy.
     fn keeps_commit(&self) -> bool {
-        let is_alone = self.block.as_ref().is_none_or(|one| !one.explicit && one.statements == 1);
-        (!is_alone || self.has_copied_in || self.context.has_rechecks())
+        let can_run_again =
+            |one: &Block| !one.explicit && one.statements == 1 && !one.has_copied_in;
+        (!self.block.as_ref().is_none_or(can_run_again) || self.context.has_rechecks())
             && self.context.may_recheck()
     }
 

@@ -586,6 +586,7 @@ impl Session {
             portal.plain = false;
             portal.sent = 1;
             self.has_copied_in = true;
+            self.open_block(false).has_copied_in = true;
             let (format, columns) = copy.shape();
             self.steps.push_back(Step::CopyIn { format, columns });
             return Ok(false);

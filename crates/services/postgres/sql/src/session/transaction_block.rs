@@ -22,6 +22,8 @@ pub(super) struct Block {
     pub(super) statements: u32,
     /// One of them was a query or wrote rows.
     pub(super) has_queried: bool,
+    /// One of them was a COPY FROM STDIN, whose data is gone.
+    pub(super) has_copied_in: bool,
     savepoints: Vec<NamedSavepoint>,
     /// What ROLLBACK returns to.
     settings_before: Settings,
@@ -75,6 +77,7 @@ impl Session {
                 failed: false,
                 statements: 0,
                 has_queried: false,
+                has_copied_in: false,
                 savepoints: Vec::new(),
                 settings_before: context.settings.clone(),
                 temporary_before: context.temporary.clone(),

@@ -304,3 +304,21 @@ fn a_portal_that_has_failed_does_not_run_again() {
         assert!(matches!(&steps[..], [Step::Failed(error)] if error.code.0 == code), "{steps:?}");
     }
 }
+
+#[test]
+fn a_copy_that_commits_at_a_later_sync_passes_a_grant() {
+    let mut host = MemoryHost::with_delegated_locks();
+    host.set_feature_level(7);
+    let (mut client, mut other) = (host.connect(), host.connect());
+    client.measure("create table t (n int)");
+    parse(&mut client, "copy t from stdin");
+    bind(&mut client, Vec::new(), Format::Text);
+    let portal = String::new();
+    client.session.start(Request::Execute { portal, row_limit: 0, sync_follows: true });
+    client.session.copy_data(Bytes::from_static(b"1\n"));
+    client.session.copy_done();
+    assert_eq!(client.resume(), "COPY 1\n");
+    other.measure("grant select on t to public");
+    client.request(Request::Sync);
+    assert_eq!(other.query("select n from t", ""), "n\n1\n");
+}
