@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_transactions::{Progress, SessionLock};
+use sql_transactions::{LockName, Progress, SessionLock, locks_overlap};
 
 /// What one session does. Times are in microseconds since 1970.
 #[derive(Clone, Debug)]
@@ -44,7 +44,7 @@ pub struct ClusterActivity {
 
 impl ClusterActivity {
     /// The process ids of the sessions that hold what this one waits for. If none does, those that
-    /// want it alone and so come first.
+    /// come first: they want it alone, or among many rows.
     #[must_use]
     pub fn blockers(&self, session: u64) -> Vec<i32> {
         let mut blockers = BTreeSet::new();
@@ -57,12 +57,27 @@ impl ClusterActivity {
             let is_held = rivals.clone().any(|lock| lock.is_granted);
             let ahead = rivals.filter(|lock| lock.is_granted || (!is_held && !wanted.is_exclusive));
             blockers.extend(ahead.map(|lock| lock.session));
+            if blockers.is_empty() {
+                blockers.extend(self.waiting_sets(wanted));
+            }
         }
         if blockers.is_empty() {
             return Vec::new();
         }
         let sessions = self.sessions.iter().filter(|one| blockers.contains(&one.number));
         sessions.map(|one| one.process_id).collect()
+    }
+
+    /// The other sessions that wait for a set with this lock's row.
+    fn waiting_sets(&self, wanted: &SessionLock) -> impl Iterator<Item = u64> {
+        let is_ahead = move |lock: &&SessionLock| {
+            !lock.is_granted
+                && lock.session != wanted.session
+                && (lock.is_exclusive || wanted.is_exclusive)
+                && matches!(LockName::of(&lock.key), LockName::Rows(_))
+                && locks_overlap(&lock.key, &wanted.key)
+        };
+        self.locks.iter().filter(is_ahead).map(|lock| lock.session)
     }
 }
 
@@ -95,4 +110,24 @@ pub struct StatementCost {
     pub failed: u64,
     pub millis: f64,
     pub longest_millis: f64,
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use sql_transactions::{RowParts, RowSet};
+
+    use super::*;
+
+    #[test]
+    fn a_writer_names_the_large_statement_that_it_waits_behind() {
+        let rows = RowSet { parts: RowParts::Row, first: b"tbl1a", last: b"tbl1m", hashes: &[] };
+        let wanted =
+            |session, key| SessionLock { session, key, is_exclusive: true, is_granted: false };
+        let [inside, outside] = [b"tbl1c", b"tbl1z"].map(|row| wanted(2, Bytes::from_static(row)));
+        let locks = vec![wanted(1, LockName::Rows(rows).key()), inside.clone()];
+        let activity = ClusterActivity { locks, ..ClusterActivity::default() };
+        assert_eq!(Vec::from_iter(activity.waiting_sets(&inside)), [1]);
+        assert_eq!(activity.waiting_sets(&outside).count(), 0);
+    }
 }
