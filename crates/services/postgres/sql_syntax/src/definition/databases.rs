@@ -1,0 +1,56 @@
+//! Databases, and the settings that their sessions begin with.
+
+use super::{LocaleOptions, RoleName, SettingChange};
+
+#[derive(Clone, Debug)]
+pub enum DatabaseChange {
+    Create {
+        name: String,
+        options: DatabaseOptions,
+    },
+    Alter {
+        name: String,
+        options: DatabaseOptions,
+    },
+    Rename {
+        name: String,
+        to: String,
+    },
+    Drop {
+        name: String,
+        if_exists: bool,
+    },
+    /// `None` stands for all roles or databases.
+    Set {
+        role: Option<RoleName>,
+        database: Option<String>,
+        change: SettingChange,
+    },
+}
+
+/// `None` where the statement says nothing.
+#[derive(Clone, Debug, Default)]
+pub struct DatabaseOptions {
+    pub owner: Option<String>,
+    /// Negative for none.
+    pub connection_limit: Option<i32>,
+    pub allows_connections: Option<bool>,
+    pub locale: LocaleOptions,
+}
+
+impl DatabaseChange {
+    pub fn needs_own_transaction(&self) -> bool {
+        !matches!(self, Self::Set { .. } | Self::Alter { .. })
+    }
+
+    pub fn tag(&self) -> &'static str {
+        match self {
+            Self::Create { .. } => "CREATE DATABASE",
+            Self::Set { database: Some(_), role: None, .. }
+            | Self::Rename { .. }
+            | Self::Alter { .. } => "ALTER DATABASE",
+            Self::Set { .. } => "ALTER ROLE",
+            Self::Drop { .. } => "DROP DATABASE",
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Errors have PostgreSQL's code, message and position.
+
+use sql_syntax::parse;
+
+/// Pairs of lines: a statement, and what PostgreSQL 18 answers.
+const ANSWERS: &str = include_str!("errors.txt");
+
+#[test]
+fn invalid_statements_get_the_answers_of_postgresql() {
+    let lines: Vec<&str> = ANSWERS.lines().collect();
+    for pair in lines.chunks(2) {
+        let error = parse(pair[0]).expect_err(pair[0]);
+        let found =
+            format!("  {} at {}: {}", error.code, error.position.unwrap_or(0), error.message);
+        assert_eq!(found, pair[1], "{}", pair[0]);
+    }
+}
+
+#[test]
+fn valid_syntax_that_is_not_implemented_names_its_feature() {
+    for (statement, feature) in [
+        ("select xmlelement(name a)", "XMLELEMENT"),
+        ("select * from xmltable('a' passing b columns c int)", "XMLTABLE"),
+        ("select a is not json object", "IS JSON"),
+        ("select a is document", "IS DOCUMENT"),
+        ("select json_object('a': 1)", "JSON_OBJECT"),
+        ("select json_array(select 1)", "JSON_ARRAY"),
+        ("select * from json_table(a, '$' columns (b int))", "JSON_TABLE"),
+        ("with recursive w as (select 1) search depth first by a set b table w", "SEARCH"),
+        ("with recursive w as (select 1) cycle a set b using c table w", "CYCLE"),
+        ("delete from t where current of c", "WHERE CURRENT OF"),
+        ("delete from t returning with (old as o) o.a", "RETURNING WITH"),
+        ("merge into t using u on a when matched then delete returning a", "RETURNING in MERGE"),
+    ] {
+        let error = parse(statement).expect_err(statement);
+        assert!(error.code == "0A000" && error.message.contains(feature), "{statement}: {error}");
+    }
+}
