@@ -18,6 +18,16 @@ from stock_server import BINARIES, stock_server
 HOST, PORT = sys.argv[1].rsplit(":", 1)
 HERE = {"PGHOST": HOST, "PGPORT": PORT}
 SITE = pathlib.Path(__file__).parent / "django"
+ROOT = pathlib.Path(__file__).parents[3]
+RENAMES = ROOT / "crates/services/postgres/sql/tests/session/stored_expressions/renames.sql"
+EXTENSIONS = """
+create extension "uuid-ossp"; create extension citext; create extension hstore; create extension pg_trgm;
+create table users (id uuid default uuid_generate_v4(), mail citext check (mail <> 'ROOT'), more hstore, name text);
+create index on users ((more -> 'city')) where mail in ('Ann', 'Bob');
+create view found as select count(*) from users
+    where mail = 'ANN' and mail in ('aNN', 'x') and mail like 'aN%' and more ? 'city' and name % 'annie';
+insert into users (mail, more, name) values ('ann', 'city=>Rome', 'annie');
+"""
 MIXED = """
 create type mood as enum ('sad', 'happy');
 create schema other;
@@ -204,6 +214,53 @@ def rows_move_without_triggers():
     equal(psql(HERE, "only_rows", f"{orphan}; select count(*), max(changes) from shop.orders"), "20|1\n")
 
 
+def section(heading: str) -> list[tuple[str, str]]:
+    """The statements under a heading of RENAMES, each with the comment behind it."""
+    lines = RENAMES.read_text().split(f"-- {heading}\n")[1].split("\n\n")[0].splitlines()
+    return [line.partition("  -- ")[::2] for line in lines if not line.startswith("--")]
+
+
+def with_names(statement: str, names: dict[str, str]) -> str:
+    statement = re.sub(r"'\$(\w+)'", lambda found: f"'{names[found[1]]}'", statement)
+    return re.sub(r"\$(\w+)", lambda found: f'"{names[found[1]]}"', statement)
+
+
+def expect_answers(environment: dict[str, str], database: str, names: dict[str, str]) -> None:
+    script = "\\set VERBOSITY sqlstate\n\\unset ON_ERROR_STOP\n"
+    script += "set search_path = rival; set timezone = 'America/New_York'; set datestyle = 'German, MDY';\n"
+    for statement, code in section("ANSWERS"):
+        script += f"begin; {with_names(statement, names)}\n"
+        script += "\\echo :SQLSTATE\nrollback;\n" if code else "rollback;\n"
+    equal(psql(environment, database, script).split(), [code or "t" for _, code in section("ANSWERS")])
+
+
+def renamed_definitions_move() -> None:
+    """Made here. A full dump loads into both servers, and so does one of the rows into the empty tables."""
+    for environment in (HERE, STOCK):
+        psql(environment, "postgres", "create role reader")
+    psql(HERE, "postgres", "create database renamed")
+    psql(HERE, "renamed", "\n".join(statement for statement, _ in section("DEFINITIONS")))
+    names = {first: first for _, first in section("RENAMES")}
+    for statement, first in section("RENAMES"):
+        psql(HERE, "renamed", with_names(statement, {**names, "new": f"New {first}"}))
+        names[first] = f"New {first}"
+    rows = dump(HERE, "renamed", "--schema-only") + dump(HERE, "renamed", "--data-only")
+    for name, script in (("renamed_full", dump(HERE, "renamed")), ("renamed_rows", rows)):
+        for environment in (HERE, STOCK):
+            psql(environment, "postgres", f"create database {name}")
+            psql(environment, name, script)
+            expect_answers(environment, name, names)
+
+
+def names_of_extensions_have_their_schema() -> None:
+    psql(HERE, "postgres", "create database extended")
+    psql(HERE, "extended", EXTENSIONS)
+    for environment in (HERE, STOCK):
+        psql(environment, "postgres", "create database extended_copy")
+        psql(environment, "extended_copy", dump(HERE, "extended"))
+        equal(psql(environment, "extended_copy", "select * from found"), "1\n")
+
+
 with stock_server() as socket:
     STOCK = {"PGHOST": socket, "PGPORT": "5432"}
     psql(STOCK, "postgres", "create database shop")
@@ -220,5 +277,7 @@ with stock_server() as socket:
             patterns_choose_tables,
             a_restore_replaces_what_is_there,
             rows_move_without_triggers,
+            renamed_definitions_move,
+            names_of_extensions_have_their_schema,
         ]
     )

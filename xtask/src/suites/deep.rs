@@ -51,8 +51,9 @@ pub(super) const SQL_SEEDS: &[Step] = &[
 pub(super) const DOCUMENT_SEEDS: &[Step] =
     &[("build", build), ("seeds", simulation_steps::documents)];
 
-/// The planner of SQL.
-pub(super) const PLANS: &[Step] = &[("queries", simulation_steps::many_queries)];
+/// The parser and the planner of SQL.
+pub(super) const PLANS: &[Step] =
+    &[("syntax", simulation_steps::many_texts), ("queries", simulation_steps::many_queries)];
 
 /// The etcd face, beside etcd.
 pub(super) const ETCD: &[Step] = &[

@@ -14,6 +14,9 @@ const MANY_SEEDS: u64 = 500;
 /// Generated queries per run of the deep suite.
 const MANY_QUERIES: u64 = 100_000;
 
+/// Of each of the two kinds that the fuzzer of SQL's syntax makes.
+const MANY_TEXTS: u64 = 1_000_000;
+
 /// Seeds whose traces are compared between builds.
 const TRACED_SEEDS: u64 = 3;
 
@@ -106,6 +109,16 @@ fn many_with(context: &Context, tally: &mut Tally, worlds: &[(&str, u64)]) {
         keep_every_promise(context, tally, base..base + count, features);
         base += count;
     }
+}
+
+/// Fuzzes the parser and the printer of SQL. A failure names its seed.
+pub(super) fn many_texts(context: &Context, tally: &mut Tally) {
+    let Some(seed) = base_seed(context, tally) else { return };
+    let mut tests = context.cargo(&["test", "--release", "--package", "sql_syntax"]);
+    let (texts, seed) = (format!("texts={MANY_TEXTS}"), format!("seed={seed}"));
+    tests.args(["--test", "syntax", "--", "fuzzer", &texts, &seed]);
+    let name = format!("no text breaks the parser or the printer ({texts} {seed})");
+    tally.check(&name, || some_pass(&mut tests));
 }
 
 /// Compares the plans of generated queries. A failure names its seed.

@@ -6,10 +6,12 @@ mod aggregate_level;
 mod collations;
 mod column_parts;
 mod data_types;
+pub(crate) mod definitions;
 mod dependence;
 mod expression;
 mod from;
 mod function_call;
+mod function_scan;
 mod grouping;
 mod hypothetical;
 mod indexed;
@@ -33,20 +35,20 @@ mod target;
 mod target_access;
 mod variables;
 mod view_layers;
-mod view_names;
 mod window_frame;
 mod writes;
 
 use std::sync::Arc;
 
+use sql_syntax::session::SessionStatement;
+use sql_syntax::tree::{self as ast, Span};
 use sql_types::error::{Error, state};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
-use sqlparser::ast::{self, Spanned, Statement};
-use sqlparser::tokenizer::{Location, Span};
 
 pub(crate) use self::dependence::{Dependence, holds_times};
+pub(crate) use self::function_call::is_descending;
 pub(crate) use self::indexed::{bind_indexes, typed_over};
 pub(crate) use self::open_types::is_open;
 pub(crate) use self::partitioned::partition_rows;
@@ -54,12 +56,9 @@ use self::place::Place;
 pub(crate) use self::program_call::is_own_function;
 use self::row_locks::Keys;
 use self::scope::{CommonTableName, Scope};
+pub(crate) use self::select::bare_value;
 pub(crate) use self::target::{accepts_write, is_writable, refuse_wrong_check};
 pub(crate) use self::variables::{Fields, GivenTable, Preferred, Variable, Variables};
-use self::view_names::ViewNames;
-pub(crate) use self::view_names::{
-    PolicyNames, relations_of_view, view_text, view_text_in, views_of, views_of_column,
-};
 pub(crate) use self::window_frame::check_offset;
 pub(crate) use self::writes::column_of;
 use crate::catalog::{Catalog, Relation, RelationKind};
@@ -67,10 +66,9 @@ use crate::context::Context;
 use crate::execute::evaluate::evaluate as evaluate_expr;
 use crate::names;
 use crate::outcome::{Result, refuse};
-use crate::parser::Command;
-use crate::plan::{AggregateCall, Expr, Plan, WindowCall};
+use crate::plan::{AggregateCall, Expr, Plan, PlanKind, WindowCall};
 use crate::planner::KeptPlan;
-use crate::prepared::Prepared;
+use crate::prepared::{Command, Prepared};
 
 /// An expression with its type.
 #[derive(Clone, Debug)]
@@ -103,7 +101,7 @@ pub(crate) struct Calls {
     subqueries: Option<repeated_subqueries::Subqueries>,
     /// The function at hand stands in FROM.
     scanning: bool,
-    named_windows: Vec<(String, ast::WindowSpec)>,
+    named_windows: Vec<(String, ast::Window)>,
     /// Tables return the keys of their rows, so that these can be locked.
     with_keys: bool,
     /// Views and subqueries in FROM return the keys of their tables, too.
@@ -138,12 +136,14 @@ pub(crate) struct Binder<'a> {
     reads_keys: bool,
     /// The statement names `ctid`, and its tables do not return it.
     wants_keys: bool,
+    /// Steps of the set operations around the query at hand.
+    combined: usize,
     views: usize,
     /// How many views the statement has looked into.
     opened_views: usize,
     /// Whether the text stands in the catalog, or will: others run it with their own rights.
     is_kept: bool,
-    view_names: ViewNames,
+    notes: definitions::Notes,
     checks: privileges::Checks,
     /// Those of the program that the statement belongs to.
     variables: Option<Arc<Variables>>,
@@ -153,25 +153,20 @@ pub(crate) struct Binder<'a> {
     calls_procedure: bool,
     /// What the function in FROM returns, as its alias says.
     wanted_fields: Option<Fields>,
-    /// The domain that the last name of a type meant.
-    domain: Option<u32>,
 }
 
 /// Plans a statement that [`Command::is_planned`].
 pub(crate) fn plan(context: &mut Context, statement: &Prepared) -> Result<Plan> {
-    let Command::Statement(ast) = &statement.command else {
-        return refuse(state::SYNTAX_ERROR, "this statement has no plan");
-    };
     let parameters = statement.parameter_types().to_vec();
     let (plan, resolved) =
-        context.resolving(|context| plan_by(Binder::new(context, parameters), ast));
+        context.resolving(|context| plan_by(Binder::new(context, parameters), &statement.command));
     Ok(Plan { resolved, ..plan? })
 }
 
 /// Plans a statement of a program.
 pub(crate) fn plan_with(
     context: &mut Context,
-    statement: &Statement,
+    statement: &Command,
     variables: Arc<Variables>,
 ) -> Result<Plan> {
     plan_within(context, statement, variables, 0)
@@ -180,7 +175,7 @@ pub(crate) fn plan_with(
 /// The same for one that becomes a part of another plan. Its results get numbers behind `last_id`.
 pub(crate) fn plan_within(
     context: &mut Context,
-    statement: &Statement,
+    statement: &Command,
     variables: Arc<Variables>,
     last_id: usize,
 ) -> Result<Plan> {
@@ -194,14 +189,14 @@ pub(crate) fn plan_within(
     Ok(Plan { resolved, ..plan? })
 }
 
-fn plan_by(mut binder: Binder<'_>, ast: &Statement) -> Result<Plan> {
+fn plan_by(mut binder: Binder<'_>, command: &Command) -> Result<Plan> {
     let (parameters, variables) = (binder.parameters.clone(), binder.variables.clone());
     let next_result = binder.next_result;
-    let mut bound = binder.statement(ast);
+    let mut bound = binder.command(command);
     if bound.is_err() && binder.wants_keys {
         let again = Binder::new(binder.context, parameters);
         binder = Binder { variables, next_result, reads_keys: true, ..again };
-        bound = binder.statement(ast);
+        bound = binder.command(command);
     }
     let (kind, columns) = bound?;
     if let Some(position) = binder.parameters.iter().position(|kind| kind.oid == oid::UNKNOWN) {
@@ -241,7 +236,7 @@ pub(crate) fn value_with(
 }
 
 /// The type that a name stands for.
-pub(crate) fn data_type(context: &mut Context, name: &ast::DataType) -> Result<DataType> {
+pub(crate) fn data_type(context: &mut Context, name: &ast::TypeName) -> Result<DataType> {
     Binder::new(context, Vec::new()).data_type(name)
 }
 
@@ -303,21 +298,6 @@ pub(crate) fn trigger_condition(
     binder.condition(expr, "WHEN")
 }
 
-impl Command {
-    /// Whether the statement reads or writes rows, and so has a plan.
-    pub(crate) fn is_planned(&self) -> bool {
-        matches!(self, Self::Statement(statement) if matches!(
-            **statement,
-            Statement::Query(_)
-                | Statement::Insert(_)
-                | Statement::Update(_)
-                | Statement::Delete(_)
-                | Statement::Merge(_)
-                | Statement::Call(_)
-        ))
-    }
-}
-
 impl<'a> Binder<'a> {
     pub(crate) fn new(context: &'a mut Context, parameters: Vec<DataType>) -> Self {
         Self {
@@ -335,22 +315,31 @@ impl<'a> Binder<'a> {
             has_effects: false,
             reads_keys: false,
             wants_keys: false,
+            combined: 0,
             views: 0,
             opened_views: 0,
             is_kept: false,
-            view_names: ViewNames::default(),
+            notes: definitions::Notes::default(),
             checks: privileges::Checks::default(),
             variables: None,
             calls_programs: false,
             calls_procedure: false,
             wanted_fields: None,
-            domain: None,
         }
     }
 
     /// For the text of a view, default, check or index.
     pub(crate) fn of_kept(context: &'a mut Context) -> Self {
         Self { is_kept: true, ..Self::new(context, Vec::new()) }
+    }
+
+    fn command(&mut self, command: &Command) -> Result<(PlanKind, writes::Columns)> {
+        let bound = match command {
+            Command::Query(query) => self.statement(query)?,
+            Command::Session(SessionStatement::Call(call)) => self.procedure(call)?,
+            _ => return refuse(state::SYNTAX_ERROR, "this statement has no plan"),
+        };
+        self.check_used_columns().map(|()| bound)
     }
 
     fn take_result_id(&mut self) -> usize {
@@ -372,7 +361,7 @@ impl<'a> Binder<'a> {
     }
 
     /// Finds a table or view that the client has created.
-    pub(crate) fn relation(&mut self, name: &ast::ObjectName) -> Result<Arc<Relation>> {
+    pub(crate) fn relation(&mut self, name: &ast::Name) -> Result<Arc<Relation>> {
         names::refuse_other_database(name, &self.context.database)?;
         let (schema, table) = names::qualified(name)?;
         let catalog = self.catalog()?;
@@ -395,7 +384,7 @@ impl<'a> Binder<'a> {
         }
     }
 
-    pub(crate) fn table(&mut self, name: &ast::ObjectName) -> Result<Arc<Relation>> {
+    pub(crate) fn table(&mut self, name: &ast::Name) -> Result<Arc<Relation>> {
         let relation = self.relation(name)?;
         if relation.kind != RelationKind::Table {
             let message = format!("\"{}\" is not a table", relation.name);
@@ -405,8 +394,8 @@ impl<'a> Binder<'a> {
     }
 
     /// Where something is written; unknown for what stands in a view.
-    fn location(&self, written: Span) -> Option<Location> {
-        (self.views == 0).then_some(written.start)
+    fn location(&self, written: Span) -> Option<u32> {
+        written.location().filter(|_| self.views == 0)
     }
 }
 

@@ -8,6 +8,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_syntax::session::{Copy, CopyFormat, CopyOptions, CopySource};
+use sql_syntax::tree::Ident;
 use sql_transactions::Phase;
 use sql_types::error::{Error, state};
 use sql_types::limits::TEXT_BYTES;
@@ -16,7 +18,6 @@ use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::text_form::{input, to_text_within};
 use sql_types::work::check_written;
-use sqlparser::ast::Ident;
 
 use self::binary_rows::BinaryRows;
 use self::encoding::Encoding;
@@ -29,7 +30,6 @@ use crate::execute::{Cursor, Restartable, Running};
 use crate::limits;
 use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::{Copy, CopyFormat, CopyOptions, CopySource};
 use crate::plan::{Expr, Node, OutputColumn, Scan};
 use crate::step::{Format, Step};
 use crate::write::TableWriter;

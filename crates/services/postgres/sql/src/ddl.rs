@@ -6,13 +6,13 @@
 
 pub(crate) mod access;
 mod alter_table;
+mod comments;
 mod constraints;
 mod create_table;
 mod databases;
 mod dependents;
 mod domains;
 mod drops;
-mod expression_text;
 mod extensions;
 mod identity;
 mod immutable;
@@ -42,20 +42,23 @@ mod widening;
 
 use std::sync::Arc;
 
+use sql_syntax::definition::{
+    CollatedType, CreateSchema, Definition, ObjectKind, StorageParameter,
+};
+use sql_syntax::tree::Name;
 use sql_types::error::{Error, state};
+use sql_types::value::data_type::DataType;
 use sql_types::value::datum::Row;
-use sqlparser::ast::{self, ObjectName, ObjectType, Statement};
 
-pub(crate) use databases::change_databases;
+pub(crate) use constraints::deferral::set_constraints;
 pub(crate) use drops::drop_temporary;
 pub(crate) use index_build::{BuildStatement, IndexBuild};
-pub(crate) use locked_tables::{lock_changed, lock_referring};
+pub(crate) use locked_tables::{lock_changed, lock_referring, lock_tables};
 pub(crate) use objects::changefeeds::check_changefeeds;
 pub(crate) use objects::collated::settle_collations;
 pub(crate) use objects::collations::warn_of_ignored_collation;
 pub(crate) use reindex::reset_witnesses;
-pub(crate) use sequences::alter_sequence;
-pub(crate) use shards::move_rows;
+pub(crate) use renames::follow_renames;
 pub(crate) use user_types::follow_type_changes;
 
 use crate::access::Privileges;
@@ -65,107 +68,120 @@ use crate::context::Context;
 use crate::execute::evaluate::evaluate_all;
 use crate::names;
 use crate::outcome::{Result, refuse};
-use crate::parser::routine::{Commented, Program, RoutineKind};
-use crate::parser::{Command, ObjectChange, Utility};
 use crate::temporary;
 
-/// Runs a utility statement that needs nothing of the session; `None` if this is none.
-pub(crate) fn run_utility(context: &mut Context, utility: &Utility) -> Result<Option<String>> {
-    access::authorize_utility(context, utility)?;
-    match utility {
-        Utility::Access(statement) => {
-            access::run(context, statement).map(|()| Some(statement.tag.to_owned()))
+/// Runs the statement, and returns its command tag.
+pub(crate) fn run(context: &mut Context, definition: &Definition) -> Result<String> {
+    if let Definition::Unsupported(error) = definition {
+        return Err(Error::from(error.clone()).into());
+    }
+    access::authorize(context, definition)?;
+    let mut written = None;
+    match definition {
+        Definition::Access(statement) => access::run(context, statement)?,
+        Definition::Database(change) => databases::run(context, change)?,
+        Definition::MoveRows(statement) => shards::move_rows(context, statement)?,
+        Definition::Reindex(statement) => context.defining(|it| reindex::run(it, statement))?,
+        _ => {
+            context.refuse_if_read_only(definition.tag())?;
+            written =
+                context.defining(|it| match locked_tables::lets_writers_pass(definition) {
+                    true => it.without_table_locks(|it| define(it, definition)),
+                    false => define(it, definition),
+                })?;
         }
-        Utility::Database(change) if !change.needs_own_transaction() => {
-            change_databases(context, change).map(Some)
+    }
+    Ok(written.map_or_else(|| definition.tag().to_owned(), |rows| format!("SELECT {rows}")))
+}
+
+/// Returns the number of rows that a query has written into a new relation.
+fn define(context: &mut Context, definition: &Definition) -> Result<Option<usize>> {
+    match definition {
+        Definition::CreateTableAs(create) if create.is_materialized => {
+            return materialized::create(context, create);
         }
-        Utility::Program(Program::Do { .. }) => run_authorized(context, utility),
-        _ => context.defining(|context| run_authorized(context, utility)),
+        Definition::CreateTableAs(create) => return create_table::create_as(context, create),
+        Definition::CreateTable(create) => create_table::run(context, create),
+        Definition::AlterTable(alter) => alter_table::run(context, alter),
+        Definition::CreateIndex(create) => {
+            constraints::create_index(context, create, index_build::Fill::Now)
+        }
+        Definition::AlterIndex { name, if_exists, change } => {
+            constraints::alter_index::run(context, name, *if_exists, change)
+        }
+        Definition::Truncate(truncate) => drops::truncate(context, truncate),
+        Definition::CreateView(create) => objects::create_view(context, create),
+        Definition::Refresh(refresh) => materialized::refresh(context, refresh),
+        Definition::CreateSequence(create) => sequences::create(context, create),
+        Definition::AlterSequence { name, if_exists, options } => {
+            sequences::alter(context, name, *if_exists, options)
+        }
+        Definition::CreateSchema(create) => create_schema(context, create),
+        Definition::RenameSchema { name, to } => schemas::rename(context, name, to),
+        Definition::SetSchema {
+            kind: ObjectKind::Type | ObjectKind::Domain, name, schema, ..
+        } => user_types::set_schema(context, name, schema),
+        Definition::SetSchema { name, if_exists, schema, .. } => {
+            schemas::move_relation(context, name, *if_exists, schema)
+        }
+        Definition::Drop(drop) => drops::run(context, drop),
+        Definition::DropMissing { kind, name, if_exists, .. } => {
+            drops::drop_missing(context, kind, name, *if_exists)
+        }
+        Definition::Comment { object, comment } => comments::run(context, object, comment.clone()),
+        Definition::CreateChangefeed(create) => objects::changefeeds::create(context, create),
+        Definition::Statistics { table, .. } => {
+            table.iter().try_for_each(|table| find_table(context, table).map(drop))
+        }
+        other => define_type_or_code(context, other),
+    }?;
+    Ok(None)
+}
+
+fn define_type_or_code(context: &mut Context, definition: &Definition) -> Result<()> {
+    match definition {
+        Definition::CreateExtension { name, if_not_exists, schema } => {
+            extensions::create(context, name, *if_not_exists, schema.as_ref())
+        }
+        Definition::CreateType { name, definition } => {
+            objects::create_type(context, name, definition)
+        }
+        Definition::AlterType { name, change } => objects::alter_type(context, name, change),
+        Definition::CreateDomain(create) => domains::create(context, create),
+        Definition::AlterDomain { name, change } => domains::alter(context, name, change),
+        Definition::CreateCollation { name, if_not_exists, source } => {
+            objects::collations::create(context, name, *if_not_exists, source)
+        }
+        Definition::AlterCollation { name, change } => {
+            objects::collations::alter(context, name, change)
+        }
+        Definition::CreateRoutine(create) => routines::create(context, create),
+        Definition::AlterRoutine { kind, routine, change } => {
+            routines::alter(context, *kind, routine, change)
+        }
+        Definition::DropRoutines { kind, routines: signatures, if_exists, cascade } => {
+            routines::drop(context, *kind, signatures, *if_exists, *cascade)
+        }
+        Definition::CreateTrigger(create) => triggers::create(context, create),
+        Definition::RenameTrigger { name, table, to } => triggers::rename(context, name, table, to),
+        Definition::DropTrigger { name, table, if_exists } => {
+            triggers::drop(context, name, table, *if_exists)
+        }
+        other => unreachable!("{} has run before", other.tag()),
     }
 }
 
-fn run_authorized(context: &mut Context, utility: &Utility) -> Result<Option<String>> {
-    let tag = match utility {
-        Utility::Maintenance { tag, tables } => {
-            let takes_indexes = matches!(*tag, "ALTER INDEX" | "ALTER TABLE");
-            for table in tables {
-                if !(takes_indexes && is_index(context, table)?) {
-                    find_table(context, table)?;
-                }
-            }
-            *tag
-        }
-        Utility::Ignored { tag, warning } => {
-            context.notice("WARNING", warning.clone());
-            *tag
-        }
-        Utility::Reindex(statement) => {
-            reindex::run(context, statement)?;
-            "REINDEX"
-        }
-        Utility::SetConstraints { names, deferred } => {
-            constraints::deferral::set_constraints(context, names, *deferred)?;
-            "SET CONSTRAINTS"
-        }
-        Utility::AlterSequence { name, if_exists, changes } => {
-            alter_sequence(context, name, *if_exists, changes)?;
-            "ALTER SEQUENCE"
-        }
-        Utility::SetSchema { tag: "ALTER TYPE", name, schema, .. } => {
-            user_types::set_schema(context, name, schema)?;
-            "ALTER TYPE"
-        }
-        Utility::SetSchema { tag, name, if_exists, schema } => {
-            schemas::move_relation(context, name, *if_exists, schema)?;
-            *tag
-        }
-        Utility::Program(program) => run_program(context, program)?,
-        Utility::Object(change) => return change_object(context, change).map(Some),
-        Utility::CreateSchema { schema, elements } => {
-            create_schema(context, schema, elements)?;
-            "CREATE SCHEMA"
-        }
-        Utility::DropMissing { tag, kind, name, if_exists } => {
-            let message = format!("{kind} {name} does not exist");
-            if !if_exists {
-                let code = match *kind {
-                    "aggregate" | "operator" => state::UNDEFINED_FUNCTION,
-                    _ => state::UNDEFINED_OBJECT,
-                };
-                return refuse(code, message);
-            }
-            skipping(context, state::SUCCESS, message + ", skipping");
-            *tag
-        }
-        Utility::CommentConstraint { constraint, owner, is_domain, comment } => {
-            context.without_table_locks(|it| match is_domain {
-                true => constraints::comment::of_domain(it, constraint, owner),
-                false => constraints::comment::of_table(it, constraint, owner, comment.clone()),
-            })?;
-            "COMMENT"
-        }
-        Utility::Unsupported(what) => return Err(Error::unsupported(what).into()),
-        _ => return Ok(None),
-    };
-    Ok(Some(tag.to_owned()))
-}
-
-fn is_index(context: &mut Context, name: &ObjectName) -> Result<bool> {
+fn is_index(context: &mut Context, name: &Name) -> Result<bool> {
     let catalog = context.catalog()?;
     Ok(reindex::index_named(context, &catalog, name).is_some())
 }
 
 /// The statements within CREATE SCHEMA find and create everything in the new schema first.
-fn create_schema(context: &mut Context, schema: &Command, elements: &[Command]) -> Result<()> {
-    let run_one = |context: &mut Context, command: &Command| match command {
-        Command::Statement(statement) => run(context, statement).map(drop),
-        Command::Utility(utility) => run_utility(context, utility).map(drop),
-        Command::Empty => Ok(()),
-    };
-    run_one(context, schema)?;
-    let Command::Statement(statement) = schema else { return Ok(()) };
-    let Statement::CreateSchema { schema_name, .. } = &**statement else { return Ok(()) };
-    let name = objects::schema_name(schema_name);
+fn create_schema(context: &mut Context, create: &CreateSchema) -> Result<()> {
+    let name = schemas::create(context, create)?;
+    if create.elements.is_empty() {
+        return Ok(());
+    }
     let (catalog, principal) = (context.catalog()?, context.principal()?);
     let schema = catalog.schema_named(&name).and_then(|oid| catalog.schemas.get(&oid));
     let owner = schema.and_then(|schema| schema.access.owner.as_ref());
@@ -174,200 +190,12 @@ fn create_schema(context: &mut Context, schema: &Command, elements: &[Command]) 
     context.as_owner(owner, |context| {
         let outside = context.settings.search_path.iter().cloned();
         context.settings.search_path = std::iter::once(name).chain(outside).collect();
-        elements.iter().try_for_each(|element| run_one(context, element))
+        create.elements.iter().try_for_each(|element| run(context, element).map(drop))
     })
-}
-
-fn change_object(context: &mut Context, change: &ObjectChange) -> Result<String> {
-    context.refuse_if_read_only("DDL")?;
-    let tag = match change {
-        ObjectChange::CreateMaterialized { create, with_data } => {
-            return materialized::create(context, create, *with_data);
-        }
-        ObjectChange::Changefeed(statement) => objects::changefeeds::run(context, statement)?,
-        ObjectChange::Collation(statement) => objects::collations::run(context, statement)?,
-        ObjectChange::CreateDomain(create) => {
-            domains::create(context, create)?;
-            "CREATE DOMAIN"
-        }
-        ObjectChange::AlterDomain { name, change } => {
-            domains::alter(context, name, change)?;
-            "ALTER DOMAIN"
-        }
-        ObjectChange::AlterIndex { name, if_exists, change } => {
-            constraints::alter_index::run(context, name, *if_exists, change)?;
-            "ALTER INDEX"
-        }
-        ObjectChange::AlterIdentity { table, column, changes } => {
-            identity::alter(context, table, column, changes)?;
-            "ALTER TABLE"
-        }
-        ObjectChange::DropDomains { names, if_exists, cascade } => {
-            domains::drop(context, names, *if_exists, *cascade)?;
-            "DROP DOMAIN"
-        }
-    };
-    Ok(tag.to_owned())
-}
-
-fn run_program(context: &mut Context, program: &Program) -> Result<&'static str> {
-    if !matches!(program, Program::Do { .. }) {
-        context.refuse_if_read_only("DDL")?;
-    }
-    let kind_tag = |kind: RoutineKind, tags: [&'static str; 3]| match kind {
-        RoutineKind::Function => tags[0],
-        RoutineKind::Procedure => tags[1],
-        RoutineKind::Any => tags[2],
-    };
-    Ok(match program {
-        Program::Create(create) => {
-            routines::create(context, create)?;
-            if create.is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" }
-        }
-        Program::Drop { kind, routines: signatures, if_exists, cascade } => {
-            routines::drop(context, *kind, signatures, *if_exists, *cascade)?;
-            kind_tag(*kind, ["DROP FUNCTION", "DROP PROCEDURE", "DROP ROUTINE"])
-        }
-        Program::Alter { kind, routine, change } => {
-            routines::alter(context, *kind, routine, change)?;
-            kind_tag(*kind, ["ALTER FUNCTION", "ALTER PROCEDURE", "ALTER ROUTINE"])
-        }
-        Program::CreateTrigger(create) => {
-            triggers::create(context, create)?;
-            "CREATE TRIGGER"
-        }
-        Program::DropTrigger { name, table, if_exists } => {
-            triggers::drop(context, name, table, *if_exists)?;
-            "DROP TRIGGER"
-        }
-        Program::RenameTrigger { name, table, new } => {
-            triggers::rename(context, name, table, new)?;
-            "ALTER TRIGGER"
-        }
-        Program::Do { language, body } => {
-            if language != "plpgsql" {
-                let message =
-                    format!("language \"{language}\" does not support inline code execution");
-                return refuse(state::FEATURE_NOT_SUPPORTED, message);
-            }
-            crate::plpgsql::run_block(context, body)?;
-            "DO"
-        }
-        Program::Comment { object, comment } => {
-            match object {
-                Commented::Routine(kind, signature) => {
-                    routines::comment(context, *kind, signature, comment.clone())?;
-                }
-                Commented::Trigger { name, table } => {
-                    let comment = comment.clone();
-                    context
-                        .without_table_locks(|it| triggers::comment(it, name, table, comment))?;
-                }
-            }
-            "COMMENT"
-        }
-        Program::AlterComposite { name, changes } => {
-            user_types::alter_composite(context, name, changes)?;
-            "ALTER TYPE"
-        }
-    })
-}
-
-/// Runs the statement, and returns its command tag.
-pub(crate) fn run(context: &mut Context, statement: &Statement) -> Result<String> {
-    access::authorize(context, statement)?;
-    context.defining(|context| match locked_tables::lets_writers_pass(statement) {
-        true => context.without_table_locks(|context| run_statement(context, statement)),
-        false => run_statement(context, statement),
-    })
-}
-
-fn run_statement(context: &mut Context, statement: &Statement) -> Result<String> {
-    if !matches!(statement, Statement::Lock(_)) {
-        context.refuse_if_read_only(&first_words(statement))?;
-    }
-    let tag = match statement {
-        Statement::CreateTable(create) => return create_table::run(context, create),
-        Statement::AlterTable(alter) => {
-            alter_table::run(context, alter)?;
-            "ALTER TABLE"
-        }
-        Statement::AlterView(alter) => alter_table::run_view(context, alter)?,
-        Statement::CreateIndex(create) => {
-            constraints::create_index(context, create, index_build::Fill::Now)?;
-            "CREATE INDEX"
-        }
-        Statement::Truncate(truncate) => {
-            drops::truncate(context, truncate)?;
-            "TRUNCATE TABLE"
-        }
-        Statement::Drop { object_type, if_exists, names, cascade, .. } => {
-            return drops::drop(context, object_type, names, *if_exists, *cascade);
-        }
-        Statement::CreateSequence { temporary, if_not_exists, name, sequence_options, .. } => {
-            sequences::create(context, name, *if_not_exists, *temporary, sequence_options)?;
-            "CREATE SEQUENCE"
-        }
-        Statement::CreateView(create) => {
-            objects::create_view(context, create)?;
-            "CREATE VIEW"
-        }
-        Statement::CreateSchema { schema_name, if_not_exists, .. } => {
-            objects::create_schema(context, schema_name, *if_not_exists)?;
-            "CREATE SCHEMA"
-        }
-        Statement::CreateType { name, representation } => {
-            objects::create_type(context, name, representation.as_ref())?;
-            "CREATE TYPE"
-        }
-        Statement::AlterType(alter) => {
-            objects::alter_type(context, alter)?;
-            "ALTER TYPE"
-        }
-        Statement::Comment { object_type, object_name, comment, .. } => {
-            objects::comment(context, *object_type, object_name, comment.clone())?;
-            "COMMENT"
-        }
-        Statement::Lock(lock) => {
-            locked_tables::run(context, lock)?;
-            "LOCK TABLE"
-        }
-        other => run_more(context, other)?,
-    };
-    Ok(tag.to_owned())
-}
-
-/// Statements that are seldom used.
-fn run_more(context: &mut Context, statement: &Statement) -> Result<&'static str> {
-    Ok(match statement {
-        Statement::RefreshMaterializedView(refresh) => {
-            materialized::refresh(context, refresh)?;
-            "REFRESH MATERIALIZED VIEW"
-        }
-        Statement::CreateExtension(create) => {
-            extensions::create(context, create)?;
-            "CREATE EXTENSION"
-        }
-        Statement::AlterSchema(alter) => {
-            schemas::alter(context, alter)?;
-            "ALTER SCHEMA"
-        }
-        Statement::DropExtension(drop) => {
-            extensions::drop(context, drop)?;
-            "DROP EXTENSION"
-        }
-        other => return Err(Error::unsupported(first_words(other)).into()),
-    })
-}
-
-/// `CREATE TABLE` and the like, for messages.
-fn first_words(statement: &Statement) -> String {
-    let text = statement.to_string();
-    text.split_whitespace().take(2).collect::<Vec<_>>().join(" ")
 }
 
 /// Finds a table, view or sequence; it must exist.
-pub(crate) fn find_table(context: &mut Context, name: &ObjectName) -> Result<Arc<Relation>> {
+pub(crate) fn find_table(context: &mut Context, name: &Name) -> Result<Arc<Relation>> {
     if let (Some(schema), _) = names::qualified(name)?
         && context.catalog()?.schema_named(&schema).is_none()
     {
@@ -376,15 +204,23 @@ pub(crate) fn find_table(context: &mut Context, name: &ObjectName) -> Result<Arc
     Binder::new(context, Vec::new()).relation(name)
 }
 
-/// An expression over a table as its descriptor would have it.
-pub(crate) fn stored_expression(context: &Context, table: &Relation, value: &ast::Expr) -> String {
-    let columns = crate::write::named_columns(table);
-    expression_text::Writer::new(context, &columns)
-        .condition(crate::parser::split_collation(value).0)
+/// A type with its collation, and the domain that names it.
+fn declared_type(context: &mut Context, kind: &CollatedType) -> Result<(DataType, Option<u32>)> {
+    let mut binder = Binder::new(context, Vec::new());
+    let (data_type, domain) = binder.type_with_domain(&kind.name)?;
+    match &kind.collation {
+        Some(name) => Ok((binder.declared(data_type, &names::parts(name))?, domain)),
+        None => Ok((data_type, domain)),
+    }
+}
+
+/// `fillfactor=100` and others, as the descriptor of a table or view has them.
+fn storage_options(parameters: &[StorageParameter]) -> Vec<String> {
+    parameters.iter().map(|one| format!("{}={}", one.name, one.value).to_lowercase()).collect()
 }
 
 /// Finds it in a catalog that is being changed.
-fn find_in(catalog: &Catalog, context: &Context, name: &ObjectName) -> Result<Arc<Relation>> {
+fn find_in(catalog: &Catalog, context: &Context, name: &Name) -> Result<Arc<Relation>> {
     names::refuse_other_database(name, &context.database)?;
     let parts = names::parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
@@ -396,7 +232,7 @@ fn find_in(catalog: &Catalog, context: &Context, name: &ObjectName) -> Result<Ar
 }
 
 /// The schema in which something is created, and its name there.
-fn target(catalog: &Catalog, context: &Context, name: &ObjectName) -> Result<(u32, String)> {
+fn target(catalog: &Catalog, context: &Context, name: &Name) -> Result<(u32, String)> {
     names::refuse_other_database(name, &context.database)?;
     let (schema, name) = names::qualified(name)?;
     let found = match &schema {
@@ -425,7 +261,7 @@ fn target(catalog: &Catalog, context: &Context, name: &ObjectName) -> Result<(u3
 fn any_target(
     catalog: &mut Catalog,
     context: &Context,
-    name: &ObjectName,
+    name: &Name,
     is_temporary: bool,
 ) -> Result<(u32, String)> {
     let (schema, plain) = names::qualified(name)?;
@@ -458,30 +294,16 @@ pub(crate) fn has_level_6(context: &mut Context) -> Result<bool> {
     Ok(context.transaction()?.feature_level() >= sql_rows::limits::STAGES_LEVEL)
 }
 
-/// Rejects a definition that nodes of the previous release would misread.
 fn require_level_6(context: &mut Context, what: &str) -> Result<()> {
-    if has_level_6(context)? {
+    require_level(context, sql_rows::limits::STAGES_LEVEL, what)
+}
+
+/// Rejects a definition that nodes below this feature level would misread.
+fn require_level(context: &mut Context, level: u32, what: &str) -> Result<()> {
+    if context.transaction()?.feature_level() >= level {
         return Ok(());
     }
-    let error = Error::new(state::FEATURE_NOT_SUPPORTED, format!("{what} needs feature level 6"));
+    let message = format!("{what} needs feature level {level}");
+    let error = Error::new(state::FEATURE_NOT_SUPPORTED, message);
     Err(error.hint("Upgrade all nodes, and then finalize the upgrade.").into())
-}
-
-/// The word that messages use for a kind of object.
-fn kind_name(kind: &ObjectType) -> &'static str {
-    match kind {
-        ObjectType::View => "view",
-        ObjectType::MaterializedView => "materialized view",
-        ObjectType::Index => "index",
-        ObjectType::Schema => "schema",
-        ObjectType::Sequence => "sequence",
-        ObjectType::Type => "type",
-        _ => "table",
-    }
-}
-
-/// An option that is read as a whole number.
-fn integer_option(context: &mut Context, value: &ast::Expr) -> Result<i64> {
-    let value = crate::bind::evaluate(context, value, sql_types::value::data_type::DataType::INT8)?;
-    Ok(value.as_int().unwrap_or(0))
 }

@@ -41,7 +41,6 @@ use std::sync::Arc;
 
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
-use sqlparser::ast::Statement;
 
 use self::evaluate::{evaluate, evaluate_all, evaluate_into, is_true};
 use crate::context::Context;
@@ -134,11 +133,6 @@ pub(crate) enum Tag {
     Select,
     Fetch,
     Fixed(String),
-}
-
-/// ROLLBACK and its like work in a failed transaction.
-pub(crate) fn may_run_when_failed(statement: &Statement) -> bool {
-    matches!(statement, Statement::Rollback { .. } | Statement::Commit { .. })
 }
 
 /// Begins a plan. What it writes is written when this returns.

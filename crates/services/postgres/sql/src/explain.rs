@@ -9,42 +9,36 @@ mod steps;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use sql_types::error::{Error, state};
+use sql_syntax::session::{Explain, SessionStatement};
+use sql_syntax::tree::Statement;
+use sql_types::error::Error;
 use sql_types::value::datum::Datum;
-use sqlparser::ast::{AnalyzeFormat, AnalyzeFormatKind, Statement, UtilityOption};
 
 use self::output::Shown;
 use crate::context::Context;
 use crate::execute::{Cursor, Measure, Rows, Running, start_as};
-use crate::names::parts;
-use crate::outcome::{Result, refuse};
-use crate::parser::{Command, Parsed};
+use crate::outcome::Result;
 use crate::plan::{Plan, PlanKind};
 use crate::planner::plan_measured;
-use crate::prepared::Prepared;
+use crate::prepared::Command;
 use crate::session::{Session, answer};
 
-pub(crate) fn run(session: &mut Session, statement: &Statement) -> Result<Running> {
-    let Statement::Explain { statement, analyze, format, options, .. } = statement else {
-        return refuse(state::SYNTAX_ERROR, "EXPLAIN needs a statement");
+pub(crate) fn run(session: &mut Session, explain: &Explain) -> Result<Running> {
+    let option = |wanted| {
+        let found = explain.options.iter().rfind(|(name, _)| name == wanted);
+        found.map(|(_, value)| value.as_str())
     };
-    let options = options.as_deref().unwrap_or_default();
-    let is_on = |name| option(options, name).map(|value| !["false", "off", "0"].contains(&&*value));
-    if let Some(other) = option(options, "format").filter(|name| name != "text" && name != "json") {
-        return Err(Error::unsupported(format!("EXPLAIN in the format {other}")).into());
-    }
-    let json = matches!(
-        format,
-        Some(
-            AnalyzeFormatKind::Keyword(AnalyzeFormat::JSON)
-                | AnalyzeFormatKind::Assignment(AnalyzeFormat::JSON)
-        )
-    ) || option(options, "format").is_some_and(|format| format == "json");
-    let shown = Shown {
-        costs: is_on("costs").unwrap_or(true),
-        actual: *analyze || is_on("analyze").unwrap_or(false),
+    let is_on = |name| option(name).map(|value| !["false", "off", "0"].contains(&value));
+    let json = match option("format") {
+        None | Some("text") => false,
+        Some("json") => true,
+        Some(other) => {
+            return Err(Error::unsupported(format!("EXPLAIN in the format {other}")).into());
+        }
     };
-    let plan = plan_of(session, statement)?;
+    let shown =
+        Shown { costs: is_on("costs").unwrap_or(true), actual: is_on("analyze").unwrap_or(false) };
+    let plan = plan_of(session, &explain.statement)?;
     let context = session.context();
     let kind = plan_measured(&plan.kind, context)?;
     let measures = if shown.actual { measure(&plan, &kind, context)? } else { BTreeMap::new() };
@@ -60,23 +54,16 @@ pub(crate) fn outline(kind: &PlanKind) -> String {
     Shown { costs: false, actual: false }.text(&step).join("\n")
 }
 
-fn option(options: &[UtilityOption], wanted: &str) -> Option<String> {
-    let found = options.iter().find(|option| option.name.value.eq_ignore_ascii_case(wanted))?;
-    let value = found.arg.as_ref().map_or_else(|| "true".to_owned(), ToString::to_string);
-    Some(value.trim_matches(['\'', '"']).to_lowercase())
-}
-
 /// The bound statement. EXECUTE also gives the run its parameters.
 fn plan_of(session: &mut Session, statement: &Statement) -> Result<Arc<Plan>> {
-    let prepared = match statement {
-        Statement::Execute { name: Some(name), parameters, .. } => {
-            session.with_parameters(&parts(name).join("."), parameters)?
+    let prepared = match Command::from(statement.clone()) {
+        Command::Session(SessionStatement::Execute { name, parameters }) => {
+            session.with_parameters(&name.value, &parameters)?
         }
-        statement => {
-            let command = Command::Statement(Box::new(statement.clone()));
-            let types = session.context().statement.run.parameter_types();
-            Arc::new(Prepared::new(Parsed { command }, types, session.text()))
+        Command::Session(SessionStatement::Declare(declare)) => {
+            session.inner_statement(Command::Query(declare.query))
         }
+        command => session.inner_statement(command),
     };
     if !prepared.command.is_planned() {
         return Err(Error::unsupported("EXPLAIN of this statement").into());

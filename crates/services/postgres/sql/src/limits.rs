@@ -32,14 +32,11 @@ pub const QUEUED_BYTES: usize = 4 << 20;
 /// Rows between two reports of a statement's progress.
 pub const REPORTED_ROWS: usize = 1000;
 
-/// Parentheses, CASEs and prefixes within each other.
+/// Blocks and loops of PL/pgSQL within each other, and likewise its branches.
 pub const NESTING: usize = 40;
 
-/// Conditions that AND or OR connect in one chain.
-pub const CONNECTED_CONDITIONS: usize = 20_000;
-
-/// Queries that UNION and its like combine in one chain.
-pub const COMBINED_QUERIES: usize = 100;
+/// UNION and its like in one chain and in the chains around it. A run of UNION ALL counts once.
+pub const COMBINED_QUERIES: usize = 500;
 
 /// Numbers that a COPY takes from a sequence at once, at most.
 pub const SEQUENCE_BLOCK: u32 = 10_000;

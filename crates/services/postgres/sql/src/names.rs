@@ -1,30 +1,22 @@
-//! Names: how PostgreSQL reads identifiers.
+//! Names: the parts of those that are written, and those that PostgreSQL makes up.
 
+use sql_syntax::tree::{Ident, Name};
 use sql_types::error::{Error, state};
-use sql_types::value::text_form::cut;
-use sqlparser::ast::{Ident, ObjectName, ObjectNamePart};
 
 /// Bytes of a name; the rest is cut off.
 const NAME_BYTES: usize = 63;
 
 /// Lower-case, unless it was written in quotes.
 pub(crate) fn folded(name: &Ident) -> String {
-    match name.quote_style {
-        Some(_) => cut(&name.value, NAME_BYTES).to_owned(),
-        None => cut(&name.value, NAME_BYTES).to_lowercase(),
-    }
+    name.value.clone()
 }
 
-pub(crate) fn parts(name: &ObjectName) -> Vec<String> {
-    let part = |part: &ObjectNamePart| match part {
-        ObjectNamePart::Identifier(name) => folded(name),
-        ObjectNamePart::Function(function) => folded(&function.name),
-    };
-    name.0.iter().map(part).collect()
+pub(crate) fn parts(name: &Name) -> Vec<String> {
+    name.0.iter().map(folded).collect()
 }
 
 /// Schema, if one is written, and name.
-pub(crate) fn qualified(name: &ObjectName) -> Result<(Option<String>, String), Error> {
+pub(crate) fn qualified(name: &Name) -> Result<(Option<String>, String), Error> {
     let mut parts = parts(name);
     match (parts.pop(), parts.pop(), parts.len()) {
         (Some(name), schema, 0 | 1) => Ok((schema, name)),
@@ -36,9 +28,9 @@ pub(crate) fn qualified(name: &ObjectName) -> Result<(Option<String>, String), E
 }
 
 /// `database.schema.name` can only mean an object of the session's own database.
-pub(crate) fn refuse_other_database(name: &ObjectName, database: &str) -> Result<(), Error> {
+pub(crate) fn refuse_other_database(name: &Name, database: &str) -> Result<(), Error> {
     match &name.0[..] {
-        [ObjectNamePart::Identifier(first), _, _] if folded(first) != database => {
+        [first, _, _] if first.value != database => {
             let name = parts(name).join(".");
             let message = format!("cross-database references are not implemented: \"{name}\"");
             Err(Error::new(state::FEATURE_NOT_SUPPORTED, message))

@@ -9,11 +9,9 @@ use bytes::Bytes;
 use outbox::Notification;
 use sql_rows::Timestamp;
 use sql_types::error::state;
-use sqlparser::ast::Statement;
 
 use crate::catalog::databases::refuse_if_renamed;
 use crate::context::Context;
-use crate::names::folded;
 use crate::outcome::{Result, refuse};
 
 /// Bytes of a channel's name, as of all names.
@@ -49,29 +47,6 @@ impl Notifications {
 }
 
 impl Context {
-    /// Runs LISTEN, UNLISTEN or NOTIFY, and returns its tag. `None` for other statements.
-    pub(crate) fn run_channel_statement(
-        &mut self,
-        statement: &Statement,
-    ) -> Result<Option<&'static str>> {
-        Ok(Some(match statement {
-            Statement::LISTEN { channel } => {
-                self.listen(folded(channel));
-                "LISTEN"
-            }
-            Statement::UNLISTEN { channel } => {
-                let is_all = channel.quote_style.is_none() && channel.value == "*";
-                self.unlisten((!is_all).then(|| folded(channel)));
-                "UNLISTEN"
-            }
-            Statement::NOTIFY { channel, payload } => {
-                self.notify(&folded(channel), payload.as_deref().unwrap_or_default())?;
-                "NOTIFY"
-            }
-            _ => return Ok(None),
-        }))
-    }
-
     /// Sends a notification with the transaction, unless it has sent the same one already.
     pub(crate) fn notify(&mut self, channel: &str, payload: &str) -> Result<()> {
         if channel.is_empty() {

@@ -7,9 +7,7 @@ use sql_transactions::Unready;
 use sql_transactions::spill::SpillError;
 use sql_types::error::{Error, state};
 use sql_types::work::Stop;
-use sqlparser::tokenizer::Location;
 
-use crate::parser;
 use crate::step::Need;
 
 pub(crate) type Result<T, E = Fail> = std::result::Result<T, E>;
@@ -45,6 +43,12 @@ impl From<Need> for Fail {
 impl From<Error> for Fail {
     fn from(error: Error) -> Self {
         Self::Error(Box::new(error))
+    }
+}
+
+impl From<sql_syntax::Error> for Fail {
+    fn from(error: sql_syntax::Error) -> Self {
+        Error::from(error).into()
     }
 }
 
@@ -98,7 +102,7 @@ pub fn spill_error(error: SpillError) -> Error {
 
 impl Fail {
     /// Says where in the statement an error is, if it concerns what is written there.
-    pub(crate) fn spotted(self, code: crate::SqlState, location: Option<Location>) -> Self {
+    pub(crate) fn spotted(self, code: crate::SqlState, location: Option<u32>) -> Self {
         match self {
             Self::Error(error) if error.code == code && error.location.is_none() => {
                 (*error).spotted(location).into()
@@ -111,7 +115,8 @@ impl Fail {
     pub(crate) fn positioned(self, text: &str) -> Self {
         match self {
             Self::Error(error) => {
-                let position = error.location.and_then(|place| parser::position_of(text, place));
+                let position =
+                    error.location.and_then(|place| sql_syntax::position_of(text, place));
                 (*error).at(position).into()
             }
             other => other,

@@ -15,14 +15,12 @@ use sql_types::value::key_encoding::{encode, sorts_as_value};
 pub(crate) use self::hash::{can_hash, of_bytes as hash_of_bytes};
 pub(crate) use self::layout::Layout;
 
-use crate::bind::bind_over;
+use crate::bind::definitions::bind_stored;
 use crate::catalog::{Bound, Catalog, Constraint, Edge, Relation, Strategy};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::outcome::Result;
-use crate::parser::parse_expression;
 use crate::plan::{Comparison, Expr};
-use crate::write::named_columns;
 
 /// Finds the partition of a row.
 #[derive(Clone, Debug)]
@@ -130,13 +128,10 @@ impl Router {
         let Some(partitioning) = &table.partitioning else {
             return Ok(Self { strategy: Strategy::List, keys: Vec::new(), parts: Vec::new() });
         };
-        let columns = named_columns(over);
         let mut keys = Vec::new();
         for key in &partitioning.keys {
             keys.push(match (&key.expression, key.column) {
-                (Some(text), _) => {
-                    bind_over(context, &parse_expression(text)?, &columns, key.data_type)?
-                }
+                (Some(text), _) => bind_stored(context, over, text, key.data_type)?,
                 (None, column) => {
                     let name = &table.columns[column.unwrap_or(0)].name;
                     Expr::Column(over.column_named(name).unwrap_or(0))

@@ -4,16 +4,52 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+use sql_syntax::definition::Definition;
+use sql_syntax::session::SessionStatement;
+use sql_syntax::tree::{Query, Statement};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
-use sqlparser::ast::Statement;
 
 use crate::access::Principal;
 use crate::catalog::Catalog;
+use crate::changefeeds::CopyStep;
 use crate::limits;
-use crate::parser::{Command, Parsed};
+use crate::parser::is_readiness_update;
 use crate::plan::{OutputColumn, Plan};
 use crate::statistics::{query_id, without_literals};
+
+/// What a session runs: a statement of its client, or a request of the server.
+#[derive(Debug)]
+pub(crate) enum Command {
+    Query(Box<Query>),
+    Definition(Box<Definition>),
+    Session(SessionStatement),
+    /// See [`is_readiness_update`].
+    ReadinessUpdate,
+    CopyChangefeed(CopyStep),
+    /// For the table with this number.
+    ResetWitnesses(u32),
+    /// No statement at all, which the extended protocol allows.
+    Empty,
+}
+
+impl Command {
+    /// Whether the statement reads or writes rows, and so has a plan.
+    pub(crate) fn is_planned(&self) -> bool {
+        matches!(self, Self::Query(_) | Self::Session(SessionStatement::Call(_)))
+    }
+}
+
+impl From<Statement> for Command {
+    fn from(statement: Statement) -> Self {
+        match statement {
+            Statement::Query(query) if is_readiness_update(&query) => Self::ReadinessUpdate,
+            Statement::Query(query) => Self::Query(query),
+            Statement::Definition(definition) => Self::Definition(definition),
+            Statement::Session(statement) => Self::Session(*statement),
+        }
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct Prepared {
@@ -34,12 +70,12 @@ pub(crate) struct Prepared {
 }
 
 impl Prepared {
-    pub(crate) fn new(parsed: Parsed, parameter_types: Vec<DataType>, text: Arc<str>) -> Self {
+    pub(crate) fn new(command: Command, parameter_types: Vec<DataType>, text: Arc<str>) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let id = NEXT.fetch_add(1, Ordering::Relaxed);
         let (is_long, shown, query_id) = (AtomicBool::new(false), OnceLock::new(), OnceLock::new());
         let (declared, settled) = (parameter_types, OnceLock::new());
-        Self { id, command: parsed.command, text, declared, settled, is_long, shown, query_id }
+        Self { id, command, text, declared, settled, is_long, shown, query_id }
     }
 
     pub(crate) fn parameter_types(&self) -> &[DataType] {
@@ -53,16 +89,19 @@ impl Prepared {
 
     /// The statement within DECLARE, EXPLAIN or CREATE TABLE AS, if it may have parameters.
     pub(crate) fn parameterized_part(&self) -> Option<Self> {
-        let Command::Statement(statement) = &self.command else { return None };
-        let part = match &**statement {
+        let part = match &self.command {
             _ if !self.text.contains('$') => return None,
-            Statement::Declare { stmts, .. } => Statement::Query(stmts.first()?.for_query.clone()?),
-            Statement::CreateTable(create) => Statement::Query(create.query.clone()?),
-            Statement::Explain { statement, .. } => Statement::clone(statement),
+            Command::Session(SessionStatement::Declare(it)) => Command::Query(it.query.clone()),
+            Command::Session(SessionStatement::Explain(it)) => it.statement.clone().into(),
+            Command::Definition(definition) => match &**definition {
+                Definition::CreateTableAs(create) if !create.is_materialized => {
+                    Command::Query(create.query.clone().into())
+                }
+                _ => return None,
+            },
             _ => return None,
         };
-        let command = Command::Statement(Box::new(part));
-        Some(Self::new(Parsed { command }, self.declared.clone(), self.text.clone()))
+        Some(Self::new(part, self.declared.clone(), self.text.clone()))
     }
 
     pub(crate) fn id(&self) -> u64 {

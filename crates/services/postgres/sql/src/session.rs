@@ -18,7 +18,7 @@ mod transaction_block;
 
 pub(crate) use catalog_cache::CatalogCache;
 pub use catalog_cache::SharedCatalogs;
-pub(crate) use commands::{answer, setting_value};
+pub(crate) use commands::{answer, run_shared};
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -43,7 +43,7 @@ use crate::limits;
 use crate::locks::{LockAnswer, Locks};
 use crate::outcome::{Fail, Pause, Result};
 use crate::parser;
-use crate::prepared::{PlanCache, Prepared};
+use crate::prepared::{Command, PlanCache, Prepared};
 use crate::settings::{Settings, Timeout};
 use crate::step::{CommitKind, Need, Outcome, Request, Step, TransactionStatus};
 
@@ -383,12 +383,10 @@ impl Session {
                 Err(text) => Task::Text(text),
             },
             Request::CopyChangefeed(step) => {
-                let command = parser::Command::Utility(parser::Utility::CopyChangefeed(step));
-                self.parsed_query(vec![parser::Parsed { command }], Arc::from(""))
+                self.parsed_query(vec![Command::CopyChangefeed(step)], Arc::from(""))
             }
             Request::ResetWitnesses { table } => {
-                let command = parser::Command::Utility(parser::Utility::ResetWitnesses(table));
-                self.parsed_query(vec![parser::Parsed { command }], Arc::from(""))
+                self.parsed_query(vec![Command::ResetWitnesses(table)], Arc::from(""))
             }
             request => Task::Extended { request, done: 0 },
         });
@@ -400,18 +398,19 @@ impl Session {
         self.answered.take()
     }
 
-    fn parse_text(&mut self, text: &str) -> Result<Vec<parser::Parsed>> {
+    fn parse_text(&mut self, text: &str) -> Result<Vec<Command>> {
         if text.len() > limits::SHORT_TEXT_BYTES {
             self.context.work.give_way()?;
             self.context.work.reserve(parser::memory_for(text))?;
         }
-        if self.context.settings.get("standard_conforming_strings") == Some("off") {
-            return Ok(parser::parse(&parser::with_escapes(text))?);
-        }
-        Ok(parser::parse(text)?)
+        let statements = match self.context.settings.get("standard_conforming_strings") {
+            Some("off") => parser::parse(&parser::with_escapes(text))?,
+            _ => parser::parse(text)?,
+        };
+        Ok(statements.into_iter().map(Command::from).collect())
     }
 
-    fn parsed_query(&mut self, parsed: Vec<parser::Parsed>, text: Arc<str>) -> Task {
+    fn parsed_query(&mut self, parsed: Vec<Command>, text: Arc<str>) -> Task {
         let prepare = |parsed| Arc::new(Prepared::new(parsed, Vec::new(), text.clone()));
         let statements: VecDeque<_> = parsed.into_iter().map(prepare).collect();
         self.is_one_of_several = statements.len() > 1;

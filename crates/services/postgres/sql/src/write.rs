@@ -38,7 +38,7 @@ pub(crate) use queue::{Queue, Queued};
 pub(crate) use triggers::fire_for_truncate;
 pub(crate) use updates::{Change, in_turn};
 
-use crate::bind;
+use crate::bind::definitions::bind_stored;
 use crate::catalog::{Constraint, ConstraintKind, Relation, RelationKind, TriggerEvent};
 use crate::changefeeds::{RowChange, capture};
 use crate::context::Context;
@@ -46,7 +46,6 @@ use crate::execute::evaluate::{evaluate, is_true};
 use crate::execute::row_key;
 use crate::functions::domain::DomainRules;
 use crate::outcome::Result;
-use crate::parser::parse_expression;
 use crate::partitions::{Layout, ancestors};
 use crate::plan::{Expr, RowCheck};
 
@@ -144,14 +143,11 @@ pub(crate) fn check_policies(
 
 impl TableWriter {
     pub(crate) fn new(context: &mut Context, table: &Arc<Relation>) -> Result<Self> {
-        let columns = named_columns(table);
         let mut domains = Vec::new();
         for (position, column) in table.live_columns() {
             domains.extend(DomainRules::of_column(context, column)?.map(|rules| (position, rules)));
         }
-        let mut bind = |text: &str, data_type| {
-            bind::bind_over(context, &parse_expression(text)?, &columns, data_type)
-        };
+        let mut bind = |text: &str, data_type| bind_stored(context, table, text, data_type);
         let mut checks = Vec::new();
         let mut references = Vec::new();
         for constraint in &table.constraints {
@@ -167,7 +163,7 @@ impl TableWriter {
             let text = column.default.as_deref().unwrap_or("NULL");
             generated.push((position, bind(text, column.data_type)?));
         }
-        let mut indexes = IndexWriter::all(context, table, &columns)?;
+        let mut indexes = IndexWriter::all(context, table)?;
         let checked_keys = CheckedKey::all(context, table, &mut indexes)?;
         let children = Child::all(&*context.catalog()?, table);
         let referring = Referring::all(context, table)?;

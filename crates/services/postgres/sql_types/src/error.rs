@@ -3,8 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use sqlparser::tokenizer::Location;
-
 /// Five characters that clients act on: they retry 40001, and map 23505 to an exception.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SqlState(pub &'static str);
@@ -175,8 +173,8 @@ pub struct ErrorFields {
     pub constraint: Option<String>,
     /// The function of PostgreSQL by which drivers tell errors with the same code apart.
     pub routine: Option<&'static str>,
-    /// Line and column, until the text of the statement is at hand.
-    pub location: Option<Location>,
+    /// The byte of the statement's text, until that text is at hand.
+    pub location: Option<u32>,
 }
 
 impl Error {
@@ -231,7 +229,7 @@ impl Error {
 
     /// Says where in the statement's text the error is.
     #[must_use]
-    pub fn spotted(mut self, location: Option<Location>) -> Self {
+    pub fn spotted(mut self, location: Option<u32>) -> Self {
         self.location = location;
         self
     }
@@ -261,6 +259,14 @@ impl Error {
     pub fn of_constraint(mut self, constraint: &str) -> Self {
         self.constraint = Some(constraint.to_owned());
         self
+    }
+}
+
+impl From<sql_syntax::Error> for Error {
+    fn from(error: sql_syntax::Error) -> Self {
+        let mut converted = Self::new(SqlState(error.code), error.message).at(error.position);
+        converted.hint = error.hint.map(str::to_owned);
+        converted
     }
 }
 

@@ -3,8 +3,8 @@
 //! It is the innermost query whose columns the aggregate reads. `select (select max(t.a)) from t`
 //! thus groups `t` and has one row; for the subquery, the maximum is a constant.
 
+use sql_syntax::tree as ast;
 use sql_types::error::{Error, state};
-use sqlparser::ast;
 
 use super::place::Place;
 use super::{Binder, Typed};
@@ -54,8 +54,8 @@ impl Binder<'_> {
     /// Binds a call with WITHIN GROUP. Only its sort keys and its filter decide its level.
     pub(super) fn ordered_set(
         &mut self,
-        call: &ast::Function,
-        bind: fn(&mut Self, &ast::Function) -> Result<Typed>,
+        call: &ast::Call,
+        bind: fn(&mut Self, &ast::Call) -> Result<Typed>,
     ) -> Result<Typed> {
         if self.scopes.len() < 2 {
             return bind(self, call);
@@ -63,7 +63,7 @@ impl Binder<'_> {
         // Each nested call multiplies how often the keys are bound.
         self.context.burn(100)?;
         let mut inputs = Vec::new();
-        for input in call.within_group.iter().map(|key| &key.expr).chain(call.filter.as_deref()) {
+        for input in call.within_group.iter().map(|key| &key.expr).chain(&call.filter) {
             inputs.push(self.at(Place::Aggregate, |binder| binder.expression(input))?.expr);
         }
         let level = self.take_level(inputs.iter()).unwrap_or(0);

@@ -5,13 +5,12 @@
 
 use std::sync::Arc;
 
+use sql_syntax::tree::{Expr as Ast, Name};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, display_name, element_of, oid, relation_of_rows};
 use sql_types::value::datum::Datum;
 use sql_types::value::derivation::{DEFAULT, Derivation};
-use sqlparser::ast::{Expr as Ast, ObjectName, Spanned};
 
-use super::view_names::Named;
 use super::{Binder, Fields, Typed};
 use crate::access::Privileges;
 use crate::catalog::Routine;
@@ -23,14 +22,14 @@ use crate::{ddl, limits, names};
 
 impl Binder<'_> {
     /// `value COLLATE name`
-    pub(super) fn collate(&mut self, value: &Ast, name: &ObjectName) -> Result<Typed> {
+    pub(super) fn collate(&mut self, value: &Ast, name: &Name) -> Result<Typed> {
         let Typed { expr, data_type } = self.expression(value)?;
         Ok(Typed { expr, data_type: self.explicit(data_type, name)? })
     }
 
-    pub(super) fn explicit(&mut self, data_type: DataType, name: &ObjectName) -> Result<DataType> {
+    pub(super) fn explicit(&mut self, data_type: DataType, name: &Name) -> Result<DataType> {
         let collation = self.collation_named(&names::parts(name))?;
-        self.note_name(name.span(), Named::Collation(collation));
+        self.note_collation(name, collation);
         self.with_collation(data_type, collation)
     }
 

@@ -1,42 +1,30 @@
 //! Assignments to parts of a column: `set list[2] = 7`, `set list[2:3] = '{7,8}'`,
 //! `set address.city = 'Oslo'`, and `insert into t (list[1])`.
 
-use sql_types::error::{Error, state};
+use sql_syntax::tree::{Step, TargetColumn};
+use sql_types::error::state;
 use sql_types::functions::part::{WITH_FIELD, WITH_PART, WITH_SLICE};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, display_name, element_of, oid};
 use sql_types::value::datum::Datum;
-use sqlparser::ast::{AccessExpr, Expr as Ast};
 
-use super::expression::is_slice;
+use super::expression::{is_slice, is_subscript};
 use super::target::Target;
 use super::{Binder, Typed};
 use crate::catalog::Column;
-use crate::names;
 use crate::outcome::{Result, refuse};
-use crate::parser::{self, PART};
 use crate::plan::Expr;
 
-/// The column and its subscripts, if a name stands for a part: see [`crate::parser::PART`].
-pub(super) fn written_part(
-    name: &str,
+/// The column, and the steps to its part. Unlike in PostgreSQL, `set t.a = 1` may name the table.
+pub(super) fn written_part<'a>(
+    written: &'a TargetColumn,
     target: &Target,
-) -> Result<Option<(String, Vec<AccessExpr>)>> {
-    let Some(text) = name.strip_prefix(PART) else { return Ok(None) };
-    match parser::parse_expression(text)? {
-        // `set t.a = 1` may name the table.
-        Ast::CompoundIdentifier(path) if target.column(&names::folded(&path[0])).is_err() => {
-            Ok(path.last().map(|column| (names::folded(column), Vec::new())))
+) -> (&'a str, &'a [Step]) {
+    match &written.steps[..] {
+        [Step::Field(column)] if target.column(&written.name.value).is_err() => {
+            (&column.value, &[])
         }
-        Ast::CompoundIdentifier(path) => {
-            let fields = path[1..].iter().cloned().map(Ast::Identifier).map(AccessExpr::Dot);
-            Ok(Some((names::folded(&path[0]), fields.collect())))
-        }
-        Ast::CompoundFieldAccess { root, access_chain } => match *root {
-            Ast::Identifier(column) => Ok(Some((names::folded(&column), access_chain))),
-            other => Err(Error::unsupported(format!("Assignment to {other}")).into()),
-        },
-        other => Err(Error::unsupported(format!("Assignment to {other}")).into()),
+        steps => (&written.name.value, steps),
     }
 }
 
@@ -50,7 +38,7 @@ pub(super) fn changes_part(value: &Expr) -> bool {
 pub(super) struct Goal {
     pub(super) column: usize,
     /// Subscripts, if it becomes a part of the column.
-    pub(super) part: Vec<AccessExpr>,
+    pub(super) part: Vec<Step>,
 }
 
 impl Binder<'_> {
@@ -78,7 +66,7 @@ impl Binder<'_> {
         &mut self,
         column: &Column,
         whole: Expr,
-        subscripts: &[AccessExpr],
+        subscripts: &[Step],
         value: Typed,
     ) -> Result<Typed> {
         self.with_path(
@@ -94,16 +82,19 @@ impl Binder<'_> {
         &mut self,
         name: &str,
         whole: Typed,
-        path: &[AccessExpr],
+        path: &[Step],
         value: Typed,
     ) -> Result<Typed> {
-        let count = path.iter().take_while(|step| matches!(step, AccessExpr::Subscript(_))).count();
+        let count = path.iter().take_while(|step| is_subscript(step)).count();
         match path.split_at(count) {
             ([], []) => Ok(value),
-            ([], [AccessExpr::Dot(Ast::Identifier(field)), rest @ ..]) => {
-                self.with_field(name, whole, &names::folded(field), rest, value)
+            ([], [Step::Field(field), rest @ ..]) => {
+                self.with_field(name, whole, &field.value, rest, value)
             }
-            ([], [other, ..]) => Err(Error::unsupported(format!("Assignment to {other}")).into()),
+            ([], [_, ..]) => {
+                let message = "row expansion via \"*\" is not supported here";
+                refuse(state::FEATURE_NOT_SUPPORTED, message)
+            }
             (subscripts, []) => self.with_element(whole, subscripts, value),
             (subscripts, rest) => {
                 let old = self.copy_of(&whole)?;
@@ -127,7 +118,7 @@ impl Binder<'_> {
         name: &str,
         whole: Typed,
         field: &str,
-        rest: &[AccessExpr],
+        rest: &[Step],
         value: Typed,
     ) -> Result<Typed> {
         let catalog = self.catalog()?;
@@ -149,12 +140,7 @@ impl Binder<'_> {
         self.call(WITH_FIELD, vec![whole, new, position])
     }
 
-    fn with_element(
-        &mut self,
-        whole: Typed,
-        subscripts: &[AccessExpr],
-        value: Typed,
-    ) -> Result<Typed> {
+    fn with_element(&mut self, whole: Typed, subscripts: &[Step], value: Typed) -> Result<Typed> {
         let kind = whole.data_type;
         let is_slice = is_slice(subscripts);
         let part = match element_of(kind.oid) {

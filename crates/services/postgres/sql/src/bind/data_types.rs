@@ -1,5 +1,6 @@
 //! Types as SQL names them, and the type that several expressions have in common.
 
+use sql_syntax::tree::TypeName;
 use sql_types::error::{Error, state};
 use sql_types::geometry::is_geometric;
 use sql_types::value::cast::{Strictness, strictness};
@@ -11,25 +12,11 @@ use sql_types::value::datum::Datum;
 use sql_types::value::interval_text::Range;
 use sql_types::value::text_form::{self, Forms, Style};
 use sql_types::value::time_zone::Zone;
-use sqlparser::ast::{
-    self, ArrayElemTypeDef, CharacterLength, ExactNumberInfo, Spanned, TimezoneInfo,
-};
 
-use super::view_names::Named;
 use super::{Binder, Typed};
 use crate::catalog::extensions::of_type;
-use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::Expr;
-
-fn length_modifier(length: Option<&CharacterLength>, otherwise: i32) -> i32 {
-    match length {
-        Some(CharacterLength::IntegerLength { length, .. }) => {
-            i32::try_from(*length).unwrap_or(i32::MAX).saturating_add(4)
-        }
-        _ => otherwise,
-    }
-}
 
 /// A `char` is filled up to its length whenever it is shown.
 fn with_checked_length(data_type: DataType) -> Result<DataType> {
@@ -52,168 +39,79 @@ fn with_checked_length(data_type: DataType) -> Result<DataType> {
     refuse(state::INVALID_PARAMETER_VALUE, message)
 }
 
-fn numeric_modifier(info: &ExactNumberInfo) -> i32 {
-    let pack = |precision: u64, scale: i64| {
-        let (precision, scale) = (precision.min(1000) as i32, scale.clamp(-1000, 1000) as i32);
-        ((precision << 16) | (scale & 0x7ff)) + 4
+/// Packs the numbers behind the name of a type. Other types ignore them.
+fn modifier(kind: u32, name: &TypeName) -> Result<i32> {
+    let number = |at: usize| {
+        let number = name.modifiers.get(at)?.parse::<i64>().ok()?;
+        Some(number.clamp(i32::MIN.into(), i32::MAX.into()) as i32)
     };
-    match info {
-        ExactNumberInfo::None => -1,
-        ExactNumberInfo::Precision(precision) => pack(*precision, 0),
-        ExactNumberInfo::PrecisionAndScale(precision, scale) => pack(*precision, *scale),
-    }
-}
-
-fn geometric_type(name: &ast::DataType) -> Result<u32, Error> {
-    let found =
-        builtin_by_name(&name.to_string().to_lowercase()).filter(|kind| is_geometric(*kind));
-    found.ok_or_else(|| Error::unsupported(format!("The type {name}")))
+    Ok(match (kind, number(0)) {
+        (oid::INTERVAL, digits) => {
+            let (first, last) = name.interval_fields.map(|it| (it.first, it.last)).unzip();
+            Range::new(first, last, digits.map(|digits| digits.unsigned_abs().into())).modifier()
+        }
+        (oid::NUMERIC, Some(precision)) => {
+            let scale = number(1).unwrap_or(0).clamp(-1000, 1000);
+            ((precision.clamp(0, 1000) << 16) | (scale & 0x7ff)) + 4
+        }
+        (oid::VARCHAR | oid::BPCHAR, Some(length)) => length.max(0).saturating_add(4),
+        (oid::TIMESTAMP | oid::TIMESTAMPTZ | oid::TIME | oid::TIMETZ, Some(digits)) => {
+            digits.min(6)
+        }
+        (oid::BIT | oid::VARBIT, Some(bits)) => bits.max(0),
+        (oid::VECTOR | oid::HALFVEC, Some(dimensions)) => {
+            sql_types::vector::check_modifier(kind, dimensions)?;
+            dimensions
+        }
+        _ => -1,
+    })
 }
 
 impl Binder<'_> {
     /// The type that a name stands for. If that is a domain, its base type and its number.
-    pub(crate) fn type_with_domain(
-        &mut self,
-        name: &ast::DataType,
-    ) -> Result<(DataType, Option<u32>)> {
-        self.domain = None;
-        let data_type = self.data_type(name)?;
-        Ok((data_type, self.domain.take()))
-    }
-
-    pub(crate) fn data_type(&mut self, name: &ast::DataType) -> Result<DataType> {
-        let ast::DataType::Collate(name, collation) = name else { return self.plain_type(name) };
-        let data_type = self.data_type(name)?;
-        self.declared(data_type, &names::parts(collation))
-    }
-
-    fn plain_type(&mut self, name: &ast::DataType) -> Result<DataType> {
-        use ast::DataType as Name;
-        let digits = |digits: &Option<u64>| digits.map_or(-1, |digits| digits.min(6) as i32);
-        let bits =
-            |length: &Option<u64>| length.map(|bits| i32::try_from(bits).unwrap_or(i32::MAX));
-        let (oid, modifier) = match name {
-            Name::SmallInt(_) | Name::Int2(_) => (oid::INT2, -1),
-            Name::Int(_) | Name::Integer(_) | Name::Int4(_) => (oid::INT4, -1),
-            Name::BigInt(_) | Name::Int8(_) => (oid::INT8, -1),
-            Name::Bool | Name::Boolean => (oid::BOOL, -1),
-            Name::Text => (oid::TEXT, -1),
-            Name::Varchar(length) | Name::CharacterVarying(length) | Name::CharVarying(length) => {
-                (oid::VARCHAR, length_modifier(length.as_ref(), -1))
-            }
-            Name::Char(length) | Name::Character(length) => {
-                (oid::BPCHAR, length_modifier(length.as_ref(), 5))
-            }
-            Name::Numeric(info) | Name::Decimal(info) | Name::Dec(info) => {
-                (oid::NUMERIC, numeric_modifier(info))
-            }
-            Name::Real | Name::Float4 => (oid::FLOAT4, -1),
-            Name::Float(ExactNumberInfo::Precision(bits)) if *bits <= 24 => (oid::FLOAT4, -1),
-            Name::Float(_) | Name::Double(_) | Name::DoublePrecision | Name::Float8 => {
-                (oid::FLOAT8, -1)
-            }
-            Name::Date => (oid::DATE, -1),
-            Name::Time(precision, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => {
-                (oid::TIME, digits(precision))
-            }
-            Name::Time(precision, _) => (oid::TIMETZ, digits(precision)),
-            Name::Timestamp(precision, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => {
-                (oid::TIMESTAMP, digits(precision))
-            }
-            Name::Timestamp(precision, _) => (oid::TIMESTAMPTZ, digits(precision)),
-            Name::Interval { fields, precision } => {
-                let fields = fields.as_ref().map(|fields| fields.to_string().to_lowercase());
-                let fields = fields.unwrap_or_default();
-                let (first, last) = fields.split_once(" to ").unwrap_or((fields.as_str(), ""));
-                (oid::INTERVAL, Range::new(Some(first), Some(last), *precision).modifier())
-            }
-            Name::Bit(length) => (oid::BIT, bits(length).unwrap_or(1)),
-            Name::BitVarying(length) | Name::VarBit(length) => {
-                (oid::VARBIT, bits(length).unwrap_or(-1))
-            }
-            Name::Uuid => (oid::UUID, -1),
-            Name::Bytea => (oid::BYTEA, -1),
-            Name::JSON => (oid::JSON, -1),
-            Name::JSONB => (oid::JSONB, -1),
-            Name::TsVector => (oid::TSVECTOR, -1),
-            Name::TsQuery => (oid::TSQUERY, -1),
-            Name::Trigger => (oid::TRIGGER, -1),
-            Name::Regclass => (oid::REGCLASS, -1),
-            Name::Array(
-                ArrayElemTypeDef::SquareBracket(element, _)
-                | ArrayElemTypeDef::Qualified(element, _),
-            ) => self.array_type(name, element)?,
-            Name::Custom(name, modifiers) => {
-                let numbers = modifiers.iter().map_while(|one| one.to_string().parse().ok());
-                return self.named_type(name, &numbers.collect::<Vec<i32>>());
-            }
-            other => (geometric_type(other)?, -1),
-        };
-        with_checked_length(DataType::new(oid, modifier))
-    }
-
-    /// Number and modifier of an array of these elements.
-    fn array_type(&mut self, name: &ast::DataType, element: &ast::DataType) -> Result<(u32, i32)> {
-        let (element, domain) = self.type_with_domain(element)?;
+    pub(crate) fn type_with_domain(&mut self, name: &TypeName) -> Result<(DataType, Option<u32>)> {
+        let (element, domain) = self.element_type(name)?;
+        if !name.is_array {
+            return Ok((element, domain));
+        }
         if domain.is_some() {
             return Err(Error::unsupported("An array of a domain").into());
         }
-        let array = match element_of(element.oid) {
-            Some(_) => Some(element.oid),
-            None => array_of(element.oid),
-        };
+        let array = element_of(element.oid).map(|_| element.oid).or_else(|| array_of(element.oid));
         let array = array.ok_or_else(|| Error::unsupported(format!("The type {name}")))?;
-        Ok((array, element.modifier))
+        Ok((DataType::new(array, element.modifier), None))
     }
 
-    fn named_type(&mut self, name: &ast::ObjectName, modifiers: &[i32]) -> Result<DataType> {
-        let parts = names::parts(name);
-        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        let builtin = match &parts[..] {
-            [name] | ["pg_catalog", name] => builtin_by_name(name),
-            _ => None,
-        };
-        let found = match builtin {
+    pub(crate) fn data_type(&mut self, name: &TypeName) -> Result<DataType> {
+        Ok(self.type_with_domain(name)?.0)
+    }
+
+    /// As [`Self::type_with_domain`], without the brackets behind the name.
+    fn element_type(&mut self, name: &TypeName) -> Result<(DataType, Option<u32>)> {
+        let found = match name.name.builtin().and_then(builtin_by_name) {
             Some(found) if of_type(found).is_none() && !is_geometric(found) => Some(found),
-            _ => self.catalog()?.find_type(&parts, &self.context.settings.search_path),
+            _ => self.catalog()?.find_type(&name.name.parts(), &self.context.settings.search_path),
         };
-        let Some(oid) = found else {
-            let message = format!("type \"{}\" does not exist", parts.join("."));
+        let Some(kind) = found else {
+            if matches!(name.name.builtin(), Some("line" | "lseg" | "path" | "polygon")) {
+                return Err(Error::unsupported(format!("The type {}", name.name.last())).into());
+            }
+            let message = format!("type \"{}\" does not exist", name.name.parts().join("."));
             return refuse(state::UNDEFINED_OBJECT, message);
         };
-        if oid >= oid::FIRST_USER {
-            self.note_name(name.span(), Named::Type(oid));
-            if let Some(domain) = self.context.known_catalog.domains.get(&oid)
-                && !domain.is_range()
-            {
-                self.domain = Some(oid);
-                return Ok(domain.base);
-            }
+        self.note_type(name, kind);
+        if let Some(domain) = self.context.known_catalog.domains.get(&kind)
+            && !domain.is_range()
+        {
+            return Ok((domain.base, Some(kind)));
         }
-        let modifier = match (oid, modifiers.first().copied()) {
-            (oid::NUMERIC, Some(precision)) => {
-                let scale = modifiers.get(1).copied().unwrap_or(0).into();
-                let precision = precision.unsigned_abs().into();
-                numeric_modifier(&ExactNumberInfo::PrecisionAndScale(precision, scale))
-            }
-            (oid::INTERVAL, Some(digits)) => {
-                Range::new(None, None, Some(digits.unsigned_abs().into())).modifier()
-            }
-            (oid::VARCHAR | oid::BPCHAR, Some(length)) => length.saturating_add(4),
-            (oid::TIMESTAMP | oid::TIMESTAMPTZ | oid::TIME | oid::TIMETZ, Some(digits)) => digits,
-            (oid::BIT | oid::VARBIT, Some(bits)) => bits,
-            (oid::VECTOR | oid::HALFVEC, Some(dimensions)) => {
-                sql_types::vector::check_modifier(oid, dimensions)?;
-                dimensions
-            }
-            _ => -1,
-        };
-        with_checked_length(DataType::new(oid, modifier))
+        Ok((with_checked_length(DataType::new(kind, modifier(kind, name)?))?, None))
     }
 
     /// Turns an expression into another type. Literals are read now, and parameters of unknown type
     /// get this one.
     pub(crate) fn coerce(&mut self, typed: Typed, to: DataType, how: Strictness) -> Result<Expr> {
+        self.note_row(&typed.expr, to);
         let from = typed.data_type;
         if from.oid == oid::UNKNOWN && to.oid != oid::UNKNOWN {
             match typed.expr {
@@ -258,6 +156,7 @@ impl Binder<'_> {
         to: DataType,
         how: Strictness,
     ) -> Result<Expr> {
+        self.note_literal(text, to);
         if to.oid == oid::TID
             && !self.is_kept
             && let Some(key) = self.context.key_of_tuple_id(text)?

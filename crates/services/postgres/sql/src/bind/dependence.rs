@@ -4,10 +4,10 @@
 //! same value in every session and at every time. PostgreSQL calls that immutable. Some functions
 //! that it marks as stable depend on nothing here, and are let through.
 
+use sql_syntax::tree::{self as ast, Statement};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{category, element_of, is_textual, oid, relation_of_rows};
 use sql_types::value::range::{bound_type, range_of};
-use sqlparser::ast::{self, SelectItem, SetExpr, Statement};
 
 use super::Binder;
 use super::scope::Scope;
@@ -15,7 +15,7 @@ use crate::catalog::Routine;
 use crate::catalog::routine::{Language, Volatility};
 use crate::context::Context;
 use crate::outcome::{Fail, Result};
-use crate::parser::{self, Command};
+use crate::parser;
 use crate::plan::{Call, Expr};
 
 /// Functions in SQL that are looked into, one within the other.
@@ -127,18 +127,8 @@ fn inlined(context: &mut Context, routine: &Routine) -> Result<Option<Expr>> {
 
 fn only_value(routine: &Routine) -> Option<ast::Expr> {
     let body = Some(&routine.body).filter(|_| routine.language == Language::Sql)?;
-    let [parsed] = <[_; 1]>::try_from(parser::parse(body).ok()?).ok()?;
-    let Command::Statement(statement) = parsed.command else { return None };
-    let Statement::Query(query) = *statement else { return None };
-    let is_bare = query.with.is_none() && query.limit_clause.is_none();
-    let SetExpr::Select(select) = *query.body else { return None };
-    if !is_bare || !select.from.is_empty() || select.selection.is_some() {
-        return None;
-    }
-    match <[_; 1]>::try_from(select.projection).ok()? {
-        [SelectItem::UnnamedExpr(value) | SelectItem::ExprWithAlias { expr: value, .. }] => {
-            Some(value)
-        }
+    match &parser::parse(body).ok()?[..] {
+        [Statement::Query(query)] => super::bare_value(query).cloned(),
         _ => None,
     }
 }

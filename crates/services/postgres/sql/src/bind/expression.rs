@@ -3,207 +3,129 @@
 use std::sync::Arc;
 
 use mutants::{Bug, planted};
+use sql_syntax::tree::{self as ast, Expr as Ast, ExprKind, LikeKind, Literal, Name, Step, Test};
 use sql_types::error::{Error, state};
 use sql_types::value::bits;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, array_of, category, element_of, is_integer, oid};
 use sql_types::value::datum::Datum;
-use sql_types::value::interval_text::{self, Range};
 use sql_types::value::numeric::Numeric;
-use sqlparser::ast::{
-    self, AccessExpr, BinaryOperator, DateTimeField, Expr as Ast, Ident, InTarget, Subscript,
-    TrimWhereField, UnaryOperator, Value,
-};
 
+use super::operator::written_row;
 use super::place::Place;
+use super::select::expanded_record;
 use super::{Binder, Typed};
 use crate::limits;
-use crate::names;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::query_clauses;
 use crate::plan::{Comparison, Expr, Quantifier, Subquery, SubqueryKind};
 
 impl Binder<'_> {
     pub(crate) fn expression(&mut self, ast: &Ast) -> Result<Typed> {
-        match ast {
-            _ if self.is_repeatable_subquery(ast) => self.repeatable_subquery(ast),
-            Ast::Nested(inner) => self.expression(inner),
-            Ast::Value(value) => self.literal(&value.value),
-            Ast::Identifier(name) if name.quote_style.is_none() => {
-                match self.keyword(&name.value)? {
-                    Some(typed) => Ok(typed),
-                    None => self.identifier(std::slice::from_ref(name)),
-                }
+        if self.is_repeatable_subquery(ast) {
+            return self.repeatable_subquery(ast);
+        }
+        let typed = self.by_kind(ast)?;
+        // BETWEEN, NULLIF and others repeat an operand, so nested ones grow exponentially.
+        if !matches!(ast.kind, ExprKind::Literal(_) | ExprKind::Parameter(_) | ExprKind::Column(_))
+        {
+            self.context.burn(1)?;
+            self.context.work.reserve(0)?;
+        }
+        self.note_expression(ast, &typed);
+        Ok(typed)
+    }
+
+    fn by_kind(&mut self, ast: &Ast) -> Result<Typed> {
+        match &ast.kind {
+            ExprKind::Literal(value) => literal(value),
+            ExprKind::Parameter(number) => self.parameter(*number),
+            ExprKind::Column(name) => self.identifier(&name.0),
+            ExprKind::Star(Some(table)) => self.row_of_star(table),
+            ExprKind::Star(None) => refuse(state::SYNTAX_ERROR, "syntax error at or near \"*\""),
+            ExprKind::Default => {
+                let error =
+                    Error::new(state::SYNTAX_ERROR, "DEFAULT is not allowed in this context");
+                Err(error.spotted(self.location(ast.span)).into())
             }
-            Ast::Identifier(name) => self.identifier(std::slice::from_ref(name)),
-            Ast::CompoundIdentifier(names) => self.identifier(names),
-            Ast::BinaryOp { op: BinaryOperator::And | BinaryOperator::Or, .. } => {
-                self.connective(ast)
+            ExprKind::Indirection { base, steps } => self.indirection(base, steps),
+            ExprKind::Prefix { operator, operand } => self.prefix(&operator.symbol, operand),
+            ExprKind::Binary { .. } => self.operators(ast),
+            ExprKind::And(operands) => self.connective(operands, "AND", Expr::And),
+            ExprKind::Or(operands) => self.connective(operands, "OR", Expr::Or),
+            ExprKind::Not(operand) => {
+                Ok(negate(Typed::new(self.condition(operand, "NOT")?, oid::BOOL)))
             }
-            Ast::BinaryOp { .. } => self.operators(ast),
-            Ast::UnaryOp { op, expr } => self.unary(op, expr),
-            Ast::Function(function) => self.function(function),
-            Ast::Cast { expr, data_type, format: None, .. } => self.cast(expr, data_type),
-            Ast::TypedString(typed) => {
-                let data_type = self.data_type(&typed.data_type)?;
-                let value = self.literal(&typed.value.value)?;
-                let expr = self.coerce(value, data_type, Strictness::Explicit)?;
-                Ok(Typed { expr, data_type })
+            ExprKind::Is { value, test, negated } => self.is(value, *test, *negated),
+            ExprKind::IsDistinct { left, right, negated } => {
+                self.is_distinct(left, right).map(negate_if(*negated))
             }
-            Ast::IsNull(value) => self.is_null(value),
-            Ast::IsNotNull(value) => self.is_not_null(value),
-            Ast::IsNormalized { expr, form, negated } => self.is_normalized(expr, *form, *negated),
-            Ast::In { expr, target, negated, global: _ } => self.is_in(expr, target, *negated),
-            Ast::Between { expr, negated, low, high } => self.between(expr, low, high, *negated),
-            Ast::Like { negated, expr, pattern, escape_char, any: false } => {
-                self.like("~~", expr, pattern, escape_char.as_deref(), *negated)
+            ExprKind::Between { value, low, high, symmetric: false, negated } => {
+                self.between(value, low, high).map(negate_if(*negated))
             }
-            Ast::ILike { negated, expr, pattern, escape_char, any: false } => {
-                self.like("~~*", expr, pattern, escape_char.as_deref(), *negated)
+            ExprKind::Between { value, low, high, symmetric: true, negated } => {
+                self.between_symmetric(value, low, high).map(negate_if(*negated))
             }
-            Ast::Like { negated, expr, pattern, escape_char: None, any: true } => {
-                self.like_any(if *negated { "!~~" } else { "~~" }, expr, pattern)
+            ExprKind::Like { kind, value, pattern, escape, negated } => {
+                self.like(*kind, value, pattern, escape.as_deref()).map(negate_if(*negated))
             }
-            Ast::ILike { negated, expr, pattern, escape_char: None, any: true } => {
-                self.like_any(if *negated { "!~~*" } else { "~~*" }, expr, pattern)
+            ExprKind::InList { value, list, negated } => {
+                self.in_list(value, list).map(negate_if(*negated))
             }
-            Ast::SimilarTo { negated, expr, pattern, escape_char } => {
-                self.like("similar_to", expr, pattern, escape_char.as_deref(), *negated)
+            ExprKind::InQuery { value, query, negated } => self
+                .compare_with_query(value, query, Comparison::Equal, Quantifier::Any)
+                .map(negate_if(*negated)),
+            ExprKind::QuantifiedArray { left, operator, quantifier, array } => {
+                self.quantified_array(left, &operator.symbol, (*quantifier).into(), array)
             }
-            Ast::AnyOp { left, compare_op, right, is_some: _ } => {
-                self.quantified(left, compare_op, right, Quantifier::Any)
+            ExprKind::QuantifiedQuery { left, operator, quantifier, query } => {
+                self.quantified_query(left, &operator.symbol, (*quantifier).into(), query)
             }
-            Ast::AllOp { left, compare_op, right } => {
-                self.quantified(left, compare_op, right, Quantifier::All)
+            ExprKind::Exists(query) => self.exists(query),
+            ExprKind::Subquery(query) => self.scalar_subquery(query),
+            ExprKind::ArrayQuery(query) => self.array_of_query(query),
+            ExprKind::Array(elements) => self.array(elements),
+            ExprKind::Row { fields, .. } => self.record(fields),
+            ExprKind::Case { operand, branches, otherwise } => {
+                self.case(operand.as_deref(), branches, otherwise.as_deref())
             }
-            Ast::Case { operand, conditions, else_result, case_token: _, end_token: _ } => {
-                self.case(operand.as_deref(), conditions, else_result.as_deref())
-            }
-            Ast::Exists { subquery, negated } => self.exists(subquery, *negated),
-            Ast::Subquery(query) => {
-                let (expr, data_type) = self.subquery(query, |_| Ok(SubqueryKind::Scalar))?;
-                Ok(Typed { expr, data_type })
-            }
-            Ast::Array(array) => self.array(&array.elem),
-            Ast::Tuple(values) => self.record(&values.iter().collect::<Vec<_>>()),
-            Ast::Collate { expr, collation } => self.collate(expr, collation),
-            Ast::CompoundFieldAccess { root, access_chain } => self.access(root, access_chain),
-            _ => self.special_syntax(ast),
+            ExprKind::Cast { value, to, .. } => self.cast(value, to),
+            ExprKind::Collate { value, collation } => self.collate(value, collation),
+            ExprKind::Call(call) => self.function(call),
+            ExprKind::Special { function, arguments } => self.special(*function, arguments),
+            ExprKind::Extract { field, value } => self.extract(field, value),
         }
     }
 
-    /// Forms that the standard gives a syntax of their own, and PostgreSQL's functions behind them.
-    fn special_syntax(&mut self, ast: &Ast) -> Result<Typed> {
-        query_clauses::expression(ast)?;
-        let field_name = |field: &DateTimeField| {
-            let name = field.to_string().to_lowercase();
-            Typed::new(Expr::Constant(Datum::text(name.trim_matches('\''))), oid::TEXT)
-        };
-        match ast {
-            // The whole row.
-            Ast::QualifiedWildcard(name, _) => {
-                let names = names::parts(name).into_iter().map(|part| Ident::with_quote('"', part));
-                let row = self.identifier(&names.collect::<Vec<_>>());
-                row.map_err(|fail| match fail {
-                    Fail::Error(error) if error.code == state::UNDEFINED_COLUMN => {
-                        let message = format!("missing FROM-clause entry for table \"{name}\"");
-                        Error::new(state::UNDEFINED_TABLE, message).into()
-                    }
-                    other => other,
-                })
-            }
-            Ast::IsTrue(value) => self.is_bool(value, Datum::Bool(true)),
-            Ast::IsNotTrue(value) => Ok(negate(self.is_bool(value, Datum::Bool(true))?)),
-            Ast::IsFalse(value) => self.is_bool(value, Datum::Bool(false)),
-            Ast::IsNotFalse(value) => Ok(negate(self.is_bool(value, Datum::Bool(false))?)),
-            Ast::IsUnknown(value) => self.is_bool(value, Datum::Null),
-            Ast::IsNotUnknown(value) => Ok(negate(self.is_bool(value, Datum::Null)?)),
-            Ast::IsDistinctFrom(left, right) => self.is_distinct(left, right),
-            Ast::IsNotDistinctFrom(left, right) => Ok(negate(self.is_distinct(left, right)?)),
-            Ast::Extract { field, expr, syntax: _ } => {
-                let value = self.expression(expr)?;
-                self.call("extract", vec![field_name(field), value])
-            }
-            Ast::Ceil { expr, .. } => self.call_over("ceil", &[expr]),
-            Ast::Floor { expr, .. } => self.call_over("floor", &[expr]),
-            Ast::Position { expr, r#in } => self.call_over("strpos", &[r#in, expr]),
-            Ast::Substring { expr, substring_from, substring_for, special: _, shorthand: _ } => {
-                let mut arguments = vec![self.expression(expr)?];
-                arguments.push(match substring_from {
-                    Some(from) => self.expression(from)?,
-                    None => Typed::new(Expr::Constant(Datum::Int(1)), oid::INT4),
-                });
-                if let Some(length) = substring_for {
-                    arguments.push(self.expression(length)?);
-                }
-                self.call("substring", arguments)
-            }
-            Ast::Trim { trim_where, trim_what, expr, trim_characters } => {
-                let name = match trim_where {
-                    Some(TrimWhereField::Leading) => "ltrim",
-                    Some(TrimWhereField::Trailing) => "rtrim",
-                    _ => "btrim",
-                };
-                let listed = trim_characters.as_ref().and_then(|characters| characters.first());
-                let mut arguments = vec![self.expression(expr)?];
-                if let Some(what) = trim_what.as_deref().or(listed) {
-                    arguments.push(self.expression(what)?);
-                }
-                self.call(name, arguments)
-            }
-            Ast::Overlay { expr, overlay_what, overlay_from, overlay_for } => {
-                let mut arguments: Vec<&Ast> = vec![expr, overlay_what, overlay_from];
-                arguments.extend(overlay_for.as_deref());
-                self.call_over("overlay", &arguments)
-            }
-            Ast::AtTimeZone { timestamp, time_zone } => {
-                self.call_over("timezone", &[time_zone, timestamp])
-            }
-            Ast::Interval(interval) => self.interval(interval),
-            other => Err(Error::unsupported(format!("The expression {other}")).into()),
+    /// `t.*` as one value.
+    fn row_of_star(&mut self, table: &Name) -> Result<Typed> {
+        if let Some(row) = self.table_row(&table.0)? {
+            return Ok(row);
         }
-    }
-
-    pub(super) fn call_over(&mut self, name: &str, arguments: &[&Ast]) -> Result<Typed> {
-        let arguments = arguments.iter().map(|argument| self.expression(argument));
-        let arguments = arguments.collect::<Result<_>>()?;
-        self.call(name, arguments)
-    }
-
-    fn literal(&mut self, value: &Value) -> Result<Typed> {
-        let text = |text: &str| Typed::new(Expr::Constant(Datum::text(text)), oid::UNKNOWN);
-        Ok(match value {
-            Value::Null => Typed::new(Expr::Constant(Datum::Null), oid::UNKNOWN),
-            Value::Boolean(value) => Typed::new(Expr::Constant(Datum::Bool(*value)), oid::BOOL),
-            Value::Number(digits, _) => number(digits)?,
-            Value::SingleQuotedString(value)
-            | Value::EscapedStringLiteral(value)
-            | Value::UnicodeStringLiteral(value)
-            | Value::NationalStringLiteral(value) => text(value),
-            Value::SingleQuotedByteStringLiteral(value) => {
-                Typed::new(Expr::Constant(bits::read_text(value)?), oid::BIT)
+        self.identifier(&table.0).map_err(|fail| match fail {
+            Fail::Error(error) if error.code == state::UNDEFINED_COLUMN => {
+                let message = format!("missing FROM-clause entry for table \"{}\"", table.last());
+                Error::new(state::UNDEFINED_TABLE, message).into()
             }
-            Value::HexStringLiteral(value) => {
-                Typed::new(Expr::Constant(bits::read_text(&format!("x{value}"))?), oid::BIT)
-            }
-            Value::DollarQuotedString(value) => text(&value.value),
-            Value::Placeholder(name) => self.parameter(name)?,
-            other => return Err(Error::unsupported(format!("The literal {other}")).into()),
+            other => other,
         })
     }
 
-    fn parameter(&mut self, name: &str) -> Result<Typed> {
-        let number = name.strip_prefix('$').and_then(|digits| digits.parse::<usize>().ok());
-        let position = match number {
-            Some(number) if (1..=limits::PARAMETERS).contains(&number) => number - 1,
-            _ => {
-                return refuse(state::UNDEFINED_PARAMETER, format!("there is no parameter {name}"));
-            }
-        };
+    pub(super) fn call_over(&mut self, name: &str, arguments: &[Ast]) -> Result<Typed> {
+        let arguments = self.expressions(arguments)?;
+        self.call(name, arguments)
+    }
+
+    pub(super) fn expressions(&mut self, values: &[Ast]) -> Result<Vec<Typed>> {
+        values.iter().map(|value| self.expression(value)).collect()
+    }
+
+    fn parameter(&mut self, number: u32) -> Result<Typed> {
+        let missing =
+            || Error::new(state::UNDEFINED_PARAMETER, format!("there is no parameter ${number}"));
+        let position = (number as usize).checked_sub(1).filter(|at| *at < limits::PARAMETERS);
+        let position = position.ok_or_else(missing)?;
         if self.visible_variables().is_some() {
-            let message = format!("there is no parameter {name}");
-            let found = self.numbered_argument(position);
-            return Ok(found.ok_or_else(|| Error::new(state::UNDEFINED_PARAMETER, message))?);
+            return Ok(self.numbered_argument(position).ok_or_else(missing)?);
         }
         if self.parameters.len() <= position {
             self.parameters.resize(position + 1, DataType::UNKNOWN);
@@ -211,42 +133,14 @@ impl Binder<'_> {
         Ok(Typed { expr: Expr::Parameter(position), data_type: self.parameters[position] })
     }
 
-    /// Words that are functions without parentheses.
-    pub(super) fn keyword(&mut self, word: &str) -> Result<Option<Typed>> {
-        let name = match word.to_ascii_lowercase().as_str() {
-            "current_date" => "current_date",
-            "current_time" => "current_time",
-            "current_timestamp" => "now",
-            "localtimestamp" => "localtimestamp",
-            "localtime" => "localtime",
-            "current_user" | "user" | "current_role" => "current_user",
-            "session_user" => "session_user",
-            "current_catalog" => "current_database",
-            "current_schema" => "current_schema",
-            _ => return Ok(None),
-        };
-        self.call(name, Vec::new()).map(Some)
-    }
-
-    /// AND and OR. Chains are as long as clients make them, so they are no recursion.
-    fn connective(&mut self, ast: &Ast) -> Result<Typed> {
-        let Ast::BinaryOp { op, .. } = ast else { return self.expression(ast) };
-        let (mut operands, mut rest) = (Vec::new(), ast);
-        while let Ast::BinaryOp { left, op: next, right } = rest
-            && next == op
-        {
-            operands.push(&**right);
-            rest = left;
-        }
-        operands.push(rest);
-        let name = if *op == BinaryOperator::And { "AND" } else { "OR" };
-        let conditions = operands.into_iter().rev().map(|operand| self.condition(operand, name));
-        let conditions = conditions.collect::<Result<Vec<Expr>>>()?;
-        let expr = match op {
-            BinaryOperator::And => Expr::And(conditions),
-            _ => Expr::Or(conditions),
-        };
-        Ok(Typed::new(expr, oid::BOOL))
+    fn connective(
+        &mut self,
+        operands: &[Ast],
+        name: &str,
+        connect: fn(Vec<Expr>) -> Expr,
+    ) -> Result<Typed> {
+        let conditions = operands.iter().map(|operand| self.condition(operand, name));
+        Ok(Typed::new(connect(conditions.collect::<Result<_>>()?), oid::BOOL))
     }
 
     /// An expression that must be a boolean, as in WHERE.
@@ -260,42 +154,26 @@ impl Binder<'_> {
         self.coerce(typed, DataType::BOOL, Strictness::Implicit)
     }
 
-    fn unary(&mut self, operator: &UnaryOperator, ast: &Ast) -> Result<Typed> {
-        let name = match operator {
-            UnaryOperator::Not => {
-                return Ok(negate(Typed::new(self.condition(ast, "NOT")?, oid::BOOL)));
-            }
-            UnaryOperator::Plus => return self.expression(ast),
-            // `-2 ^ 2` is 4: the sign belongs to the first number.
-            UnaryOperator::Minus if is_power(ast) => return self.expression(&with_minus(ast)),
-            UnaryOperator::Minus => {
-                // The least integers have no positive counterpart.
-                if let Ast::Value(value) = ast
-                    && let Value::Number(digits, _) = &value.value
-                {
-                    return number(&format!("-{digits}"));
-                }
-                "-"
-            }
-            UnaryOperator::BitwiseNot => "~",
-            UnaryOperator::PGSquareRoot => "sqrt",
-            UnaryOperator::PGCubeRoot => "cbrt",
-            UnaryOperator::PGAbs => "abs",
-            UnaryOperator::DoubleAt => "center",
-            UnaryOperator::PGPrefixFactorial => "!!",
+    fn prefix(&mut self, symbol: &str, operand: &Ast) -> Result<Typed> {
+        let name = match symbol {
+            "+" => return self.expression(operand),
+            "-" | "~" | "!!" => symbol,
+            "|/" => "sqrt",
+            "||/" => "cbrt",
+            "@" => "abs",
+            "@@" => "center",
             other => return Err(Error::unsupported(format!("The operator {other}")).into()),
         };
-        self.call_over(name, &[ast])
+        self.call_over(name, std::slice::from_ref(operand))
     }
 
-    fn cast(&mut self, ast: &Ast, data_type: &ast::DataType) -> Result<Typed> {
+    fn cast(&mut self, ast: &Ast, data_type: &ast::TypeName) -> Result<Typed> {
         let (data_type, domain) = self.type_with_domain(data_type)?;
         // An empty or untyped ARRAY[…] takes its type from the cast.
-        if let (Ast::Array(array), Some(element)) = (ast, element_of(data_type.oid)) {
+        if let (ExprKind::Array(elements), Some(element)) = (&ast.kind, element_of(data_type.oid)) {
             let element = DataType::new(element, data_type.modifier);
-            if !array.elem.iter().any(|value| matches!(value, Ast::Array(_))) {
-                let values = array.elem.iter().map(|value| self.expression(value));
-                let values = values.collect::<Result<Vec<Typed>>>()?;
+            if !elements.iter().any(|value| matches!(value.kind, ExprKind::Array(_))) {
+                let values = self.expressions(elements)?;
                 let data_type = self.result_type(data_type, &values)?;
                 let values = values
                     .into_iter()
@@ -314,25 +192,24 @@ impl Binder<'_> {
         Ok(Typed { expr, data_type: result })
     }
 
+    fn is(&mut self, value: &Ast, test: Test, negated: bool) -> Result<Typed> {
+        let found = match test {
+            Test::Null if negated => return self.is_not_null(value),
+            Test::Null => self.is_null(value),
+            Test::True => self.is_bool(value, Datum::Bool(true)),
+            Test::False => self.is_bool(value, Datum::Bool(false)),
+            Test::Unknown => self.is_bool(value, Datum::Null),
+            Test::Normalized(form) => self.call_with_form("is_normalized", value, form),
+        };
+        found.map(negate_if(negated))
+    }
+
     fn is_null(&mut self, ast: &Ast) -> Result<Typed> {
         let value = self.expression(ast)?;
         if is_record(value.data_type.oid) {
             return self.call("has_only_nulls", vec![value]);
         }
         Ok(Typed::new(Expr::IsNull(Box::new(value.expr)), oid::BOOL))
-    }
-
-    fn is_normalized(
-        &mut self,
-        text: &Ast,
-        form: Option<ast::NormalizationForm>,
-        negated: bool,
-    ) -> Result<Typed> {
-        let mut arguments = vec![self.expression(text)?];
-        let form = form.map(|form| Expr::Constant(Datum::text(form.to_string())));
-        arguments.extend(form.map(|form| Typed::new(form, oid::TEXT)));
-        let found = self.call("is_normalized", arguments)?;
-        Ok(if negated { negate(found) } else { found })
     }
 
     /// For a record: whether no field is NULL. So it can be neither NULL nor not NULL.
@@ -356,25 +233,18 @@ impl Binder<'_> {
         Ok(Typed::new(Expr::IsDistinct(Box::new(left), Box::new(right)), oid::BOOL))
     }
 
-    fn exists(&mut self, query: &ast::Query, negated: bool) -> Result<Typed> {
+    fn exists(&mut self, query: &ast::Query) -> Result<Typed> {
         let (exists, _) = self.subquery(query, |_| Ok(SubqueryKind::Exists))?;
-        let exists = Typed::new(exists, oid::BOOL);
-        Ok(if negated { negate(exists) } else { exists })
+        Ok(Typed::new(exists, oid::BOOL))
     }
 
-    fn is_in(&mut self, value: &Ast, target: &InTarget, negated: bool) -> Result<Typed> {
-        let found = match target {
-            InTarget::Subquery(query) => {
-                self.compare_with_query(value, query, Comparison::Equal, Quantifier::Any)?
-            }
-            InTarget::List(list) => self.in_list(value, list)?,
-            other => return Err(Error::unsupported(format!("IN {other}")).into()),
-        };
-        Ok(if negated { negate(found) } else { found })
+    fn scalar_subquery(&mut self, query: &ast::Query) -> Result<Typed> {
+        let (expr, data_type) = self.subquery(query, |_| Ok(SubqueryKind::Scalar))?;
+        Ok(Typed { expr, data_type })
     }
 
     fn in_list(&mut self, value: &Ast, list: &[Ast]) -> Result<Typed> {
-        if super::operator::written_row(value).is_some() {
+        if written_row(value).is_some() {
             let equal = list.iter().map(|other| self.compare(Comparison::Equal, value, other));
             let equal = equal.map(|equal| Ok(equal?.expr)).collect::<Result<_>>()?;
             return Ok(Typed::new(Expr::Or(equal), oid::BOOL));
@@ -451,30 +321,23 @@ impl Binder<'_> {
         all.into_iter().enumerate().map(widened).collect()
     }
 
-    fn between(&mut self, value: &Ast, low: &Ast, high: &Ast, negated: bool) -> Result<Typed> {
-        if let Ast::Function(function) = low
-            && names::parts(&function.name) == [crate::parser::SYMMETRIC]
-            && let Some(&[low]) = super::function_call::plain_arguments(function).as_deref()
-        {
-            let both = [(low, high), (high, low)];
-            let either = both.map(|(low, high)| Ok(self.between(value, low, high, false)?.expr));
-            let either = either.into_iter().collect::<Result<Vec<Expr>>>()?;
-            let between = Typed::new(Expr::Or(either), oid::BOOL);
-            return Ok(if negated { negate(between) } else { between });
-        }
+    fn between(&mut self, value: &Ast, low: &Ast, high: &Ast) -> Result<Typed> {
         let above = self.compare(Comparison::GreaterOrEqual, value, low)?.expr;
         let below = self.compare(Comparison::LessOrEqual, value, high)?.expr;
-        let between = Typed::new(Expr::And(vec![above, below]), oid::BOOL);
-        Ok(if negated { negate(between) } else { between })
+        Ok(Typed::new(Expr::And(vec![above, below]), oid::BOOL))
+    }
+
+    fn between_symmetric(&mut self, value: &Ast, one: &Ast, other: &Ast) -> Result<Typed> {
+        let either = [self.between(value, one, other)?.expr, self.between(value, other, one)?.expr];
+        Ok(Typed::new(Expr::Or(either.into()), oid::BOOL))
     }
 
     fn like(
         &mut self,
-        name: &str,
+        kind: LikeKind,
         value: &Ast,
         pattern: &Ast,
         escape: Option<&Ast>,
-        negated: bool,
     ) -> Result<Typed> {
         let mut pattern = self.expression(pattern)?;
         if let Some(escape) = escape {
@@ -482,14 +345,18 @@ impl Binder<'_> {
             pattern = self.call("like_escape", vec![pattern, escape])?;
         }
         let value = self.expression(value)?;
-        let found = self.call(name, vec![value, pattern])?;
-        Ok(if negated { negate(found) } else { found })
+        let name = match kind {
+            LikeKind::Like => "~~",
+            LikeKind::ILike => "~~*",
+            LikeKind::SimilarTo => "similar_to",
+        };
+        self.call(name, vec![value, pattern])
     }
 
     fn case(
         &mut self,
         operand: Option<&Ast>,
-        conditions: &[ast::CaseWhen],
+        conditions: &[ast::When],
         otherwise: Option<&Ast>,
     ) -> Result<Typed> {
         let (mut whens, mut results) = (Vec::new(), Vec::new());
@@ -511,8 +378,7 @@ impl Binder<'_> {
     }
 
     fn array(&mut self, elements: &[Ast]) -> Result<Typed> {
-        let values = elements.iter().map(|element| self.expression(element));
-        let values = values.collect::<Result<_>>()?;
+        let values = self.expressions(elements)?;
         let (values, element) = self.unify(values, "ARRAY")?;
         let nested = element_of(element.oid);
         let array = nested.map(|_| element.oid).or_else(|| array_of(element.oid));
@@ -522,7 +388,7 @@ impl Binder<'_> {
         Ok(Typed { expr: Expr::Array { element, values }, data_type })
     }
 
-    pub(super) fn record(&mut self, values: &[&Ast]) -> Result<Typed> {
+    fn record(&mut self, values: &[Ast]) -> Result<Typed> {
         let values = self.row_values(values)?;
         let fields: Arc<[(String, DataType)]> = values
             .iter()
@@ -533,15 +399,14 @@ impl Binder<'_> {
         Ok(Typed::new(Expr::Record { fields, values }, oid::RECORD))
     }
 
-    /// The values of a row, with the columns of `t.*` among them.
-    fn row_values(&mut self, values: &[&Ast]) -> Result<Vec<Typed>> {
+    /// The values of a row, with the fields of `t.*` and `(record).*` among them.
+    pub(super) fn row_values(&mut self, values: &[Ast]) -> Result<Vec<Typed>> {
         let mut all = Vec::with_capacity(values.len());
         for ast in values {
-            let value = self.expression(ast)?;
-            let fields = match ast {
-                Ast::QualifiedWildcard(..) => self.fields_of(&value)?,
-                _ => None,
-            };
+            let record = expanded_record(ast);
+            let value = self.expression(record.as_deref().unwrap_or(ast))?;
+            let is_expanded = record.is_some() || matches!(ast.kind, ExprKind::Star(_));
+            let fields = if is_expanded { self.fields_of(&value)? } else { None };
             match (fields, value) {
                 (None, value) => all.push(value),
                 (Some(fields), Typed { expr: Expr::Record { values, .. }, .. }) => {
@@ -561,54 +426,31 @@ impl Binder<'_> {
     }
 
     /// `array[1]`, `array[1:2]` and `(record).field`.
-    fn access(&mut self, root: &Ast, chain: &[AccessExpr]) -> Result<Typed> {
-        let (mut value, mut chain) = match self.qualified_column(root, chain)? {
-            Some((column, rest)) => (column, rest),
-            None => (self.expression(root)?, chain),
-        };
-        while let [access, rest @ ..] = chain {
+    fn indirection(&mut self, base: &Ast, mut steps: &[Step]) -> Result<Typed> {
+        let mut value = self.expression(base)?;
+        while let [step, rest @ ..] = steps {
             // All subscripts of an array belong together.
-            let subscripts =
-                chain.iter().take_while(|access| matches!(access, AccessExpr::Subscript(_)));
-            let count = subscripts.count();
+            let count = steps.iter().take_while(|step| is_subscript(step)).count();
             if count > 0 && element_of(value.data_type.oid).is_some() {
-                value = self.subscripts(value, &chain[..count])?;
-                chain = &chain[count..];
+                value = self.subscripts(value, &steps[..count])?;
+                steps = &steps[count..];
                 continue;
             }
-            chain = rest;
-            value = match access {
-                AccessExpr::Subscript(Subscript::Index { index }) => {
+            steps = rest;
+            value = match step {
+                Step::Index(index) => {
                     let index = self.expression(index)?;
                     self.call("subscript", vec![value, index])?
                 }
-                AccessExpr::Dot(Ast::Identifier(name)) => {
-                    self.field(value, &names::folded(name))?
+                Step::Field(name) => self.field(value, name)?,
+                Step::Slice { .. } => return Err(Error::unsupported("A slice of this type").into()),
+                Step::AllFields => {
+                    let message = "row expansion via \"*\" is not supported here";
+                    return refuse(state::FEATURE_NOT_SUPPORTED, message);
                 }
-                other => return Err(Error::unsupported(format!("The access {other}")).into()),
             };
         }
         Ok(value)
-    }
-
-    /// In `t.a[1]`, the first name is a table's, also if a column has the same one.
-    fn qualified_column<'a>(
-        &mut self,
-        root: &Ast,
-        chain: &'a [AccessExpr],
-    ) -> Result<Option<(Typed, &'a [AccessExpr])>> {
-        let Ast::Identifier(first) = root else { return Ok(None) };
-        let further = chain.iter().map_while(|access| match access {
-            AccessExpr::Dot(Ast::Identifier(name)) => Some(name),
-            _ => None,
-        });
-        let names: Vec<ast::Ident> = std::iter::once(first).chain(further).cloned().collect();
-        match self.identifier(&names) {
-            Ok(column) => Ok(Some((column, &chain[names.len() - 1..]))),
-            // The field of a record.
-            Err(Fail::Error(_)) => Ok(None),
-            Err(pause) => Err(pause),
-        }
     }
 
     /// Larger numbers fit, unless they are too large.
@@ -622,7 +464,7 @@ impl Binder<'_> {
 
     /// `array[1][2]`; or a part of the array, if any subscript is a range: then a number `n` among
     /// them stands for `1:n`.
-    pub(super) fn subscripts(&mut self, value: Typed, subscripts: &[AccessExpr]) -> Result<Typed> {
+    pub(super) fn subscripts(&mut self, value: Typed, subscripts: &[Step]) -> Result<Typed> {
         let is_slice = is_slice(subscripts);
         let mut arguments = vec![value];
         arguments.extend(self.bounds(subscripts)?);
@@ -634,35 +476,33 @@ impl Binder<'_> {
     }
 
     /// The subscripts as arguments of a function: two for each if any is a range, else one.
-    pub(super) fn bounds(&mut self, subscripts: &[AccessExpr]) -> Result<Vec<Typed>> {
+    pub(super) fn bounds(&mut self, subscripts: &[Step]) -> Result<Vec<Typed>> {
         let is_slice = is_slice(subscripts);
         let constant = |value| Typed::new(Expr::Constant(value), oid::INT4);
         let mut arguments = Vec::new();
-        for access in subscripts {
-            match access {
-                AccessExpr::Subscript(Subscript::Index { index }) => {
+        for step in subscripts {
+            match step {
+                Step::Index(index) => {
                     arguments.extend(is_slice.then(|| constant(Datum::Int(1))));
                     arguments.push(self.subscript(index)?);
                 }
-                AccessExpr::Subscript(Subscript::Slice {
-                    lower_bound,
-                    upper_bound,
-                    stride: None,
-                }) => {
-                    for bound in [lower_bound, upper_bound] {
+                Step::Slice { lower, upper } => {
+                    for bound in [lower, upper] {
                         arguments.push(match bound {
                             Some(bound) => self.subscript(bound)?,
                             None => constant(Datum::Null),
                         });
                     }
                 }
-                other => return Err(Error::unsupported(format!("The access {other}")).into()),
+                Step::Field(_) | Step::AllFields => unreachable!("these are no subscripts"),
             }
         }
         Ok(arguments)
     }
 
-    fn field(&mut self, value: Typed, name: &str) -> Result<Typed> {
+    fn field(&mut self, value: Typed, written: &ast::Ident) -> Result<Typed> {
+        self.note_field(written, value.data_type);
+        let name = &written.value;
         let fields = self.fields_of(&value)?;
         let found = fields.as_ref().and_then(|fields| {
             let position = fields.iter().position(|(field, _)| field == name)?;
@@ -673,25 +513,6 @@ impl Binder<'_> {
             return refuse(state::UNDEFINED_COLUMN, message);
         };
         Ok(Typed { expr: Expr::Field(Box::new(value.expr), position), data_type })
-    }
-
-    fn interval(&mut self, interval: &ast::Interval) -> Result<Typed> {
-        let text = match &*interval.value {
-            Ast::Value(value) => match &value.value {
-                Value::SingleQuotedString(text) | Value::Number(text, _) => text.clone(),
-                other => other.to_string(),
-            },
-            other => return Err(Error::unsupported(format!("INTERVAL {other}")).into()),
-        };
-        let name = |field: &Option<DateTimeField>| {
-            field.as_ref().map(|field| field.to_string().to_lowercase())
-        };
-        let (first, last) = (name(&interval.leading_field), name(&interval.last_field));
-        let precision = interval.fractional_seconds_precision.or(interval.leading_precision);
-        let range = Range::new(first.as_deref(), last.as_deref(), precision);
-        let value = interval_text::read(&text, range, self.context.forms().style.interval_style)?;
-        let data_type = DataType::new(oid::INTERVAL, range.modifier());
-        Ok(Typed { expr: Expr::Constant(Datum::Interval(value)), data_type })
     }
 
     /// Binds a query inside an expression. `kind` sees the types of its columns.
@@ -737,24 +558,23 @@ fn is_record(kind: u32) -> bool {
     kind == oid::RECORD || category(kind) == 'C'
 }
 
-fn is_power(ast: &Ast) -> bool {
-    matches!(ast, Ast::BinaryOp { op: BinaryOperator::PGExp, .. })
-}
-
-/// Gives the first operand of a chain of `^` a minus.
-fn with_minus(ast: &Ast) -> Ast {
-    match ast {
-        Ast::BinaryOp { left, op: BinaryOperator::PGExp, right } => Ast::BinaryOp {
-            left: Box::new(with_minus(left)),
-            op: BinaryOperator::PGExp,
-            right: right.clone(),
-        },
-        other => Ast::UnaryOp { op: UnaryOperator::Minus, expr: Box::new(other.clone()) },
-    }
-}
-
 pub(super) fn negate(value: Typed) -> Typed {
     Typed::new(Expr::Not(Box::new(value.expr)), oid::BOOL)
+}
+
+fn negate_if(negated: bool) -> impl Fn(Typed) -> Typed {
+    move |value| if negated { negate(value) } else { value }
+}
+
+fn literal(value: &Literal) -> Result<Typed> {
+    let (value, kind) = match value {
+        Literal::Null => (Datum::Null, oid::UNKNOWN),
+        Literal::Bool(value) => (Datum::Bool(*value), oid::BOOL),
+        Literal::Number(digits) => return number(digits),
+        Literal::String(text) => (Datum::text(text), oid::UNKNOWN),
+        Literal::Bits(digits) => (bits::read_text(digits)?, oid::BIT),
+    };
+    Ok(Typed::new(Expr::Constant(value), kind))
 }
 
 /// The first type that holds the number: integer, bigint or numeric.
@@ -769,7 +589,18 @@ fn number(digits: &str) -> Result<Typed> {
 }
 
 /// Whether subscripts stand for a part of an array, not for an element.
-pub(super) fn is_slice(subscripts: &[AccessExpr]) -> bool {
-    let is_range = |one: &AccessExpr| matches!(one, AccessExpr::Subscript(Subscript::Slice { .. }));
-    subscripts.iter().any(is_range)
+pub(super) fn is_slice(subscripts: &[Step]) -> bool {
+    subscripts.iter().any(|step| matches!(step, Step::Slice { .. }))
+}
+
+pub(super) fn is_subscript(step: &Step) -> bool {
+    matches!(step, Step::Index(_) | Step::Slice { .. })
+}
+
+/// The name of a column that is written without a table.
+pub(super) fn bare_name(ast: &Ast) -> Option<&str> {
+    match &ast.kind {
+        ExprKind::Column(name) if name.0.len() == 1 => Some(name.last()),
+        _ => None,
+    }
 }

@@ -1,42 +1,56 @@
-//! FROM: tables, views, functions and their joins.
+//! FROM: tables, views, subqueries and their joins.
+//!
+//! Not here: functions (`function_scan`).
 
 use std::sync::Arc;
 
+use sql_syntax::tree::{self as ast, Alias, FromItem, JoinCondition};
 use sql_types::error::{Error, state};
-use sql_types::value::data_type::{DataType, oid};
-use sqlparser::ast::{
-    self, Expr as Ast, FunctionArg, FunctionArgExpr, Join as AstJoin, JoinConstraint, JoinOperator,
-    Spanned, TableAlias, TableFactor, TableInheritance, TableSampleKind, TableWithJoins,
-};
+use sql_types::value::data_type::oid;
 
 use super::expression::set_fields;
-use super::function_call::with_whole_rows;
+use super::function_scan::{Scanned, functions_source};
 use super::place::Place;
-use super::program_call::{self, Argument};
 use super::query::Bound;
 use super::row_locks::Keys;
 use super::scope::ScopeColumn;
 use super::system_columns::{ROW_KEY, system_column};
-use super::target::plain_alias;
-use super::variables::Fields;
-use super::{Binder, Typed, table_sample};
-use crate::catalog::system;
-use crate::catalog::{Relation, RelationKind, Routine};
+use super::{Binder, table_sample};
+use crate::catalog::{Relation, RelationKind, stored_text, system};
 use crate::names;
 use crate::outcome::{Result, refuse};
-use crate::parser::{self, Command, query_clauses};
 use crate::plan::{Expr, Join, JoinKind, Lookup, Node, Scan};
 
-fn keeps_right(join: &AstJoin) -> bool {
-    use JoinOperator::{FullOuter, Right, RightOuter};
-    matches!(join.join_operator, Right(_) | RightOuter(_) | FullOuter(_))
+fn keeps_right(join: &ast::Join) -> bool {
+    matches!(join.kind, ast::JoinKind::Right | ast::JoinKind::Full)
 }
 
-/// A function in FROM, with its arguments.
-enum ScanCall<'a> {
-    Builtin(&'a str, Vec<&'a Ast>),
-    /// One of several functions with this name.
-    Stored(&'a ast::ObjectName, Vec<Arc<Routine>>, Vec<Argument<'a>>),
+/// A chain of joins, from left to right.
+struct Chain<'a> {
+    first: &'a FromItem,
+    joins: Vec<&'a ast::Join>,
+}
+
+impl<'a> Chain<'a> {
+    fn of(item: &'a FromItem) -> Self {
+        match item {
+            FromItem::Join(last) if last.alias.is_none() => Self::ending_with(last),
+            first => Self { first, joins: Vec::new() },
+        }
+    }
+
+    /// An earlier join with an alias is the chain's first item.
+    fn ending_with(last: &'a ast::Join) -> Self {
+        let (mut first, mut joins) = (&last.left, vec![last]);
+        while let FromItem::Join(join) = first
+            && join.alias.is_none()
+        {
+            joins.push(join);
+            first = &join.left;
+        }
+        joins.reverse();
+        Self { first, joins }
+    }
 }
 
 /// A part of FROM with the columns that it brings.
@@ -44,7 +58,7 @@ pub(crate) struct Source {
     pub(crate) node: Node,
     pub(crate) columns: Vec<ScopeColumn>,
     /// Its expressions take the row to the left for a row around them.
-    lateral: bool,
+    pub(super) lateral: bool,
 }
 
 impl Source {
@@ -55,17 +69,13 @@ impl Source {
 }
 
 impl Binder<'_> {
-    pub(super) fn from(&mut self, tables: &[TableWithJoins]) -> Result<Source> {
+    pub(super) fn from(&mut self, tables: &[FromItem]) -> Result<Source> {
         let all = self.add_tables(None, tables)?;
         Ok(all.unwrap_or_else(|| Source::new(Node::one_row(), Vec::new())))
     }
 
     /// Joins further tables with what is there.
-    pub(super) fn joined_with(
-        &mut self,
-        first: Source,
-        tables: &[TableWithJoins],
-    ) -> Result<Source> {
+    pub(super) fn joined_with(&mut self, first: Source, tables: &[FromItem]) -> Result<Source> {
         let empty = || Source::new(Node::one_row(), Vec::new());
         Ok(self.add_tables(Some(first), tables)?.unwrap_or_else(empty))
     }
@@ -73,17 +83,17 @@ impl Binder<'_> {
     fn add_tables(
         &mut self,
         mut all: Option<Source>,
-        tables: &[TableWithJoins],
+        tables: &[FromItem],
     ) -> Result<Option<Source>> {
-        for table in tables {
+        for table in tables.iter().map(Chain::of) {
             let start = all.as_ref().map_or(0, |all| all.columns.len());
-            if all.is_some() && table.joins.iter().any(keeps_right) {
+            if all.is_some() && table.joins.iter().any(|join| keeps_right(join)) {
                 // These joins keep rows of their own left side only.
-                let right = self.joined(None, table, 0)?;
+                let right = self.joined(None, &table, 0)?;
                 all = all.map(|left| join(left, right, JoinKind::Inner, Expr::TRUE));
                 continue;
             }
-            let joined = self.joined(all, table, start)?;
+            let joined = self.joined(all, &table, start)?;
             if joined.columns.len() > crate::limits::JOINED_COLUMNS {
                 return refuse(state::TOO_MANY_COLUMNS, "the query joins too many columns");
             }
@@ -93,26 +103,19 @@ impl Binder<'_> {
     }
 
     /// Adds a table and its joins to what is left of them, whose columns end at `start`.
-    fn joined(
-        &mut self,
-        left: Option<Source>,
-        table: &TableWithJoins,
-        start: usize,
-    ) -> Result<Source> {
-        let first = self.factor(&table.relation, left.as_ref())?;
+    fn joined(&mut self, left: Option<Source>, table: &Chain<'_>, start: usize) -> Result<Source> {
+        let first = self.factor(table.first, left.as_ref())?;
         self.refuse_same_name(left.as_ref(), &first)?;
         let mut all = match left {
             Some(left) => join(left, first, JoinKind::Inner, Expr::TRUE),
             None => first,
         };
         for next in &table.joins {
-            // GLOBAL says where another system runs the join.
-            let AstJoin { relation, global: _, join_operator } = next;
             // Rows of the right side that stay alone can't be made from those on the left.
             let around = Some(&all).filter(|_| !keeps_right(next));
-            let right = self.factor(relation, around)?;
+            let right = self.factor(&next.right, around)?;
             self.refuse_same_name(Some(&all), &right)?;
-            all = self.join(all, right, join_operator, start)?;
+            all = self.join(all, right, next, start)?;
         }
         Ok(all)
     }
@@ -121,26 +124,18 @@ impl Binder<'_> {
         &mut self,
         left: Source,
         right: Source,
-        operator: &JoinOperator,
+        written: &ast::Join,
         start: usize,
     ) -> Result<Source> {
-        let (kind, constraint) = match operator {
-            JoinOperator::Join(constraint) | JoinOperator::Inner(constraint) => {
-                (JoinKind::Inner, constraint)
-            }
-            JoinOperator::CrossJoin(constraint) => (JoinKind::Inner, constraint),
-            JoinOperator::Left(constraint) | JoinOperator::LeftOuter(constraint) => {
-                (JoinKind::Left, constraint)
-            }
-            JoinOperator::Right(constraint) | JoinOperator::RightOuter(constraint) => {
-                (JoinKind::Right, constraint)
-            }
-            JoinOperator::FullOuter(constraint) => (JoinKind::Full, constraint),
-            other => return Err(Error::unsupported(format!("The join {other:?}")).into()),
+        let kind = match written.kind {
+            ast::JoinKind::Inner => JoinKind::Inner,
+            ast::JoinKind::Left => JoinKind::Left,
+            ast::JoinKind::Right => JoinKind::Right,
+            ast::JoinKind::Full => JoinKind::Full,
         };
-        match constraint {
-            JoinConstraint::None => Ok(join(left, right, kind, Expr::TRUE)),
-            JoinConstraint::On(condition) => {
+        match &written.condition {
+            JoinCondition::Cross => Ok(join(left, right, kind, Expr::TRUE)),
+            JoinCondition::On(condition) => {
                 let mut columns = left.columns.clone();
                 // ON sees its own join only.
                 columns[..start].iter_mut().for_each(|column| {
@@ -153,11 +148,11 @@ impl Binder<'_> {
                 })?;
                 Ok(join(left, right, kind, condition))
             }
-            JoinConstraint::Using(names) => {
-                let names = names.iter().map(|name| names::parts(name).pop().unwrap_or_default());
-                self.join_using(left, right, kind, &names.collect::<Vec<_>>(), start)
+            JoinCondition::Using { columns, alias: None } => {
+                let names: Vec<String> = columns.iter().map(names::folded).collect();
+                self.join_using(left, right, kind, &names, start)
             }
-            JoinConstraint::Natural => {
+            JoinCondition::Natural => {
                 let visible = |column: &&ScopeColumn| !column.hidden;
                 let common: Vec<String> = left.columns[start..]
                     .iter()
@@ -169,7 +164,7 @@ impl Binder<'_> {
                     .collect();
                 self.join_using(left, right, kind, &common, start)
             }
-            JoinConstraint::UsingAlias(..) => Err(Error::unsupported("JOIN … USING … AS").into()),
+            JoinCondition::Using { .. } => Err(Error::unsupported("JOIN … USING … AS").into()),
         }
     }
 
@@ -266,32 +261,21 @@ impl Binder<'_> {
         Ok(all)
     }
 
-    fn factor(&mut self, factor: &TableFactor, left: Option<&Source>) -> Result<Source> {
-        query_clauses::table_factor(factor)?;
-        match factor {
-            TableFactor::Table { name, alias, args: None, inheritance, sample, .. } => {
-                let mut source =
-                    self.named(name, alias.as_ref(), sample.as_ref(), inheritance.as_ref())?;
-                if matches!(inheritance, Some(TableInheritance::Only { .. }))
-                    && self.relation(name).is_ok_and(|table| table.partitioning.is_some())
+    fn factor(&mut self, item: &FromItem, left: Option<&Source>) -> Result<Source> {
+        match item {
+            FromItem::Table { relation, alias, sample } => {
+                let mut source = self.named(relation, alias.as_ref(), sample.as_deref())?;
+                if relation.only
+                    && self.relation(&relation.name).is_ok_and(|it| it.partitioning.is_some())
                 {
                     source.node = source.node.filtered(Expr::FALSE);
                 }
                 Ok(source)
             }
-            TableFactor::Table { name, alias, args: Some(args), with_ordinality, .. } => {
-                self.function_source(name, &args.args, alias.as_ref(), *with_ordinality, left)
+            FromItem::Functions { functions, ordinality, alias, lateral: _ } => {
+                self.function_scan(functions, alias.as_ref(), *ordinality, left)
             }
-            TableFactor::Function { name, args, alias, with_ordinality, .. } => {
-                self.function_source(name, args, alias.as_ref(), *with_ordinality, left)
-            }
-            TableFactor::UNNEST { array_exprs, alias, with_ordinality, .. } => {
-                let calls =
-                    array_exprs.iter().map(|array| ScanCall::Builtin("unnest", vec![array]));
-                let calls = calls.collect();
-                self.function_scan(calls, "unnest", alias.as_ref(), *with_ordinality, left)
-            }
-            TableFactor::Derived { lateral, subquery, alias, .. } => {
+            FromItem::Subquery { lateral, query, alias } => {
                 let around = left.filter(|_| *lateral).map(|left| left.columns.clone());
                 let is_lateral = around.is_some();
                 let (keys, name) =
@@ -299,8 +283,8 @@ impl Binder<'_> {
                 self.checks.is_locked =
                     self.calls.locked.includes(name.as_deref().unwrap_or_default());
                 let bound = match around {
-                    Some(columns) => self.in_scope(columns, |it| it.query_with(subquery, keys)),
-                    None => self.query_with(subquery, keys),
+                    Some(columns) => self.in_scope(columns, |it| it.query_with(query, keys)),
+                    None => self.query_with(query, keys),
                 }?
                 .settled();
                 let mut source = derived(bound, name);
@@ -308,29 +292,26 @@ impl Binder<'_> {
                 rename(&mut source.columns, alias.as_ref());
                 Ok(source)
             }
-            TableFactor::NestedJoin { table_with_joins, alias } => {
-                let mut source = self.joined(None, table_with_joins, 0)?;
-                if let Some(alias) = alias {
+            FromItem::Join(join) => {
+                let mut source = self.joined(None, &Chain::ending_with(join), 0)?;
+                if let Some(alias) = &join.alias {
                     let name = names::folded(&alias.name);
                     source.columns.iter_mut().for_each(|column| column.table = Some(name.clone()));
                 }
-                rename(&mut source.columns, alias.as_ref());
+                rename(&mut source.columns, join.alias.as_ref());
                 Ok(source)
             }
-            other => Err(Error::unsupported(format!("FROM {other}")).into()),
         }
     }
 
     /// A table of WITH, a system relation, a table or a view.
-    fn named(
+    pub(super) fn named(
         &mut self,
-        name: &ast::ObjectName,
-        alias: Option<&TableAlias>,
-        sample: Option<&TableSampleKind>,
-        inheritance: Option<&TableInheritance>,
+        written: &ast::Relation,
+        alias: Option<&Alias>,
+        sample: Option<&ast::Sample>,
     ) -> Result<Source> {
-        let parts = names::parts(name);
-        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+        let (name, parts) = (&written.name, written.name.parts());
         let shown = alias.map(|alias| names::folded(&alias.name));
         let plain = parts.last().copied().unwrap_or_default();
         let table = shown.clone().unwrap_or_else(|| plain.to_owned());
@@ -350,7 +331,7 @@ impl Binder<'_> {
             let (node, columns) = (Node::Kept(given.id), given.columns.clone());
             derived(Bound { node, columns }, Some(table))
         } else if let Some(query) = crate::catalog::system_views::find(&parts) {
-            derived(self.view(query)?.in_byte_order(), Some(table))
+            derived(self.view_query(&sql_syntax::parse_query(query)?)?.in_byte_order(), Some(table))
         } else if let Some(relation) = self.system_relation(&parts)? {
             let source = self.system_source(relation, &table)?;
             match sample.take_if(|_| system::is_table(relation.oid)) {
@@ -359,7 +340,7 @@ impl Binder<'_> {
             }
         } else {
             let mut relation = self.relation(name)?;
-            if matches!(inheritance, Some(TableInheritance::Only { .. })) {
+            if written.only {
                 relation = super::partitioned::without_children(relation);
             }
             stored = Some((relation.oid, table.clone()));
@@ -375,7 +356,7 @@ impl Binder<'_> {
         }
         rename(&mut source.columns, alias);
         if let Some((relation, table)) = stored {
-            self.note_source(name.span(), relation, &table, alias, &source.columns);
+            self.note_source(name, relation, &table, &source.columns);
         }
         Ok(source)
     }
@@ -394,8 +375,7 @@ impl Binder<'_> {
                 Ok(self.table_source(relation, table))
             }
             RelationKind::View => {
-                let query = relation.query.as_deref().unwrap_or_default();
-                let bound = self.as_owner_of(relation, |it| it.view_with(query, it.calls.keys))?;
+                let bound = self.as_owner_of(relation, |it| it.view(relation, it.calls.keys))?;
                 let mut source = derived(bound, Some(table.to_owned()));
                 for (column, stored) in source.columns.iter_mut().zip(&relation.columns) {
                     column.name.clone_from(&stored.name);
@@ -413,23 +393,19 @@ impl Binder<'_> {
 
     /// The rows that a view's query returns.
     pub(crate) fn view_rows(&mut self, view: &Relation) -> Result<Node> {
-        Ok(self.view(view.query.as_deref().unwrap_or_default())?.node)
+        Ok(self.view(view, Keys::Omitted)?.node)
     }
 
     /// Binds a stored query, which sees nothing of the one around it.
-    pub(super) fn view(&mut self, text: &str) -> Result<Bound> {
-        self.view_with(text, Keys::Omitted)
+    pub(super) fn view_query(&mut self, query: &ast::Query) -> Result<Bound> {
+        self.in_stored_text(|binder| binder.settled_query(query))
     }
 
-    fn view_with(&mut self, text: &str, keys: Keys) -> Result<Bound> {
-        let parsed = parser::parse(text)?.pop().map(|parsed| parsed.command);
-        let Some(Command::Statement(statement)) = parsed else {
-            return refuse(state::SYNTAX_ERROR, "a view holds no query");
-        };
-        let ast::Statement::Query(query) = *statement else {
-            return refuse(state::SYNTAX_ERROR, "a view holds no query");
-        };
-        self.in_stored_text(|binder| binder.query_with(&query, keys).map(Bound::settled))
+    fn view(&mut self, view: &Relation, keys: Keys) -> Result<Bound> {
+        let query = stored_text::query(view.query.as_deref().unwrap_or_default())?;
+        self.under_schema(view.schema, |binder| {
+            binder.in_stored_text(|binder| binder.query_with(&query, keys).map(Bound::settled))
+        })
     }
 
     /// Binds the text of a view or policy.
@@ -477,208 +453,11 @@ impl Binder<'_> {
         self.calls.scanning = outer;
         let call = call?;
         let fields = set_fields(&call.expr);
-        let mut source = functions_source(vec![(call, fields)], table, table, false);
+        let mut source =
+            functions_source(vec![Scanned { call, fields, name: table.to_owned() }], table, false);
         own(&mut source.columns, relation.oid);
         Ok(source)
     }
-
-    fn function_source(
-        &mut self,
-        name: &ast::ObjectName,
-        arguments: &[FunctionArg],
-        alias: Option<&TableAlias>,
-        ordinality: bool,
-        left: Option<&Source>,
-    ) -> Result<Source> {
-        if names::parts(name) == [parser::ROWS_FROM] {
-            return self.functions_side_by_side(arguments, alias, ordinality, left);
-        }
-        let with_rows = with_whole_rows(arguments);
-        let arguments = with_rows.as_deref().unwrap_or(arguments);
-        if let Some(found) = self.routines_named(name, arguments.len())? {
-            let arguments = arguments.iter().map(program_call::argument);
-            let arguments = arguments.collect::<Result<Vec<_>, Error>>()?;
-            let calls = vec![ScanCall::Stored(name, found, arguments)];
-            let name = names::parts(name).pop().unwrap_or_default();
-            return self.function_scan(calls, &name, alias, ordinality, left);
-        }
-        let name = names::parts(name).pop().unwrap_or_default();
-        let value = |argument: &'_ FunctionArg| match argument {
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => Ok(value.clone()),
-            other => Err(Error::unsupported(format!("The argument {other}"))),
-        };
-        let values = arguments.iter().map(value).collect::<Result<Vec<Ast>, Error>>()?;
-        if let Some(relation) = self.view_behind(&name, &values)?.filter(|_| !ordinality) {
-            let own = plain_alias(&name);
-            return self.named(&relation, Some(alias.unwrap_or(&own)), None, None);
-        }
-        // `unnest(a, b)` puts the elements of both side by side.
-        let calls = match name.as_str() {
-            "unnest" => {
-                values.iter().map(|value| ScanCall::Builtin("unnest", vec![value])).collect()
-            }
-            _ => vec![ScanCall::Builtin(name.as_str(), values.iter().collect())],
-        };
-        self.function_scan(calls, &name, alias, ordinality, left)
-    }
-
-    /// ROWS FROM (f(), g()).
-    fn functions_side_by_side(
-        &mut self,
-        functions: &[FunctionArg],
-        alias: Option<&TableAlias>,
-        ordinality: bool,
-        left: Option<&Source>,
-    ) -> Result<Source> {
-        let (mut calls, mut first) = (Vec::new(), String::new());
-        for function in functions {
-            let FunctionArg::Unnamed(FunctionArgExpr::Expr(Ast::Function(function))) = function
-            else {
-                return Err(Error::unsupported(format!("{function} in ROWS FROM")).into());
-            };
-            let ast::FunctionArguments::List(list) = &function.args else {
-                return Err(Error::unsupported(format!("{function} in ROWS FROM")).into());
-            };
-            if first.is_empty() {
-                first = names::parts(&function.name).pop().unwrap_or_default();
-            }
-            calls.push(match self.routines_named(&function.name, list.args.len())? {
-                Some(found) => {
-                    let arguments = list.args.iter().map(program_call::argument);
-                    let arguments = arguments.collect::<Result<Vec<_>, Error>>()?;
-                    ScanCall::Stored(&function.name, found, arguments)
-                }
-                None => {
-                    let values = super::function_call::plain_arguments(function);
-                    let values = values
-                        .ok_or_else(|| Error::unsupported(format!("{function} in ROWS FROM")))?;
-                    let name = function.name.0.last().and_then(|part| part.as_ident());
-                    ScanCall::Builtin(name.map_or("", |name| name.value.as_str()), values)
-                }
-            });
-        }
-        self.function_scan(calls, &first, alias, ordinality, left)
-    }
-
-    fn function_scan(
-        &mut self,
-        calls: Vec<ScanCall<'_>>,
-        name: &str,
-        alias: Option<&TableAlias>,
-        ordinality: bool,
-        left: Option<&Source>,
-    ) -> Result<Source> {
-        let outer = std::mem::replace(&mut self.calls.scanning, true);
-        self.wanted_fields = self.named_fields(alias)?;
-        let place = Place::Other("functions in FROM");
-        let bind = |binder: &mut Self| {
-            binder.in_scope(Vec::new(), |binder| {
-                let mut bound = Vec::new();
-                for call in &calls {
-                    let call = match call {
-                        ScanCall::Builtin(name, arguments) => binder.call_over(name, arguments)?,
-                        ScanCall::Stored(name, found, arguments) => {
-                            binder.call_one_of(name, found, arguments)?
-                        }
-                    };
-                    let fields = match binder.fields_of(&call)? {
-                        Some(fields) => Some(fields),
-                        None => binder.fields_of_alias(&call, alias)?,
-                    };
-                    bound.push((call, fields));
-                }
-                Ok(bound)
-            })
-        };
-        let bound = match left {
-            Some(left) => self.at(place, |binder| binder.in_scope(left.columns.clone(), bind)),
-            None => self.at(place, bind),
-        };
-        self.calls.scanning = outer;
-        let table = alias.map_or_else(|| name.to_owned(), |alias| names::folded(&alias.name));
-        let own_name = match &calls[..] {
-            [ScanCall::Stored(_, found, _)] => found.first().and_then(|found| {
-                let mut outputs = found.outputs().filter(|output| !output.name.is_empty());
-                outputs.next().filter(|_| found.outputs().count() == 1)
-            }),
-            _ => None,
-        };
-        let column = match name {
-            _ if own_name.is_some() => own_name.map_or_else(String::new, |own| own.name.clone()),
-            // These name their result themselves.
-            "json_array_elements"
-            | "jsonb_array_elements"
-            | "json_array_elements_text"
-            | "jsonb_array_elements_text" => "value".to_owned(),
-            _ if alias.is_some() => table.clone(),
-            name => name.to_owned(),
-        };
-        let mut source = functions_source(bound?, &table, &column, ordinality);
-        source.lateral = left.is_some();
-        rename(&mut source.columns, alias);
-        Ok(source)
-    }
-}
-
-impl Binder<'_> {
-    /// `f() AS t(a int, b text)` tells what the records have that a function returns.
-    fn fields_of_alias(
-        &mut self,
-        call: &Typed,
-        alias: Option<&TableAlias>,
-    ) -> Result<Option<Fields>> {
-        if call.data_type.oid != oid::RECORD {
-            return Ok(None);
-        }
-        match self.named_fields(alias)? {
-            None => refuse(state::SYNTAX_ERROR, program_call::NO_COLUMNS),
-            fields => Ok(fields),
-        }
-    }
-
-    /// The columns of an alias that have types.
-    fn named_fields(&mut self, alias: Option<&TableAlias>) -> Result<Option<Fields>> {
-        let columns = alias.map_or(&[][..], |alias| &alias.columns);
-        let field = |column: &ast::TableAliasColumnDef| {
-            let data_type = column.data_type.as_ref()?;
-            Some(self.data_type(data_type).map(|kind| (names::folded(&column.name), kind)))
-        };
-        let fields = columns.iter().filter_map(field).collect::<Result<Fields>>()?;
-        Ok((!fields.is_empty()).then_some(fields))
-    }
-}
-
-/// Rows of functions; one that returns records has a column per field.
-fn functions_source(
-    calls: Vec<(Typed, Option<Fields>)>,
-    table: &str,
-    name: &str,
-    ordinality: bool,
-) -> Source {
-    let (mut columns, mut widths, mut exprs) = (Vec::new(), Vec::new(), Vec::new());
-    let mut add = |name: &str, data_type| {
-        columns.push(ScopeColumn::new(Some(table), name.to_owned(), data_type, (0, 0)));
-    };
-    for (call, fields) in calls {
-        match fields {
-            Some(fields) => {
-                fields.iter().for_each(|(name, data_type)| add(name, *data_type));
-                widths.push(fields.len());
-            }
-            None => {
-                add(name, DataType { modifier: -1, ..call.data_type });
-                widths.push(0);
-            }
-        }
-        exprs.push(call.expr);
-    }
-    if ordinality {
-        add("ordinality", DataType::INT8);
-    }
-    if let [only] = &mut columns[..] {
-        only.is_result = widths == [0];
-    }
-    Source::new(Node::FunctionScan { calls: exprs, widths, ordinality }, columns)
 }
 
 pub(super) fn table_columns(relation: &Relation, table: &str, with_key: bool) -> Vec<ScopeColumn> {
@@ -714,11 +493,11 @@ fn own(columns: &mut [ScopeColumn], relation: u32) {
 }
 
 /// `AS t(a, b)` names the first columns.
-fn rename(columns: &mut [ScopeColumn], alias: Option<&TableAlias>) {
+pub(super) fn rename(columns: &mut [ScopeColumn], alias: Option<&Alias>) {
     let Some(alias) = alias else { return };
     let visible = columns.iter_mut().filter(|column| !column.hidden);
     for (column, named) in visible.zip(&alias.columns) {
-        column.name = names::folded(&named.name);
+        column.name = names::folded(named);
     }
 }
 

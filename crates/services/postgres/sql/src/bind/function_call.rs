@@ -2,130 +2,60 @@
 
 mod range_constructor;
 mod send_arguments;
+mod special;
 
+use sql_syntax::tree::{self as ast, Direction, Expr as Ast, Over};
 use sql_types::error::{Error, state};
-use sql_types::functions::normalization::FORMS;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, array_of, element_of, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::json::Json;
-use sqlparser::ast::helpers::attached_token::AttachedToken;
-use sqlparser::ast::{
-    self, DuplicateTreatment, Expr as Ast, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
-    FunctionArguments, Spanned, WindowType,
-};
 
 use super::place::Place;
-use super::window_frame::take_exclusion;
 use super::{Binder, Typed, hypothetical};
 use crate::functions::TextOrder;
 use crate::functions::{self, Function};
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::{VARIADIC, query_clauses};
 use crate::plan::{
     AggregateCall, Call, Expr, Signature, SortKey, SubqueryKind, WindowCall, WindowFunction,
 };
 
-/// Arguments of a call, with what is written among them.
+/// The arguments of a call, with the keys of WITHIN GROUP behind them.
 struct Arguments<'a> {
     values: Vec<&'a Ast>,
-    star: bool,
     distinct: bool,
-    order: &'a [ast::OrderByExpr],
+    order: &'a [ast::SortKey],
 }
 
-fn arguments(function: &ast::Function) -> Result<Arguments<'_>> {
-    let mut found = Arguments { values: Vec::new(), star: false, distinct: false, order: &[] };
-    let list = match &function.args {
-        FunctionArguments::None => return Ok(found),
-        FunctionArguments::List(list) => list,
-        FunctionArguments::Subquery(_) => {
-            return Err(Error::unsupported("A query as the argument of a function").into());
-        }
-    };
-    found.distinct = list.duplicate_treatment == Some(DuplicateTreatment::Distinct);
-    for argument in &list.args {
-        match argument {
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => found.values.push(value),
-            FunctionArg::Unnamed(FunctionArgExpr::Wildcard) => found.star = true,
-            other => return Err(Error::unsupported(format!("The argument {other}")).into()),
-        }
+fn arguments(call: &ast::Call) -> Result<Arguments<'_>> {
+    if let Some(name) = call.arguments.iter().find_map(|argument| argument.name.as_ref()) {
+        let what = format!("The named argument {name} of {}", call.name);
+        return Err(Error::unsupported(what).into());
     }
-    for clause in &list.clauses {
-        match clause {
-            FunctionArgumentClause::OrderBy(order) => found.order = order,
-            other => return Err(Error::unsupported(format!("{other} in a function call")).into()),
-        }
-    }
-    Ok(found)
+    let order = if call.within_group.is_empty() { &call.order_by } else { &call.within_group };
+    let values = call.arguments.iter().map(|argument| &argument.value);
+    let values = values.chain(call.within_group.iter().map(|key| &key.expr)).collect();
+    Ok(Arguments { values, distinct: call.distinct, order })
 }
 
 /// Other functions than aggregates would drop FILTER, DISTINCT, ORDER BY and WITHIN GROUP.
-pub(super) fn refuse_clauses_of_aggregates(function: &ast::Function) -> Result<()> {
-    let (count, distinct, order) = match &function.args {
-        FunctionArguments::List(ast::FunctionArgumentList {
-            duplicate_treatment,
-            args,
-            clauses,
-        }) => {
-            let is_value =
-                |one: &&FunctionArg| **one != FunctionArg::Unnamed(FunctionArgExpr::Wildcard);
-            let distinct = *duplicate_treatment == Some(DuplicateTreatment::Distinct);
-            (args.iter().filter(is_value).count(), distinct, !clauses.is_empty())
-        }
-        FunctionArguments::None | FunctionArguments::Subquery(_) => (0, false, false),
-    };
+pub(super) fn refuse_clauses_of_aggregates(call: &ast::Call) -> Result<()> {
     let clause = match () {
-        () if distinct => "DISTINCT",
-        () if !function.within_group.is_empty() => "WITHIN GROUP",
-        () if order => "ORDER BY",
-        () if function.filter.is_some() => "FILTER",
+        () if call.distinct => "DISTINCT",
+        () if !call.within_group.is_empty() => "WITHIN GROUP",
+        () if !call.order_by.is_empty() => "ORDER BY",
+        () if call.filter.is_some() => "FILTER",
         () => return Ok(()),
     };
-    let name = names::parts(&function.name).pop().unwrap_or_default();
-    let is_hypothetical =
-        !function.within_group.is_empty() && hypothetical::NAMES.contains(&name.as_str());
-    let count = count + function.within_group.len();
-    if is_hypothetical || functions::find_aggregate(&name, count).is_some() {
+    let name = call.name.last();
+    let is_hypothetical = !call.within_group.is_empty() && hypothetical::NAMES.contains(&name);
+    let count = call.arguments.len() + call.within_group.len();
+    if is_hypothetical || functions::find_aggregate(name, count).is_some() {
         return Ok(());
     }
     let message = format!("{clause} specified, but {name} is not an aggregate function");
     refuse(state::WRONG_OBJECT_TYPE, message)
-}
-
-/// Makes values of the rows among the arguments: `to_jsonb(new.*)`.
-pub(super) fn with_whole_rows(arguments: &[FunctionArg]) -> Option<Vec<FunctionArg>> {
-    let row = |argument: &FunctionArg| match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => {
-            let row = Ast::QualifiedWildcard(name.clone(), AttachedToken::empty());
-            Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(row)))
-        }
-        _ => None,
-    };
-    arguments.iter().any(|argument| row(argument).is_some()).then(|| {
-        arguments.iter().map(|argument| row(argument).unwrap_or_else(|| argument.clone())).collect()
-    })
-}
-
-/// `name => value`.
-fn named(argument: &FunctionArg) -> Option<(&ast::Ident, &Ast)> {
-    match argument {
-        FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. }
-        | FunctionArg::ExprNamed {
-            name: Ast::Identifier(name),
-            arg: FunctionArgExpr::Expr(value),
-            ..
-        } => Some((name, value)),
-        _ => None,
-    }
-}
-
-/// The arguments of a call that has nothing but those.
-pub(super) fn plain_arguments(function: &ast::Function) -> Option<Vec<&Ast>> {
-    let arguments = arguments(function).ok()?;
-    let is_plain = !arguments.star && !arguments.distinct && arguments.order.is_empty();
-    is_plain.then_some(arguments.values)
 }
 
 /// Functions that need OVER, and the types of their results.
@@ -162,44 +92,29 @@ fn all_units(mut values: Vec<Typed>) -> Vec<Typed> {
 }
 
 impl Binder<'_> {
-    pub(super) fn function(&mut self, function: &ast::Function) -> Result<Typed> {
-        query_clauses::function(function)?;
+    pub(super) fn function(&mut self, function: &ast::Call) -> Result<Typed> {
         let called = match function.within_group.is_empty() {
-            true => self.function_with_rows(function)?,
-            false => self.ordered_set(function, Self::function_with_rows)?,
+            true => self.function_of_values(function)?,
+            false => self.ordered_set(function, Self::function_of_values)?,
         };
         refuse_clauses_of_aggregates(function)?;
         Ok(called)
     }
 
-    fn function_with_rows(&mut self, function: &ast::Function) -> Result<Typed> {
-        if let FunctionArguments::List(list) = &function.args
-            && let Some(args) = with_whole_rows(&list.args)
-        {
-            let list = ast::FunctionArgumentList { args, ..list.clone() };
-            let args = FunctionArguments::List(list);
-            return self.function_of_values(&ast::Function { args, ..function.clone() });
-        }
-        self.function_of_values(function)
-    }
-
-    fn function_of_values(&mut self, function: &ast::Function) -> Result<Typed> {
-        let parts = names::parts(&function.name);
+    fn function_of_values(&mut self, function: &ast::Call) -> Result<Typed> {
         // Only functions that PostgreSQL lacks are found with their schema.
-        let own = parts.len() == 2 && parts[0] == functions::OWN_SCHEMA;
-        let qualified = own.then(|| parts.join("."));
-        let name = qualified.as_ref().or(parts.last()).map(String::as_str).unwrap_or_default();
-        if let (FunctionArguments::Subquery(query), "array") = (&function.args, name) {
-            return self.array_of_query(query);
-        }
-        if let Some(found) = self.keyword_call(name, &function.args)? {
-            return Ok(found);
-        }
+        let qualified = match &function.name.0[..] {
+            [schema, name] if schema.value == functions::OWN_SCHEMA => {
+                Some(format!("{}.{}", schema.value, name.value))
+            }
+            _ => None,
+        };
+        let name = qualified.as_deref().unwrap_or(function.name.last());
         if let Some(by_name) = self.arguments_by_name(name, function)? {
             return self.call(name, by_name);
         }
         if function.over.is_none()
-            && let Some(found) = self.stored_call(&function.name, &function.args)?
+            && let Some(found) = self.stored_call(function)?
         {
             return Ok(found);
         }
@@ -210,23 +125,11 @@ impl Binder<'_> {
                 format!("function \"{name}\" does not exist"),
             );
         }
-        if let Some(found) = self.spread_call(name, function)? {
-            return Ok(found);
+        if function.variadic {
+            return self.spread_call(name, function);
         }
-        let mut arguments = arguments(function)?;
-        arguments.values.extend(function.within_group.iter().map(|order| &order.expr));
-        if !function.within_group.is_empty() {
-            if !arguments.order.is_empty() {
-                let message = "cannot use multiple ORDER BY clauses with WITHIN GROUP";
-                return refuse(state::SYNTAX_ERROR, message);
-            }
-            arguments.order = &function.within_group;
-        }
-        if name == "row" {
-            return self.record(&arguments.values);
-        }
-        let direct = arguments.values.len() - function.within_group.len();
-        let direct = &arguments.values[..direct];
+        let arguments = arguments(function)?;
+        let direct = &arguments.values[..function.arguments.len()];
         if let Some(found) = self.hypothetical(name, function, direct)? {
             return Ok(found);
         }
@@ -235,7 +138,7 @@ impl Binder<'_> {
         }
         if let Some(found) = functions::find_aggregate(name, arguments.values.len()) {
             let (call, order) =
-                self.aggregate(found, &arguments, function.filter.as_deref(), false)?;
+                self.aggregate(found, &arguments, function.filter.as_ref(), false)?;
             let result = call.result;
             let expr = order.unkeyed(self.add_aggregate(call)?);
             return Ok(Typed { expr, data_type: result });
@@ -249,7 +152,7 @@ impl Binder<'_> {
     fn plain_call(
         &mut self,
         name: &str,
-        function: &ast::Function,
+        function: &ast::Call,
         values: Vec<Typed>,
     ) -> Result<Typed> {
         let values = if name == "make_interval" { all_units(values) } else { values };
@@ -278,41 +181,11 @@ impl Binder<'_> {
         })
     }
 
-    /// CURRENT_TIMESTAMP and its like may have a precision: the digits of their seconds.
-    fn keyword_call(&mut self, name: &str, args: &FunctionArguments) -> Result<Option<Typed>> {
-        const PRECISE: [&str; 4] =
-            ["current_time", "current_timestamp", "localtime", "localtimestamp"];
-        let list = match args {
-            FunctionArguments::None => return self.keyword(name),
-            FunctionArguments::List(list) if PRECISE.contains(&name) => list,
-            _ => return Ok(None),
-        };
-        let Some(now) = self.keyword(name)? else { return Ok(None) };
-        let [FunctionArg::Unnamed(FunctionArgExpr::Expr(Ast::Value(digits)))] = &list.args[..]
-        else {
-            return Ok(Some(now));
-        };
-        let modifier = digits.value.to_string().parse().unwrap_or(6).min(6);
-        let data_type = DataType { modifier, ..now.data_type };
-        let expr = self.coerce(now, data_type, Strictness::Explicit)?;
-        Ok(Some(Typed { expr, data_type }))
-    }
-
     /// `format('%s and %s', VARIADIC list)`: the elements of the list are the last arguments.
-    fn spread_call(&mut self, name: &str, function: &ast::Function) -> Result<Option<Typed>> {
-        let FunctionArguments::List(list) = &function.args else { return Ok(None) };
-        let Some((last, others)) = list.args.split_last() else { return Ok(None) };
-        let Some((_, list)) = named(last).filter(|(word, _)| word.value == VARIADIC) else {
-            return Ok(None);
-        };
-        let mut values = Vec::new();
-        for argument in others {
-            let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = argument else {
-                return Ok(None);
-            };
-            values.push(self.expression(value)?);
-        }
-        let list = self.expression(list)?;
+    fn spread_call(&mut self, name: &str, function: &ast::Call) -> Result<Typed> {
+        let values = arguments(function)?.values.into_iter().map(|value| self.expression(value));
+        let mut values = values.collect::<Result<Vec<Typed>>>()?;
+        let list = values.pop().expect("an argument follows VARIADIC");
         let Some(element) = element_of(list.data_type.oid) else {
             return refuse(state::DATATYPE_MISMATCH, "VARIADIC argument must be an array");
         };
@@ -328,65 +201,46 @@ impl Binder<'_> {
         }
         signature.spreads = true;
         values.push(list);
-        self.call_function(function, signature, values).map(Some)
+        self.call_function(function, signature, values)
     }
 
     fn arguments_by_name(
         &mut self,
         name: &str,
-        function: &ast::Function,
+        function: &ast::Call,
     ) -> Result<Option<Vec<Typed>>> {
         match name {
             "make_interval" => self.units_by_name(function),
-            "normalize" => self.normalize_arguments(function),
             "quorate.send" => self.send_arguments(function),
             _ if name.starts_with("jsonb_path_") => self.path_arguments(function),
             _ => Ok(None),
         }
     }
 
-    /// `normalize(text, NFKC)`: the form is a keyword.
-    fn normalize_arguments(&mut self, function: &ast::Function) -> Result<Option<Vec<Typed>>> {
-        let Some(&[text, Ast::Identifier(word)]) = plain_arguments(function).as_deref() else {
-            return Ok(None);
-        };
-        let Some(form) = FORMS.iter().find(|form| form.eq_ignore_ascii_case(&word.value)) else {
-            return Ok(None);
-        };
-        let form = Typed::new(Expr::Constant(Datum::text(form)), oid::TEXT);
-        Ok(Some(vec![self.expression(text)?, form]))
-    }
-
     /// `make_interval(days => 3)`, the function that is mostly called so.
-    fn units_by_name(&mut self, function: &ast::Function) -> Result<Option<Vec<Typed>>> {
-        let FunctionArguments::List(list) = &function.args else { return Ok(None) };
+    fn units_by_name(&mut self, function: &ast::Call) -> Result<Option<Vec<Typed>>> {
         let mut values = all_units(Vec::new());
-        for argument in &list.args {
-            let Some((name, value)) = named(argument) else { return Ok(None) };
-            let unit = UNITS.iter().position(|unit| *unit == names::folded(name));
+        for argument in &function.arguments {
+            let Some(name) = &argument.name else { return Ok(None) };
+            let unit = UNITS.iter().position(|unit| *unit == name.value);
             let message = format!("function make_interval({name} => …) does not exist");
             let unit = unit.ok_or_else(|| Error::new(state::UNDEFINED_FUNCTION, message))?;
-            values[unit] = self.expression(value)?;
+            values[unit] = self.expression(&argument.value)?;
         }
-        Ok((!list.args.is_empty()).then_some(values))
+        Ok((!function.arguments.is_empty()).then_some(values))
     }
 
     /// `jsonb_path_query(document, path, silent => true)`.
-    fn path_arguments(&mut self, function: &ast::Function) -> Result<Option<Vec<Typed>>> {
+    fn path_arguments(&mut self, function: &ast::Call) -> Result<Option<Vec<Typed>>> {
         const NAMES: [&str; 4] = ["target", "path", "vars", "silent"];
-        let FunctionArguments::List(list) = &function.args else { return Ok(None) };
-        if !list.args.iter().any(|argument| named(argument).is_some()) {
+        if function.arguments.iter().all(|argument| argument.name.is_none()) {
             return Ok(None);
         }
         let mut values = [const { None }; NAMES.len()];
-        for (at, argument) in list.args.iter().enumerate() {
-            let (place, value) = match (argument, named(argument)) {
-                (_, Some((name, value))) => {
-                    let name = names::folded(name);
-                    (NAMES.iter().position(|known| *known == name), value)
-                }
-                (FunctionArg::Unnamed(FunctionArgExpr::Expr(value)), None) => (Some(at), value),
-                _ => return Ok(None),
+        for (at, ast::Argument { name, value }) in function.arguments.iter().enumerate() {
+            let place = match name {
+                Some(name) => NAMES.iter().position(|known| *known == name.value),
+                None => Some(at),
             };
             let Some(place) = place.and_then(|place| values.get_mut(place)) else {
                 return Ok(None);
@@ -403,7 +257,7 @@ impl Binder<'_> {
     }
 
     /// `ARRAY(SELECT …)`.
-    fn array_of_query(&mut self, query: &ast::Query) -> Result<Typed> {
+    pub(super) fn array_of_query(&mut self, query: &ast::Query) -> Result<Typed> {
         let mut array = DataType::TEXT;
         let (expr, element) = self.subquery(query, |types| {
             let kind = types.first().map_or(oid::TEXT, |kind| kind.oid);
@@ -567,8 +421,8 @@ impl Binder<'_> {
         Ok((AggregateCall { aggregate, arguments, types, result, distinct, filter, order }, by))
     }
 
-    pub(super) fn sort_keys(&mut self, order: &[ast::OrderByExpr]) -> Result<Vec<SortKey>> {
-        let key = |order: &ast::OrderByExpr| {
+    pub(super) fn sort_keys(&mut self, order: &[ast::SortKey]) -> Result<Vec<SortKey>> {
+        let key = |order: &ast::SortKey| {
             let (value, by) = self.sorted_value(&order.expr)?;
             sort_key(by.key(value), order)
         };
@@ -585,22 +439,21 @@ impl Binder<'_> {
     fn window_function(
         &mut self,
         name: &str,
-        function: &ast::Function,
+        function: &ast::Call,
         arguments: &Arguments<'_>,
-        over: &WindowType,
+        over: &Over,
     ) -> Result<Typed> {
         self.calls.place.check_window()?;
         let spec = match over {
-            WindowType::WindowSpec(spec) => self.with_base_window(spec)?,
-            WindowType::NamedWindow(name) => self.named_window(&names::folded(name))?,
+            Over::Window(spec) => self.with_base_window(spec)?,
+            Over::Named(name) => self.named_window(&name.value)?,
         };
         let (partition, order, frame) = self.at(Place::Window, |binder| {
             let partition =
                 spec.partition_by.iter().map(|value| Ok(binder.expression(value)?.expr));
             let partition = partition.collect::<Result<Vec<Expr>>>()?;
-            let (order, exclusion) = take_exclusion(&spec.order_by);
-            let frame = binder.frame(spec.window_frame.as_ref(), &order, exclusion)?;
-            Ok((partition, binder.sort_keys(&order)?, frame))
+            let frame = binder.frame(spec.frame.as_ref(), &spec.order_by)?;
+            Ok((partition, binder.sort_keys(&spec.order_by)?, frame))
         })?;
         if arguments.distinct {
             return refuse(
@@ -611,7 +464,7 @@ impl Binder<'_> {
         let mut keyed_by = TextOrder::default();
         let (function, data_type) = match functions::find_aggregate(name, arguments.values.len()) {
             Some(found) => {
-                let filter = function.filter.as_deref();
+                let filter = function.filter.as_ref();
                 let (call, order) = self.aggregate(found, arguments, filter, true)?;
                 keyed_by = order;
                 let result = call.result;
@@ -650,28 +503,26 @@ impl Binder<'_> {
     }
 
     /// A window with the partition and order of the one that it names.
-    pub(super) fn with_base_window(&self, spec: &ast::WindowSpec) -> Result<ast::WindowSpec> {
-        let ast::WindowSpec { window_name, mut partition_by, mut order_by, window_frame } =
-            spec.clone();
-        if let Some(name) = window_name.as_ref().map(names::folded) {
+    pub(super) fn with_base_window(&self, window: &ast::Window) -> Result<ast::Window> {
+        let mut window = window.clone();
+        if let Some(ast::Ident { value: name, .. }) = window.base.take() {
             let base = self.named_window(&name)?;
-            if base.window_frame.is_some() && window_frame.is_none() {
+            if base.frame.is_some() && window.frame.is_none() {
                 let message =
                     format!("cannot copy window \"{name}\" because it has a frame clause");
                 return refuse(state::WINDOWING_ERROR, message);
             }
-            if partition_by.is_empty() {
-                partition_by = base.partition_by;
+            if window.partition_by.is_empty() {
+                window.partition_by = base.partition_by;
             }
-            // The frame's EXCLUDE stands among the keys.
-            if take_exclusion(&order_by).0.is_empty() {
-                order_by.splice(0..0, take_exclusion(&base.order_by).0);
+            if window.order_by.is_empty() {
+                window.order_by = base.order_by;
             }
         }
-        Ok(ast::WindowSpec { window_name: None, partition_by, order_by, window_frame })
+        Ok(window)
     }
 
-    fn named_window(&self, name: &str) -> Result<ast::WindowSpec> {
+    fn named_window(&self, name: &str) -> Result<ast::Window> {
         let found = self.calls.named_windows.iter().find(|(known, _)| known == name);
         match found {
             Some((_, spec)) => Ok(spec.clone()),
@@ -685,8 +536,23 @@ pub(super) fn holds_set(value: &Expr) -> bool {
     value.contains(|expr, depth| depth == 0 && (matches!(expr, Expr::Set(_)) || expr.returns_set()))
 }
 
-pub(super) fn sort_key(value: Expr, key: &ast::OrderByExpr) -> Result<SortKey> {
-    let descending = query_clauses::is_descending(key)?;
-    let nulls_first = key.options.nulls_first.unwrap_or(descending);
-    Ok(SortKey { value, descending, nulls_first })
+pub(super) fn sort_key(value: Expr, key: &ast::SortKey) -> Result<SortKey> {
+    let descending = is_descending(key.direction.as_ref())?;
+    Ok(SortKey { value, descending, nulls_first: key.nulls_first.unwrap_or(descending) })
+}
+
+pub(crate) fn is_descending(direction: Option<&Direction>) -> Result<bool> {
+    let symbol = match direction {
+        None | Some(Direction::Ascending) => return Ok(false),
+        Some(Direction::Descending) => return Ok(true),
+        Some(Direction::Using(operator)) => &*operator.symbol,
+    };
+    match symbol {
+        "<" | "~<~" => Ok(false),
+        ">" | "~>~" => Ok(true),
+        _ => {
+            let message = format!("operator {symbol} is not a valid ordering operator");
+            refuse(state::WRONG_OBJECT_TYPE, message)
+        }
+    }
 }

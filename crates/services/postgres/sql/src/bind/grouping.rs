@@ -1,5 +1,6 @@
 //! Grouping: after it, only the groups' values and the aggregates are left of a row.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::error::state;
@@ -44,11 +45,7 @@ impl Groups {
 
     /// Elements of GROUP BY multiply: each set so far goes with each of `sets`.
     pub(super) fn cross(&mut self, sets: Vec<Vec<usize>>) -> Result<()> {
-        if self.sets.len().max(1).saturating_mul(sets.len()) > limits::GROUPING_SETS {
-            let message =
-                format!("too many grouping sets present (maximum {})", limits::GROUPING_SETS);
-            return refuse(state::TOO_COMPLEX, message);
-        }
+        check_set_count(self.sets.len().max(1).saturating_mul(sets.len()))?;
         let before = match self.sets.is_empty() {
             true => vec![Vec::new()],
             false => std::mem::take(&mut self.sets),
@@ -60,6 +57,20 @@ impl Groups {
         }
         Ok(())
     }
+
+    /// GROUP BY DISTINCT: keeps the first of the sets that have the same values.
+    pub(super) fn drop_equal_sets(&mut self) {
+        let mut seen = BTreeSet::new();
+        self.sets.retain(|set| seen.insert(set.iter().copied().collect::<BTreeSet<usize>>()));
+    }
+}
+
+pub(super) fn check_set_count(count: usize) -> Result<()> {
+    if count > limits::GROUPING_SETS {
+        let message = format!("too many grouping sets present (maximum {})", limits::GROUPING_SETS);
+        return refuse(state::TOO_COMPLEX, message);
+    }
+    Ok(())
 }
 
 impl Binder<'_> {

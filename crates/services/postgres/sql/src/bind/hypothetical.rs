@@ -1,72 +1,61 @@
 //! Hypothetical-set aggregates: `rank(5) WITHIN GROUP (ORDER BY a)` is the rank that a row with 5
 //! would have. It follows from how many rows come before that one.
 
-use sql_types::error::{Error, state};
-use sqlparser::ast::helpers::attached_token::AttachedToken;
-use sqlparser::ast::{
-    self, BinaryOperator, CaseWhen, CastKind, DuplicateTreatment, Expr as Ast, FunctionArg,
-    FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, ObjectName, OrderByExpr,
+use sql_syntax::tree::{
+    Call, CastForm, Expr as Ast, ExprKind, Literal, Name, Operator, SortKey, Test, TypeName, When,
 };
+use sql_types::error::{Error, state};
 
-use super::{Binder, Typed};
+use super::{Binder, Typed, is_descending};
 use crate::outcome::Result;
-use crate::parser::query_clauses::is_descending;
 
 pub(super) const NAMES: [&str; 4] = ["rank", "dense_rank", "percent_rank", "cume_dist"];
 
-fn joined(left: Ast, op: BinaryOperator, right: Ast) -> Ast {
-    let [left, right] = [left, right].map(|side| Box::new(Ast::Nested(Box::new(side))));
-    Ast::BinaryOp { left, op, right }
+fn binary(left: Ast, symbol: &'static str, right: Ast) -> Ast {
+    ExprKind::Binary { left: left.into(), operator: Operator::new(symbol), right: right.into() }
+        .into()
+}
+
+fn and(left: Ast, right: Ast) -> Ast {
+    ExprKind::And(vec![left, right]).into()
 }
 
 fn number(digits: &str) -> Ast {
-    Ast::value(ast::Value::Number(digits.to_owned(), false))
+    ExprKind::Literal(Literal::Number(digits.to_owned())).into()
 }
 
 /// Whether a row's key sorts before the given value.
-fn precedes(key: &OrderByExpr, value: &Ast) -> Result<Ast> {
-    let (own, other) = (Box::new(key.expr.clone()), Box::new(value.clone()));
-    let descending = is_descending(key)?;
-    let less = if descending { BinaryOperator::Gt } else { BinaryOperator::Lt };
-    let nulls = match key.options.nulls_first.unwrap_or(descending) {
-        true => [Ast::IsNull(own.clone()), Ast::IsNotNull(other.clone())],
-        false => [Ast::IsNotNull(own.clone()), Ast::IsNull(other.clone())],
+fn precedes(key: &SortKey, value: &Ast) -> Result<Ast> {
+    let descending = is_descending(key.direction.as_ref())?;
+    let nulls_first = key.nulls_first.unwrap_or(descending);
+    let is_null = |value: &Ast, negated| {
+        ExprKind::Is { value: value.clone().into(), test: Test::Null, negated }.into()
     };
-    let [one, two] = nulls;
-    let by_nulls = joined(one, BinaryOperator::And, two);
-    Ok(joined(joined(*own, less, *other), BinaryOperator::Or, by_nulls))
+    let by_nulls = and(is_null(&key.expr, !nulls_first), is_null(value, nulls_first));
+    let by_values = binary(key.expr.clone(), if descending { ">" } else { "<" }, value.clone());
+    Ok(ExprKind::Or(vec![by_values, by_nulls]).into())
 }
 
-fn equals(key: &OrderByExpr, value: &Ast) -> Ast {
-    Ast::IsNotDistinctFrom(Box::new(key.expr.clone()), Box::new(value.clone()))
+fn equals(key: &SortKey, value: &Ast) -> Ast {
+    let (left, right) = (key.expr.clone().into(), value.clone().into());
+    ExprKind::IsDistinct { left, right, negated: true }.into()
 }
 
 /// `count(DISTINCT what) FILTER (WHERE condition)`, over the rows of a call.
-fn count(call: &ast::Function, distinct: Option<Ast>, condition: Option<Ast>) -> Ast {
-    let filter = match (call.filter.as_deref().cloned(), condition) {
-        (Some(filter), Some(condition)) => Some(joined(filter, BinaryOperator::And, condition)),
-        (filter, condition) => filter.or(condition),
-    };
-    let duplicate_treatment = distinct.as_ref().map(|_| DuplicateTreatment::Distinct);
-    let argument = distinct.map_or(FunctionArgExpr::Wildcard, FunctionArgExpr::Expr);
-    let args = vec![FunctionArg::Unnamed(argument)];
-    let list = FunctionArgumentList { duplicate_treatment, args, clauses: Vec::new() };
-    Ast::Function(ast::Function {
-        name: ObjectName::from(vec![Ident::new("count")]),
-        args: FunctionArguments::List(list),
-        filter: filter.map(Box::new),
-        within_group: Vec::new(),
-        ..call.clone()
-    })
+fn count(call: &Call, distinct: Option<Ast>, condition: Option<Ast>) -> Ast {
+    ExprKind::Call(Box::new(Call {
+        star: distinct.is_none(),
+        distinct: distinct.is_some(),
+        filter: call.filter.clone().into_iter().chain(condition).reduce(and),
+        over: call.over.clone(),
+        ..Call::new(Name::new(&["count"]), distinct.into_iter().collect())
+    }))
+    .into()
 }
 
 fn as_float(value: Ast) -> Ast {
-    Ast::Cast {
-        kind: CastKind::DoubleColon,
-        expr: Box::new(Ast::Nested(Box::new(value))),
-        data_type: ast::DataType::DoublePrecision,
-        format: None,
-    }
+    let to = Box::new(TypeName::new(Name::new(&["float8"])));
+    ExprKind::Cast { value: value.into(), to, form: CastForm::Operator }.into()
 }
 
 impl Binder<'_> {
@@ -74,7 +63,7 @@ impl Binder<'_> {
     pub(super) fn hypothetical(
         &mut self,
         name: &str,
-        call: &ast::Function,
+        call: &Call,
         values: &[&Ast],
     ) -> Result<Option<Typed>> {
         let keys = &call.within_group;
@@ -88,39 +77,36 @@ impl Binder<'_> {
                 .into());
         }
         let pairs = || keys.iter().zip(values);
-        let mut before = number("1");
+        let mut earlier = Vec::new();
         for (place, (key, value)) in pairs().enumerate() {
-            let mut decides = precedes(key, value)?;
-            for (key, value) in pairs().take(place) {
-                decides = joined(equals(key, value), BinaryOperator::And, decides);
-            }
-            before = if place == 0 { decides } else { joined(before, BinaryOperator::Or, decides) };
+            let same = pairs().take(place).map(|(key, value)| equals(key, value));
+            earlier.push(ExprKind::And(same.chain([precedes(key, value)?]).collect()).into());
         }
+        let before = Ast::from(ExprKind::Or(earlier));
         let all = || count(call, None, None);
-        let plus_one = |value| joined(value, BinaryOperator::Plus, number("1"));
+        let plus_one = |value| binary(value, "+", number("1"));
         let result = match name {
             "rank" => plus_one(count(call, None, Some(before))),
             "dense_rank" => {
-                let row = Ast::Tuple(keys.iter().map(|key| key.expr.clone()).collect());
+                let fields = keys.iter().map(|key| key.expr.clone()).collect();
+                let row = ExprKind::Row { fields, explicit: true }.into();
                 plus_one(count(call, Some(row), Some(before)))
             }
             "percent_rank" => {
-                let share = as_float(count(call, None, Some(before)));
-                let is_empty = joined(all(), BinaryOperator::Eq, number("0"));
-                Ast::Case {
-                    case_token: AttachedToken::empty(),
-                    end_token: AttachedToken::empty(),
+                let share = binary(as_float(count(call, None, Some(before))), "/", all());
+                let empty =
+                    When { condition: binary(all(), "=", number("0")), result: number("0") };
+                ExprKind::Case {
                     operand: None,
-                    conditions: vec![CaseWhen { condition: is_empty, result: number("0") }],
-                    else_result: Some(Box::new(joined(share, BinaryOperator::Divide, all()))),
+                    branches: vec![empty],
+                    otherwise: Some(share.into()),
                 }
+                .into()
             }
             _ => {
-                let same = pairs().map(|(key, value)| equals(key, value));
-                let same = same.reduce(|all, one| joined(all, BinaryOperator::And, one));
-                let reached = joined(before, BinaryOperator::Or, same.unwrap_or(number("1")));
-                let share = as_float(plus_one(count(call, None, Some(reached))));
-                joined(share, BinaryOperator::Divide, plus_one(all()))
+                let same = ExprKind::And(pairs().map(|(key, value)| equals(key, value)).collect());
+                let reached = ExprKind::Or(vec![before, same.into()]).into();
+                binary(as_float(plus_one(count(call, None, Some(reached)))), "/", plus_one(all()))
             }
         };
         self.expression(&result).map(Some)

@@ -1,16 +1,15 @@
 //! What indexes are over, for queries that could use them.
 
+use super::definitions::{bind_stored, typed_stored};
 use super::scope::Scope;
 use super::{Binder, Dependence, Typed};
 use crate::catalog::{Index, Relation};
 use crate::context::Context;
 use crate::outcome::Result;
-use crate::parser::parse_expression;
 use crate::plan::Expr;
 use crate::plan::indexed::Indexed;
-use crate::write::named_columns;
+use sql_syntax::tree as ast;
 use sql_types::value::data_type::DataType;
-use sqlparser::ast;
 
 /// Binds an expression over the columns of a table, with its type.
 pub(crate) fn typed_over(
@@ -41,12 +40,11 @@ pub(super) fn report_unused(context: &Context, table: &Relation) {
 }
 
 fn indexed(context: &mut Context, table: &Relation, index: &Index) -> Result<Indexed> {
-    let columns = named_columns(table);
     let mut keys = Vec::with_capacity(index.keys.len());
     for key in &index.keys {
         let (value, kind) = match (&key.expression, key.column) {
             (Some(text), _) => {
-                let typed = typed_over(context, &parse_expression(text)?, &columns)?;
+                let typed = typed_stored(context, table, text)?;
                 (typed.expr, typed.data_type.oid)
             }
             (None, column) => {
@@ -58,8 +56,7 @@ fn indexed(context: &mut Context, table: &Relation, index: &Index) -> Result<Ind
     }
     let mut predicate = Vec::new();
     if let Some(text) = &index.predicate {
-        let ast = parse_expression(text)?;
-        super::bind_over(context, &ast, &columns, DataType::BOOL)?.conjuncts(&mut predicate);
+        bind_stored(context, table, text, DataType::BOOL)?.conjuncts(&mut predicate);
     }
     let dependence = Dependence::of(context, keys.iter().map(|(key, _)| key).chain(&predicate))?;
     Ok(Indexed { keys, predicate, dependence })

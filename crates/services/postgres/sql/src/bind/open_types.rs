@@ -9,7 +9,6 @@ use sql_types::value::data_type::{DataType, array_of, element_of, oid};
 use super::{Binder, Typed};
 use crate::catalog::{Parameter, Routine};
 use crate::outcome::{Result, refuse};
-use crate::parser::VARIADIC;
 use crate::plan::Expr;
 
 impl Routine {
@@ -36,12 +35,8 @@ impl Binder<'_> {
         names: &[Option<&'n str>],
     ) -> Option<(Vec<Typed>, Vec<Option<&'n str>>)> {
         let (mut values, mut names) = (values.to_vec(), names.to_vec());
-        let is_whole = names.last() == Some(&Some(VARIADIC));
-        if is_whole {
-            *names.last_mut()? = None;
-        }
-        if !routine.is_variadic() || is_whole {
-            return (routine.is_variadic() || !is_whole).then_some((values, names));
+        if !routine.is_variadic() {
+            return Some((values, names));
         }
         let fixed = routine.inputs().count() - 1;
         if names.iter().any(Option::is_some) || values.len() <= fixed {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_syntax::tree::{self as ast, Expr as Ast, ExprKind};
 use sql_types::error::{Error, state};
 use sql_types::geometry::is_geometric;
 use sql_types::ltree::functions::SUBTREE_END;
@@ -11,7 +12,6 @@ use sql_types::value::data_type::{
 };
 use sql_types::value::datum::Datum;
 use sql_types::vector::is_vector;
-use sqlparser::ast::{self, BinaryOperator, Expr as Ast};
 
 use super::expression::negate;
 use super::{Binder, Typed};
@@ -22,14 +22,10 @@ use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Comparison, Expr, Node, Quantifier, SubqueryKind};
 
-fn comparison(operator: &BinaryOperator) -> Option<Comparison> {
-    comparison_named(&symbol(operator))
-}
-
 fn comparison_named(symbol: &str) -> Option<Comparison> {
     Some(match symbol {
         "=" => Comparison::Equal,
-        "<>" | "!=" => Comparison::NotEqual,
+        "<>" => Comparison::NotEqual,
         "<" => Comparison::Less,
         "<=" => Comparison::LessOrEqual,
         ">" => Comparison::Greater,
@@ -49,13 +45,15 @@ fn comparison_symbol(comparison: Comparison) -> &'static str {
     }
 }
 
-/// `OPERATOR(pg_catalog.~)` is `~`.
-fn symbol(operator: &BinaryOperator) -> String {
-    match operator {
-        BinaryOperator::PGCustomBinaryOperator(parts) => parts.last().cloned().unwrap_or_default(),
-        BinaryOperator::PGExp => "^".to_owned(),
-        BinaryOperator::PGBitwiseXor => "#".to_owned(),
-        other => other.to_string(),
+/// The operators of LIKE and of regular expressions.
+const PATTERN_OPERATORS: [&str; 8] = ["~", "~*", "!~", "!~*", "~~", "~~*", "!~~", "!~~*"];
+
+impl From<ast::Quantifier> for Quantifier {
+    fn from(quantifier: ast::Quantifier) -> Self {
+        match quantifier {
+            ast::Quantifier::Any => Self::Any,
+            ast::Quantifier::All => Self::All,
+        }
     }
 }
 
@@ -68,12 +66,9 @@ fn no_operator(left: &str, symbol: &str, right: &str) -> Error {
 }
 
 /// The values of `(a, b)` and `ROW(a, b)`.
-pub(super) fn written_row(ast: &Ast) -> Option<Vec<&Ast>> {
-    match ast {
-        Ast::Tuple(values) => Some(values.iter().collect()),
-        Ast::Function(function) if crate::names::parts(&function.name) == ["row"] => {
-            super::function_call::plain_arguments(function)
-        }
+pub(super) fn written_row(ast: &Ast) -> Option<&[Ast]> {
+    match &ast.kind {
+        ExprKind::Row { fields, .. } => Some(fields),
         _ => None,
     }
 }
@@ -93,65 +88,34 @@ pub(super) fn as_char(side: Typed) -> Typed {
 impl Binder<'_> {
     /// A chain such as `a || b || c`, from left to right.
     pub(super) fn operators(&mut self, ast: &Ast) -> Result<Typed> {
-        let (mut steps, mut rest) = (Vec::new(), ast);
-        while let Ast::BinaryOp { left, op, right } = rest
-            && !matches!(op, BinaryOperator::And | BinaryOperator::Or)
-        {
-            steps.push((op, &**right));
-            rest = left;
+        let (mut steps, mut first) = (Vec::new(), ast);
+        while let ExprKind::Binary { left, operator, right } = &first.kind {
+            match comparison_named(&operator.symbol) {
+                // A comparison looks at both sides as they are written.
+                Some(comparison) if steps.is_empty() => {
+                    return self.compare(comparison, left, right);
+                }
+                Some(_) => break,
+                None => steps.push((first, &operator.symbol, right)),
+            }
+            first = left;
         }
         if steps.len() > limits::NESTED_OPERATORS {
             return refuse(state::TOO_COMPLEX, "the statement chains too many operators");
         }
-        // A comparison looks at both sides as they are written.
-        if let [(operator, right)] = steps[..]
-            && let Some(comparison) = comparison(operator)
-        {
-            return self.compare(comparison, rest, right);
-        }
-        if let [(BinaryOperator::Overlaps, right)] = steps[..] {
-            return self.overlap(rest, right);
-        }
-        let mut value = self.expression(rest)?;
-        for (operator, right) in steps.into_iter().rev() {
+        let mut value = self.expression(first)?;
+        for (step, symbol, right) in steps.into_iter().rev() {
             let right = self.expression(right)?;
-            value = self.operator(operator, value, right)?;
+            value = self.operator(symbol, value, right)?;
+            if !std::ptr::eq(step, ast) {
+                self.note_expression(step, &value);
+            }
         }
         Ok(value)
     }
 
-    /// `(start, end) OVERLAPS (start, length)`
-    fn overlap(&mut self, left: &Ast, right: &Ast) -> Result<Typed> {
-        let mut bounds = Vec::new();
-        for period in [left, right] {
-            let Some(&[start, end]) = written_row(period).as_deref() else {
-                let message = "wrong number of parameters on a side of OVERLAPS expression";
-                return refuse(state::SYNTAX_ERROR, message);
-            };
-            let (start, end) = (self.expression(start)?, self.expression(end)?);
-            let end = match end.data_type.oid {
-                oid::INTERVAL => self.call_operator("+", start.clone(), end)?,
-                _ => end,
-            };
-            bounds.extend([start, end]);
-        }
-        let (bounds, data_type) = self.unify(bounds, "OVERLAPS")?;
-        let bounds = bounds.into_iter().map(|expr| Typed { expr, data_type }).collect();
-        self.call("overlaps", bounds)
-    }
-
-    fn operator(&mut self, operator: &BinaryOperator, left: Typed, right: Typed) -> Result<Typed> {
-        if let Some(comparison) = comparison(operator) {
-            return self.compare_typed(comparison, left, right);
-        }
-        let symbol = symbol(operator);
-        if let Some((symbol, word)) = symbol.split_once(' ')
-            && ["ANY", "ALL"].contains(&word)
-        {
-            let quantifier = if word == "ANY" { Quantifier::Any } else { Quantifier::All };
-            return self.quantified_operator(symbol, left, right, quantifier);
-        }
-        let (symbol, negated) = match symbol.as_str() {
+    fn operator(&mut self, symbol: &str, left: Typed, right: Typed) -> Result<Typed> {
+        let (symbol, negated) = match symbol {
             "!~" => ("~", true),
             "!~*" => ("~*", true),
             "!~~" => ("~~", true),
@@ -162,7 +126,12 @@ impl Binder<'_> {
         Ok(if negated { negate(found) } else { found })
     }
 
-    fn call_operator(&mut self, symbol: &str, left: Typed, right: Typed) -> Result<Typed> {
+    pub(super) fn call_operator(
+        &mut self,
+        symbol: &str,
+        left: Typed,
+        right: Typed,
+    ) -> Result<Typed> {
         let mut types = [left.data_type, right.data_type];
         // A literal is first taken for the type of the other side.
         let known = match types.map(|kind| kind.oid) {
@@ -221,23 +190,20 @@ impl Binder<'_> {
         left: &Ast,
         right: &Ast,
     ) -> Result<Typed> {
-        if let Some(left) = written_row(left) {
-            let right = match (written_row(right), right) {
-                (Some(values), _) => Some(self.values_of_row(&values)?),
-                (None, Ast::Subquery(query)) => self.row_of_query(query, left.len())?,
-                (None, _) => None,
+        if let Some(left) = written_row(left)
+            && matches!(right.kind, ExprKind::Row { .. } | ExprKind::Subquery(_))
+        {
+            let left = self.row_values(left)?;
+            let right = match &right.kind {
+                ExprKind::Subquery(query) => self.row_of_query(query, left.len())?,
+                _ => written_row(right).map(|fields| self.row_values(fields)).transpose()?,
             };
             if let Some(right) = right {
-                let left = self.values_of_row(&left)?;
                 return self.compare_tuples(comparison, left, right);
             }
         }
         let (left, right) = (self.expression(left)?, self.expression(right)?);
         self.compare_typed(comparison, left, right)
-    }
-
-    fn values_of_row(&mut self, values: &[&Ast]) -> Result<Vec<Typed>> {
-        values.iter().map(|value| self.expression(value)).collect()
     }
 
     /// The columns of a query's only row; `None` if its only column is a whole row.
@@ -405,30 +371,39 @@ impl Binder<'_> {
         Ok((left, self.coerce(right, common, Strictness::Implicit)?))
     }
 
-    /// `value op ANY (…)` and `value op ALL (…)`, over an array or a query.
-    pub(super) fn quantified(
+    /// `value op ANY (array)` and `value op ALL (array)`.
+    pub(super) fn quantified_array(
         &mut self,
         value: &Ast,
-        operator: &BinaryOperator,
-        right: &Ast,
+        symbol: &str,
         quantifier: Quantifier,
+        array: &Ast,
     ) -> Result<Typed> {
-        let Some(comparison) = comparison(operator) else {
-            return self.quantified_function(value, operator, right, quantifier);
+        let sides = [self.expression(value)?, self.expression(array)?];
+        let Some(comparison) = comparison_named(symbol) else {
+            let [value, array] = sides;
+            return self.quantified_function(symbol, value, array, quantifier);
         };
-        let mut inner = right;
-        while let Ast::Nested(nested) = inner {
-            inner = nested;
-        }
-        if let Ast::Subquery(query) = inner {
-            return self.compare_with_query(value, query, comparison, quantifier);
-        }
-        let sides = [self.expression(value)?, self.expression(inner)?];
         let order = self.order_for(comparison, &sides)?;
         let [value, array] = sides;
         let (value, array) = self.with_array(value, array)?;
         let (value, array) = (Box::new(order.key(value)), Box::new(order.key(array)));
         Ok(Typed::new(Expr::Quantified { comparison, quantifier, value, array }, oid::BOOL))
+    }
+
+    /// The same over a query. Other operators than comparisons get its rows as an array.
+    pub(super) fn quantified_query(
+        &mut self,
+        value: &Ast,
+        symbol: &str,
+        quantifier: Quantifier,
+        query: &ast::Query,
+    ) -> Result<Typed> {
+        if let Some(comparison) = comparison_named(symbol) {
+            return self.compare_with_query(value, query, comparison, quantifier);
+        }
+        let (value, array) = (self.expression(value)?, self.array_of_query(query)?);
+        self.quantified_function(symbol, value, array, quantifier)
     }
 
     fn with_array(&mut self, value: Typed, array: Typed) -> Result<(Expr, Expr)> {
@@ -506,15 +481,13 @@ impl Binder<'_> {
     /// `name LIKE ANY (array)`: as a query over the array's elements.
     fn quantified_function(
         &mut self,
-        value: &Ast,
-        operator: &BinaryOperator,
-        right: &Ast,
+        symbol: &str,
+        value: Typed,
+        array: Typed,
         quantifier: Quantifier,
     ) -> Result<Typed> {
-        let symbol = symbol(operator);
-        let (value, array) = (self.expression(value)?, self.expression(right)?);
-        if value.data_type.oid == oid::LTREE {
-            return self.quantified_operator(&symbol, value, array, quantifier);
+        if value.data_type.oid == oid::LTREE || !PATTERN_OPERATORS.contains(&symbol) {
+            return self.quantified_operator(symbol, value, array, quantifier);
         }
         let array = match array.data_type.oid {
             oid::UNKNOWN => {
@@ -529,12 +502,6 @@ impl Binder<'_> {
         self.call(name, vec![operator, value, array])
     }
 
-    /// `name LIKE ANY (array)`
-    pub(super) fn like_any(&mut self, symbol: &str, value: &Ast, array: &Ast) -> Result<Typed> {
-        let operator = BinaryOperator::PGCustomBinaryOperator(vec![symbol.to_owned()]);
-        self.quantified_function(value, &operator, array, Quantifier::Any)
-    }
-
     pub(super) fn compare_with_query(
         &mut self,
         value: &Ast,
@@ -542,10 +509,10 @@ impl Binder<'_> {
         comparison: Comparison,
         quantifier: Quantifier,
     ) -> Result<Typed> {
-        let values = match value {
-            Ast::Tuple(values) => values.iter().map(|value| self.expression(value)).collect(),
-            value => self.expression(value).map(|value| vec![value]),
-        }?;
+        let values = match written_row(value) {
+            Some(values) => self.row_values(values)?,
+            None => vec![self.expression(value)?],
+        };
         let mut types = Vec::new();
         let (mut expr, _) = self.subquery(query, |found| {
             types = found.to_vec();

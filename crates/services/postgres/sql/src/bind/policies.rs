@@ -5,21 +5,17 @@
 
 use std::sync::Arc;
 
+use sql_syntax::tree as ast;
 use sql_types::error::{Error, state};
-use sqlparser::ast::{SelectItem, SetExpr, Statement};
 
 use super::Binder;
 use super::from::table_columns;
 use super::place::Place;
 use super::privileges::Reached;
 use crate::access::{Policy, PolicyCommand};
-use crate::catalog::Relation;
+use crate::catalog::{Relation, stored_text};
 use crate::outcome::{Result, refuse};
-use crate::parser::{self, Command};
 use crate::plan::{Expr, Node, RowCheck};
-
-/// A condition is parsed as a query, which has all spellings of `parser`.
-pub(super) const AS_QUERY: &str = "SELECT ";
 
 /// Which condition of the policies for a command is meant.
 #[derive(Clone, Copy)]
@@ -131,29 +127,30 @@ impl Binder<'_> {
         wanted.into_iter().map(bind).collect()
     }
 
+    fn policy(&mut self, table: &Relation, text: &str) -> Result<Expr> {
+        let condition = stored_text::expression(text)?;
+        self.under_schema(table.schema, |binder| binder.policy_condition(table, &condition))
+    }
+
     /// Binds a condition over a row of the table. Like a view, it sees nothing of the statement.
-    pub(super) fn policy(&mut self, table: &Relation, text: &str) -> Result<Expr> {
+    pub(super) fn policy_condition(
+        &mut self,
+        table: &Relation,
+        condition: &ast::Expr,
+    ) -> Result<Expr> {
         // A policy for writes may read its own table, whose policies for reads then apply.
         if self.checks.open_policies.iter().filter(|open| **open == table.oid).count() > 1 {
             let message =
                 format!("infinite recursion detected in policy for relation \"{}\"", table.name);
             return refuse(state::INVALID_DEFINITION, message);
         }
-        let parsed = parser::parse(&format!("{AS_QUERY}{text}"))?.pop().map(|one| one.command);
-        if let Some(Command::Statement(statement)) = &parsed
-            && let Statement::Query(query) = &**statement
-            && let SetExpr::Select(select) = &*query.body
-            && let [SelectItem::UnnamedExpr(condition)] = &select.projection[..]
-        {
-            self.checks.open_policies.push(table.oid);
-            let bound = self.in_stored_text(|binder| {
-                binder.calls.place = Place::Other("policy expressions");
-                let columns = table_columns(table, &table.name, false);
-                binder.in_scope(columns, |binder| binder.condition(condition, "POLICY"))
-            });
-            self.checks.open_policies.pop();
-            return bound;
-        }
-        refuse(state::SYNTAX_ERROR, "a policy holds no condition")
+        self.checks.open_policies.push(table.oid);
+        let bound = self.in_stored_text(|binder| {
+            binder.calls.place = Place::Other("policy expressions");
+            let columns = table_columns(table, &table.name, false);
+            binder.in_scope(columns, |binder| binder.condition(condition, "POLICY"))
+        });
+        self.checks.open_policies.pop();
+        bound
     }
 }

@@ -2,63 +2,48 @@
 
 use std::sync::Arc;
 
+use sql_syntax::tree as ast;
 use sql_types::error::{Error, state};
 use sql_types::functions::json_record;
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, builtin, element_of, oid};
 use sql_types::value::datum::Datum;
-use sqlparser::ast::{self, Expr as Ast, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned};
 
 use super::function_call::{holds_set, is_special};
 use super::place::Place;
-use super::view_names::Named;
 use super::{Binder, Typed, is_open};
 use crate::catalog::routine::Volatility;
 use crate::catalog::{Parameter, Routine};
 use crate::functions;
 use crate::names;
 use crate::outcome::{Result, refuse};
-use crate::parser::parse_expression;
 use crate::plan::{Expr, OutputColumn, PlanKind, ProgramCall};
 
 pub(super) const NO_COLUMNS: &str =
     "a column definition list is required for functions returning \"record\"";
-
-/// An argument, and its name if one is written.
-pub(crate) type Argument<'a> = (Option<String>, &'a Ast);
 
 /// Which argument belongs to each input of a function; `None` takes the default.
 type Places = Vec<Option<usize>>;
 
 impl Binder<'_> {
     /// Calls a stored function, if the name means one.
-    pub(super) fn stored_call(
-        &mut self,
-        name: &ast::ObjectName,
-        arguments: &FunctionArguments,
-    ) -> Result<Option<Typed>> {
-        let arguments = match arguments {
-            FunctionArguments::List(list) if list.duplicate_treatment.is_none() => &list.args[..],
-            _ => return Ok(None),
-        };
-        let Some(found) = self.routines_named(name, arguments.len())? else { return Ok(None) };
-        let arguments = arguments.iter().map(argument).collect::<Result<Vec<_>, Error>>()?;
-        self.call_one_of(name, &found, &arguments).map(Some)
+    pub(super) fn stored_call(&mut self, call: &ast::Call) -> Result<Option<Typed>> {
+        if call.distinct || call.star {
+            return Ok(None);
+        }
+        let found = self.routines_named(&call.name, call.arguments.len())?;
+        found.map(|found| self.call_one_of(call, &found)).transpose()
     }
 
     /// The stored functions that a name can mean. Without a schema, those that are part of the
     /// server come first.
     pub(super) fn routines_named(
         &mut self,
-        name: &ast::ObjectName,
+        name: &ast::Name,
         arguments: usize,
     ) -> Result<Option<Vec<Arc<Routine>>>> {
-        let parts = names::parts(name);
-        let (name, schema) = match &parts[..] {
-            [] => return Ok(None),
-            [name] => (name, None),
-            [.., schema, name] => (name, Some(schema.as_str())),
-        };
+        let schema = name.0.iter().nth_back(1).map(|schema| schema.value.as_str());
+        let name = name.last();
         if matches!(schema, Some("pg_catalog" | functions::OWN_SCHEMA)) {
             return Ok(None);
         }
@@ -113,22 +98,14 @@ impl Binder<'_> {
     /// CALL.
     pub(super) fn procedure(
         &mut self,
-        function: &ast::Function,
+        function: &ast::Call,
     ) -> Result<(PlanKind, Option<Arc<[OutputColumn]>>)> {
-        crate::parser::query_clauses::function(function)?;
         super::function_call::refuse_clauses_of_aggregates(function)?;
-        let arguments = match &function.args {
-            FunctionArguments::List(list) => &list.args[..],
-            _ => &[],
-        };
         let found = self.routines_named(&function.name, usize::MAX)?.unwrap_or_default();
-        let arguments = arguments.iter().map(argument).collect::<Result<Vec<_>, Error>>()?;
         self.calls_procedure = true;
         let place = Place::Other("CALL arguments");
         let call = self.at(place, |binder| {
-            binder.in_scope(Vec::new(), |binder| {
-                binder.call_one_of(&function.name, &found, &arguments)
-            })
+            binder.in_scope(Vec::new(), |binder| binder.call_one_of(function, &found))
         })?;
         let fields = self.fields_of(&call)?;
         let columns = fields.map(|fields| {
@@ -137,20 +114,20 @@ impl Binder<'_> {
         Ok((PlanKind::Call(call.expr), columns))
     }
 
-    pub(super) fn call_one_of(
-        &mut self,
-        name: &ast::ObjectName,
-        routines: &[Arc<Routine>],
-        arguments: &[Argument<'_>],
-    ) -> Result<Typed> {
+    fn call_one_of(&mut self, call: &ast::Call, routines: &[Arc<Routine>]) -> Result<Typed> {
+        let ast::Call { name, arguments, .. } = call;
         // Not that of its arguments.
         let is_call = std::mem::take(&mut self.calls_procedure);
-        let values = arguments.iter().map(|(_, value)| self.expression(value));
+        let values = arguments.iter().map(|argument| self.expression(&argument.value));
         let values = values.collect::<Result<Vec<Typed>>>()?;
         let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
-        let names: Vec<Option<&str>> = arguments.iter().map(|(name, _)| name.as_deref()).collect();
+        let names: Vec<Option<&str>> =
+            arguments.iter().map(|argument| Some(&*argument.name.as_ref()?.value)).collect();
         let mut fitting = routines.iter().filter_map(|routine| {
-            let (values, names) = self.gathered(routine, &values, &names)?;
+            let (values, names) = match call.variadic {
+                true => routine.is_variadic().then(|| (values.clone(), names.clone()))?,
+                false => self.gathered(routine, &values, &names)?,
+            };
             let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
             let places = places(routine, &names)?;
             Some((fitness(routine, &places, &types)?, routine, places, values))
@@ -184,8 +161,7 @@ impl Binder<'_> {
         }
         self.check_call(routine)?;
         if !self.context.is_temporary(routine) {
-            let (routine, arguments) = (routine.oid, arguments.len());
-            self.note_name(name.span(), Named::Call { routine, arguments });
+            self.note_call(name, routine.oid, arguments.len());
         }
         let given = places.iter().map(|place| place.map(|place| values[place].data_type));
         let routine = self.settled(routine, &given.collect::<Vec<_>>())?;
@@ -206,7 +182,7 @@ impl Binder<'_> {
             let given = place.and_then(|place| values[place].take());
             arguments.push(match given {
                 Some(value) => self.coerce(value, parameter.data_type, Strictness::Implicit)?,
-                None => self.default_argument(parameter)?,
+                None => self.default_argument(routine, parameter)?,
             });
         }
         let is_volatile = routine.volatility == Volatility::Volatile;
@@ -230,16 +206,14 @@ impl Binder<'_> {
         Ok(Typed { expr: call, data_type })
     }
 
-    fn default_argument(&mut self, parameter: &Parameter) -> Result<Expr> {
-        let ast = parse_expression(parameter.default.as_deref().unwrap_or("NULL"))?;
-        let outer = std::mem::replace(&mut self.is_kept, true);
-        let value = self.in_scope(Vec::new(), |binder| binder.expression(&ast));
-        self.is_kept = outer;
-        self.coerce(value?, parameter.data_type, Strictness::Assignment)
+    fn default_argument(&mut self, routine: &Routine, parameter: &Parameter) -> Result<Expr> {
+        let text = parameter.default.as_deref().unwrap_or("NULL");
+        let value = self.stored_value(routine.schema, text)?;
+        self.coerce(value, parameter.data_type, Strictness::Assignment)
     }
 
     /// A call as messages show it.
-    fn shown(&self, name: &ast::ObjectName, names: &[Option<&str>], types: &[DataType]) -> String {
+    fn shown(&self, name: &ast::Name, names: &[Option<&str>], types: &[DataType]) -> String {
         let (catalog, path) = (&self.context.known_catalog, &self.context.settings.search_path);
         let shown = names.iter().zip(types).map(|(name, kind)| {
             let kind = catalog.shown_type(DataType::plain(kind.oid), path);
@@ -253,19 +227,6 @@ impl Binder<'_> {
 /// Whether a call without a schema means a function that is part of the server.
 pub(crate) fn is_own_function(name: &str, arguments: usize) -> bool {
     is_special(name) || functions::is_builtin(name, arguments)
-}
-
-pub(crate) fn argument(argument: &FunctionArg) -> Result<Argument<'_>, Error> {
-    match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => Ok((None, value)),
-        FunctionArg::Named { name, arg: FunctionArgExpr::Expr(value), .. }
-        | FunctionArg::ExprNamed {
-            name: Ast::Identifier(name),
-            arg: FunctionArgExpr::Expr(value),
-            ..
-        } => Ok((Some(names::folded(name)), value)),
-        other => Err(Error::unsupported(format!("The argument {other}"))),
-    }
 }
 
 /// `None` if the arguments do not fit.

@@ -2,25 +2,24 @@
 
 use std::sync::Arc;
 
-use sql_types::error::{Error, state};
+use sql_syntax::tree::{
+    self as ast, Expr as Ast, ExprKind, Literal, Query, QueryBody, SetOperator,
+};
+use sql_types::error::{Error, SqlState, state};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::DataType;
-use sqlparser::ast::{
-    self, Expr as Ast, LimitClause, OrderByKind, Query, SetExpr, SetOperator, SetQuantifier,
-    Statement, Value,
-};
 
+use super::expression::bare_name;
 use super::function_call::sort_key;
 use super::place::Place;
 use super::row_locks::Keys;
 use super::scope::CommonTableName;
 use super::{Binder, Typed};
 use crate::names::folded;
-use crate::outcome::{Result, refuse};
-use crate::parser::query_clauses;
-use crate::plan::{
-    CommonTable, CommonTablePlan, Expr, Node, OutputColumn, PlanKind, SetOperation, SortKey,
-};
+use crate::outcome::{Fail, Result, refuse};
+use crate::plan::{CommonTable, CommonTablePlan, Expr, Node, OutputColumn, SetOperation, SortKey};
+
+const INVALID_RECURSION: SqlState = SqlState("42P19");
 
 /// A query with the names and types of its columns.
 pub(crate) struct Bound {
@@ -55,7 +54,6 @@ impl Binder<'_> {
     }
 
     pub(super) fn query_with(&mut self, query: &Query, keys: Keys) -> Result<Bound> {
-        query_clauses::query(query)?;
         if self.scopes.len() > crate::limits::QUERY_DEPTH {
             return refuse(state::TOO_COMPLEX, "queries are nested too deeply");
         }
@@ -79,16 +77,21 @@ impl Binder<'_> {
     }
 
     fn query_body(&mut self, query: &Query, keys: Keys) -> Result<Bound> {
-        match &*query.body {
-            SetExpr::Select(select) => {
-                let bound = self.select(select, order_of(query)?, &query.locks, keys)?;
-                self.limited(bound, query)
+        let bound = match &query.body {
+            QueryBody::Select(select) => {
+                let bound = self.select(select, &query.order_by, &query.locks, keys)?;
+                return self.limited(bound, query);
             }
-            body => {
-                let bound = self.set_expression(body)?;
-                self.sorted_and_limited(bound, query)
+            QueryBody::Values(rows) => self.at(Place::Other("VALUES"), |it| it.values(rows))?,
+            QueryBody::SetOperations { first, rest } => self.set_operations(first, rest)?,
+            QueryBody::Insert(_)
+            | QueryBody::Update(_)
+            | QueryBody::Delete(_)
+            | QueryBody::Merge(_) => {
+                return Err(Error::unsupported("A write in the place of this query").into());
             }
-        }
+        };
+        self.sorted_and_limited(bound, query)
     }
 
     /// Applies the clauses behind a body that is no plain SELECT.
@@ -97,29 +100,20 @@ impl Binder<'_> {
             let message = "FOR UPDATE is not allowed with UNION/INTERSECT/EXCEPT";
             return refuse(state::FEATURE_NOT_SUPPORTED, message);
         }
-        let bound = self.sorted_output(bound, order_of(query)?)?;
+        let bound = self.sorted_output(bound, &query.order_by)?;
         self.limited(bound, query)
     }
 
     fn limited(&mut self, mut bound: Bound, query: &Query) -> Result<Bound> {
-        let (count, offset) = match &query.limit_clause {
-            Some(LimitClause::LimitOffset { limit, offset, .. }) => {
-                (limit.as_ref(), offset.as_ref().map(|offset| &offset.value))
-            }
-            Some(LimitClause::OffsetCommaLimit { offset, limit }) => (Some(limit), Some(offset)),
-            None => (None, None),
-        };
-        let one = Ast::value(Value::Number("1".to_owned(), false));
-        let fetch = query.fetch.as_ref().map(|fetch| fetch.quantity.as_ref().unwrap_or(&one));
-        let count = self.row_count(count.or(fetch))?;
-        let offset = self.row_count(offset)?;
+        let count = self.row_count(query.limit.as_deref())?;
+        let offset = self.row_count(query.offset.as_deref())?;
         if count.is_some() || offset.is_some() {
             // What is computed from a row is computed for those that are left.
             let (input, values) = match bound.node {
                 Node::Project { input, values } => (input, Some(values)),
                 node => (Arc::new(node), None),
             };
-            let ties = match (&*input, query.fetch.as_ref().is_some_and(|fetch| fetch.with_ties)) {
+            let ties = match (&*input, query.with_ties) {
                 (_, false) => Vec::new(),
                 (Node::Sort { keys, .. }, true) => keys.clone(),
                 (_, true) => {
@@ -137,10 +131,8 @@ impl Binder<'_> {
     }
 
     fn row_count(&mut self, ast: Option<&Ast>) -> Result<Option<Expr>> {
-        let Some(ast) = ast else { return Ok(None) };
-        if matches!(ast, Ast::Identifier(name) if name.value.eq_ignore_ascii_case("all")) {
-            return Ok(None);
-        }
+        let is_given = |ast: &&Ast| ast.kind != ExprKind::Literal(Literal::Null);
+        let Some(ast) = ast.filter(is_given) else { return Ok(None) };
         // No column is at hand here.
         let value = self.at(Place::Other("LIMIT"), |binder| {
             binder.in_scope(Vec::new(), |binder| binder.expression(ast))
@@ -148,29 +140,15 @@ impl Binder<'_> {
         Ok(Some(self.coerce(value, DataType::INT8, Strictness::Assignment)?))
     }
 
-    fn set_expression(&mut self, body: &SetExpr) -> Result<Bound> {
-        match body {
-            SetExpr::Select(select) => self.select(select, &[], &[], Keys::Omitted),
-            SetExpr::Query(query) => self.query(query),
-            SetExpr::Values(values) => {
-                self.at(Place::Other("VALUES"), |binder| binder.values(&values.rows))
-            }
-            SetExpr::SetOperation { left, op, set_quantifier, right } => {
-                self.set_operation(left, *op, *set_quantifier, right)
-            }
-            other => Err(Error::unsupported(format!("The query {other}")).into()),
-        }
-    }
-
-    fn values(&mut self, rows: &[ast::Parens<Vec<Ast>>]) -> Result<Bound> {
-        let width = rows.first().map_or(0, |row| row.content.len());
-        if rows.iter().any(|row| row.content.len() != width) {
+    fn values(&mut self, rows: &[Vec<Ast>]) -> Result<Bound> {
+        let width = rows.first().map_or(0, Vec::len);
+        if rows.iter().any(|row| row.len() != width) {
             return refuse(state::SYNTAX_ERROR, "VALUES lists must all be the same length");
         }
         let (bound, types) = self.in_scope(Vec::new(), |binder| {
             let mut columns: Vec<Vec<Typed>> = vec![Vec::new(); width];
             for row in rows {
-                for (column, value) in columns.iter_mut().zip(&row.content) {
+                for (column, value) in columns.iter_mut().zip(row) {
                     column.push(binder.expression(value)?);
                 }
             }
@@ -191,59 +169,60 @@ impl Binder<'_> {
         Ok(Bound { node: Node::Values(bound), columns })
     }
 
-    fn set_operation(
-        &mut self,
-        left: &SetExpr,
-        operator: SetOperator,
-        quantifier: SetQuantifier,
-        right: &SetExpr,
-    ) -> Result<Bound> {
-        let left = self.set_expression(left)?;
-        let right = self.set_expression(right)?;
+    fn set_operations(&mut self, first: &Query, rest: &[ast::SetOperation]) -> Result<Bound> {
+        // A run of UNION ALL is one step, however long it is.
+        let appends = |step: &ast::SetOperation| step.operator == SetOperator::Union && step.all;
+        let steps: Vec<_> = rest.chunk_by(|one, next| appends(one) && appends(next)).collect();
+        if self.combined + steps.len() > crate::limits::COMBINED_QUERIES {
+            return refuse(state::TOO_COMPLEX, "the statement combines too many queries");
+        }
+        self.combined += steps.len();
+        let bound = self.query(first).and_then(|first| {
+            steps.iter().try_fold(first, |left, run| {
+                let mut operands = vec![left];
+                for step in *run {
+                    self.context.burn(1)?;
+                    operands.push(self.query(&step.query)?);
+                }
+                self.combine(operands, run[0].operator, run[0].all)
+            })
+        });
+        self.combined -= steps.len();
+        bound
+    }
+
+    /// Gives the columns of queries the same types. More than two need an associative operator.
+    fn combine(&mut self, operands: Vec<Bound>, operator: SetOperator, all: bool) -> Result<Bound> {
         let (operation, name) = match operator {
             SetOperator::Union => (SetOperation::Union, "UNION"),
             SetOperator::Intersect => (SetOperation::Intersect, "INTERSECT"),
-            SetOperator::Except | SetOperator::Minus => (SetOperation::Except, "EXCEPT"),
+            SetOperator::Except => (SetOperation::Except, "EXCEPT"),
         };
-        query_clauses::set_quantifier(quantifier)?;
-        let all = quantifier == SetQuantifier::All;
-        self.combine(left, right, name, |left, right| {
-            let (left, right) = (Arc::new(left), Arc::new(right));
-            Node::Combine { left, right, operation, all, order: Vec::new() }
-        })
-    }
-
-    /// Gives the columns of two queries the same types.
-    fn combine(
-        &mut self,
-        left: Bound,
-        right: Bound,
-        name: &str,
-        make: impl FnOnce(Node, Node) -> Node,
-    ) -> Result<Bound> {
-        if left.columns.len() != right.columns.len() {
-            let message = format!("each {name} query must have the same number of columns");
-            return refuse(state::SYNTAX_ERROR, message);
-        }
-        let mut types = Vec::new();
-        for (left, right) in left.columns.iter().zip(&right.columns) {
-            let both = [left.data_type, right.data_type];
-            let mut common = Self::common_type(&both, name)?;
-            if both.iter().any(|kind| kind.oid == DataType::UNKNOWN.oid) {
-                common.modifier = -1;
+        let first = &operands[0].columns;
+        let mut types: Vec<DataType> = first.iter().map(|column| column.data_type).collect();
+        for next in &operands[1..] {
+            if next.columns.len() != types.len() {
+                let message = format!("each {name} query must have the same number of columns");
+                return refuse(state::SYNTAX_ERROR, message);
             }
-            types.push(common.collated(self.common_collation(both)?));
+            for (known, column) in types.iter_mut().zip(&next.columns) {
+                let both = [*known, column.data_type];
+                let mut common = Self::common_type(&both, name)?;
+                if both.iter().any(|kind| kind.oid == DataType::UNKNOWN.oid) {
+                    common.modifier = -1;
+                }
+                *known = common.collated(self.common_collation(both)?);
+            }
         }
-        let names = left.columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>();
-        let left = self.with_types(left, &types)?;
-        let right = self.with_types(right, &types)?;
-        let column =
-            |(name, data_type): (String, &DataType)| OutputColumn::computed(&name, *data_type);
-        let columns = names.into_iter().zip(&types).map(column).collect();
-        Ok(Bound { node: make(left, right), columns })
+        let columns = first.iter().zip(&types);
+        let columns =
+            columns.map(|(column, kind)| OutputColumn::computed(&column.name, *kind)).collect();
+        let nodes = operands.into_iter().map(|operand| self.with_types(operand, &types));
+        Ok(Bound { node: balanced(nodes.collect::<Result<_>>()?, operation, all), columns })
     }
 
     pub(super) fn with_types(&mut self, bound: Bound, types: &[DataType]) -> Result<Node> {
+        self.note_results(&bound.node, types);
         let unchanged = bound
             .columns
             .iter()
@@ -261,23 +240,21 @@ impl Binder<'_> {
     }
 
     /// Sorts by columns of the result, which is all that UNION and VALUES can be sorted by.
-    fn sorted_output(&mut self, bound: Bound, order: &[ast::OrderByExpr]) -> Result<Bound> {
+    fn sorted_output(&mut self, bound: Bound, order: &[ast::SortKey]) -> Result<Bound> {
         if order.is_empty() {
             return Ok(bound);
         }
         let mut keys = Vec::new();
         for order in order {
-            let (written, collation) = crate::parser::split_collation(&order.expr);
-            let position = match ordinal(written, bound.columns.len())? {
-                Some(position) => Some(position),
-                None => match written {
-                    Ast::Identifier(name) => {
-                        let name = folded(name);
-                        bound.columns.iter().position(|column| column.name == name)
-                    }
-                    _ => None,
-                },
+            let (written, collation) = match &order.expr.kind {
+                ExprKind::Collate { value, collation } => (&**value, Some(collation)),
+                _ => (&order.expr, None),
             };
+            let by_name = || {
+                let name = bare_name(written)?;
+                bound.columns.iter().position(|column| column.name == name)
+            };
+            let position = ordinal(written, bound.columns.len())?.or_else(by_name);
             let Some(position) = position else {
                 let message = "invalid UNION/INTERSECT/EXCEPT ORDER BY clause";
                 return Err(Error::new(state::FEATURE_NOT_SUPPORTED, message)
@@ -297,34 +274,37 @@ impl Binder<'_> {
     pub(super) fn common_tables_of(&mut self, with: &ast::With) -> Result<Vec<CommonTable>> {
         let mut tables = Vec::new();
         let mut named = std::collections::BTreeSet::new();
-        for table in &with.cte_tables {
-            let name = folded(&table.alias.name);
+        for table in &with.queries {
+            let name = folded(&table.name);
             if !named.insert(name.clone()) {
                 let message = format!("WITH query name \"{name}\" specified more than once");
                 return refuse(state::DUPLICATE_ALIAS, message);
             }
-            let names: Vec<String> =
-                table.alias.columns.iter().map(|column| folded(&column.name)).collect();
+            let names: Vec<String> = table.columns.iter().map(folded).collect();
             let id = self.take_result_id();
-            let query = &*table.query;
-            let (plan, columns) = match &*query.body {
-                SetExpr::SetOperation { left, op: SetOperator::Union, set_quantifier, right }
-                    if with.recursive =>
+            let query = &table.query;
+            let (plan, columns) = match &query.body {
+                QueryBody::SetOperations { first, rest }
+                    if let [earlier @ .., last] = &rest[..]
+                        && with.recursive
+                        && last.operator == SetOperator::Union =>
                 {
-                    query_clauses::set_quantifier(*set_quantifier)?;
-                    let all = *set_quantifier == SetQuantifier::All;
                     let union = self.with_own_tables(query, &mut tables, |binder| {
-                        binder.recursive_table(&name, id, &names, [left, right], all)
+                        let first = binder.set_operations(first, earlier);
+                        let first =
+                            first.map_err(|fail| misplaced_recursion(fail, &name, true))?.settled();
+                        binder.recursive_table(&name, id, &names, first, last)
                     })?;
                     self.union_with_tail(union, query)?
                 }
-                SetExpr::Insert(statement)
-                | SetExpr::Update(statement)
-                | SetExpr::Delete(statement) => {
-                    self.with_own_tables(query, &mut tables, |it| it.writing_table(statement))?
+                body @ (QueryBody::Insert(_) | QueryBody::Update(_) | QueryBody::Delete(_)) => {
+                    self.with_own_tables(query, &mut tables, |it| it.writing_table(body))?
                 }
                 _ => {
-                    let bound = self.settled_query(query)?;
+                    let bound = self.settled_query(query).map_err(|fail| match with.recursive {
+                        true => misplaced_recursion(fail, &name, false),
+                        false => fail,
+                    })?;
                     (CommonTablePlan::Once(Arc::new(bound.node)), bound.columns)
                 }
             };
@@ -332,7 +312,7 @@ impl Binder<'_> {
             let depth = self.scopes.len();
             let varies = depth > 0 || self.common_tables.iter().any(|around| around.varies);
             self.common_tables.push(CommonTableName { name, id, columns, depth, varies });
-            let may_inline = table.materialized != Some(ast::CteAsMaterialized::Materialized);
+            let may_inline = table.materialized != Some(true);
             tables.push(CommonTable { id, plan, may_inline });
         }
         Ok(tables)
@@ -346,7 +326,6 @@ impl Binder<'_> {
         tables: &mut Vec<CommonTable>,
         body: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        query_clauses::query(query)?;
         let visible = self.common_tables.len();
         if let Some(with) = &query.with {
             tables.extend(self.common_tables_of(with)?);
@@ -367,12 +346,12 @@ impl Binder<'_> {
             let bound = self.sorted_and_limited(bound, query)?;
             return Ok((CommonTablePlan::Once(Arc::new(bound.node)), bound.columns));
         }
-        let clause = match &query.limit_clause {
-            _ if query.order_by.is_some() => "ORDER BY",
-            Some(LimitClause::LimitOffset { offset: Some(_), .. }) => "OFFSET",
-            limit if limit.is_some() || query.fetch.is_some() => "LIMIT",
-            _ if !query.locks.is_empty() => "FOR UPDATE/SHARE",
-            _ => return Ok((plan, columns)),
+        let clause = match () {
+            () if !query.order_by.is_empty() => "ORDER BY",
+            () if query.offset.is_some() => "OFFSET",
+            () if query.limit.is_some() => "LIMIT",
+            () if !query.locks.is_empty() => "FOR UPDATE/SHARE",
+            () => return Ok((plan, columns)),
         };
         let message = format!("{clause} in a recursive query is not implemented");
         refuse(state::FEATURE_NOT_SUPPORTED, message)
@@ -390,10 +369,10 @@ impl Binder<'_> {
         name: &str,
         id: usize,
         names: &[String],
-        [first, step]: [&SetExpr; 2],
-        all: bool,
+        first: Bound,
+        step: &ast::SetOperation,
     ) -> Result<(CommonTablePlan, Vec<OutputColumn>)> {
-        let first = self.set_expression(first)?.settled();
+        let all = step.all;
         let mut columns = renamed(first.columns.clone(), names);
         // Like those of every UNION, they are no columns of a table.
         columns.iter_mut().for_each(|column| (column.table, column.attribute) = (0, 0));
@@ -401,20 +380,11 @@ impl Binder<'_> {
         let name = name.to_owned();
         let entry = CommonTableName { name, id, columns: columns.clone(), depth, varies: true };
         self.common_tables.push(entry);
-        let step = self.set_expression(step);
+        let step = self.query(&step.query);
         self.common_tables.pop();
         let step = step?;
         if !self.kept.contains_key(&id) {
-            let bound = self.combine(first, step, "UNION", |left, right| {
-                let (left, right) = (Arc::new(left), Arc::new(right));
-                Node::Combine {
-                    left,
-                    right,
-                    operation: SetOperation::Union,
-                    all,
-                    order: Vec::new(),
-                }
-            })?;
+            let bound = self.combine(vec![first, step], SetOperator::Union, all)?;
             return Ok((CommonTablePlan::Once(Arc::new(bound.node)), bound.columns));
         }
         if first.columns.len() != step.columns.len() {
@@ -428,23 +398,49 @@ impl Binder<'_> {
         Ok((CommonTablePlan::Recursive { first, step, all }, columns))
     }
 
-    fn writing_table(
-        &mut self,
-        statement: &Statement,
-    ) -> Result<(CommonTablePlan, Vec<OutputColumn>)> {
-        let (plan, columns): (PlanKind, _) = self.statement(statement)?;
+    fn writing_table(&mut self, body: &QueryBody) -> Result<(CommonTablePlan, Vec<OutputColumn>)> {
+        let (plan, columns) = self.write(body)?;
         self.has_effects = true;
         let columns = columns.map(|columns| columns.to_vec()).unwrap_or_default();
         Ok((CommonTablePlan::Write(Arc::new(plan)), columns))
     }
 }
 
-fn order_of(query: &Query) -> Result<&[ast::OrderByExpr]> {
-    match query.order_by.as_ref().map(|order| &order.kind) {
-        Some(OrderByKind::Expressions(order)) => Ok(order),
-        Some(OrderByKind::All(_)) => Err(Error::unsupported("ORDER BY ALL").into()),
-        None => Ok(&[]),
+/// Explains why a table of WITH RECURSIVE has not found its own name. Other failures stay.
+fn misplaced_recursion(fail: Fail, name: &str, is_union: bool) -> Fail {
+    let missing = super::missing_relation(&[name]);
+    if !matches!(&fail, Fail::Error(error) if error.message == missing.message) {
+        return fail;
     }
+    let message = match is_union {
+        true => format!(
+            "recursive reference to query \"{name}\" must not appear within its non-recursive term"
+        ),
+        false => format!(
+            "recursive query \"{name}\" does not have the form non-recursive-term UNION [ALL] \
+             recursive-term"
+        ),
+    };
+    Error::new(INVALID_RECURSION, message).into()
+}
+
+/// Combines one or more nodes in their order, in a tree of logarithmic height.
+fn balanced(mut nodes: Vec<Node>, operation: SetOperation, all: bool) -> Node {
+    if nodes.len() == 1 {
+        return nodes.remove(0);
+    }
+    let second = nodes.split_off(nodes.len().div_ceil(2));
+    let [left, right] = [nodes, second].map(|half| Arc::new(balanced(half, operation, all)));
+    Node::Combine { left, right, operation, all, order: Vec::new() }
+}
+
+/// Whether a query has no clause around its body.
+pub(super) fn is_bare(query: &Query) -> bool {
+    query.with.is_none()
+        && query.order_by.is_empty()
+        && query.limit.is_none()
+        && query.offset.is_none()
+        && query.locks.is_empty()
 }
 
 fn renamed(mut columns: Vec<OutputColumn>, names: &[String]) -> Vec<OutputColumn> {
@@ -463,14 +459,13 @@ pub(super) fn sorted(node: Node, keys: Vec<SortKey>) -> Node {
 
 /// `ORDER BY 2` means the second column.
 pub(super) fn ordinal(ast: &Ast, columns: usize) -> Result<Option<usize>> {
-    let Ast::Value(value) = ast else { return Ok(None) };
-    let Value::Number(digits, _) = &value.value else { return Ok(None) };
-    match digits.parse::<usize>() {
+    let ExprKind::Literal(Literal::Number(digits)) = &ast.kind else { return Ok(None) };
+    let Ok(written) = digits.parse::<i64>() else { return Ok(None) };
+    match usize::try_from(written) {
         Ok(position) if (1..=columns).contains(&position) => Ok(Some(position - 1)),
-        Ok(position) => {
-            let message = format!("ORDER BY position {position} is not in select list");
+        _ => {
+            let message = format!("ORDER BY position {written} is not in select list");
             refuse(state::INVALID_COLUMN_REFERENCE, message)
         }
-        Err(_) => Ok(None),
     }
 }

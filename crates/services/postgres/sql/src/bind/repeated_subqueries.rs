@@ -6,32 +6,29 @@
 
 use std::collections::BTreeMap;
 
-use sqlparser::ast::{self, Expr as Ast, FunctionArguments, GroupByExpr, InTarget};
+use sql_syntax::tree::{self as ast, Expr as Ast, ExprKind, GroupItem};
 
 use super::place::Place;
 use super::{Binder, Typed};
 use crate::outcome::Result;
 
-/// The subquery expressions of a SELECT, by their text. Different ones can print alike.
-pub(super) type Subqueries = BTreeMap<String, (Ast, Typed)>;
+/// The subquery expressions of a SELECT, by their text.
+pub(super) type Subqueries = BTreeMap<String, Typed>;
 
 /// Whether the SELECT has a clause that matches expressions. Grouping sets do not count: they would
 /// turn copies into NULL that PostgreSQL computes.
 pub(super) fn matches_expressions(select: &ast::Select) -> bool {
-    let GroupByExpr::Expressions(values, _) = &select.group_by else { return false };
-    let is_set =
-        |value: &Ast| matches!(value, Ast::Rollup(_) | Ast::Cube(_) | Ast::GroupingSets(_));
-    (select.distinct.is_some() || !values.is_empty()) && !values.iter().any(is_set)
+    let is_plain = |item: &GroupItem| matches!(item, GroupItem::Expr(_) | GroupItem::Empty);
+    (select.distinct.is_some() || !select.group_by.is_empty())
+        && select.group_by.iter().all(is_plain)
 }
 
 fn is_subquery(ast: &Ast) -> bool {
-    match ast {
-        Ast::Subquery(_) | Ast::Exists { .. } => true,
-        Ast::In { target, .. } => matches!(target, InTarget::Subquery(_)),
-        Ast::AnyOp { right, .. } | Ast::AllOp { right, .. } => matches!(**right, Ast::Subquery(_)),
-        Ast::Function(function) => matches!(function.args, FunctionArguments::Subquery(_)),
-        _ => false,
-    }
+    use ExprKind::{ArrayQuery, Exists, InQuery, QuantifiedQuery, Subquery};
+    matches!(
+        ast.kind,
+        Subquery(_) | Exists(_) | ArrayQuery(_) | InQuery { .. } | QuantifiedQuery { .. }
+    )
 }
 
 impl Binder<'_> {
@@ -58,7 +55,6 @@ impl Binder<'_> {
         if is_volatile {
             return Ok(bound);
         }
-        let first = known.entry(ast.to_string()).or_insert_with(|| (ast.clone(), bound.clone()));
-        Ok(if first.0 == *ast { first.1.clone() } else { bound })
+        Ok(known.entry(ast.to_string()).or_insert(bound).clone())
     }
 }

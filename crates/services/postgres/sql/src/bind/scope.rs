@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use sql_syntax::tree::Ident;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
-use sqlparser::ast::Ident;
 
 use super::view_layers::ViewScope;
 use super::{Binder, Typed};
@@ -130,7 +130,7 @@ impl Binder<'_> {
                     }
                 }
                 [column] => {
-                    self.note_policy_column(names, depth, Some(column));
+                    self.note_column_name(names, depth, Some(column));
                     return match self.prefers_variable(&folded)? {
                         true => Ok(self.variable(&folded)?.expect("it was found")),
                         false => Ok(self.column_at(depth, column)),
@@ -145,15 +145,8 @@ impl Binder<'_> {
             }
         }
         if table.is_none()
-            && let Some(record) = self.whole_row(name)?
+            && let Some(record) = self.table_row(names)?
         {
-            let has_table =
-                |scope: &Scope| scope.columns.iter().any(|it| it.table.as_ref() == Some(name));
-            self.note_policy_column(
-                names,
-                self.scopes.iter().rposition(has_table).unwrap_or(0),
-                None,
-            );
             return Ok(record);
         }
         if let Some(variable) = self.variable(&folded)? {
@@ -177,6 +170,14 @@ impl Binder<'_> {
     }
 
     /// `SELECT t FROM t`: the row as one value.
+    pub(super) fn table_row(&mut self, names: &[Ident]) -> Result<Option<Typed>> {
+        let Some(Ident { value: table, .. }) = names.last() else { return Ok(None) };
+        let Some(record) = self.whole_row(table)? else { return Ok(None) };
+        let depth = self.scopes.iter().rposition(|scope| self.is_table(scope, table));
+        self.note_column_name(names, depth.unwrap_or(0), None);
+        Ok(Some(record))
+    }
+
     fn whole_row(&mut self, table: &str) -> Result<Option<Typed>> {
         for depth in (0..self.scopes.len()).rev() {
             if let Some(row) = self.lower_view_row(depth, table)? {

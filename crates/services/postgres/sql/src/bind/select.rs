@@ -3,33 +3,29 @@
 //! The order is the standard's: FROM, WHERE, groups, HAVING, windows, select list, DISTINCT, ORDER
 //! BY. Values to sort by and keys of rows to lock travel as further columns until the end.
 
-use std::collections::BTreeSet;
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use sql_types::error::{Error, state};
-use sql_types::identifier::quoted;
+use sql_syntax::tree::{
+    self as ast, Expr as Ast, ExprKind, GroupItem, QueryBody, RowLock, SelectItem, Span, Step, Test,
+};
+use sql_types::error::state;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, oid};
-use sqlparser::ast::{
-    self, AccessExpr, Distinct, Expr as Ast, GroupByExpr, LockClause, NamedWindowExpr, SelectItem,
-    SelectItemQualifiedWildcardKind, Spanned,
-};
-use sqlparser::tokenizer::Span;
 
+use super::expression::bare_name;
 use super::function_call::sort_key;
-use super::grouping::Groups;
+use super::grouping::{Groups, check_set_count};
 use super::place::Place;
 use super::query::{Bound, ordinal, sorted};
 use super::repeated_subqueries::{Subqueries, matches_expressions};
 use super::row_locks::{Keys, row_lock};
 use super::scope::Scope;
-use super::view_names::Named;
 use super::{Binder, Calls, Typed};
 use crate::functions::TextOrder;
 use crate::limits;
-use crate::names::{self, folded};
-use crate::outcome::{Result, refuse};
-use crate::parser::{ALL_FIELDS, query_clauses};
+use crate::names::folded;
+use crate::outcome::{Fail, Result, refuse};
 use crate::plan::{Expr, Node, OutputColumn, SortKey};
 
 /// A value of the select list.
@@ -41,6 +37,8 @@ pub(super) struct Item {
 /// What the clauses after the select list ask for.
 struct Rest {
     order: Vec<SortKey>,
+    /// DISTINCT without ON.
+    is_distinct: bool,
     distinct_on: Option<Vec<Expr>>,
     having: Option<Expr>,
 }
@@ -64,13 +62,15 @@ impl Binder<'_> {
     pub(super) fn select(
         &mut self,
         select: &ast::Select,
-        order: &[ast::OrderByExpr],
-        locks: &[LockClause],
+        order: &[ast::SortKey],
+        locks: &[RowLock],
         keys: Keys,
     ) -> Result<Bound> {
-        query_clauses::select(select)?;
         if select.into.is_some() {
-            return Err(Error::unsupported("SELECT INTO").hint("Use CREATE TABLE AS.").into());
+            return match self.views {
+                0 => refuse(state::SYNTAX_ERROR, "SELECT ... INTO is not allowed here"),
+                _ => refuse(state::FEATURE_NOT_SUPPORTED, "views must not contain SELECT INTO"),
+            };
         }
         let wanted = std::mem::take(&mut self.wanted);
         self.outer_calls.push(std::mem::take(&mut self.calls));
@@ -98,29 +98,26 @@ impl Binder<'_> {
         &mut self,
         select: &ast::Select,
         mut node: Node,
-        order: &[ast::OrderByExpr],
-        locks: &[LockClause],
+        order: &[ast::SortKey],
+        locks: &[RowLock],
         keys: Keys,
     ) -> Result<Bound> {
-        for window in &select.named_window {
-            let NamedWindowExpr::WindowSpec(spec) = &window.1 else {
-                return Err(Error::unsupported("A window that names another").into());
-            };
-            let spec = self.with_base_window(spec)?;
-            self.calls.named_windows.push((folded(&window.0), spec));
+        for ast::NamedWindow { name, window } in &select.windows {
+            let window = self.with_base_window(window)?;
+            self.calls.named_windows.push((folded(name), window));
         }
-        if let Some(condition) = &select.selection {
+        if let Some(condition) = &select.filter {
             let place = Place::Other("WHERE");
             let condition = self.at(place, |binder| binder.condition(condition, "WHERE"))?;
             node = node.filtered(condition);
         }
         let mut items = Vec::new();
-        for item in &select.projection {
+        for item in &select.items {
             self.select_item(item, &mut items)?;
             refuse_too_many(items.len())?;
         }
         let place = Place::Other(Place::GROUP_BY);
-        let groups = self.at(place, |binder| binder.groups(&select.group_by, &items))?;
+        let groups = self.at(place, |binder| binder.groups(select, &items))?;
         let mut rest = self.rest(select, order, &items)?;
         self.check_locks(select, locks)?;
         if keys == Keys::Returned {
@@ -141,38 +138,27 @@ impl Binder<'_> {
         let (mut node, width) = self.with_windows(node, &mut items, &mut rest);
         if !self.calls.sets.is_empty() {
             if rest.postpones_sets() {
-                return self.distinct_before_sets(
-                    node,
-                    width,
-                    items,
-                    rest,
-                    select.distinct.as_ref(),
-                );
+                return self.distinct_before_sets(node, width, items, rest);
             }
             let values = items.iter_mut().map(|item| &mut item.value).chain(rest.keys_mut());
             node = self.with_sets(node, width, values);
         }
-        self.output(node, items, rest, select.distinct.as_ref(), locks)
+        self.output(node, items, rest, locks)
     }
 
     pub(super) fn select_item(&mut self, item: &SelectItem, items: &mut Vec<Item>) -> Result<()> {
-        query_clauses::select_item(item)?;
-        let (ast, alias) = match item {
-            SelectItem::UnnamedExpr(ast) => (ast, None),
-            SelectItem::ExprWithAlias { expr, alias } => (expr, Some(folded(alias))),
-            SelectItem::Wildcard(_) => return self.wildcard(None, item.span(), items),
-            SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
-                if let Some(record) = self.record_variable(name)? {
-                    return self.fields_as_items(record, items);
-                }
-                let table = names::parts(name).pop();
-                return self.wildcard(table.as_deref(), item.span(), items);
+        let SelectItem { expr: ast, alias } = item;
+        if let ExprKind::Star(table) = &ast.kind {
+            if let Some(table) = table
+                && let Some(record) = self.record_variable(table)?
+            {
+                return self.fields_as_items(record, ast.span, items);
             }
-            other => return Err(Error::unsupported(format!("The select item {other}")).into()),
-        };
-        if let Some(root) = expanded_record(ast) {
-            let record = self.expression(root)?;
-            return self.fields_as_items(record, items);
+            return self.wildcard(table.as_ref().map(ast::Name::last), ast.span, items);
+        }
+        if let Some(record) = expanded_record(ast) {
+            let record = self.expression(&record)?;
+            return self.fields_as_items(record, ast.span, items);
         }
         let typed = self.expression(ast)?;
         let wanted = self.calls.wanted.get(items.len()).copied();
@@ -189,7 +175,7 @@ impl Binder<'_> {
             }
             _ => typed,
         };
-        let name = alias.unwrap_or_else(|| item_name(ast));
+        let name = alias.as_ref().map_or_else(|| item_name(ast), folded);
         let mut column = OutputColumn::computed(&name, typed.data_type);
         let place = match typed.expr {
             Expr::Column(column) => Some((0, column)),
@@ -213,10 +199,16 @@ impl Binder<'_> {
     }
 
     /// The fields of a record as columns: `(f(x)).*`.
-    fn fields_as_items(&mut self, record: Typed, items: &mut Vec<Item>) -> Result<()> {
+    fn fields_as_items(
+        &mut self,
+        record: Typed,
+        written: Span,
+        items: &mut Vec<Item>,
+    ) -> Result<()> {
         let Some(fields) = self.fields_of(&record)? else {
             return refuse(state::WRONG_OBJECT_TYPE, "type record is not composite");
         };
+        self.note_fields(written, record.data_type, &fields);
         for (position, (name, data_type)) in fields.iter().enumerate() {
             let value = Expr::Field(Box::new(record.expr.clone()), position);
             items.push(Item { value, column: OutputColumn::computed(name, *data_type) });
@@ -249,14 +241,10 @@ impl Binder<'_> {
                 column.fields.clone_from(&source.fields);
                 items.push(Item { value: Expr::Column(position), column });
                 self.note_column(source.origin, source.guard);
-                let table = source.table.iter().map(|table| format!("{}.", quoted(table)));
-                names.push(table.collect::<String>() + &quoted(&source.name));
+                names.push((source.table.clone(), source.name.clone()));
             }
         }
-        // Only names that differ can be written instead of `*`.
-        if names.iter().collect::<BTreeSet<_>>().len() == names.len() {
-            self.note_name(written, Named::Columns(names.join(", ")));
-        }
+        self.note_star(written, names);
         match table {
             Some(table) if items.len() == before && !self.is_table(&scope, table) => {
                 let message = format!("missing FROM-clause entry for table \"{table}\"");
@@ -274,86 +262,96 @@ impl Binder<'_> {
     }
 
     /// The values of GROUP BY, and the sets that GROUPING SETS and its like make of them.
-    fn groups(&mut self, group_by: &GroupByExpr, items: &[Item]) -> Result<Option<Groups>> {
-        let GroupByExpr::Expressions(values, _) = group_by else {
-            return Err(Error::unsupported("GROUP BY ALL").into());
-        };
-        if values.is_empty() {
+    fn groups(&mut self, select: &ast::Select, items: &[Item]) -> Result<Option<Groups>> {
+        if select.group_by.is_empty() {
             return Ok(None);
         }
         let mut groups = Groups::default();
-        for value in values {
-            match value {
-                Ast::Rollup(parts) => {
-                    let parts = self.group_parts(parts, items, &mut groups)?;
-                    groups.cross(
-                        (0..=parts.len()).rev().map(|kept| parts[..kept].concat()).collect(),
-                    )?;
-                }
-                Ast::Cube(parts) => {
-                    let parts = self.group_parts(parts, items, &mut groups)?;
-                    if parts.len() > 12 {
-                        return refuse(state::PROGRAM_LIMIT, "CUBE is limited to 12 elements");
-                    }
-                    let chosen = |mask: usize| {
-                        let kept = parts.iter().enumerate();
-                        let kept =
-                            kept.filter(|(place, _)| mask & (1 << (parts.len() - 1 - place)) != 0);
-                        kept.flat_map(|(_, part)| part.clone()).collect()
-                    };
-                    groups.cross((0..1 << parts.len()).rev().map(chosen).collect())?;
-                }
-                Ast::GroupingSets(sets) => {
-                    let sets = self.group_parts(sets, items, &mut groups)?;
-                    groups.cross(sets)?;
-                }
-                value => {
-                    let set = self.group_set(std::slice::from_ref(value), items, &mut groups)?;
-                    groups.cross(vec![set])?;
-                }
-            }
+        for element in &select.group_by {
+            let sets = self.grouping_sets(element, items, &mut groups)?;
+            groups.cross(sets)?;
+        }
+        if select.group_distinct {
+            groups.drop_equal_sets();
         }
         Ok(Some(groups))
     }
 
+    /// The sets that one element of GROUP BY stands for.
+    fn grouping_sets(
+        &mut self,
+        element: &GroupItem,
+        items: &[Item],
+        groups: &mut Groups,
+    ) -> Result<Vec<Vec<usize>>> {
+        Ok(match element {
+            GroupItem::Empty => vec![Vec::new()],
+            GroupItem::Expr(value) => vec![self.group_set(value, items, groups)?],
+            GroupItem::Rollup(parts) => {
+                check_set_count(parts.len() + 1)?;
+                let parts = self.group_parts(parts, items, groups)?;
+                (0..=parts.len()).rev().map(|kept| parts[..kept].concat()).collect()
+            }
+            GroupItem::Cube(parts) => {
+                let parts = self.group_parts(parts, items, groups)?;
+                if parts.len() > 12 {
+                    return refuse(state::PROGRAM_LIMIT, "CUBE is limited to 12 elements");
+                }
+                let chosen = |mask: usize| {
+                    let kept = parts.iter().enumerate();
+                    let kept =
+                        kept.filter(|(place, _)| mask & (1 << (parts.len() - 1 - place)) != 0);
+                    kept.flat_map(|(_, part)| part.clone()).collect()
+                };
+                (0..1 << parts.len()).rev().map(chosen).collect()
+            }
+            GroupItem::Sets(elements) => {
+                let mut sets = Vec::new();
+                for element in elements {
+                    sets.extend(self.grouping_sets(element, items, groups)?);
+                    check_set_count(sets.len())?;
+                }
+                sets
+            }
+        })
+    }
+
     fn group_parts(
         &mut self,
-        parts: &[Vec<Ast>],
+        parts: &[Ast],
         items: &[Item],
         groups: &mut Groups,
     ) -> Result<Vec<Vec<usize>>> {
         parts.iter().map(|part| self.group_set(part, items, groups)).collect()
     }
 
-    /// Parentheses make no record here: `(a, b)` is two values, and `()` none.
+    /// Parentheses make no record here: `(a, b)` is two values.
     fn group_set(
         &mut self,
-        values: &[Ast],
+        value: &Ast,
         items: &[Item],
         groups: &mut Groups,
     ) -> Result<Vec<usize>> {
-        let mut set = Vec::new();
-        for value in values {
-            match value {
-                Ast::Tuple(values) => set.extend(self.group_set(values, items, groups)?),
-                value => set.push(self.group_value(value, items, groups)?),
+        Ok(match &value.kind {
+            ExprKind::Row { fields, explicit: false } => {
+                self.group_parts(fields, items, groups)?.concat()
             }
-        }
-        Ok(set)
+            _ => vec![self.group_value(value, items, groups)?],
+        })
     }
 
     fn group_value(&mut self, ast: &Ast, items: &[Item], groups: &mut Groups) -> Result<usize> {
         if let Some(position) = ordinal(ast, items.len())? {
             return groups.add_selected(&items[position].value);
         }
-        let value = match (self.expression(ast), ast) {
-            (Ok(value), _) => value.expr,
+        let value = match self.expression(ast) {
+            Ok(value) => value.expr,
             // A column of FROM comes before a name of the select list.
-            (Err(fail), Ast::Identifier(name)) => match output_named(items, &folded(name)) {
-                Some(position) => return groups.add_selected(&items[position].value),
-                None => return Err(fail),
-            },
-            (Err(fail), _) => return Err(fail),
+            Err(fail @ Fail::Error(_)) => {
+                let position = output_named(items, ast).ok_or(fail)?;
+                return groups.add_selected(&items[position].value);
+            }
+            Err(pause) => return Err(pause),
         };
         Ok(groups.add(value))
     }
@@ -361,7 +359,7 @@ impl Binder<'_> {
     fn rest(
         &mut self,
         select: &ast::Select,
-        order: &[ast::OrderByExpr],
+        order: &[ast::SortKey],
         items: &[Item],
     ) -> Result<Rest> {
         let having = select
@@ -375,22 +373,19 @@ impl Binder<'_> {
             keys.push(sort_key(by.key(value), order)?);
         }
         let distinct_on = match &select.distinct {
-            Some(Distinct::On(values)) => {
+            Some(values) if !values.is_empty() => {
                 let values = values.iter().map(|value| Ok(self.output_value(value, items)?.0));
                 Some(values.collect::<Result<Vec<Expr>>>()?)
             }
             _ => None,
         };
-        Ok(Rest { order: keys, distinct_on, having })
+        let is_distinct = select.distinct.is_some() && distinct_on.is_none();
+        Ok(Rest { order: keys, is_distinct, distinct_on, having })
     }
 
     /// A value of ORDER BY: a name or number of the select list, or any expression.
     fn output_value(&mut self, ast: &Ast, items: &[Item]) -> Result<(Expr, TextOrder)> {
-        let named = match ast {
-            Ast::Identifier(name) => output_named(items, &folded(name)),
-            _ => ordinal(ast, items.len())?,
-        };
-        if let Some(position) = named {
+        if let Some(position) = ordinal(ast, items.len())?.or_else(|| output_named(items, ast)) {
             let Item { value, column } = &items[position];
             return Ok((value.clone(), self.order_of_column(column)?));
         }
@@ -445,7 +440,6 @@ impl Binder<'_> {
         width: usize,
         mut items: Vec<Item>,
         rest: Rest,
-        distinct: Option<&Distinct>,
     ) -> Result<Bound> {
         let mut early: Vec<Expr> = (0..width).map(Expr::Column).collect();
         let is_key = |value: &Expr| {
@@ -458,7 +452,7 @@ impl Binder<'_> {
             early.push(std::mem::replace(&mut item.value, result));
         }
         let width = early.len();
-        let node = self.ordered_rows(node, early, rest, distinct, &[])?;
+        let node = self.ordered_rows(node, early, rest, &[])?;
         let node = self.with_sets(node, width, items.iter_mut().map(|item| &mut item.value));
         let (values, columns) = items.into_iter().map(|item| (item.value, item.column)).unzip();
         Ok(Bound { node: Node::Project { input: Arc::new(node), values }, columns })
@@ -470,17 +464,20 @@ impl Binder<'_> {
         node: Node,
         items: Vec<Item>,
         rest: Rest,
-        distinct: Option<&Distinct>,
-        locks: &[LockClause],
+        locks: &[RowLock],
     ) -> Result<Bound> {
-        if distinct.is_none() && locks.is_empty() && runs_last(&items, &rest.order) {
+        if !rest.is_distinct
+            && rest.distinct_on.is_none()
+            && locks.is_empty()
+            && runs_last(&items, &rest.order)
+        {
             // Only for the rows that LIMIT lets through.
             let input = Arc::new(sorted(node, rest.order));
             let (values, columns) = items.into_iter().map(|item| (item.value, item.column)).unzip();
             return Ok(Bound { node: Node::Project { input, values }, columns });
         }
         let (values, columns) = items.into_iter().map(|item| (item.value, item.column)).unzip();
-        Ok(Bound { node: self.ordered_rows(node, values, rest, distinct, locks)?, columns })
+        Ok(Bound { node: self.ordered_rows(node, values, rest, locks)?, columns })
     }
 
     /// Rows of `values`, after DISTINCT, ORDER BY and locking.
@@ -489,8 +486,7 @@ impl Binder<'_> {
         node: Node,
         mut values: Vec<Expr>,
         rest: Rest,
-        distinct: Option<&Distinct>,
-        locks: &[LockClause],
+        locks: &[RowLock],
     ) -> Result<Node> {
         let visible = values.len();
         let mut place = |value: Expr| match values.iter().position(|known| *known == value) {
@@ -516,7 +512,7 @@ impl Binder<'_> {
         let locked: Vec<usize> = keys.iter().map(|&key| place(Expr::Column(key))).collect();
         let width = values.len();
         let mut node = Node::Project { input: Arc::new(node), values };
-        if matches!(distinct, Some(Distinct::Distinct)) {
+        if rest.is_distinct {
             if width > visible {
                 let message =
                     "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
@@ -586,104 +582,99 @@ fn runs_last(items: &[Item], order: &[SortKey]) -> bool {
     is_later(Expr::is_volatile) || is_later(Expr::has_correlated_subquery)
 }
 
-fn output_named(items: &[Item], name: &str) -> Option<usize> {
+fn output_named(items: &[Item], ast: &Ast) -> Option<usize> {
+    let name = bare_name(ast)?;
     items.iter().position(|item| item.column.name == name)
 }
 
 /// The name that PostgreSQL gives to a column without an alias.
 pub(super) fn item_name(ast: &Ast) -> String {
-    let (name, _) = named(ast);
-    name.unwrap_or_else(|| "?column?".to_owned())
+    own_name(ast).or_else(|| weak_name(ast)).unwrap_or("?column?").to_owned()
 }
 
-/// A name, and whether it is better than that of a type around it.
-fn named(ast: &Ast) -> (Option<String>, bool) {
-    let plain = |name: &str| (Some(name.to_owned()), true);
-    match ast {
-        Ast::Identifier(name) => (Some(folded(name)), true),
-        Ast::CompoundIdentifier(names) => (names.last().map(folded), true),
-        Ast::Function(function) => (names::parts(&function.name).pop(), true),
-        Ast::Nested(inner) | Ast::Collate { expr: inner, .. } => named(inner),
-        Ast::Cast { expr, data_type, .. } => match named(expr) {
-            (Some(name), true) => (Some(name), true),
-            _ => (Some(type_name(data_type)), false),
-        },
-        Ast::TypedString(typed) => (Some(type_name(&typed.data_type)), false),
-        Ast::Interval(_) => (Some("interval".to_owned()), false),
-        Ast::Case { else_result, .. } => match else_result.as_deref().map(named) {
-            Some((Some(name), true)) => (Some(name), true),
-            _ => (Some("case".to_owned()), false),
-        },
-        Ast::Exists { negated: false, .. } => plain("exists"),
-        Ast::Array(_) => plain("array"),
-        Ast::Tuple(_) => plain("row"),
-        Ast::Extract { .. } => plain("extract"),
-        Ast::Substring { shorthand: true, .. } => plain("substr"),
-        Ast::Substring { .. } => plain("substring"),
-        Ast::Position { .. } => plain("position"),
-        Ast::Ceil { .. } => plain("ceil"),
-        Ast::Floor { .. } => plain("floor"),
-        Ast::Overlay { .. } => plain("overlay"),
-        Ast::BinaryOp { op: ast::BinaryOperator::Overlaps, .. } => plain("overlaps"),
-        Ast::AtTimeZone { .. } => plain("timezone"),
-        Ast::Trim { trim_where, .. } => plain(match trim_where {
-            Some(ast::TrimWhereField::Leading) => "ltrim",
-            Some(ast::TrimWhereField::Trailing) => "rtrim",
-            _ => "btrim",
-        }),
-        Ast::Subquery(query) => match &*query.body {
-            ast::SetExpr::Select(select) => match select.projection.first() {
-                Some(SelectItem::UnnamedExpr(ast)) => named(ast),
-                Some(SelectItem::ExprWithAlias { alias, .. }) => (Some(folded(alias)), true),
-                _ => (None, false),
-            },
-            _ => (None, false),
-        },
-        Ast::CompoundFieldAccess { root, access_chain } => {
-            let field = |access: &ast::AccessExpr| match access {
-                ast::AccessExpr::Dot(Ast::Identifier(name)) => Some(folded(name)),
+/// A name that is better than that of a type or CASE around it.
+fn own_name(ast: &Ast) -> Option<&str> {
+    match &ast.kind {
+        ExprKind::Column(name) | ExprKind::Star(Some(name)) => Some(name.last()),
+        ExprKind::Call(call) => Some(call.name.last()),
+        ExprKind::Special { function, .. } => Some(function.name()),
+        ExprKind::Cast { value, .. } | ExprKind::Collate { value, .. } => own_name(value),
+        ExprKind::Case { otherwise, .. } => own_name(otherwise.as_deref()?),
+        ExprKind::Exists(_) => Some("exists"),
+        ExprKind::Array(_) | ExprKind::ArrayQuery(_) => Some("array"),
+        ExprKind::Row { .. } => Some("row"),
+        ExprKind::Extract { .. } => Some("extract"),
+        ExprKind::Is { test: Test::Normalized(_), negated: false, .. } => Some("is_normalized"),
+        ExprKind::Subquery(query) => first_name(query),
+        ExprKind::Indirection { base, steps } => {
+            let field = steps.iter().rev().find_map(|step| match step {
+                Step::Field(name) => Some(name.value.as_str()),
                 _ => None,
-            };
-            match access_chain.iter().rev().find_map(field) {
-                Some(name) => (Some(name), true),
-                None => named(root),
-            }
+            });
+            field.or_else(|| own_name(base))
         }
-        _ => (None, false),
+        _ => None,
     }
 }
 
-fn type_name(data_type: &ast::DataType) -> String {
-    use ast::DataType as Name;
-    let name = match data_type {
-        Name::Int(_) | Name::Integer(_) | Name::Int4(_) => "int4",
-        Name::SmallInt(_) | Name::Int2(_) => "int2",
-        Name::BigInt(_) | Name::Int8(_) => "int8",
-        Name::Boolean | Name::Bool => "bool",
-        Name::Varchar(_) | Name::CharacterVarying(_) => "varchar",
-        Name::Char(_) | Name::Character(_) => "bpchar",
-        Name::Numeric(_) | Name::Decimal(_) | Name::Dec(_) => "numeric",
-        Name::Real | Name::Float4 => "float4",
-        Name::Float(_) | Name::Double(_) | Name::DoublePrecision | Name::Float8 => "float8",
-        Name::Timestamp(_, ast::TimezoneInfo::WithTimeZone | ast::TimezoneInfo::Tz) => {
-            "timestamptz"
+fn weak_name(ast: &Ast) -> Option<&str> {
+    match &ast.kind {
+        ExprKind::Cast { to, .. } => Some(to.name.last()),
+        ExprKind::Case { .. } => Some("case"),
+        ExprKind::Collate { value, .. } | ExprKind::Indirection { base: value, .. } => {
+            weak_name(value)
         }
-        Name::Timestamp(..) => "timestamp",
-        Name::Time(_, ast::TimezoneInfo::WithTimeZone | ast::TimezoneInfo::Tz) => "timetz",
-        Name::Time(..) => "time",
-        Name::Interval { .. } => "interval",
-        Name::Bit(_) => "bit",
-        Name::BitVarying(_) | Name::VarBit(_) => "varbit",
-        Name::Array(ast::ArrayElemTypeDef::SquareBracket(element, _)) => return type_name(element),
-        Name::Custom(name, _) => return names::parts(name).pop().unwrap_or_default(),
-        other => return other.to_string().to_lowercase(),
-    };
-    name.to_owned()
+        _ => None,
+    }
 }
 
-/// The record of a select item that is `(record).*`.
-pub(super) fn expanded_record(item: &Ast) -> Option<&Ast> {
-    let Ast::CompoundFieldAccess { root, access_chain } = item else { return None };
-    let [AccessExpr::Dot(Ast::Identifier(field))] = &access_chain[..] else { return None };
-    (field.value == ALL_FIELDS).then_some(root)
+/// The name of a query's first column.
+fn first_name(query: &ast::Query) -> Option<&str> {
+    match &query.body {
+        QueryBody::Select(select) => match select.items.first()? {
+            SelectItem { alias: Some(alias), .. } => Some(&alias.value),
+            SelectItem { expr, .. } if is_expanded(expr) => None,
+            SelectItem { expr, .. } => own_name(expr).or_else(|| weak_name(expr)),
+        },
+        QueryBody::SetOperations { first, .. } => first_name(first),
+        QueryBody::Values(_) => Some("column1"),
+        _ => None,
+    }
+}
+
+/// Whether a value ends with `*`, and so stands for several.
+pub(super) fn is_expanded(value: &Ast) -> bool {
+    match &value.kind {
+        ExprKind::Star(_) => true,
+        ExprKind::Indirection { steps, .. } => steps.last() == Some(&Step::AllFields),
+        _ => false,
+    }
+}
+
+/// The record of `(record).*`.
+pub(super) fn expanded_record(value: &Ast) -> Option<Cow<'_, Ast>> {
+    let ExprKind::Indirection { base, steps } = &value.kind else { return None };
+    match &steps[..] {
+        [Step::AllFields] => Some(Cow::Borrowed(base)),
+        [steps @ .., Step::AllFields] => {
+            let kind = ExprKind::Indirection { base: base.clone(), steps: steps.to_vec() };
+            Some(Cow::Owned(kind.into()))
+        }
+        _ => None,
+    }
+}
+
+/// The value of a SELECT that has one, and no other clause.
+pub(crate) fn bare_value(query: &ast::Query) -> Option<&Ast> {
+    let QueryBody::Select(select) = &query.body else { return None };
+    let has_more = !super::query::is_bare(query)
+        || select.distinct.is_some()
+        || !select.from.is_empty()
+        || select.filter.is_some()
+        || select.having.is_some()
+        || !select.group_by.is_empty();
+    match &select.items[..] {
+        [only] if !has_more && !is_expanded(&only.expr) => Some(&only.expr),
+        _ => None,
+    }
 }

@@ -1,8 +1,8 @@
 //! System relations in FROM: those of `pg_catalog`, and the views of extensions.
 
+use sql_syntax::tree::{Call, Name};
 use sql_types::error::state;
 use sql_types::value::data_type::DataType;
-use sqlparser::ast::{self, Ident, ObjectName};
 
 use super::Binder;
 use super::from::Source;
@@ -29,12 +29,9 @@ impl Binder<'_> {
     }
 
     /// The view that has the rows of a call.
-    pub(super) fn view_behind(
-        &mut self,
-        function: &str,
-        arguments: &[ast::Expr],
-    ) -> Result<Option<ObjectName>> {
-        let parts = match (system::behind(function), arguments) {
+    pub(super) fn view_behind(&mut self, call: &Call) -> Result<Option<Name>> {
+        let function = call.name.last();
+        let parts = match (system::behind(function), &call.arguments[..]) {
             (Some(relation), []) => vec!["pg_catalog", relation],
             // Its argument says whether the caller needs the texts.
             (None, [_])
@@ -44,7 +41,8 @@ impl Binder<'_> {
             }
             _ => return Ok(None),
         };
-        Ok(Some(parts.into_iter().map(Ident::new).collect::<Vec<_>>().into()))
+        let is_hidden = self.routines_named(&call.name, call.arguments.len())?.is_some();
+        Ok((!is_hidden).then(|| Name::new(&parts)))
     }
 
     pub(super) fn system_source(

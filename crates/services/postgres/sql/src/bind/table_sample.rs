@@ -6,24 +6,21 @@
 
 use std::sync::Arc;
 
+use sql_syntax::tree::{Expr as Ast, Sample};
 use sql_types::error::{Error, SqlState, state};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, display_name, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::encode_row;
-use sqlparser::ast::{Expr as Ast, TableSampleKind};
 
 use super::from::Source;
-use super::function_call::plain_arguments;
 use super::place::Place;
 use super::system_columns::ROW_KEY;
 use super::{Binder, Typed};
 use crate::catalog::Relation;
 use crate::context::Context;
 use crate::functions::{Body, Function};
-use crate::names;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::Sample;
 use crate::partitions::hash_of_bytes;
 use crate::plan::{Call, Expr, Node, Signature, Subquery, SubqueryKind};
 
@@ -43,7 +40,7 @@ impl Binder<'_> {
         &mut self,
         relation: &Arc<Relation>,
         table: &str,
-        clause: &TableSampleKind,
+        clause: &Sample,
     ) -> Result<Source> {
         let with_keys = std::mem::replace(&mut self.calls.with_keys, true);
         let source = self.stored_source(relation, table);
@@ -54,11 +51,10 @@ impl Binder<'_> {
 
     /// Filters the rows of a table. They are identified by their keys, or without keys by all their
     /// values.
-    pub(super) fn sampled(&mut self, source: Source, clause: &TableSampleKind) -> Result<Source> {
-        let Sample { method, seed } = Sample::of(clause)?;
-        let percent = percentage(method)?;
+    pub(super) fn sampled(&mut self, source: Source, clause: &Sample) -> Result<Source> {
+        let percent = percentage(clause)?;
         let percent = self.once(|binder| binder.argument(percent, oid::FLOAT4, "TABLESAMPLE"))?;
-        let seed = self.once(|binder| match seed {
+        let seed = self.once(|binder| match &clause.seed {
             Some(seed) => binder.argument(seed, oid::FLOAT8, "REPEATABLE"),
             None => Ok(binder.call("random", Vec::new())?.expr),
         })?;
@@ -120,23 +116,19 @@ fn without_keys(source: Source) -> Source {
     Source::new(Node::Project { input: Arc::new(source.node), values }, columns)
 }
 
-fn percentage(method: &sqlparser::ast::Function) -> Result<&Ast> {
-    let parts = names::parts(&method.name);
-    let name = parts.join(".");
-    if !matches!(name.strip_prefix("pg_catalog.").unwrap_or(&name), "bernoulli" | "system") {
+fn percentage(clause: &Sample) -> Result<&Ast> {
+    let name = clause.method.parts().join(".");
+    if !matches!(clause.method.builtin(), Some("bernoulli" | "system")) {
         let message = format!("tablesample method {name} does not exist");
         return refuse(state::UNDEFINED_OBJECT, message);
     }
-    let is_plain =
-        method.filter.is_none() && method.over.is_none() && method.within_group.is_empty();
-    match plain_arguments(method).filter(|_| is_plain).as_deref() {
-        Some([percent]) => Ok(percent),
-        Some(others) => {
+    match &clause.arguments[..] {
+        [percent] => Ok(percent),
+        others => {
             let count = others.len();
             let message = format!("tablesample method {name} requires 1 argument, not {count}");
             refuse(INVALID_ARGUMENT, message)
         }
-        None => refuse(state::SYNTAX_ERROR, format!("tablesample method {name} takes one number")),
     }
 }
 

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
+use sql_syntax::tree::{
+    self as ast, Alias, Expr as Ast, ExprKind, FromItem, Ident, Name, QueryBody, SelectItem,
+};
 use sql_types::error::{Error, state};
 use sql_types::value::datum::Datum;
-use sqlparser::ast::{
-    self, Expr as Ast, GroupByExpr, ObjectName, SelectItem, SetExpr, Statement, TableAlias,
-    TableFactor, TableInheritance, TableWithJoins,
-};
 
 use super::Binder;
 use super::from::{Source, table_columns};
@@ -18,11 +17,10 @@ use super::target_access::TargetAccess;
 use super::view_layers::{ViewLayer, ViewScope};
 use super::writes::column_of;
 use crate::access::PolicyCommand;
-use crate::catalog::{Relation, RelationKind, TriggerEvent};
+use crate::catalog::{Relation, RelationKind, TriggerEvent, stored_text};
 use crate::context::Context;
-use crate::names::{self, folded};
+use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::{self, Command};
 use crate::plan::{Expr, Node, RowCheck};
 use crate::write::TableWriter;
 
@@ -32,10 +30,8 @@ pub(super) struct Target {
     pub(super) name: String,
     /// `insert into`, `update` or `delete from`.
     action: &'static str,
-    /// The table's own name.
-    base: ObjectName,
-    /// Whether the innermost view names it with ONLY.
-    inheritance: Option<TableInheritance>,
+    /// The table, as the statement or the innermost view names it.
+    base: ast::Relation,
     /// The columns of the view, if it is one.
     columns: Option<Columns>,
     outermost_view: Option<Arc<ViewLayer>>,
@@ -64,8 +60,7 @@ pub(super) type Columns = Vec<(String, Option<usize>)>;
 
 /// The parts of a view that has one table's rows as they are.
 struct Simple {
-    table: ObjectName,
-    inheritance: Option<TableInheritance>,
+    table: ast::Relation,
     alias: String,
     /// What it calls the first columns of the table: `FROM t AS u (a, b)`.
     column_aliases: Vec<String>,
@@ -74,7 +69,7 @@ struct Simple {
 }
 
 impl Target {
-    fn of(reached: Reached, written: &ObjectName, action: &'static str) -> Self {
+    fn of(reached: Reached, written: &ast::Relation, action: &'static str) -> Self {
         let (table, access) = (reached.relation.clone(), TargetAccess::new(reached));
         let (name, base) = (table.name.clone(), written.clone());
         Self {
@@ -82,13 +77,17 @@ impl Target {
             name,
             action,
             base,
-            inheritance: None,
             columns: None,
             outermost_view: None,
             conditions: Vec::new(),
             barriers: Vec::new(),
             access,
         }
+    }
+
+    /// What the clauses of a statement call it.
+    pub(super) fn alias(&self, written: &ast::Target) -> String {
+        written.alias.as_ref().map_or_else(|| self.name.clone(), folded)
     }
 
     pub(super) fn column(&self, name: &str) -> Result<usize> {
@@ -158,18 +157,14 @@ pub(super) fn renamed(
 
 /// What the view shows of its one table, or why it is not that simple.
 fn simple(view: &Relation) -> Result<std::result::Result<Simple, &'static str>> {
-    let parsed = parser::parse(view.query.as_deref().unwrap_or_default())?.pop();
-    let Some(Command::Statement(statement)) = parsed.map(|parsed| parsed.command) else {
-        return Ok(Err(SEVERAL));
-    };
-    let Statement::Query(query) = *statement else { return Ok(Err(SEVERAL)) };
+    let query = stored_text::query(view.query.as_deref().unwrap_or_default())?;
     if query.with.is_some() {
         return Ok(Err("Views containing WITH are not automatically updatable."));
     }
-    if query.limit_clause.is_some() || query.fetch.is_some() {
+    if query.limit.is_some() || query.offset.is_some() {
         return Ok(Err("Views containing LIMIT or OFFSET are not automatically updatable."));
     }
-    let SetExpr::Select(select) = *query.body else {
+    let QueryBody::Select(select) = query.body else {
         let reason =
             "Views containing UNION, INTERSECT, or EXCEPT are not automatically updatable.";
         return Ok(Err(reason));
@@ -177,32 +172,24 @@ fn simple(view: &Relation) -> Result<std::result::Result<Simple, &'static str>> 
     if select.distinct.is_some() {
         return Ok(Err("Views containing DISTINCT are not automatically updatable."));
     }
-    if !matches!(&select.group_by, GroupByExpr::Expressions(all, _) if all.is_empty()) {
+    if !select.group_by.is_empty() {
         return Ok(Err("Views containing GROUP BY are not automatically updatable."));
     }
     if select.having.is_some() {
         return Ok(Err("Views containing HAVING are not automatically updatable."));
     }
-    let [TableWithJoins { relation, joins }] = &select.from[..] else { return Ok(Err(SEVERAL)) };
-    let TableFactor::Table { name, alias, args: None, sample, inheritance, .. } = relation else {
+    let [FromItem::Table { relation, alias, sample }] = &select.from[..] else {
         return Ok(Err(SEVERAL));
     };
     if sample.is_some() {
         return Ok(Err("Views containing TABLESAMPLE are not automatically updatable."));
     }
-    if !joins.is_empty() {
-        return Ok(Err(SEVERAL));
-    }
-    let column_aliases = alias.iter().flat_map(|alias| &alias.columns);
-    let column_aliases = column_aliases.map(|column| folded(&column.name)).collect();
-    let alias = alias.as_ref().map(|alias| folded(&alias.name));
     Ok(Ok(Simple {
-        column_aliases,
-        table: name.clone(),
-        inheritance: *inheritance,
-        alias: alias.or_else(|| names::parts(name).pop()).unwrap_or_default(),
-        items: select.projection,
-        condition: select.selection,
+        column_aliases: alias.iter().flat_map(|alias| &alias.columns).map(folded).collect(),
+        table: relation.clone(),
+        alias: alias.as_ref().map_or(relation.name.last(), |alias| &alias.name.value).to_owned(),
+        items: select.items,
+        condition: select.filter,
     }))
 }
 
@@ -229,8 +216,8 @@ pub(crate) fn accepts_write(
         _ => "delete from",
     };
     let catalog = context.catalog()?;
-    let name = [catalog.schema_name(relation.schema), &relation.name];
-    let name = ObjectName::from(name.map(|part| ast::Ident::with_quote('"', part)).to_vec());
+    let name = Name::new(&[catalog.schema_name(relation.schema), &relation.name]);
+    let name = ast::Relation { name, only: false };
     let target = match context
         .describing(|it| Binder::new(it, Vec::new()).target_behind(&name, action))
     {
@@ -272,19 +259,15 @@ fn keeps_rows(node: &Node) -> bool {
 /// The columns of a view, by what those of its table are called.
 fn columns(view: &Relation, outputs: &[Ast], known: &Columns) -> Columns {
     let place = |value: &Ast| {
-        let name = match value {
-            Ast::Identifier(name) => folded(name),
-            Ast::CompoundIdentifier(names) => names.last().map(folded)?,
-            _ => return None,
-        };
-        known.iter().find(|(known, _)| *known == name)?.1
+        let ExprKind::Column(name) = &value.kind else { return None };
+        known.iter().find(|(known, _)| known == name.last())?.1
     };
     view.columns.iter().map(|column| column.name.clone()).zip(outputs.iter().map(place)).collect()
 }
 
 impl Binder<'_> {
-    pub(super) fn target(&mut self, name: &ObjectName, action: &'static str) -> Result<Target> {
-        let mut target = self.target_behind(name, action)?;
+    pub(super) fn target(&mut self, written: &ast::Target, action: &'static str) -> Result<Target> {
+        let mut target = self.target_behind(&written.relation, action)?;
         let reads = std::mem::take(&mut self.checks.reads_target);
         target.access.is_blind = matches!(action, "update" | "delete from") && !reads;
         self.prepare_guards(&mut target.access)?;
@@ -306,15 +289,15 @@ impl Binder<'_> {
         Ok(keeps_rows(&rows?))
     }
 
-    fn target_behind(&mut self, name: &ObjectName, action: &'static str) -> Result<Target> {
-        let relation = self.relation(name)?;
+    fn target_behind(&mut self, written: &ast::Relation, action: &'static str) -> Result<Target> {
+        let relation = self.relation(&written.name)?;
         let reached = self.reach(&relation)?;
         if relation.kind == RelationKind::MaterializedView {
             let message = format!("cannot change materialized view \"{}\"", relation.name);
             return refuse(state::WRONG_OBJECT_TYPE, message);
         }
         if relation.kind != RelationKind::View {
-            return self.table(name).map(|_| Target::of(reached, name, action));
+            return self.table(&written.name).map(|_| Target::of(reached, written, action));
         }
         let event = match action {
             "insert into" => TriggerEvent::Insert,
@@ -323,7 +306,7 @@ impl Binder<'_> {
         };
         let mut instead = relation.triggers.iter().filter(|trigger| !trigger.disabled);
         if instead.any(|trigger| trigger.events.contains(&event)) {
-            return Ok(Target::of(reached, name, action));
+            return Ok(Target::of(reached, written, action));
         }
         let mut view = simple(&relation)?;
         if view.is_ok() && !self.is_updatable(&relation)? {
@@ -334,10 +317,7 @@ impl Binder<'_> {
             Error::new(state::NOT_IN_PREREQUISITE_STATE, message).detail(reason)
         })?;
         let inner = |it: &mut Self| it.within_view(|it| it.target_behind(&view.table, action));
-        let mut target = self.as_owner_of(&relation, inner)?;
-        if target.columns.is_none() {
-            target.inheritance = view.inheritance;
-        }
+        let mut target = self.within(&relation, inner)?;
         let mut known = target.columns.take().unwrap_or_else(|| {
             let columns = target.table.live_columns();
             columns.map(|(place, column)| (column.name.clone(), Some(place))).collect()
@@ -354,7 +334,7 @@ impl Binder<'_> {
             outputs: Vec::new(),
             below: target.outermost_view.take(),
         };
-        layer.outputs = self.as_owner_of(&relation, |it| it.view_outputs(&layer, view.items))?;
+        layer.outputs = self.within(&relation, |it| it.view_outputs(&layer, view.items))?;
         let shown = target.columns.insert(columns(&relation, &layer.outputs, &layer.inputs));
         target.access.views.push((reached, shown.iter().map(|(_, place)| *place).collect()));
         let layer = target.outermost_view.insert(Arc::new(layer)).clone();
@@ -377,19 +357,10 @@ impl Binder<'_> {
     }
 
     /// The rows that a statement may change, with their keys.
-    pub(super) fn rows_of(&mut self, target: &Target, written: &TableWithJoins) -> Result<Source> {
-        let mut from = written.clone();
-        let mut alias = target.name.clone();
-        if let TableFactor::Table { name, alias: given, inheritance, .. } = &mut from.relation
-            && target.columns.is_some()
-        {
-            *name = target.base.clone();
-            *inheritance = target.inheritance;
-            match given {
-                Some(given) => alias = folded(&given.name),
-                None => *given = Some(plain_alias(&alias)),
-            }
-        }
+    pub(super) fn rows_of(&mut self, target: &Target, written: &ast::Target) -> Result<Source> {
+        let alias = target.alias(written);
+        let relation = target.base.clone();
+        let from = FromItem::Table { relation, alias: Some(plain_alias(&alias)), sample: None };
         let mut source = self.permitted_rows(target, &from)?;
         let protected = |node: Node, conditions: usize| {
             if target.barriers.contains(&conditions) { node.behind_barrier() } else { node }
@@ -404,7 +375,7 @@ impl Binder<'_> {
     }
 
     /// The rows of the target's table that its policies show. `from` names that table.
-    fn permitted_rows(&mut self, target: &Target, from: &TableWithJoins) -> Result<Source> {
+    fn permitted_rows(&mut self, target: &Target, from: &FromItem) -> Result<Source> {
         let command = match target.action {
             "update" => PolicyCommand::Update,
             "delete from" => PolicyCommand::Delete,
@@ -422,7 +393,7 @@ impl Binder<'_> {
             source
         });
         self.common_tables = tables;
-        if source.is_ok() && (self.checks.target.take().is_some() || !from.joins.is_empty()) {
+        if source.is_ok() && self.checks.target.take().is_some() {
             return Err(Error::unsupported("Writing to anything but a table").into());
         }
         source
@@ -442,8 +413,7 @@ impl Binder<'_> {
         // The view's author wrote it: it has no effects, and sees nothing of the statement.
         let is_kept = std::mem::replace(&mut self.is_kept, true);
         let tables = std::mem::take(&mut self.common_tables);
-        let condition =
-            self.as_owner_of(&one.layer.view, |it| it.condition(&one.condition, "WHERE"));
+        let condition = self.within(&one.layer.view, |it| it.condition(&one.condition, "WHERE"));
         self.scopes.pop();
         (self.is_kept, self.common_tables) = (is_kept, tables);
         condition
@@ -494,7 +464,7 @@ impl Binder<'_> {
 
 impl Binder<'_> {
     /// The rows of a view whose triggers write. Their keys are empty.
-    fn view_rows_with_keys(&mut self, from: &TableWithJoins) -> Result<Source> {
+    fn view_rows_with_keys(&mut self, from: &FromItem) -> Result<Source> {
         let mut source = self.from(std::slice::from_ref(from))?;
         let mut values: Vec<Expr> = (0..source.columns.len()).map(Expr::Column).collect();
         values.push(Expr::Constant(Datum::Bytes(Arc::from([]))));
@@ -506,7 +476,6 @@ impl Binder<'_> {
     }
 }
 
-pub(super) fn plain_alias(name: &str) -> TableAlias {
-    let name = ast::Ident::with_quote('"', name);
-    TableAlias { explicit: true, name, columns: Vec::new(), at: None }
+pub(super) fn plain_alias(name: &str) -> Alias {
+    Alias { name: Ident::new(name), columns: Vec::new() }
 }

@@ -2,12 +2,14 @@
 //!
 //! They are parameters of the plan, one for each slot of the program's variables.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
+use sql_syntax::tree::{self as ast, ExprKind, Ident, Name, Step};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid, relation_of_rows};
-use sqlparser::ast;
 
+use super::select::{expanded_record, is_expanded};
 use super::{Binder, Typed};
 use crate::execute::RowSpool;
 use crate::names;
@@ -135,7 +137,7 @@ impl<'a> Binder<'a> {
     }
 
     /// The record variable that `name.*` means, unless it means a table.
-    pub(super) fn record_variable(&mut self, name: &ast::ObjectName) -> Result<Option<Typed>> {
+    pub(super) fn record_variable(&mut self, name: &Name) -> Result<Option<Typed>> {
         let parts = names::parts(name);
         let is_table = self.scopes.last().is_some_and(|scope| {
             scope.columns.iter().any(|column| column.table.as_ref() == parts.last())
@@ -146,34 +148,25 @@ impl<'a> Binder<'a> {
         self.variable(&parts)
     }
 
-    /// Puts the fields of records in the place of `record.*`.
-    pub(super) fn expanded(&mut self, values: &[ast::Expr]) -> Result<Option<Vec<ast::Expr>>> {
-        let is_open = |value: &ast::Expr| matches!(value, ast::Expr::QualifiedWildcard(..));
-        if !values.iter().any(is_open) {
-            return Ok(None);
+    /// Puts the fields of records in the place of `record.*` and `(record).*`.
+    pub(super) fn expanded<'v>(&mut self, values: &'v [ast::Expr]) -> Result<Cow<'v, [ast::Expr]>> {
+        if !values.iter().any(is_expanded) {
+            return Ok(Cow::Borrowed(values));
         }
         let mut all = Vec::new();
         for value in values {
-            let ast::Expr::QualifiedWildcard(name, _) = value else {
+            if !is_expanded(value) {
                 all.push(value.clone());
                 continue;
+            }
+            let record = expanded_record(value).unwrap_or(Cow::Borrowed(value));
+            let bound = self.expression(&record)?;
+            let Some(fields) = self.fields_of(&bound)? else {
+                return refuse(state::WRONG_OBJECT_TYPE, "type record is not composite");
             };
-            let fields = match self.record_variable(name)? {
-                Some(record) => self.fields_of(&record)?,
-                None => None,
-            };
-            let Some(fields) = fields else {
-                let message = format!("missing FROM-clause entry for table \"{name}\"");
-                return refuse(state::UNDEFINED_TABLE, message);
-            };
-            let quoted = |name: &str| ast::Ident::with_quote('"', name);
-            let record = names::parts(name);
-            all.extend(fields.iter().map(|(field, _)| {
-                let names = record.iter().chain([field]).map(|part| quoted(part));
-                ast::Expr::CompoundIdentifier(names.collect())
-            }));
+            all.extend(fields.iter().map(|(field, _)| field_of(&record, field)));
         }
-        Ok(Some(all))
+        Ok(Cow::Owned(all))
     }
 
     /// Refuses a name that means a column and a variable. Returns whether the variable counts.
@@ -215,6 +208,15 @@ impl<'a> Binder<'a> {
             other => super::expression::set_fields(other),
         })
     }
+}
+
+/// `t.field` for `t.*`, and `(record).field` for another record.
+pub(super) fn field_of(record: &ast::Expr, field: &str) -> ast::Expr {
+    let field = Ident::new(field);
+    ast::Expr::from(match &record.kind {
+        ExprKind::Star(Some(table)) => ExprKind::Column(Name([&table.0[..], &[field]].concat())),
+        _ => ExprKind::Indirection { base: record.clone().into(), steps: vec![Step::Field(field)] },
+    })
 }
 
 fn whole(variables: &Variables, slot: usize) -> Typed {

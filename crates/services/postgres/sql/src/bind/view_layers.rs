@@ -5,15 +5,16 @@
 
 use std::sync::Arc;
 
+use sql_syntax::tree::{Expr as Ast, ExprKind, Name, SelectItem};
 use sql_types::error::Error;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::oid;
-use sqlparser::ast::{AccessExpr, Expr as Ast, Ident, SelectItem};
 
 use super::privileges::Reached;
 use super::scope::{Scope, ScopeColumn};
 use super::select::expanded_record;
 use super::target::{Columns, renamed};
+use super::variables::field_of;
 use super::{Binder, Fields, Typed};
 use crate::access::Privileges;
 use crate::catalog::Relation;
@@ -68,30 +69,35 @@ impl Binder<'_> {
         Scope { columns, view: Some(view) }
     }
 
+    /// Binds a part of a view's query as that view would.
+    pub(super) fn within<T>(
+        &mut self,
+        view: &Arc<Relation>,
+        inside: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.as_owner_of(view, |binder| binder.under_schema(view.schema, inside))
+    }
+
     /// A view's select list with one expression for each column.
     pub(super) fn view_outputs(
         &mut self,
         layer: &ViewLayer,
         items: Vec<SelectItem>,
     ) -> Result<Vec<Ast>> {
-        let named = |name: &String| Ast::Identifier(Ident::with_quote('"', name));
+        let named = |name: &String| Ast::from(ExprKind::Column(Name::new(&[name])));
         let (mut outputs, mut expands_record) = (Vec::new(), false);
-        for item in items {
-            let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item
-            else {
+        for SelectItem { expr, .. } in items {
+            if matches!(expr.kind, ExprKind::Star(_)) {
                 outputs.extend(layer.inputs.iter().map(|(name, _)| named(name)));
                 continue;
-            };
+            }
             let Some(record) = expanded_record(&expr) else {
                 outputs.push(expr);
                 continue;
             };
             expands_record = true;
-            for (field, _) in self.record_fields(layer, record)?.iter() {
-                let access_chain = vec![AccessExpr::Dot(named(field))];
-                outputs
-                    .push(Ast::CompoundFieldAccess { root: record.clone().into(), access_chain });
-            }
+            let fields = self.record_fields(layer, &record)?;
+            outputs.extend(fields.iter().map(|(field, _)| field_of(&record, field)));
         }
         if expands_record && outputs.len() != layer.view.columns.len() {
             let what = "Writing through a view whose composite type has changed";
@@ -153,7 +159,7 @@ impl Binder<'_> {
             binder.calls.place = place;
             binder.scopes[depth] = binder.view_scope(ViewScope { layer: lower.clone(), ..scope });
             let output = &lower.outputs[position];
-            let value = binder.as_owner_of(&lower.view, |it| it.expression(output))?;
+            let value = binder.within(&lower.view, |it| it.expression(output))?;
             let expr = binder.coerce(value, data_type, Strictness::Explicit)?;
             Ok(Some(Typed { expr, data_type }))
         })

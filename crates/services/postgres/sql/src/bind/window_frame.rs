@@ -1,60 +1,43 @@
 //! Frames: which rows around a row a window function sees.
 
+use sql_syntax::tree::{self as ast, Expr as Ast, FrameBound as WrittenBound, FrameExclusion};
 use sql_types::error::{Error, state};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, display_name, oid};
 use sql_types::value::datum::Datum;
-use sqlparser::ast::{self, Expr as Ast, WindowFrameBound, WindowFrameUnits};
 
-use super::{Binder, Typed};
+use super::{Binder, Typed, is_descending};
 use crate::outcome::{Result, refuse};
-use crate::parser::EXCLUDE;
 use crate::plan::{Exclusion, Expr, Frame, FrameBound, FrameLimits, FrameUnits};
-
-/// EXCLUDE stands among the keys of the order: see [`crate::parser::EXCLUDE`].
-pub(super) fn take_exclusion(order: &[ast::OrderByExpr]) -> (Vec<ast::OrderByExpr>, Exclusion) {
-    let (mut kept, mut exclusion) = (Vec::new(), Exclusion::Nothing);
-    for key in order {
-        let name = match &key.expr {
-            Ast::Identifier(name) => name.value.strip_prefix(EXCLUDE),
-            _ => None,
-        };
-        match name {
-            Some("current") => exclusion = Exclusion::CurrentRow,
-            Some("group") => exclusion = Exclusion::Group,
-            Some("ties") => exclusion = Exclusion::Ties,
-            Some(_) => {}
-            None => kept.push(key.clone()),
-        }
-    }
-    (kept, exclusion)
-}
 
 impl Binder<'_> {
     pub(super) fn frame(
         &mut self,
-        frame: Option<&ast::WindowFrame>,
-        order: &[ast::OrderByExpr],
-        exclusion: Exclusion,
+        frame: Option<&ast::Frame>,
+        order: &[ast::SortKey],
     ) -> Result<Frame> {
         let Some(frame) = frame else {
             let (start, end) = (FrameBound::Unbounded, FrameBound::CurrentRow);
-            let units = FrameUnits::Range;
+            let (units, exclusion) = (FrameUnits::Range, Exclusion::Nothing);
             return Ok(Frame { units, start, end, exclusion, limits: None });
         };
         let units = match frame.units {
-            WindowFrameUnits::Rows => FrameUnits::Rows,
-            WindowFrameUnits::Range => FrameUnits::Range,
-            WindowFrameUnits::Groups => FrameUnits::Groups,
+            ast::FrameUnits::Rows => FrameUnits::Rows,
+            ast::FrameUnits::Range => FrameUnits::Range,
+            ast::FrameUnits::Groups => FrameUnits::Groups,
         };
         if units == FrameUnits::Groups && order.is_empty() {
             return refuse(state::WINDOWING_ERROR, "GROUPS mode requires an ORDER BY clause");
         }
-        let start = self.frame_bound(&frame.start_bound, units)?;
-        let end =
-            frame.end_bound.as_ref().map(|bound| self.frame_bound(bound, units)).transpose()?;
-        check_frame(frame, &start, end.as_ref())?;
-        let end = end.unwrap_or(FrameBound::CurrentRow);
+        let exclusion = match frame.exclusion {
+            FrameExclusion::NoOthers => Exclusion::Nothing,
+            FrameExclusion::CurrentRow => Exclusion::CurrentRow,
+            FrameExclusion::Group => Exclusion::Group,
+            FrameExclusion::Ties => Exclusion::Ties,
+        };
+        let start = self.frame_bound(&frame.start, units)?;
+        let end = self.frame_bound(&frame.end, units)?;
+        check_frame(&start, &end)?;
         let offset = |bound: &FrameBound| {
             matches!(bound, FrameBound::Preceding(_) | FrameBound::Following(_))
         };
@@ -65,16 +48,16 @@ impl Binder<'_> {
         Ok(Frame { units, start, end, exclusion, limits })
     }
 
-    fn frame_bound(&mut self, bound: &WindowFrameBound, units: FrameUnits) -> Result<FrameBound> {
+    fn frame_bound(&mut self, bound: &WrittenBound, units: FrameUnits) -> Result<FrameBound> {
         Ok(match bound {
-            WindowFrameBound::CurrentRow => FrameBound::CurrentRow,
-            WindowFrameBound::Preceding(None) | WindowFrameBound::Following(None) => {
+            WrittenBound::CurrentRow => FrameBound::CurrentRow,
+            WrittenBound::UnboundedPreceding | WrittenBound::UnboundedFollowing => {
                 FrameBound::Unbounded
             }
-            WindowFrameBound::Preceding(Some(value)) => {
+            WrittenBound::Preceding(value) => {
                 FrameBound::Preceding(self.frame_offset(value, units)?)
             }
-            WindowFrameBound::Following(Some(value)) => {
+            WrittenBound::Following(value) => {
                 FrameBound::Following(self.frame_offset(value, units)?)
             }
         })
@@ -101,11 +84,7 @@ impl Binder<'_> {
     }
 
     /// The key's value less or more the offset, at both ends.
-    fn frame_limits(
-        &mut self,
-        frame: &ast::WindowFrame,
-        order: &[ast::OrderByExpr],
-    ) -> Result<FrameLimits> {
+    fn frame_limits(&mut self, frame: &ast::Frame, order: &[ast::SortKey]) -> Result<FrameLimits> {
         let [key] = order else {
             let message =
                 "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column";
@@ -129,11 +108,11 @@ impl Binder<'_> {
         let wanted = DataType::plain(wanted);
         let expr = self.coerce(value, wanted, Strictness::Explicit)?;
         let value = Typed { expr, data_type: wanted };
-        let is_descending = crate::parser::query_clauses::is_descending(key)?;
-        let mut limit = |bound: Option<&WindowFrameBound>, is_start| -> Result<Option<Expr>> {
+        let is_descending = is_descending(key.direction.as_ref())?;
+        let mut limit = |bound: &WrittenBound, is_start| -> Result<Option<Expr>> {
             let (written, is_before) = match bound {
-                Some(WindowFrameBound::Preceding(Some(written))) => (written, true),
-                Some(WindowFrameBound::Following(Some(written))) => (written, false),
+                WrittenBound::Preceding(written) => (written, true),
+                WrittenBound::Following(written) => (written, false),
                 _ => return Ok(None),
             };
             let distance = self.expression(written)?;
@@ -156,33 +135,16 @@ impl Binder<'_> {
             let symbol = if is_before == is_descending { "+" } else { "-" };
             Ok(Some(self.call(symbol, vec![value.clone(), distance])?.expr))
         };
-        let start = limit(Some(&frame.start_bound), true)?;
-        let end = limit(frame.end_bound.as_ref(), false)?;
+        let start = limit(&frame.start, true)?;
+        let end = limit(&frame.end, false)?;
         Ok(FrameLimits { key: value.expr, start, end })
     }
 }
 
-/// A frame must not end before it begins.
-fn check_frame(
-    written: &ast::WindowFrame,
-    start: &FrameBound,
-    end: Option<&FrameBound>,
-) -> Result<()> {
-    use WindowFrameBound::{CurrentRow, Following, Preceding};
-    let message = match (&written.start_bound, written.end_bound.as_ref().unwrap_or(&CurrentRow)) {
-        (Following(None), _) => "frame start cannot be UNBOUNDED FOLLOWING",
-        (_, Preceding(None)) => "frame end cannot be UNBOUNDED PRECEDING",
-        (CurrentRow, Preceding(_)) => "frame starting from current row cannot have preceding rows",
-        (Following(_), Preceding(_) | CurrentRow) => {
-            "frame starting from following row cannot have preceding rows"
-        }
-        _ => "",
-    };
-    if !message.is_empty() {
-        return refuse(state::WINDOWING_ERROR, message);
-    }
-    for (bound, side) in [(Some(start), "starting"), (end, "ending")] {
-        if let Some(FrameBound::Preceding(value) | FrameBound::Following(value)) = bound
+/// Rejects invalid offsets that are constants.
+fn check_frame(start: &FrameBound, end: &FrameBound) -> Result<()> {
+    for (bound, side) in [(start, "starting"), (end, "ending")] {
+        if let FrameBound::Preceding(value) | FrameBound::Following(value) = bound
             && let Expr::Constant(value) = value
         {
             check_offset(value, side)?;

@@ -1,103 +1,86 @@
 //! INSERT, UPDATE and DELETE: where new values come from, and what is returned.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
+use sql_syntax::tree::{
+    self as ast, Assignment, ConflictAction, ConflictTarget, Expr as Ast, ExprKind, FromItem,
+    Ident, Name, Overriding, QueryBody, SelectItem, TargetColumn,
+};
 use sql_types::error::{Error, state};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, display_name, element_of};
 use sql_types::value::datum::Datum;
-use sqlparser::ast::{
-    self, Assignment, AssignmentTarget, ConflictTarget, Expr as Ast, FromTable, FunctionArg,
-    FunctionArgExpr, FunctionArguments, InsertOverriding, OnConflictAction, OnInsert, SelectItem,
-    SetExpr, Statement, TableFactor, TableInheritance, TableObject, TableWithJoins,
-    UpdateTableFromKind,
-};
 
 use super::column_parts::{Goal, changes_part, written_part};
+use super::definitions::comparable;
+use super::expression::bare_name;
 use super::from::table_columns;
 use super::place::Place;
+use super::query::is_bare;
 use super::scope::ScopeColumn;
 use super::select::Item;
 use super::system_columns::was_there;
 use super::target::Target;
 use super::{Binder, Typed, bind_over};
 use crate::access::Privileges;
-use crate::catalog::{Column, Identity, Relation};
-use crate::ddl::stored_expression;
+use crate::catalog::{Column, Identity, Relation, stored_text};
 use crate::functions::NEXT_IDENTITY;
-use crate::names::{self, folded};
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::{self, query_clauses};
 use crate::partitions::is_complete;
 use crate::plan::{
     ConflictUpdate, Delete, Expr, Insert, Node, OnConflict, OutputColumn, PlanKind, Update,
 };
 use crate::write::{TableWriter, named_columns};
 
-type Columns = Option<Arc<[OutputColumn]>>;
+pub(super) type Columns = Option<Arc<[OutputColumn]>>;
 
 impl Binder<'_> {
-    pub(super) fn statement(&mut self, statement: &Statement) -> Result<(PlanKind, Columns)> {
-        let kept = self.kept.clone();
-        let mut bound = self.statement_once(statement)?;
-        if self.checks.reads_target {
-            self.kept = kept;
-            bound = self.statement_once(statement)?;
-            assert!(!self.checks.reads_target, "the second binding has the policies for SELECT");
+    pub(super) fn statement(&mut self, query: &ast::Query) -> Result<(PlanKind, Columns)> {
+        if !query.body.is_write() {
+            let bound = self.settled_query(query)?;
+            let kind =
+                PlanKind::Query { root: Arc::new(bound.node), has_effects: self.has_effects };
+            return Ok((kind, Some(bound.columns.into())));
         }
-        self.check_used_columns().map(|()| bound)
-    }
-
-    fn statement_once(&mut self, statement: &Statement) -> Result<(PlanKind, Columns)> {
-        match statement {
-            Statement::Query(query) => match &*query.body {
-                // WITH before INSERT, UPDATE or DELETE.
-                SetExpr::Insert(inner)
-                | SetExpr::Update(inner)
-                | SetExpr::Delete(inner)
-                | SetExpr::Merge(inner) => {
-                    query_clauses::query(query)?;
-                    self.write_with_tables(query.with.as_ref(), inner)
-                }
-                _ => {
-                    let bound = self.settled_query(query)?;
-                    let root = Arc::new(bound.node);
-                    let kind = PlanKind::Query { root, has_effects: self.has_effects };
-                    Ok((kind, Some(bound.columns.into())))
-                }
-            },
-            Statement::Insert(insert) => self.insert(insert),
-            Statement::Update(update) => self.update(update),
-            Statement::Delete(delete) => self.delete(delete),
-            Statement::Merge(merge) => Ok((self.merge(merge)?, None)),
-            Statement::Call(function) => self.procedure(function),
-            other => Err(Error::unsupported(format!("{other}")).into()),
-        }
-    }
-
-    fn write_with_tables(
-        &mut self,
-        with: Option<&ast::With>,
-        statement: &Statement,
-    ) -> Result<(PlanKind, Columns)> {
-        let Some(with) = with else { return self.statement(statement) };
+        let Some(with) = &query.with else { return self.write(&query.body) };
         let visible = self.common_tables.len();
         let mut tables = self.common_tables_of(with)?;
-        let result = self.statement(statement);
+        let result = self.write(&query.body);
         self.common_tables.truncate(visible);
         let (mut kind, columns) = result?;
-        let source = kind.source_mut().ok_or_else(|| Error::unsupported("WITH before CALL"))?;
+        let source = kind.source_mut().expect("a write has a source");
         self.settle_inlining(&mut tables);
         *source = Arc::new(Node::With { tables, body: source.clone() });
         Ok((kind, columns))
     }
 
+    /// Binds a body that [writes](QueryBody::is_write).
+    pub(super) fn write(&mut self, body: &QueryBody) -> Result<(PlanKind, Columns)> {
+        let kept = self.kept.clone();
+        let mut bound = self.write_once(body)?;
+        if self.checks.reads_target {
+            self.kept = kept;
+            bound = self.write_once(body)?;
+            assert!(!self.checks.reads_target, "the second binding has the policies for SELECT");
+        }
+        self.check_used_columns().map(|()| bound)
+    }
+
+    fn write_once(&mut self, body: &QueryBody) -> Result<(PlanKind, Columns)> {
+        match body {
+            QueryBody::Insert(insert) => self.insert(insert),
+            QueryBody::Update(update) => self.update(update),
+            QueryBody::Delete(delete) => self.delete(delete),
+            QueryBody::Merge(merge) => Ok((self.merge(merge)?, None)),
+            QueryBody::Select(_) | QueryBody::Values(_) | QueryBody::SetOperations { .. } => {
+                unreachable!("the body writes")
+            }
+        }
+    }
+
     fn insert(&mut self, insert: &ast::Insert) -> Result<(PlanKind, Columns)> {
-        query_clauses::insert(insert)?;
-        let TableObject::TableName(name) = &insert.table else {
-            return Err(Error::unsupported("INSERT into a function").into());
-        };
-        let target = self.target(name, "insert into")?;
+        let target = self.target(&insert.target, "insert into")?;
         let table = target.table.clone();
         let targets = target_columns(&target, &insert.columns)?;
         let given = if insert.source.is_some() { targets.len() } else { 0 };
@@ -106,33 +89,25 @@ impl Binder<'_> {
             .require(Privileges::INSERT, targets[..given].iter().map(|goal| goal.column))?;
         let is_listed = !insert.columns.is_empty();
         let overriding = insert.overriding;
-        let source = match insert.source.as_deref() {
+        let source = match &insert.source {
             None => self.default_row(&table)?,
-            Some(query) => match &*query.body {
-                SetExpr::Values(values) if is_bare(query) => {
-                    query_clauses::query(query)?;
-                    let expanded = values.rows.iter().map(|row| self.expanded(&row.content));
-                    let expanded = expanded.collect::<Result<Vec<_>>>()?;
-                    let rows = values.rows.iter().zip(&expanded);
-                    let rows = rows.map(|(row, new)| new.as_deref().unwrap_or(&row.content[..]));
-                    let rows = rows.collect::<Vec<_>>();
+            Some(query) => match &query.body {
+                QueryBody::Values(rows) if is_bare(query) => {
+                    let rows = rows.iter().map(|row| self.expanded(row));
+                    let rows = rows.collect::<Result<Vec<_>>>()?;
                     self.inserted_values(&table, (&targets, is_listed), &rows, overriding)?
                 }
                 _ => self.inserted_query(&table, &targets, query, overriding)?,
             },
         };
-        let alias = insert.table_alias.as_ref().map(|alias| folded(&alias.alias));
-        let alias = alias.unwrap_or_else(|| target.name.clone());
+        let alias = target.alias(&insert.target);
         let columns = target.named(table_columns(&table, &alias, false), &alias);
         let writer = Arc::new(self.writer(&target)?);
-        let conflict = match &insert.on {
-            None => None,
-            Some(OnInsert::OnConflict(on)) => Some(self.on_conflict(&target, &columns, on)?),
-            Some(_) => return Err(Error::unsupported("ON DUPLICATE KEY UPDATE").into()),
-        };
+        let conflict = insert.on_conflict.as_ref();
+        let conflict = conflict.map(|on| self.on_conflict(&target, &columns, on)).transpose()?;
         let mut columns = columns;
         columns.push(was_there(&alias, table.oid));
-        let (returning, output) = self.returning(insert.returning.as_deref(), columns)?;
+        let (returning, output) = self.returning(&insert.returning, columns)?;
         let source = Arc::new(source);
         let mut checks = self.check_insert(&target.access, conflict.as_ref())?;
         if conflict.as_ref().is_some_and(|conflict| conflict.update.is_some()) {
@@ -146,10 +121,10 @@ impl Binder<'_> {
 
     /// Values for the columns that a statement does not name.
     pub(crate) fn defaults(&mut self, table: &Relation) -> Result<Vec<Expr>> {
-        table.columns.iter().map(|column| self.default_value(column)).collect()
+        table.columns.iter().map(|column| self.default_value(table, column)).collect()
     }
 
-    fn default_value(&mut self, column: &Column) -> Result<Expr> {
+    fn default_value(&mut self, table: &Relation, column: &Column) -> Result<Expr> {
         let catalog = self.context.known_catalog.clone();
         let of_domain = || {
             let mut chain = catalog.domain_chain(column.domain?);
@@ -159,11 +134,7 @@ impl Binder<'_> {
         let Some(text) = text.filter(|_| !column.generated && !column.dropped) else {
             return Ok(Expr::Constant(Datum::Null));
         };
-        let ast = parser::parse_expression(text)?;
-        let outer = std::mem::replace(&mut self.is_kept, true);
-        let value = self.in_scope(Vec::new(), |binder| binder.expression(&ast));
-        self.is_kept = outer;
-        let mut value = value?;
+        let mut value = self.stored_value(table.schema, text)?;
         if let Expr::Call(call) = &mut value.expr
             && column.identity.is_some()
             && call.function.name == NEXT_IDENTITY.name
@@ -181,8 +152,8 @@ impl Binder<'_> {
         &mut self,
         table: &Relation,
         (targets, is_listed): (&[Goal], bool),
-        rows: &[&[Ast]],
-        overriding: Option<InsertOverriding>,
+        rows: &[Cow<'_, [Ast]>],
+        overriding: Option<Overriding>,
     ) -> Result<Node> {
         if rows.iter().any(|row| row.len() != rows[0].len()) {
             return refuse(state::SYNTAX_ERROR, "VALUES lists must all be the same length");
@@ -199,17 +170,16 @@ impl Binder<'_> {
                 return refuse(state::SYNTAX_ERROR, message);
             }
             let mut values = defaults.clone();
-            for (goal, value) in targets.iter().zip(*row) {
+            for (goal, value) in targets.iter().zip(row.iter()) {
                 let target = goal.column;
                 if is_default(value) {
                     refuse_default_part(!goal.part.is_empty())?;
                     continue;
                 }
                 let column = &table.columns[target];
-                if overriding == Some(InsertOverriding::User) && column.identity.is_some() {
+                if !takes_value(column, overriding)? {
                     continue;
                 }
-                refuse_computed(column, overriding.is_some())?;
                 let value = self.at(Place::Other("VALUES"), |binder| {
                     binder.in_scope(Vec::new(), |binder| binder.expression(value))
                 })?;
@@ -225,14 +195,14 @@ impl Binder<'_> {
         table: &Relation,
         targets: &[Goal],
         query: &ast::Query,
-        overriding: Option<InsertOverriding>,
+        overriding: Option<Overriding>,
     ) -> Result<Node> {
         let plain = |goal: &Goal| {
             let whole = table.columns[goal.column].data_type.oid;
             let element = element_of(whole).filter(|_| !goal.part.is_empty());
             DataType::plain(element.unwrap_or(whole))
         };
-        if matches!(&*query.body, SetExpr::Select(_)) && query.with.is_none() {
+        if matches!(query.body, QueryBody::Select(_)) && query.with.is_none() {
             self.wanted = targets.iter().map(plain).collect();
         }
         let bound = self.query(query)?;
@@ -244,10 +214,9 @@ impl Binder<'_> {
         for (position, (goal, column)) in targets.iter().zip(&bound.columns).enumerate() {
             let value = Typed { expr: Expr::Column(position), data_type: column.data_type };
             let target = &table.columns[goal.column];
-            if overriding == Some(InsertOverriding::User) && target.identity.is_some() {
+            if !takes_value(target, overriding)? {
                 continue;
             }
-            refuse_computed(target, overriding.is_some())?;
             values[goal.column] = self.inserted(goal, target, &values[goal.column], value)?;
         }
         Ok(Node::Project { input: Arc::new(bound.node), values })
@@ -275,7 +244,7 @@ impl Binder<'_> {
     fn inferred(
         &mut self,
         target: &Target,
-        columns: &[ast::Ident],
+        elements: &[ast::IndexElement],
         condition: Option<&Ast>,
     ) -> Result<Vec<u32>> {
         let table = &target.table;
@@ -284,37 +253,39 @@ impl Binder<'_> {
         if let Some(condition) = condition {
             let columns = named_columns(table);
             // An index has its times as they were written, or with their zone.
-            let stored =
-                parser::parse_expression(&stored_expression(self.context, table, condition));
-            for one in std::iter::once(condition).chain(&stored) {
+            let stored = stored_text::expression(&comparable(self.context, table, condition)?)?;
+            for one in [condition, &stored] {
                 bind_over(self.context, one, &columns, DataType::BOOL)?.conjuncts(&mut conditions);
             }
         }
         let mut wanted = Vec::new();
-        for name in columns {
-            wanted.push(match name.value.strip_prefix(parser::EXPRESSION) {
-                Some(text) => {
-                    let value = parser::parse_expression(text)?;
-                    (None, Some(stored_expression(self.context, table, &value)))
-                }
-                None => (Some(target.column(&folded(name))?), None),
+        // All collations and operator classes find the same conflicts.
+        for ast::IndexElement { expr, .. } in elements {
+            wanted.push(match bare_name(expr) {
+                Some(name) => (Some(target.column(name)?), None),
+                None => (None, Some(comparable(self.context, table, expr)?)),
             });
         }
         wanted.sort_unstable();
         wanted.dedup();
-        let matches = |index: &&crate::catalog::Index| {
+        let mut found = Vec::new();
+        for index in table.indexes.iter().filter(|index| index.is_declared_unique()) {
             let keys = index.keys.iter().map(|key| (key.column, key.expression.clone()));
             let mut keys: Vec<_> = keys.collect();
-            for key in keys.iter_mut().filter(|key| !wanted.contains(key)) {
-                let value = key.1.as_deref().and_then(|text| parser::parse_expression(text).ok());
-                key.1 = value.map(|value| stored_expression(self.context, table, &value));
+            for (_, expression) in keys.iter_mut().filter(|key| !wanted.contains(key)) {
+                let Some(text) = expression else { continue };
+                match comparable(self.context, table, &stored_text::expression(text)?) {
+                    Ok(written) => *text = written,
+                    // An earlier release has stored a name that this session does not find.
+                    Err(Fail::Error(_)) => {}
+                    Err(pause) => return Err(pause),
+                }
             }
             keys.sort_unstable();
-            let has_all = || index.predicate.is_none() || index.has_all(table, &conditions);
-            index.is_declared_unique() && keys == wanted && has_all()
-        };
-        let mut found: Vec<u32> =
-            table.indexes.iter().filter(matches).map(|index| index.oid).collect();
+            if keys == wanted && (index.predicate.is_none() || index.has_all(table, &conditions)) {
+                found.push(index.oid);
+            }
+        }
         found.retain(|index| is_complete(&self.context.known_catalog, table, *index));
         if found.is_empty() {
             let message = "there is no unique or exclusion constraint matching the ON CONFLICT \
@@ -331,24 +302,23 @@ impl Binder<'_> {
         on: &ast::OnConflict,
     ) -> Result<OnConflict> {
         let table = &target.table;
-        let indexes = match &on.conflict_target {
+        let indexes = match &on.target {
             None => Vec::new(),
-            Some(ConflictTarget::OnConstraint(name)) => {
-                let name = names::parts(name).pop().unwrap_or_default();
+            Some(ConflictTarget::Constraint(Ident { value: name, .. })) => {
                 let found =
-                    table.indexes.iter().find(|index| index.name == name && index.constraint);
+                    table.indexes.iter().find(|index| index.name == *name && index.constraint);
                 let message =
                     format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
                 vec![found.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?.oid]
             }
-            Some(ConflictTarget::Columns { columns, predicate }) => {
-                self.inferred(target, columns, predicate.as_ref())?
+            Some(ConflictTarget::Index { elements, filter }) => {
+                self.inferred(target, elements, filter.as_ref())?
             }
         };
-        let OnConflictAction::DoUpdate(update) = &on.action else {
+        let ConflictAction::Update { assignments, filter } = &on.action else {
             return Ok(OnConflict { indexes, update: None });
         };
-        if on.conflict_target.is_none() {
+        if on.target.is_none() {
             let message =
                 "ON CONFLICT DO UPDATE requires inference specification or constraint name";
             return refuse(state::SYNTAX_ERROR, message);
@@ -365,9 +335,8 @@ impl Binder<'_> {
             ..column
         }));
         let (assignments, condition) = self.in_scope(all, |binder| {
-            let assignments = binder.assignments(target, &update.assignments)?;
-            let condition = update.selection.as_ref();
-            let condition = condition.map(|condition| binder.row_condition(condition));
+            let assignments = binder.assignments(target, assignments)?;
+            let condition = filter.as_ref().map(|condition| binder.row_condition(condition));
             Ok((assignments, condition.transpose()?))
         })?;
         Ok(OnConflict { indexes, update: Some(ConflictUpdate { assignments, condition }) })
@@ -380,42 +349,53 @@ impl Binder<'_> {
     ) -> Result<Vec<(usize, Expr)>> {
         let mut result: Vec<(usize, Expr)> = Vec::new();
         for assignment in assignments {
-            match (&assignment.target, &assignment.value) {
-                (AssignmentTarget::ColumnName(name), value) => {
-                    self.assignment(target, name, value, &mut result)?;
+            match assignment {
+                Assignment::Single { column, value } => {
+                    self.assignment(target, column, value, &mut result)?;
                 }
-                (AssignmentTarget::Tuple(names), value)
-                    if row_values(value).is_some_and(|values| values.len() == names.len()) =>
-                {
-                    for (name, value) in names.iter().zip(row_values(value).unwrap_or_default()) {
-                        self.assignment(target, name, value, &mut result)?;
+                Assignment::Multiple { columns, value } => {
+                    let values = self.assigned_row(value, columns.len())?;
+                    for (column, value) in columns.iter().zip(values.iter()) {
+                        self.assignment(target, column, value, &mut result)?;
                     }
                 }
-                (AssignmentTarget::Tuple(names), Ast::Subquery(query)) => {
-                    for (place, name) in names.iter().enumerate() {
-                        let value = column_of_query(query, place, names.len())?;
-                        self.assignment(target, name, &value, &mut result)?;
-                    }
-                }
-                _ => return Err(Error::unsupported("Assignment of this row").into()),
             }
         }
         Ok(result)
     }
 
+    /// The values of `SET (a, b) = row`, one for each column.
+    fn assigned_row<'v>(&mut self, row: &'v Ast, columns: usize) -> Result<Cow<'v, [Ast]>> {
+        let values = match &row.kind {
+            ExprKind::Row { fields, .. } => self.expanded(fields)?,
+            ExprKind::Subquery(query) => {
+                (0..columns).map(|place| column_of_query(query, place, columns)).collect()
+            }
+            _ => {
+                let message = "source for a multiple-column UPDATE item must be a sub-SELECT or \
+                               ROW() expression";
+                return refuse(state::FEATURE_NOT_SUPPORTED, message);
+            }
+        };
+        if values.len() != columns {
+            return refuse(
+                state::SYNTAX_ERROR,
+                "number of columns does not match number of values",
+            );
+        }
+        Ok(values)
+    }
+
     fn assignment(
         &mut self,
         target: &Target,
-        name: &ast::ObjectName,
+        written: &TargetColumn,
         value: &Ast,
         result: &mut Vec<(usize, Expr)>,
     ) -> Result<()> {
-        let written = names::parts(name).pop().unwrap_or_default();
-        let (name, part) = match written_part(&written, target)? {
-            Some((name, subscripts)) => (name, Some(subscripts).filter(|it| !it.is_empty())),
-            None => (written, None),
-        };
-        let position = target.column(&name)?;
+        let (name, steps) = written_part(written, target);
+        let part = Some(steps).filter(|steps| !steps.is_empty());
+        let position = target.column(name)?;
         let column = &target.table.columns[position];
         let known = result.iter().position(|(known, _)| *known == position);
         // Several parts of a column can be assigned, one after the other.
@@ -427,7 +407,7 @@ impl Binder<'_> {
         }
         refuse_default_part(is_default(value) && part.is_some())?;
         let value = if is_default(value) {
-            self.default_value(column)?
+            self.default_value(&target.table, column)?
         } else {
             refuse_computed(column, false).map_err(|fail| match fail {
                 Fail::Error(error) => {
@@ -453,26 +433,19 @@ impl Binder<'_> {
     }
 
     fn update(&mut self, update: &ast::Update) -> Result<(PlanKind, Columns)> {
-        query_clauses::update(update)?;
-        let from = match &update.from {
-            Some(
-                UpdateTableFromKind::BeforeSet(tables) | UpdateTableFromKind::AfterSet(tables),
-            ) => &tables[..],
-            None => &[],
-        };
-        let (target, source) = self.written_rows(&update.table, from, "update")?;
+        let (target, source) = self.written_rows(&update.target, &update.from, "update")?;
         let table = target.table.clone();
         let columns = source.columns;
         let (assignments, condition) = self.in_scope(columns.clone(), |binder| {
             let assignments = binder.assignments(&target, &update.assignments)?;
-            let condition = update.selection.as_ref();
+            let condition = update.filter.as_ref();
             let condition = condition.map(|condition| binder.row_condition(condition));
             Ok((assignments, condition.transpose()?))
         })?;
         let source = source.node.filtered(condition.unwrap_or(Expr::TRUE));
-        let (returning, output) = self.returning(update.returning.as_deref(), columns)?;
+        let (returning, output) = self.returning(&update.returning, columns)?;
         let mut writer = self.writer(&target)?;
-        let has_where = update.selection.is_some();
+        let has_where = update.filter.is_some();
         let checks = self.check_update(&target.access, &assignments)?;
         let (assigned, mut exprs): (Vec<usize>, Vec<&Expr>) =
             assignments.iter().map(|(column, value)| (*column, value)).unzip();
@@ -484,45 +457,36 @@ impl Binder<'_> {
     }
 
     fn delete(&mut self, delete: &ast::Delete) -> Result<(PlanKind, Columns)> {
-        query_clauses::delete(delete)?;
-        let (FromTable::WithFromKeyword(tables) | FromTable::WithoutKeyword(tables)) = &delete.from;
-        let [target] = &tables[..] else {
-            return Err(Error::unsupported("DELETE from several tables").into());
-        };
-        let using = delete.using.as_deref().unwrap_or_default();
-        let (target, source) = self.written_rows(target, using, "delete from")?;
+        let (target, source) = self.written_rows(&delete.target, &delete.using, "delete from")?;
         let table = target.table;
         let columns = source.columns;
         let condition = self.in_scope(columns.clone(), |binder| {
-            let condition = delete.selection.as_ref();
+            let condition = delete.filter.as_ref();
             condition.map(|condition| binder.row_condition(condition)).transpose()
         })?;
         let source = source.node.filtered(condition.unwrap_or(Expr::TRUE));
-        let (returning, output) = self.returning(delete.returning.as_deref(), columns)?;
+        let (returning, output) = self.returning(&delete.returning, columns)?;
         let mut writer = TableWriter::new(self.context, &table)?;
         writer.leave_unread(&[], &returning.iter().collect::<Vec<_>>(), &source);
         let (writer, source) = (Arc::new(writer), Arc::new(source));
         self.check_delete(&target.access)?;
-        let has_where = delete.selection.is_some();
+        let has_where = delete.filter.is_some();
         Ok((PlanKind::Delete(Delete { table, writer, source, has_where, returning }), output))
     }
 
     /// The table that is written, its rows' keys, and the tables that are joined with it.
     fn written_rows(
         &mut self,
-        written: &TableWithJoins,
-        others: &[TableWithJoins],
+        written: &ast::Target,
+        others: &[FromItem],
         action: &'static str,
     ) -> Result<(Target, super::from::Source)> {
-        let TableFactor::Table { name, inheritance, .. } = &written.relation else {
-            return Err(Error::unsupported("Writing to anything but a table").into());
-        };
-        let target = self.target(name, action)?;
+        let target = self.target(written, action)?;
         let mut first = self.rows_of(&target, written)?;
         // A partitioned table has no rows of its own.
-        if matches!(inheritance, Some(TableInheritance::Only { .. }))
+        if written.relation.only
             && target.table.partitioning.is_some()
-            && self.relation(name)?.is_table()
+            && self.relation(&written.relation.name)?.is_table()
         {
             first.node = first.node.filtered(Expr::FALSE);
         }
@@ -536,10 +500,12 @@ impl Binder<'_> {
 
     fn returning(
         &mut self,
-        items: Option<&[SelectItem]>,
+        items: &[SelectItem],
         columns: Vec<ScopeColumn>,
     ) -> Result<(Vec<Expr>, Columns)> {
-        let Some(items) = items else { return Ok((Vec::new(), None)) };
+        if items.is_empty() {
+            return Ok((Vec::new(), None));
+        }
         let bound: Vec<Item> = self.at(Place::Other("RETURNING"), |binder| {
             binder.in_scope(columns, |binder| {
                 let mut bound = Vec::new();
@@ -555,61 +521,26 @@ impl Binder<'_> {
     }
 }
 
-/// Whether a query has no clause around its body.
-fn is_bare(query: &ast::Query) -> bool {
-    query.with.is_none()
-        && query.order_by.is_none()
-        && query.limit_clause.is_none()
-        && query.fetch.is_none()
-        && query.locks.is_empty()
-}
-
-/// The values of `(a, b)` or `ROW (a, b)`.
-fn row_values(row: &Ast) -> Option<Vec<&Ast>> {
-    match row {
-        Ast::Tuple(values) => Some(values.iter().collect()),
-        Ast::Function(ast::Function { name, args: FunctionArguments::List(list), .. })
-            if names::parts(name) == ["row"] =>
-        {
-            fn value(argument: &FunctionArg) -> Option<&Ast> {
-                match argument {
-                    FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => Some(value),
-                    _ => None,
-                }
-            }
-            list.args.iter().map(value).collect()
-        }
-        _ => None,
-    }
-}
-
 /// One of the columns that a query returns, as a query of its own.
-fn column_of_query(query: &ast::Query, place: usize, columns: usize) -> Result<Ast> {
-    let names: Vec<String> = (0..columns).map(|column| format!("c{column}")).collect();
-    let text = format!("(SELECT c{place} FROM (SELECT 1) AS row_of_query ({}))", names.join(", "));
-    let mut value = parser::parse_expression(&text)?;
-    // The query goes into the tree, since its printed text may not parse to the same.
-    if let Ast::Subquery(outer) = &mut value
-        && let SetExpr::Select(select) = &mut *outer.body
-        && let [TableWithJoins { relation: TableFactor::Derived { subquery, .. }, .. }] =
-            &mut select.from[..]
-    {
-        **subquery = query.clone();
-        return Ok(value);
-    }
-    unreachable!("the text is a query of one subquery")
+fn column_of_query(query: &ast::Query, place: usize, columns: usize) -> Ast {
+    let name = |column| Ident::new(format!("c{column}"));
+    let columns = (0..columns).map(name).collect();
+    let alias = Some(ast::Alias { name: Ident::new("row_of_query"), columns });
+    let from = vec![FromItem::Subquery { lateral: false, query: Box::new(query.clone()), alias }];
+    let item = SelectItem { expr: ExprKind::Column(Name::from(name(place))).into(), alias: None };
+    let select = ast::Select { items: vec![item], from, ..ast::Select::default() };
+    ExprKind::Subquery(Box::new(QueryBody::Select(Box::new(select)).into())).into()
 }
 
-pub(super) fn target_columns(target: &Target, names: &[ast::ObjectName]) -> Result<Vec<Goal>> {
+pub(super) fn target_columns(target: &Target, names: &[TargetColumn]) -> Result<Vec<Goal>> {
     if names.is_empty() {
         let all = target.all_columns()?.into_iter();
         return Ok(all.map(|column| Goal { column, part: Vec::new() }).collect());
     }
     let mut targets: Vec<Goal> = Vec::new();
-    for name in names {
-        let written = names::parts(name).pop().unwrap_or_default();
-        let (name, part) = written_part(&written, target)?.unwrap_or((written, Vec::new()));
-        let column = target.column(&name)?;
+    for written in names {
+        let (name, steps) = written_part(written, target);
+        let (column, part) = (target.column(name)?, steps.to_vec());
         let is_same =
             |other: &Goal| other.column == column && (part.is_empty() || other.part.is_empty());
         if targets.iter().any(is_same) {
@@ -636,11 +567,18 @@ pub(crate) fn column_of(table: &Relation, name: &str) -> Result<usize> {
 }
 
 pub(super) fn is_default(value: &Ast) -> bool {
-    matches!(value, Ast::Identifier(name)
-        if name.quote_style.is_none() && name.value.eq_ignore_ascii_case("default"))
+    matches!(value.kind, ExprKind::Default)
 }
 
-pub(super) fn refuse_computed(column: &Column, overriding: bool) -> Result<()> {
+/// Whether an insert stores the value that it gives for a column, and not the default.
+pub(super) fn takes_value(column: &Column, overriding: Option<Overriding>) -> Result<bool> {
+    if overriding == Some(Overriding::UserValue) && column.identity.is_some() {
+        return Ok(false);
+    }
+    refuse_computed(column, overriding.is_some()).map(|()| true)
+}
+
+fn refuse_computed(column: &Column, overriding: bool) -> Result<()> {
     let name = &column.name;
     let (detail, hint) = if column.generated {
         (format!("Column \"{name}\" is a generated column."), None)

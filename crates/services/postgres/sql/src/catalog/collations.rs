@@ -7,14 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
+use sql_syntax::lexer::{Token, tokenize};
+use sql_syntax::tree::ExprKind;
 use sql_types::collation::is_byte_order;
 use sql_types::identifier::quoted;
 use sql_types::value::derivation::{C, DEFAULT, POSIX};
-use sqlparser::keywords::Keyword;
-use sqlparser::tokenizer::Token;
 
-use super::stored_calls::folded;
-use super::stored_text::{Edit, edited, tokens_of};
+use super::stored_text::has_expression;
 use super::{Catalog, PG_CATALOG, Routine, Volatility};
 use crate::access::Access;
 
@@ -154,85 +153,61 @@ impl Catalog {
         found.is_some_and(|found| found.oid == one.oid)
     }
 
-    /// The shortest name that means the collation from this path. Stored texts have an empty path.
+    /// Whether its name alone means the collation. Stored texts have an empty path.
+    pub(crate) fn needs_no_schema(&self, one: &Collation, path: &[String]) -> bool {
+        let is_ambiguous = path.is_empty() && was_byte_order(&one.name);
+        self.is_collation_visible(one, path) && !is_ambiguous
+    }
+
+    /// The shortest name that means the collation from this path.
     pub(crate) fn shown_collation(&self, oid: u32, path: &[String]) -> Option<String> {
         let one = self.collation(oid)?;
-        let is_ambiguous = path.is_empty() && was_byte_order(&one.name);
-        Some(match self.is_collation_visible(one, path) && !is_ambiguous {
+        Some(match self.needs_no_schema(one, path) {
             true => quoted(&one.name),
             false => format!("{}.{}", quoted(self.schema_name(one.schema)), quoted(&one.name)),
         })
     }
 
-    /// Finds the collations of a text from `path`, and writes the names that `shown` gives them.
-    pub(crate) fn with_collations(
-        &self,
-        text: &str,
-        path: &[String],
-        shown: impl Fn(u32) -> Option<String>,
-    ) -> String {
-        renamed(text, |name| shown(self.find_collation(name, path)?.oid))
-    }
-
     /// The collations that a stored text names.
     pub(crate) fn collations_of(&self, text: &str) -> Vec<&Collation> {
-        let tokens = if has_clause(text) { tokens_of(text) } else { Vec::new() };
-        let names = (0..tokens.len()).filter_map(|at| clause(&tokens[at..]));
-        names.filter_map(|name| self.find_collation(&name, &[])).collect()
+        let mut found = Vec::new();
+        has_expression(text, "collate", |kind| {
+            if let ExprKind::Collate { collation, .. } = kind {
+                found.extend(self.find_collation(&crate::names::parts(collation), &[]));
+            }
+            false
+        });
+        found
     }
 }
 
-fn was_byte_order(name: &str) -> bool {
+pub(super) fn was_byte_order(name: &str) -> bool {
     ONCE_BYTE_ORDERS.iter().any(|old| old.eq_ignore_ascii_case(name))
 }
 
-/// Has a text of an earlier release keep its order. Later ones store these names with a schema.
-pub(super) fn keep_byte_order(text: &mut String) {
-    if has_clause(text) {
-        let is_old = |parts: &[String]| matches!(parts, [name] if was_byte_order(name));
-        *text = renamed(text, |parts| is_old(parts).then(|| quoted("C")));
-    }
-}
-
-/// The same for a function that an index may hold results of. From feature level 6 on, functions
-/// have an owner.
+/// Has a function of an earlier release keep its order, since an index may hold its results. From
+/// feature level 6 on, functions have an owner. A body is source text, perhaps in PL/pgSQL.
 pub(crate) fn keep_byte_order_in(routine: &mut Routine) {
-    if routine.access.owner.is_none()
-        && routine.volatility == Volatility::Immutable
-        && routine.body.to_ascii_lowercase().contains("collate")
+    if routine.access.owner.is_some()
+        || routine.volatility != Volatility::Immutable
+        || !routine.body.to_ascii_lowercase().contains("collate")
     {
-        routine.body = edited(&routine.body, |tokens, at| {
-            let parts = clause(&tokens[at..])?;
-            builtin_in_any_case(parts.last()?).or(builtin_named(&parts))?.locale.language()?;
-            Some(Edit { tokens: 1 + 2 * parts.len(), text: "COLLATE \"C\"".to_owned() })
-        });
+        return;
     }
-}
-
-/// Stored texts have their keywords in capitals.
-fn has_clause(text: &str) -> bool {
-    text.contains("COLLATE ")
-}
-
-fn renamed(text: &str, new: impl Fn(&[String]) -> Option<String>) -> String {
-    if !has_clause(text) {
-        return text.to_owned();
+    let (tokens, mut body) = (tokenize(&routine.body).unwrap_or_default(), routine.body.clone());
+    for at in (0..tokens.len()).rev().filter(|at| tokens[*at].word() == "collate") {
+        let name = match &tokens[at + 1..] {
+            [schema, dot, name, ..] if dot.word() == "." => vec![schema, name],
+            [name, ..] => vec![name],
+            [] => continue,
+        };
+        let parts: Vec<String> =
+            name.iter().map(|part: &&Token<'_>| part.text.to_string()).collect();
+        let (first, last) = (name[0], name[name.len() - 1]);
+        let found = builtin_in_any_case(&last.text).or(builtin_named(&parts));
+        if found.is_some_and(|one| one.locale.language().is_some()) {
+            body.replace_range(first.span.start as usize..last.span.end as usize, "\"C\"");
+        }
     }
-    edited(text, |tokens, at| {
-        let parts = clause(&tokens[at..])?;
-        Some(Edit { tokens: 1 + 2 * parts.len(), text: format!("COLLATE {}", new(&parts)?) })
-    })
-}
-
-/// The parts of the name, if the tokens begin with a COLLATE clause.
-fn clause(tokens: &[Token]) -> Option<Vec<String>> {
-    let [Token::Word(word), Token::Whitespace(_), Token::Word(first), rest @ ..] = tokens else {
-        return None;
-    };
-    let further = rest.chunks(2).map_while(|pair| match pair {
-        [Token::Period, Token::Word(part)] => Some(part),
-        _ => None,
-    });
-    (word.keyword == Keyword::COLLATE)
-        .then(|| std::iter::once(first).chain(further).map(folded).collect())
+    routine.body = body;
 }

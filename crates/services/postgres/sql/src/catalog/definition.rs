@@ -1,52 +1,21 @@
 //! Definitions: indexes and constraints as the SQL that would create them.
+//!
+//! Expressions are written as they are given: see `bind::definitions::Shown`.
 
+use sql_syntax::Parentheses;
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::{DataType, category};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::{Forms, to_text};
 
-use super::pretty::{is_call, is_operation, pretty};
 use super::stored_text::quoted_literal;
 use super::{
-    Catalog, Constraint, ConstraintKind, Edge, Index, IndexKey, PartitionKey, ReferentialAction,
-    Relation,
+    Catalog, Constraint, ConstraintKind, Edge, Index, IndexKey, ReferentialAction, Relation,
 };
 
-/// How expressions are shown.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Form {
-    /// With parentheses around each operator.
-    Full,
-    Pretty,
-}
-
-impl Form {
-    pub(crate) fn expression(self, text: &str) -> String {
-        match self {
-            Self::Full => text.to_owned(),
-            Self::Pretty => pretty(text),
-        }
-    }
-
-    /// An expression that was stored without its outermost parentheses.
-    pub(crate) fn condition(self, text: &str) -> String {
-        match self {
-            Self::Full if is_operation(text) => format!("({text})"),
-            form => form.expression(text),
-        }
-    }
-}
-
-pub(crate) fn index_key(table: &Relation, key: &IndexKey, with_order: bool, form: Form) -> String {
-    let text = match (&key.expression, key.column) {
-        // A call stands alone, anything else needs parentheses.
-        (Some(expression), _) if is_call(expression) => form.expression(expression),
-        (Some(expression), _) => format!("({})", form.condition(expression)),
-        (None, column) => {
-            column.map_or_else(String::new, |column| quoted(&table.columns[column].name))
-        }
-    };
-    if with_order { text + &class_and_order(key) } else { text }
+pub(crate) fn index_key(table: &Relation, key: &IndexKey) -> String {
+    let column = || key.column.map(|column| quoted(&table.columns[column].name));
+    key.expression.clone().or_else(column).unwrap_or_default()
 }
 
 fn class_and_order(key: &IndexKey) -> String {
@@ -78,10 +47,10 @@ pub(crate) fn index(
     table: &Relation,
     index: &Index,
     search_path: &[String],
-    form: Form,
+    form: Parentheses,
 ) -> String {
     // The pretty form leaves out a schema that is searched anyway.
-    let schema = match form == Form::Pretty && catalog.is_visible(table.oid, search_path) {
+    let schema = match form == Parentheses::Pretty && catalog.is_visible(table.oid, search_path) {
         true => String::new(),
         false => format!("{}.", quoted(catalog.schema_name(table.schema))),
     };
@@ -89,7 +58,7 @@ pub(crate) fn index(
         let class = key.operator_class.as_ref();
         let operator_class = class.map(|class| catalog.shown_class(class, search_path));
         let collation = key.collation.and_then(|oid| catalog.shown_collation(oid, search_path));
-        index_key(table, key, false, form)
+        index_key(table, key)
             + &collation.map(|name| format!(" COLLATE {name}")).unwrap_or_default()
             + &class_and_order(&IndexKey { operator_class, ..key.clone() })
     });
@@ -114,7 +83,7 @@ pub(crate) fn index(
         text.push_str(&format!(" WITH ({})", options.join(", ")));
     }
     if let Some(predicate) = &index.predicate {
-        text.push_str(&format!(" WHERE {}", form.condition(predicate)));
+        text.push_str(&format!(" WHERE {predicate}"));
     }
     text
 }
@@ -123,18 +92,6 @@ pub(crate) fn index(
 pub(crate) fn shown_option(name: &str, value: &str) -> String {
     let value = if quoted(value) == value { value.to_owned() } else { quoted_literal(value) };
     format!("{}={value}", quoted(name))
-}
-
-/// PARTITION BY, without these words.
-pub(crate) fn partitioning(table: &Relation) -> Option<String> {
-    let partitioning = table.partitioning.as_ref()?;
-    let key = |key: &PartitionKey| match (&key.expression, key.column) {
-        (Some(text), _) if is_call(text) => text.clone(),
-        (Some(text), _) => format!("({})", Form::Full.condition(text)),
-        (None, column) => quoted(&table.columns[column.unwrap_or(0)].name),
-    };
-    let keys = partitioning.keys.iter().map(key).collect::<Vec<_>>().join(", ");
-    Some(format!("{} ({keys})", partitioning.strategy.name()))
 }
 
 /// A value in the bound of a partition.
@@ -160,33 +117,6 @@ pub(crate) fn shown_edge(edge: &Edge, data_type: DataType, forms: &Forms<'_>) ->
     }
 }
 
-/// Finds a constraint by its number, whether it is one of a table or stands for an index.
-pub(crate) fn constraint(
-    catalog: &Catalog,
-    oid: u32,
-    search_path: &[String],
-    form: Form,
-) -> Option<String> {
-    let mut checks = catalog.domains.values().flat_map(|domain| &domain.checks);
-    if let Some(check) = checks.find(|check| check.oid == oid) {
-        return Some(format!("CHECK ({})", form.condition(&check.condition)));
-    }
-    for table in catalog.relations.values() {
-        if let Some(index) = table.indexes.iter().find(|index| constraint_oid(index) == oid) {
-            return Some(key_constraint(table, index, form));
-        }
-        let mut triggers = table.triggers.iter().filter_map(|trigger| trigger.constraint);
-        if let Some(found) = triggers.find(|one| one.oid == oid).map(|one| one.deferral) {
-            return Some(format!("TRIGGER{}", deferral(found.deferrable, found.deferred)));
-        }
-        if let Some(constraint) = table.constraints.iter().find(|constraint| constraint.oid == oid)
-        {
-            return Some(of_table(catalog, table, constraint, search_path, form));
-        }
-    }
-    None
-}
-
 /// Indexes and the constraints that they stand for have numbers of their own.
 pub(crate) fn constraint_oid(index: &Index) -> u32 {
     if index.constraint { index.oid + 1 } else { 0 }
@@ -199,7 +129,7 @@ fn included(table: &Relation, index: &Index) -> String {
     }
 }
 
-fn deferral(deferrable: bool, deferred: bool) -> &'static str {
+pub(crate) fn deferral(deferrable: bool, deferred: bool) -> &'static str {
     match (deferrable, deferred) {
         (_, true) => " DEFERRABLE INITIALLY DEFERRED",
         (true, false) => " DEFERRABLE",
@@ -207,9 +137,9 @@ fn deferral(deferrable: bool, deferred: bool) -> &'static str {
     }
 }
 
-fn key_constraint(table: &Relation, index: &Index, form: Form) -> String {
+pub(crate) fn key_constraint(table: &Relation, index: &Index) -> String {
     if index.excludes {
-        return exclusion_constraint(table, index, form);
+        return exclusion_constraint(table, index);
     }
     let columns: Vec<usize> = index.keys.iter().filter_map(|key| key.column).collect();
     let kind = match (index.is_declared_primary(), index.nulls_not_distinct) {
@@ -225,13 +155,14 @@ fn key_constraint(table: &Relation, index: &Index, form: Form) -> String {
     )
 }
 
-fn exclusion_constraint(table: &Relation, index: &Index, form: Form) -> String {
+fn exclusion_constraint(table: &Relation, index: &Index) -> String {
     let keys = index.keys.iter().enumerate().map(|(position, key)| {
-        format!("{} WITH {}", index_key(table, key, true, form), index.operator(position))
+        let (name, class) = (index_key(table, key), class_and_order(key));
+        format!("{name}{class} WITH {}", index.operator(position))
     });
     let keys = keys.collect::<Vec<_>>().join(", ");
     let condition = match &index.predicate {
-        Some(text) => format!(" WHERE ({})", form.condition(text)),
+        Some(text) => format!(" WHERE ({text})"),
         None => String::new(),
     };
     let deferral = deferral(index.deferrable, index.deferred);
@@ -242,18 +173,17 @@ fn exclusion_constraint(table: &Relation, index: &Index, form: Form) -> String {
     )
 }
 
-fn of_table(
+pub(crate) fn table_constraint(
     catalog: &Catalog,
     table: &Relation,
     constraint: &Constraint,
     search_path: &[String],
-    form: Form,
 ) -> String {
     let not_valid = if constraint.not_valid { " NOT VALID" } else { "" };
     let key = match &constraint.kind {
         ConstraintKind::Check(check) => {
             let scope = if check.no_inherit { " NO INHERIT" } else { "" };
-            return format!("CHECK ({}){scope}{not_valid}", form.condition(&check.condition));
+            return format!("CHECK ({}){scope}{not_valid}", check.condition);
         }
         ConstraintKind::ForeignKey(key) => key,
     };
@@ -264,9 +194,13 @@ fn of_table(
         ReferentialAction::SetNull => format!(" ON {event} SET NULL"),
         ReferentialAction::SetDefault => format!(" ON {event} SET DEFAULT"),
     };
+    let set_columns = match &key.set_columns[..] {
+        [] => String::new(),
+        columns => format!(" ({})", names(table, columns)),
+    };
     let referred = catalog.relation(key.table);
     format!(
-        "FOREIGN KEY ({}) REFERENCES {}({}){}{}{}{}{not_valid}",
+        "FOREIGN KEY ({}) REFERENCES {}({}){}{}{}{set_columns}{}{not_valid}",
         names(table, &key.columns),
         catalog.shown_relation(key.table, search_path).unwrap_or_default(),
         referred.map(|referred| names(referred, &key.referred)).unwrap_or_default(),

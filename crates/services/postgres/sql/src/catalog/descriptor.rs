@@ -293,6 +293,9 @@ pub(crate) struct ForeignKey {
     /// The unique index that proves that a referred row exists.
     pub(crate) index: u32,
     pub(crate) on_delete: ReferentialAction,
+    /// Those of `columns` that ON DELETE sets; all if it is empty. From feature level 7.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) set_columns: Vec<usize>,
     pub(crate) on_update: ReferentialAction,
     #[serde(default)]
     pub(crate) match_full: bool,
@@ -351,7 +354,7 @@ pub(crate) struct Label {
     pub(crate) position: i64,
     pub(crate) name: String,
     pub(crate) oid: u32,
-    /// Names it had. Defaults, conditions and views may still use them.
+    /// Names it had under earlier releases, which left them in stored text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) former: Vec<String>,
 }

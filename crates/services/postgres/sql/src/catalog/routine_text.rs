@@ -1,15 +1,15 @@
 //! Functions and triggers as the SQL that would create them.
 
+use sql_syntax::Parentheses;
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::{DataType, element_of, oid, relation_of_rows, row_type};
 
-use super::definition::Form;
 use super::routine::{
     Language, Mode, Parameter, Routine, Trigger, TriggerConstraint, TriggerEvent, Volatility,
 };
-use super::stored_calls::shown_calls;
 use super::stored_text::quoted_literal;
 use super::{Catalog, Relation};
+use crate::bind::is_own_function;
 
 /// Letters within the text quotes of a body, which it must not contain.
 fn delimiter(routine: &Routine) -> String {
@@ -31,7 +31,35 @@ fn mode(routine: &Routine, parameter: &Parameter) -> &'static str {
 }
 
 impl Catalog {
-    /// What `pg_get_function_arguments` shows.
+    /// Whether a call from this path could mean another function without its schema.
+    pub(crate) fn needs_schema(
+        &self,
+        schema: &str,
+        name: &str,
+        arguments: usize,
+        search_path: &[String],
+    ) -> bool {
+        is_own_function(name, arguments) || self.schema_of_calls(name, search_path) != Some(schema)
+    }
+
+    /// The schema in which every call of this name from this path finds its function. There is none
+    /// if a later schema has a function of the name that takes other types.
+    fn schema_of_calls<'a>(&self, name: &str, search_path: &'a [String]) -> Option<&'a str> {
+        let named = |schema: &str| -> Vec<&Routine> {
+            let (all, schema) = (self.routines.values(), self.schema_named(schema));
+            all.filter(|one| Some(one.schema) == schema && one.name == name)
+                .map(|one| &**one)
+                .collect()
+        };
+        let found = search_path.iter().map(|schema| (schema, named(schema)));
+        let mut found = found.filter(|(_, routines)| !routines.is_empty());
+        let (schema, first) = found.next()?;
+        let is_hidden =
+            |later: &Routine| first.iter().any(|one| one.input_types() == later.input_types());
+        found.flat_map(|(_, routines)| routines).all(is_hidden).then_some(schema)
+    }
+
+    /// What `pg_get_function_arguments` shows. The defaults are written as they are given.
     pub(crate) fn shown_arguments(
         &self,
         routine: &Routine,
@@ -50,7 +78,7 @@ impl Catalog {
             }
             text.push_str(&self.declared(parameter.data_type, parameter.domain, path));
             if let Some(default) = parameter.default.as_ref().filter(|_| with_defaults) {
-                text.push_str(&format!(" DEFAULT {}", shown_calls(default, self, path)));
+                text.push_str(&format!(" DEFAULT {default}"));
             }
             text
         });
@@ -137,11 +165,12 @@ impl Catalog {
         format!("EXECUTE FUNCTION {}({arguments})", name.unwrap_or_default())
     }
 
+    /// The condition is written as it is given.
     pub(crate) fn trigger_definition(
         &self,
         table: &Relation,
         trigger: &Trigger,
-        form: Form,
+        form: Parentheses,
         path: &[String],
     ) -> String {
         let event = |wanted: TriggerEvent| {
@@ -162,7 +191,7 @@ impl Catalog {
         ];
         let events = events.into_iter().filter_map(event).collect::<Vec<_>>().join(" OR ");
         let when = match &trigger.condition {
-            Some(condition) => format!("WHEN ({}) ", form.condition(condition)),
+            Some(condition) => format!("WHEN ({condition}) "),
             None => String::new(),
         };
         let tables = [("OLD", &trigger.old_table), ("NEW", &trigger.new_table)];
@@ -171,7 +200,7 @@ impl Catalog {
         });
         let tables: String = tables.collect();
         let referencing = if tables.is_empty() { "" } else { "REFERENCING " };
-        let visible = form == Form::Pretty && self.is_visible(table.oid, path);
+        let visible = form == Parentheses::Pretty && self.is_visible(table.oid, path);
         let schema = match visible {
             true => String::new(),
             false => format!("{}.", quoted(self.schema_name(table.schema))),

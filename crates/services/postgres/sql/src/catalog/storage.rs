@@ -14,7 +14,7 @@ use sql_types::value::bits::is_bits;
 use sql_types::value::data_type::{element_of, oid};
 use sql_types::value::range;
 
-use super::collations::{Collation, keep_byte_order, keep_byte_order_in};
+use super::collations::{Collation, keep_byte_order_in};
 use super::databases::{DEFAULT_DATABASE, TEMPLATE_DATABASE};
 use super::{
     Catalog, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine, Schema,
@@ -266,20 +266,14 @@ impl Catalog {
                 self.schemas.insert(schema.oid, schema);
             }
             Descriptor::DefaultPrivileges(one) => _ = self.default_privileges.insert(one.oid, one),
-            Descriptor::Relation(mut relation) => {
-                relation.texts_mut().for_each(keep_byte_order);
-                self.put_relation(*relation);
-            }
+            Descriptor::Relation(relation) => self.put_relation(*relation),
             Descriptor::Enum(entry) => _ = self.enums.insert(entry.oid, Arc::new(entry)),
             Descriptor::Routine(mut entry) => {
                 keep_byte_order_in(&mut entry);
                 self.routines.insert(entry.oid, Arc::new(entry));
             }
             Descriptor::Extension(entry) => _ = self.extensions.insert(entry.oid, entry),
-            Descriptor::Domain(mut entry) => {
-                entry.texts_mut().for_each(keep_byte_order);
-                self.domains.insert(entry.oid, Arc::new(entry));
-            }
+            Descriptor::Domain(entry) => _ = self.domains.insert(entry.oid, Arc::new(entry)),
             Descriptor::Collation(entry) => _ = self.collations.insert(entry.oid, Arc::new(entry)),
         }
         Ok(())

@@ -1,202 +1,285 @@
-//! Stored text: SQL that is kept as text and parsed again.
+//! Stored text: reads the SQL in descriptors, and answers what can be seen without binding it.
 //!
-//! Invariant: strings and names keep their values. `sqlparser` does not print them faithfully: a
-//! token loses its escapes, and a syntax tree takes `''` and `\'` for quotes that are escaped
-//! already. So a tree becomes text through [`printed`], and text changes through [`edited`], which
-//! copies all that it does not replace.
+//! Not here: how it is written and shown (`bind::definitions`).
 
-use std::convert::Infallible;
-use std::fmt::Display;
-use std::ops::ControlFlow;
+mod markers;
 
-use sqlparser::ast::{Ident, Value, ValueWithSpan, VisitMut, VisitorMut};
-use sqlparser::dialect::PostgreSqlDialect;
-use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
+use std::collections::BTreeSet;
 
-/// A text with its tokens, blanks included.
-pub(crate) struct StoredText<'a> {
-    text: &'a str,
-    /// Empty if the text cannot be read.
-    pub(crate) tokens: Vec<Token>,
-    /// The byte at which each token begins, and the length of the text.
-    starts: Vec<usize>,
+use sql_syntax::lexer::{TokenKind, tokenize};
+pub(crate) use sql_syntax::quote_string as quoted_literal;
+use sql_syntax::tree::{Call, Expr, ExprKind, Literal, Name, Query, Special, Step};
+use sql_syntax::visit::{Flow, Node, NodeMut};
+use sql_syntax::{Parentheses, Parser, Printer, quote_name};
+use sql_types::error::Error;
+use sql_types::value::cast::split_name;
+use sql_types::value::data_type::oid;
+
+use super::{Catalog, Routine};
+use crate::bind::is_own_function;
+
+/// The height up to which a tree gets parentheses around each operator. Parsers limit their depth.
+const ENCLOSED_HEIGHT: usize = 20;
+
+pub(crate) fn expression(text: &str) -> Result<Expr, Error> {
+    let mut expr = parsed(text, |parser| parser.expression())?;
+    markers::remove(text, NodeMut::Expr(&mut expr));
+    Ok(expr)
 }
 
-/// New text in the place of some tokens.
-pub(crate) struct Edit {
-    /// At least one.
-    pub(crate) tokens: usize,
-    pub(crate) text: String,
+pub(crate) fn query(text: &str) -> Result<Query, Error> {
+    let mut query = parsed(text, |parser| parser.query())?;
+    markers::remove(text, NodeMut::Query(&mut query));
+    Ok(query)
 }
 
-impl Edit {
-    pub(crate) fn of_token(text: String) -> Self {
-        Self { tokens: 1, text }
+/// Earlier releases accepted some text that PostgreSQL rejects, such as reserved words as names.
+fn parsed<T>(text: &str, rule: fn(&mut Parser<'_>) -> sql_syntax::Result<T>) -> Result<T, Error> {
+    let tokens = tokenize(text)?;
+    let lenient = |error| Parser::new(text, &tokens).lenient().whole(rule).map_err(|_| error);
+    Ok(Parser::new(text, &tokens).whole(rule).or_else(lenient)?)
+}
+
+/// The style, unless it would nest a long chain of operators too deeply to be read again.
+pub(crate) fn within_limits(style: Parentheses, expr: &Expr) -> Parentheses {
+    fn is_higher(node: Node<'_>, height: usize) -> bool {
+        let mut found = height == 0;
+        node.children(&mut |child| found = found || is_higher(child, height - 1));
+        found
     }
+    if is_higher(Node::Expr(expr), ENCLOSED_HEIGHT) { Parentheses::Few } else { style }
 }
 
-impl<'a> StoredText<'a> {
-    pub(crate) fn of(text: &'a str) -> Self {
-        let all = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize_with_location();
-        let (mut tokens, mut starts) = (Vec::new(), Vec::new());
-        let (mut letters, mut place) = (text.chars(), Location::new(1, 1));
-        for TokenWithSpan { token, span } in all.unwrap_or_default() {
-            while place < span.start
-                && let Some(letter) = letters.next()
-            {
-                place = match letter {
-                    '\n' => Location::new(place.line + 1, 1),
-                    _ => Location::new(place.line, place.column + 1),
-                };
-            }
-            tokens.push(token);
-            starts.push(text.len() - letters.as_str().len());
-        }
-        starts.push(text.len());
-        Self { text, tokens, starts }
-    }
-
-    /// A token as it is written.
-    pub(crate) fn source(&self, at: usize) -> &'a str {
-        &self.text[self.starts[at]..self.starts[at + 1]]
-    }
+/// The default of a serial or identity column.
+pub(crate) fn next_value(schema: &str, sequence: &str) -> String {
+    // A temporary schema has another name in each session.
+    let name = match schema.starts_with(super::TEMPORARY_SCHEMA) {
+        true => quote_name(sequence).into_owned(),
+        false => format!("{}.{}", quote_name(schema), quote_name(sequence)),
+    };
+    format!("nextval({}::regclass)", quoted_literal(&name))
 }
 
-pub(crate) fn tokens_of(text: &str) -> Vec<Token> {
-    StoredText::of(text).tokens
+/// The key of an index or a partitioned table as messages show it.
+pub(crate) fn key_in_message(text: &str) -> String {
+    let Ok(key) = expression(text) else { return text.to_owned() };
+    let shown = Printer::new(Parentheses::Pretty).expression(&key);
+    if looks_like_call(&key) { shown } else { format!("({shown})") }
 }
 
-/// Whether a text may hold a name, also within a string. That is much cheaper than its tokens.
+/// Whether a text may hold a name, also within a string. That is much cheaper than its tree.
 pub(crate) fn may_hold_name(text: &str, name: &str) -> bool {
     let is_name = |part: &[u8]| part.eq_ignore_ascii_case(name.as_bytes());
     let may_be_escaped = name.bytes().any(|byte| !byte.is_ascii() || b"\"'\\".contains(&byte));
     may_be_escaped || name.is_empty() || text.as_bytes().windows(name.len()).any(is_name)
 }
 
-/// The text with the edits that `edit_at` has for the places of its tokens. A text that cannot be
-/// read stays as it is.
-pub(crate) fn edited(text: &str, edit_at: impl Fn(&[Token], usize) -> Option<Edit>) -> String {
-    let StoredText { tokens, starts, .. } = StoredText::of(text);
-    let (mut result, mut copied, mut at) = (String::with_capacity(text.len()), 0, 0);
-    while at < tokens.len() {
-        let Some(edit) = edit_at(&tokens, at) else {
-            at += 1;
-            continue;
-        };
-        assert!(edit.tokens > 0, "an edit replaces no token");
-        result.push_str(&text[copied..starts[at]]);
-        result.push_str(&edit.text);
-        at += edit.tokens;
-        copied = starts[at];
+/// Visits the nodes of an expression or a query until one is wanted.
+pub(crate) fn has_node(text: &str, mut is_wanted: impl FnMut(Node<'_>) -> bool) -> bool {
+    let mut visit = |node: Node<'_>| if is_wanted(node) { Flow::Stop } else { Flow::Descend };
+    match query(text) {
+        Ok(query) => Node::Query(&query).walk(&mut visit),
+        Err(_) => expression(text).is_ok_and(|expr| Node::Expr(&expr).walk(&mut visit)),
     }
-    result + &text[copied..]
 }
 
-/// A part of a syntax tree as text that parses to the same values.
-pub(crate) fn printed<T: Clone + Display + VisitMut>(node: &T) -> String {
-    let mut node = node.clone();
-    let ControlFlow::Continue(()) = node.visit(&mut Quoter);
-    node.to_string()
+/// As [`has_node`], for expressions that have this name in them.
+pub(crate) fn has_expression(
+    text: &str,
+    name: &str,
+    mut is_wanted: impl FnMut(&ExprKind) -> bool,
+) -> bool {
+    may_hold_name(text, name)
+        && has_node(text, |node| matches!(node, Node::Expr(expr) if is_wanted(&expr.kind)))
 }
 
-/// Replaces strings and quoted names by nodes that print their text unchanged.
-struct Quoter;
+/// Whether an expression over a table uses a column.
+pub(crate) fn mentions(text: &str, column: &str) -> bool {
+    may_hold_name(text, column) && expression(text).is_ok_and(|expr| mentions_in(&expr, column))
+}
 
-impl VisitorMut for Quoter {
-    type Break = Infallible;
-
-    fn pre_visit_value(&mut self, value: &mut ValueWithSpan) -> ControlFlow<Infallible> {
-        if let Some(text) = string_of(&value.value) {
-            value.value = Value::Placeholder(quoted_literal(text));
+pub(crate) fn mentions_in(expr: &Expr, column: &str) -> bool {
+    Node::Expr(expr).walk(&mut |node| match node {
+        Node::Expr(Expr { kind: ExprKind::Column(name), .. }) if name.last() == column => {
+            Flow::Stop
         }
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_ident(&mut self, name: &mut Ident) -> ControlFlow<Infallible> {
-        if let Some(quote) = name.quote_style.take_if(|quote| matches!(quote, '"' | '\'')) {
-            name.value = enclosed(&name.value, quote);
-        }
-        ControlFlow::Continue(())
-    }
-}
-
-/// The value of a string, however it is quoted.
-pub(crate) fn string_of(value: &Value) -> Option<&str> {
-    match value {
-        Value::SingleQuotedString(text)
-        | Value::EscapedStringLiteral(text)
-        | Value::UnicodeStringLiteral(text)
-        | Value::NationalStringLiteral(text) => Some(text),
-        Value::DollarQuotedString(text) => Some(&text.value),
-        _ => None,
-    }
-}
-
-/// As [`string_of`], for a token.
-pub(crate) fn string_in(token: &Token) -> Option<&str> {
-    match token {
-        Token::SingleQuotedString(text)
-        | Token::EscapedStringLiteral(text)
-        | Token::UnicodeStringLiteral(text)
-        | Token::NationalStringLiteral(text) => Some(text),
-        Token::DollarQuotedString(text) => Some(&text.value),
-        _ => None,
-    }
-}
-
-/// A string as the standard writes it: a backslash is a character like others.
-pub(crate) fn quoted_literal(text: &str) -> String {
-    enclosed(text, '\'')
-}
-
-/// A name in quotes, whether or not it needs them.
-pub(super) fn quoted_name(name: &str) -> String {
-    enclosed(name, '"')
-}
-
-fn enclosed(text: &str, quote: char) -> String {
-    format!("{quote}{}{quote}", text.replace(quote, &format!("{quote}{quote}")))
-}
-
-/// The text with all strings in the standard's form. Earlier releases stored `E'…'`.
-pub(crate) fn with_standard_strings(text: &str) -> String {
-    edited(text, |tokens, at| string_in(&tokens[at]).map(quoted_literal).map(Edit::of_token))
-}
-
-/// The text as a session reads it whose `standard_conforming_strings` is off.
-pub(crate) fn with_escaped_strings(text: &str) -> String {
-    edited(text, |tokens, at| match &tokens[at] {
-        Token::SingleQuotedString(value) => {
-            Some(Edit::of_token(sql_types::functions::text::quoted(value)))
-        }
-        _ => None,
+        _ => Flow::Descend,
     })
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::parser::parse_expression;
+/// Whether a text has `(value).field`.
+pub(crate) fn selects_field(text: &str, field: &str) -> bool {
+    let is_field = |step: &Step| matches!(step, Step::Field(name) if name.value == field);
+    has_expression(
+        text,
+        field,
+        |kind| matches!(kind, ExprKind::Indirection { steps, .. } if steps.iter().any(is_field)),
+    )
+}
 
-    #[test]
-    fn an_edit_leaves_all_else_as_it_was_written() {
-        let text = "(é ~ E'\\\\d\\'' /* ü\n*/ || $a$\r\n'$a$ || U&'\\00e4' || \"x\"\"\"\"\" || a)";
-        let renamed = edited(text, |tokens, at| {
-            (tokens[at] == Token::make_word("a", None)).then(|| Edit::of_token("b".to_owned()))
+/// The function's name, if the text is one call.
+pub(crate) fn called_name(text: &str) -> Option<String> {
+    match expression(text).ok()?.kind {
+        ExprKind::Call(call) => Some(call.name.last().to_owned()),
+        ExprKind::Special { function, .. } => Some(function.name().to_owned()),
+        ExprKind::Extract { .. } => Some("extract".to_owned()),
+        _ => None,
+    }
+}
+
+/// Whether a key needs no parentheses.
+pub(crate) fn is_call(text: &str) -> bool {
+    expression(text).is_ok_and(|key| looks_like_call(&key))
+}
+
+fn looks_like_call(expr: &Expr) -> bool {
+    match &expr.kind {
+        ExprKind::Special { function: Special::AtTimeZone | Special::Overlaps, .. } => false,
+        ExprKind::Call(_) | ExprKind::Special { .. } | ExprKind::Extract { .. } => true,
+        _ => false,
+    }
+}
+
+/// Whether two expressions are equal, whichever releases have stored them.
+pub(crate) fn is_same(one: &str, other: &str) -> bool {
+    // Releases differ in the schemas and the casts of constants that they write.
+    let plain = |text: &str| {
+        let (mut expr, mut schemas) = (expression(text).ok()?, Vec::new());
+        NodeMut::Expr(&mut expr).walk(&mut |mut node| {
+            if let NodeMut::Expr(expr) = &mut node {
+                remove_implied(expr);
+            }
+            if let Some(Name(parts)) = object_name(node) {
+                schemas.push(parts.drain(..parts.len() - 1).next_back());
+            }
+            Flow::Descend
         });
-        assert_eq!(renamed, text.replace(" a)", " b)"));
-        assert_eq!(edited(r"a = E'\'", |_, _| Some(Edit::of_token(String::new()))), r"a = E'\'");
-    }
+        Some((expr, schemas))
+    };
+    one == other
+        || plain(one).zip(plain(other)).is_some_and(|((one, first), (other, second))| {
+            let mut schemas = first.iter().zip(&second);
+            one == other
+                && schemas.all(|(one, other)| one.is_none() || other.is_none() || one == other)
+        })
+}
 
-    #[test]
-    fn a_printed_tree_parses_to_the_same_tree() {
-        let text = r#"CASE "a""""\""" WHEN '''''' THEN '\''' ELSE f('\', - -1) END"#;
-        let tree = parse_expression(text).unwrap();
-        assert_eq!(parse_expression(&printed(&tree)).unwrap(), tree);
+/// Removes what the binder would find without being told.
+fn remove_implied(expr: &mut Expr) {
+    let is_null = |expr: &Expr| match &expr.kind {
+        ExprKind::Cast { value, .. } => value.kind == ExprKind::Literal(Literal::Null),
+        kind => *kind == ExprKind::Literal(Literal::Null),
+    };
+    match &mut expr.kind {
+        ExprKind::Cast { value, to, .. }
+            if to.modifiers.is_empty()
+                && matches!(value.kind, ExprKind::Literal(Literal::String(_) | Literal::Null)) =>
+        {
+            expr.kind = value.kind.clone();
+        }
+        ExprKind::Case { otherwise, .. } => drop(otherwise.take_if(|result| is_null(result))),
+        _ => {}
     }
+}
 
-    #[test]
-    fn strings_of_earlier_releases_get_the_standard_form() {
-        assert_eq!(with_standard_strings(r"a ~ E'\\d''' || $$'$$"), r"a ~ '\d''' || ''''");
+fn object_name(node: NodeMut<'_>) -> Option<&mut Name> {
+    match node {
+        NodeMut::Type(name) => Some(&mut name.name),
+        NodeMut::Expr(Expr { kind: ExprKind::Call(call), .. }) => Some(&mut call.name),
+        _ => None,
     }
+}
+
+/// An object that a text names.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Named {
+    /// As a `regclass`, such as the sequence of a default.
+    Relation(u32),
+    Type(u32),
+    Routine(u32),
+    Collation(u32),
+}
+
+/// What a text names outside of FROM. A call counts for each function that takes so many arguments.
+/// `schema` is that of the text's owner: see `bind::definitions`.
+pub(crate) fn named_objects(text: &str, catalog: &Catalog, schema: u32) -> BTreeSet<Named> {
+    let home = [catalog.schema_name(schema).to_owned(), "public".to_owned()];
+    let mut found = BTreeSet::new();
+    let named_type = |name: &Name| {
+        let kind = catalog.find_type(&name.parts(), &home);
+        kind.filter(|kind| *kind >= oid::FIRST_USER).map(Named::Type)
+    };
+    has_node(text, |node| {
+        match node {
+            Node::Type(name) => found.extend(named_type(&name.name)),
+            Node::Expr(Expr { kind: ExprKind::Cast { value, to, .. }, .. }) => {
+                if let ExprKind::Literal(Literal::String(name)) = &value.kind
+                    && to.name.builtin() == Some("regclass")
+                {
+                    let parts = split_name(name);
+                    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+                    found.extend(catalog.find_relation(&parts, &home).map(Named::Relation));
+                }
+            }
+            Node::Expr(Expr { kind: ExprKind::Collate { collation, .. }, .. }) => {
+                let named = catalog.find_collation(&crate::names::parts(collation), &home);
+                let named = named.filter(|one| one.oid >= oid::FIRST_USER);
+                found.extend(named.map(|one| Named::Collation(one.oid)));
+            }
+            Node::Expr(Expr { kind: ExprKind::Call(call), .. }) => {
+                let routines = catalog.routines.values().filter(|it| may_call(call, it, catalog));
+                found.extend(routines.map(|routine| Named::Routine(routine.oid)));
+            }
+            _ => {}
+        }
+        false
+    });
+    found
+}
+
+/// Whether a call can mean a function, whatever the types of its arguments.
+pub(crate) fn may_call(call: &Call, routine: &Routine, catalog: &Catalog) -> bool {
+    let count = call.arguments.len();
+    let is_in_schema = || match call.name.0.iter().nth_back(1) {
+        Some(schema) => schema.value == catalog.schema_name(routine.schema),
+        // Earlier releases stored names without their schemas.
+        None => !is_own_function(&routine.name, count),
+    };
+    call.name.last() == routine.name
+        && is_in_schema()
+        && routine.inputs().filter(|one| one.default.is_none()).count() <= count
+        && (count <= routine.inputs().count() || routine.inputs().any(|one| one.is_variadic))
+}
+
+/// The text with `"C"` in the place of each collation.
+pub(crate) fn in_byte_order(text: &str) -> String {
+    let mut replace = |node: NodeMut<'_>| {
+        if let NodeMut::Expr(Expr { kind: ExprKind::Collate { collation, .. }, .. }) = node {
+            *collation = Name::new(&["C"]);
+        }
+        Flow::Descend
+    };
+    if !has_expression(text, "collate", |kind| matches!(kind, ExprKind::Collate { .. })) {
+        return text.to_owned();
+    }
+    if let Ok(mut query) = query(text) {
+        NodeMut::Query(&mut query).walk(&mut replace);
+        return query.to_string();
+    }
+    let Ok(mut expr) = expression(text) else { return text.to_owned() };
+    NodeMut::Expr(&mut expr).walk(&mut replace);
+    Printer::new(within_limits(Parentheses::Full, &expr)).unenclosed(&expr)
+}
+
+/// A definition as a session reads it whose `standard_conforming_strings` is off.
+pub(crate) fn with_escaped_strings(text: &str) -> String {
+    let (mut result, mut copied) = (String::with_capacity(text.len()), 0);
+    for token in tokenize(text).unwrap_or_default() {
+        if token.kind == TokenKind::String && token.span.of(text).starts_with('\'') {
+            result.push_str(&text[copied..token.span.start as usize]);
+            result.push_str(&sql_types::functions::text::quoted(&token.text));
+            copied = token.span.end as usize;
+        }
+    }
+    result + &text[copied..]
 }

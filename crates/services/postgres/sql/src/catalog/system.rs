@@ -203,12 +203,12 @@ impl Catalog {
     }
 
     pub(crate) fn shown_type(&self, data_type: DataType, search_path: &[String]) -> String {
-        if let Some(entry) = self.enums.get(&data_type.oid) {
-            let visible = search_path.iter().any(|name| name == self.schema_name(entry.schema));
-            let name = quoted(&entry.name);
-            return match visible {
-                true => name,
-                false => format!("{}.{name}", quoted(self.schema_name(entry.schema))),
+        let of_enum = self.enums.get(&data_type.oid).map(|entry| (entry.schema, &entry.name));
+        let of_domain = || self.domains.get(&data_type.oid).map(|one| (one.schema, &one.name));
+        if let Some((schema, name)) = of_enum.or_else(of_domain) {
+            return match self.find_type(&[name], search_path) == Some(data_type.oid) {
+                true => quoted(name),
+                false => format!("{}.{}", quoted(self.schema_name(schema)), quoted(name)),
             };
         }
         if let Some(extension) = super::extensions::of_type(data_type.oid)
@@ -217,14 +217,6 @@ impl Catalog {
         {
             let schema = quoted(self.schema_name(extension.schema));
             return format!("{schema}.{}", display_name(data_type));
-        }
-        if let Some(entry) = self.domains.get(&data_type.oid) {
-            let visible = search_path.iter().any(|name| name == self.schema_name(entry.schema));
-            let schema = match visible {
-                true => String::new(),
-                false => format!("{}.", quoted(self.schema_name(entry.schema))),
-            };
-            return schema + &quoted(&entry.name);
         }
         if let Some(relation) = relation_of_rows(data_type.oid)
             && let Some(name) = self.shown_relation(relation, search_path)

@@ -6,9 +6,8 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use sql_syntax::session::CopyOptions;
 use sql_types::error::{Error, state};
-
-use crate::parser::CopyOptions;
 
 /// The bytes 0x80 to 0x9f of WIN1252, in which it differs from LATIN1. NUL marks unused ones.
 const WINDOWS: [char; 32] = [

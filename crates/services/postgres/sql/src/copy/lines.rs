@@ -1,9 +1,8 @@
 //! Lines of COPY: text with backslashes, or comma-separated values with quotes.
 
 use bytes::Bytes;
+use sql_syntax::session::{CopyFormat, CopyOptions};
 use sql_types::error::{Error, state};
-
-use crate::parser::{CopyFormat, CopyOptions};
 
 pub(super) enum Field {
     Null,

@@ -11,12 +11,14 @@ mod policies;
 mod role_uses;
 mod roles;
 
+use sql_syntax::definition::{AccessChange, AccessStatement, ObjectRef, RoleChange, RoleName};
+use sql_syntax::tree::Name;
 use sql_types::error::{Error, state};
-use sqlparser::ast::{Ident, ObjectName};
 
-pub(crate) use self::authorize::{authorize, authorize_utility, require_drop};
+pub(crate) use self::authorize::{authorize, authorize_lock, require_drop};
 pub(super) use self::new_objects::is_protected_from;
-pub(super) use self::owners::{schema_access, set_table_owner};
+pub(crate) use self::new_objects::settle;
+pub(super) use self::owners::set_table_owner;
 pub(super) use self::policies::switch_row_security;
 pub(super) use self::roles::require_to_configure;
 use super::{find_table, routines};
@@ -26,7 +28,6 @@ use crate::catalog::{Catalog, FIRST_STORAGE, PUBLIC, system, system_views};
 use crate::context::Context;
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::access::{AccessChange, AccessStatement, ObjectRef, RoleChange, RoleName};
 
 const FINALIZE: &str = "It needs feature level 6: finalize the upgrade.";
 
@@ -66,12 +67,6 @@ pub(super) fn warn_before_upgrade(context: &mut Context, what: &str) {
     context.notice("WARNING", warning.hint(FINALIZE));
 }
 
-/// Checks and completes a change of the catalog before it is saved.
-pub(crate) fn settle(context: &mut Context, before: &Catalog, after: &mut Catalog) -> Result<()> {
-    new_objects::settle(context, before, after)?;
-    policies::follow(context, before, after)
-}
-
 pub(super) fn name_of(context: &mut Context, role: &RoleName) -> Result<String> {
     let principal = context.principal()?;
     Ok(match role {
@@ -80,15 +75,6 @@ pub(super) fn name_of(context: &mut Context, role: &RoleName) -> Result<String> 
         RoleName::CurrentUser => principal.name.clone(),
         RoleName::SessionUser => context.settings.session_user.to_string(),
     })
-}
-
-/// For the places where `sqlparser` reads the role.
-fn role_of(name: &Ident) -> RoleName {
-    match (names::folded(name).as_str(), name.quote_style) {
-        ("current_user" | "current_role", None) => RoleName::CurrentUser,
-        ("session_user", None) => RoleName::SessionUser,
-        (name, _) => RoleName::Named(name.to_owned()),
-    }
 }
 
 fn existing_role(context: &mut Context, role: &RoleName) -> Result<String> {
@@ -212,7 +198,7 @@ fn resolve(context: &mut Context, object: &ObjectRef) -> Result<Option<u32>> {
     Ok(found.map(|found| found.oid))
 }
 
-fn is_system_relation(name: &ObjectName, catalog: &Catalog) -> bool {
+fn is_system_relation(name: &Name, catalog: &Catalog) -> bool {
     let parts = names::parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     matches!(parts[..], [name] | ["pg_catalog", name] if system::named(name).is_some())
@@ -221,6 +207,6 @@ fn is_system_relation(name: &ObjectName, catalog: &Catalog) -> bool {
             .is_some_and(|view| catalog.find_relation(&parts, &[]) == Some(view.oid))
 }
 
-fn is_builtin_function(name: &ObjectName) -> bool {
+fn is_builtin_function(name: &Name) -> bool {
     names::parts(name).last().is_some_and(|name| crate::functions::has_name(name))
 }

@@ -3,170 +3,161 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use sql_syntax::definition::{
+    AlterTable, ColumnChange, ColumnDef, IdentityChange, IndexChange, ObjectKind, TableChange,
+};
+use sql_syntax::tree::{self as ast, Ident, Name};
 use sql_types::error::{Error, state};
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, display_name, is_integer};
 use sql_types::value::row_encoding::encode;
-use sqlparser::ast::{
-    self, AlterColumnOperation, AlterTableOperation, AlterViewOperation, ColumnDef, DropBehavior,
-    Ident, ObjectName, RenameTableNameKind,
-};
 
 use super::constraints::{self, Table};
-use super::expression_text::{Writer, mentions};
 use super::index_build::Fill;
 use super::inheritance::{children, parents};
 use super::rebuild::{self, Work};
 use super::widening::{self, Cost};
 use super::{
-    access, create_table, drops, inheritance, objects, partition_rules, partitions, proofs,
-    renames, retyped_keys, skipping, triggers,
+    access, create_table, drops, identity, inheritance, objects, partition_rules, partitions,
+    proofs, retyped_keys, skipping, triggers,
 };
-use crate::bind::{Binder, Typed, column_of, views_of_column};
+use crate::bind::definitions::{retyped_default, views_of_column};
+use crate::bind::{Binder, Typed, column_of};
+use crate::catalog::stored_text::{mentions, mentions_in};
 use crate::catalog::{Catalog, ConstraintKind, Relation, Trigger};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::names::{folded, qualified};
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::indexes::{IndexChange, altered_constraint};
-use crate::parser::query_clauses::foreign;
 use crate::plan::Expr;
 use crate::write::named_columns;
 
-pub(super) fn run(context: &mut Context, alter: &ast::AlterTable) -> Result<()> {
-    match &alter.operations[..] {
-        [AlterTableOperation::AttachPartitionOf { partition, for_values }] => {
-            return partitions::attach(context, &alter.name, partition, for_values);
+pub(super) fn run(context: &mut Context, alter: &AlterTable) -> Result<()> {
+    if matches!(alter.kind, ObjectKind::Table | ObjectKind::Index)
+        && matches!(alter.changes[..], [] | [TableChange::Rename(_)])
+        && super::is_index(context, &alter.name)?
+    {
+        let [TableChange::Rename(new)] = &alter.changes[..] else { return Ok(()) };
+        let change = IndexChange::Rename(Ident::new(qualified(new)?.1));
+        return constraints::alter_index::run(context, &alter.name, false, &change);
+    }
+    let Some(table) = find(context, alter)? else { return Ok(()) };
+    match &alter.changes[..] {
+        [TableChange::Attach { partition, bound }] => {
+            return partitions::attach(context, &alter.name, partition, bound);
         }
-        [AlterTableOperation::DetachPartitionOf { partition, .. }] => {
+        [TableChange::Detach { partition, .. }] => {
             return partitions::detach(context, &alter.name, partition);
-        }
-        [AlterTableOperation::RenameTable { table_name: RenameTableNameKind::To(new) }]
-            if super::is_index(context, &alter.name)? =>
-        {
-            let change = IndexChange::Rename(new.clone());
-            return constraints::alter_index::run(context, &alter.name, false, &change);
         }
         _ => {}
     }
-    let catalog = context.catalog()?;
-    if let Ok(table) = super::find_table(context, &alter.name)
-        && table.has_children
-    {
-        return run_with_children(context, &table, alter);
-    }
-    if alter.only
-        && let Ok(table) = super::find_table(context, &alter.name)
-        && catalog.partitions_of(table.oid).next().is_some()
-    {
-        alter.operations.iter().try_for_each(partition_rules::check_only)?;
-    }
-    let before = change(context, &alter.name, alter.if_exists, &alter.operations)?;
-    let Some(before) = before else { return Ok(()) };
-    if before.partitioning.is_some() && !alter.only {
-        inheritance::follow(context, &before, &alter.operations, Fill::Now)?;
-    }
-    retyped_keys::prove(context, &before, &alter.operations)
-}
-
-/// The children follow each change before the next one is made.
-fn run_with_children(
-    context: &mut Context,
-    table: &Relation,
-    alter: &ast::AlterTable,
-) -> Result<()> {
-    let mut retyped: Vec<String> = Vec::new();
-    for operation in in_order(table, &alter.operations) {
-        if let AlterTableOperation::AlterColumn {
-            column_name,
-            op: ast::AlterColumnOperation::SetDataType { using, .. },
-        } = operation
-        {
-            let using = using.as_ref().map(ToString::to_string).unwrap_or_default();
-            if retyped.iter().any(|column| super::expression_text::mentions(&using, column)) {
-                let what = "USING with a column that the same statement retypes in a parent table";
-                return Err(Error::unsupported(what).into());
+    // An identity ends before its column changes, and gets its options afterwards.
+    let (mut changes, mut later) = (Vec::new(), Vec::new());
+    for change in in_order(&table, &alter.changes) {
+        match change {
+            TableChange::AlterIdentity { column, change: drop @ IdentityChange::Drop { .. } } => {
+                identity::alter(context, &alter.name, column, drop)?;
             }
-            retyped.push(folded(column_name));
+            TableChange::AlterIdentity { column, change } => later.push((column, change)),
+            other => changes.push(other),
         }
-        let alone = std::slice::from_ref(operation);
-        let Some(before) = change(context, &alter.name, false, alone)? else { continue };
-        match alter.only {
-            true => children::stay(context, &before, operation)?,
-            false => children::follow(context, &before, operation)?,
-        }
-        retyped_keys::prove(context, &before, alone)?;
     }
-    Ok(())
+    match table.has_children {
+        _ if changes.is_empty() => {}
+        true => run_with_children(context, alter, &changes)?,
+        false => run_with_partitions(context, alter, &changes)?,
+    }
+    let mut later = later.into_iter();
+    later.try_for_each(|(column, change)| identity::alter(context, &alter.name, column, change))
 }
 
-/// ALTER VIEW, whose changes are also those of tables. Returns the command tag.
-pub(super) fn run_view(context: &mut Context, alter: &ast::AlterView) -> Result<&'static str> {
-    let operation = match alter.operation.clone() {
-        AlterViewOperation::RenameTo { new_name } => {
-            AlterTableOperation::RenameTable { table_name: RenameTableNameKind::To(new_name) }
-        }
-        AlterViewOperation::RenameColumn { old_column_name, new_column_name } => {
-            AlterTableOperation::RenameColumn { old_column_name, new_column_name }
-        }
-        AlterViewOperation::SetOptions { options } => {
-            AlterTableOperation::SetOptionsParens { options }
-        }
-        AlterViewOperation::ResetOptions { options } => AlterTableOperation::ResetOptions {
-            options: options.into_iter().map(|name| vec![name].into()).collect(),
-        },
-        _ => return Err(Error::unsupported("This form of ALTER VIEW").into()),
-    };
-    if let Ok(relation) = super::find_table(context, &alter.name)
-        && !relation.is_view()
-    {
-        let message = format!("\"{}\" is not a view", relation.name);
-        return refuse(state::WRONG_OBJECT_TYPE, message);
-    }
-    change(context, &alter.name, alter.if_exists, &[operation])?;
-    Ok(if alter.materialized { "ALTER MATERIALIZED VIEW" } else { "ALTER VIEW" })
-}
-
-fn change(
-    context: &mut Context,
-    name: &ObjectName,
-    if_exists: bool,
-    operations: &[AlterTableOperation],
-) -> Result<Option<Arc<Relation>>> {
-    let before = match super::find_table(context, name) {
-        Err(Fail::Error(error)) if if_exists && drops::is_missing(&error) => {
-            let (_, name) = qualified(name)?;
+/// `None` if IF EXISTS skips the statement.
+fn find(context: &mut Context, alter: &AlterTable) -> Result<Option<Arc<Relation>>> {
+    let relation = match super::find_table(context, &alter.name) {
+        Err(Fail::Error(error)) if alter.if_exists && drops::is_missing(&error) => {
+            let (_, name) = qualified(&alter.name)?;
             let message = format!("relation \"{name}\" does not exist, skipping");
             skipping(context, state::SUCCESS, message);
             return Ok(None);
         }
         found => found?,
     };
-    change_table(context, &before, |context, catalog, table| {
-        for operation in in_order(&before, operations) {
-            partition_rules::check_partition(catalog, &table.relation, operation)?;
-            children::check_child(catalog, &table.relation, operation, &BTreeSet::new())?;
-            match altered_constraint(operation) {
-                Some((name, new)) => constraints::deferral::alter(&mut table.relation, &name, new)?,
-                None => operate(context, catalog, table, operation)?,
+    let fits = match alter.kind {
+        ObjectKind::View | ObjectKind::MaterializedView => relation.is_view(),
+        ObjectKind::Sequence => relation.sequence.is_some(),
+        _ => true,
+    };
+    if !fits {
+        let message = format!("\"{}\" is not a {}", relation.name, alter.kind.noun());
+        return refuse(state::WRONG_OBJECT_TYPE, message);
+    }
+    Ok(Some(relation))
+}
+
+fn run_with_partitions(
+    context: &mut Context,
+    alter: &AlterTable,
+    changes: &[&TableChange],
+) -> Result<()> {
+    let table = super::find_table(context, &alter.name)?;
+    if alter.only && context.catalog()?.partitions_of(table.oid).next().is_some() {
+        changes.iter().copied().try_for_each(partition_rules::check_only)?;
+    }
+    change_own(context, &table, changes)?;
+    if table.partitioning.is_some() && !alter.only {
+        inheritance::follow(context, &table, changes, Fill::Now)?;
+    }
+    retyped_keys::prove(context, &table, changes)
+}
+
+/// The children follow each change before the next one is made.
+fn run_with_children(
+    context: &mut Context,
+    alter: &AlterTable,
+    changes: &[&TableChange],
+) -> Result<()> {
+    let mut retyped: Vec<String> = Vec::new();
+    for &change in changes {
+        if let TableChange::AlterColumn { name, change: ColumnChange::SetType { using, .. } } =
+            change
+        {
+            if using.iter().any(|using| retyped.iter().any(|column| mentions_in(using, column))) {
+                let what = "USING with a column that the same statement retypes in a parent table";
+                return Err(Error::unsupported(what).into());
             }
+            retyped.push(folded(name));
+        }
+        let before = super::find_table(context, &alter.name)?;
+        change_own(context, &before, &[change])?;
+        match alter.only {
+            true => children::stay(context, &before, change)?,
+            false => children::follow(context, &before, change)?,
+        }
+        retyped_keys::prove(context, &before, &[change])?;
+    }
+    Ok(())
+}
+
+/// Changes one table, without its partitions or children.
+fn change_own(context: &mut Context, before: &Relation, changes: &[&TableChange]) -> Result<()> {
+    change_table(context, before, |context, catalog, table| {
+        for change in changes {
+            partition_rules::check_partition(catalog, &table.relation, change)?;
+            children::check_child(catalog, &table.relation, change, &BTreeSet::new())?;
+            operate(context, catalog, table, change)?;
         }
         Ok(())
-    })?;
-    Ok(Some(before))
+    })
 }
 
 /// As in PostgreSQL, old constraints go first, wherever the statement names them.
-fn in_order<'a>(
-    table: &Relation,
-    operations: &'a [AlterTableOperation],
-) -> Vec<&'a AlterTableOperation> {
-    let mut sorted: Vec<_> = operations.iter().collect();
-    sorted.sort_by_key(|operation| !drops_constraint_of(table, operation));
+fn in_order<'a>(table: &Relation, changes: &'a [TableChange]) -> Vec<&'a TableChange> {
+    let mut sorted: Vec<_> = changes.iter().collect();
+    sorted.sort_by_key(|change| !drops_constraint_of(table, change));
     sorted
 }
 
-/// Changes a table's descriptor, and has its rows and the stored texts follow.
+/// Changes a table's descriptor, and has its rows follow.
 pub(super) fn change_table(
     context: &mut Context,
     before: &Relation,
@@ -182,120 +173,76 @@ pub(super) fn change_table(
         if before.parents != table.relation.parents {
             catalog.renew_parents(&[&before.parents[..], &table.relation.parents].concat());
         }
-        match has_other_names(before, &table.relation) {
-            true => renames::follow_table(context, catalog, before, &table.relation),
-            false => Ok(()),
-        }
+        Ok(())
     })?;
     rebuild::finish(context, before, &table.work)
 }
 
-fn drops_constraint_of(table: &Relation, operation: &AlterTableOperation) -> bool {
-    let AlterTableOperation::DropConstraint { name, .. } = operation else { return false };
+fn drops_constraint_of(table: &Relation, change: &TableChange) -> bool {
+    let TableChange::DropConstraint { name, .. } = change else { return false };
     let constraints = table.constraints.iter().map(|constraint| &constraint.name);
     constraints.chain(table.indexes.iter().map(|index| &index.name)).any(|one| *one == folded(name))
-}
-
-fn has_other_names(before: &Relation, after: &Relation) -> bool {
-    let names = |table: &'_ Relation| {
-        table.live_columns().map(|(_, column)| column.name.clone()).collect::<Vec<_>>()
-    };
-    before.name != after.name || names(before) != names(after)
 }
 
 pub(super) fn operate(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Table,
-    operation: &AlterTableOperation,
+    change: &TableChange,
 ) -> Result<()> {
-    let cascade = |behavior: &Option<DropBehavior>| *behavior == Some(DropBehavior::Cascade);
-    match operation {
-        AlterTableOperation::AddConstraint { constraint, not_valid } => {
-            constraints::add(context, catalog, table, constraint, *not_valid)
+    let relation = &mut table.relation;
+    match change {
+        TableChange::AddConstraint(added) => constraints::add(context, catalog, table, added),
+        TableChange::AddColumn { column, if_not_exists } => {
+            add_column(context, catalog, table, column, *if_not_exists)
         }
-        AlterTableOperation::AddColumn { if_not_exists, column_def, .. } => {
-            add_column(context, catalog, table, column_def, *if_not_exists)
+        TableChange::DropColumn { name, if_exists, cascade } => {
+            drop_column(context, catalog, table, &folded(name), *if_exists, *cascade)
         }
-        AlterTableOperation::DropColumn { column_names, if_exists, drop_behavior, .. } => {
-            let cascade = cascade(drop_behavior);
-            let mut names = column_names.iter().map(folded);
-            names.try_for_each(|name| {
-                drop_column(context, catalog, table, &name, *if_exists, cascade)
-            })
+        TableChange::DropConstraint { name, if_exists, cascade } => {
+            drop_constraint(context, catalog, table, &folded(name), *if_exists, *cascade)
         }
-        AlterTableOperation::DropConstraint { if_exists, name, drop_behavior } => {
-            let (name, cascade) = (folded(name), cascade(drop_behavior));
-            drop_constraint(context, catalog, table, &name, *if_exists, cascade)
+        TableChange::RenameColumn { name, to } => rename_column(relation, name, to),
+        TableChange::Rename(name) => rename_table(catalog, relation, name),
+        TableChange::RenameConstraint { name, to } => {
+            rename_constraint(relation, &folded(name), folded(to))
         }
-        AlterTableOperation::RenameColumn { old_column_name, new_column_name } => {
-            rename_column(&mut table.relation, old_column_name, new_column_name)
+        TableChange::AlterColumn { name, change } => {
+            alter_column(context, catalog, table, &folded(name), change)
         }
-        AlterTableOperation::RenameTable { table_name } => {
-            let (RenameTableNameKind::As(name) | RenameTableNameKind::To(name)) = table_name;
-            rename_table(catalog, &mut table.relation, name)
+        TableChange::AlterConstraint { name, timing } => {
+            constraints::deferral::alter(relation, &folded(name), *timing)
         }
-        AlterTableOperation::RenameConstraint { old_name, new_name } => {
-            rename_constraint(&mut table.relation, &folded(old_name), folded(new_name))
+        TableChange::ValidateConstraint(name) => validate(table, &folded(name)),
+        TableChange::Inherit(parent) => parents::inherit(context, catalog, table, parent),
+        TableChange::NoInherit(parent) => parents::disinherit(context, catalog, relation, parent),
+        TableChange::SwitchTriggers { triggers: named, disabled } => {
+            triggers::switch(relation, named, *disabled)?;
+            triggers::switch_references(context, catalog, relation, named, *disabled)
         }
-        AlterTableOperation::AlterColumn { column_name, op } => {
-            alter_column(context, catalog, table, &folded(column_name), op)
+        TableChange::Owner(role) => access::set_table_owner(context, catalog, relation, role),
+        TableChange::SetParameters(given) if relation.is_view() => {
+            objects::set_view_options(context, relation, given, given)
         }
-        AlterTableOperation::Inherit { parent } => {
-            parents::inherit(context, catalog, table, parent)
+        TableChange::ResetParameters(given) if relation.is_view() => {
+            objects::set_view_options(context, relation, given, &[])
         }
-        AlterTableOperation::NoInherit { parent } => {
-            parents::disinherit(context, catalog, &mut table.relation, parent)
+        // Those of tables have no effect.
+        TableChange::SetParameters(_) | TableChange::ResetParameters(_) => Ok(()),
+        TableChange::EnableRowSecurity(_) | TableChange::ForceRowSecurity(_) => {
+            access::switch_row_security(context, catalog, relation, change)
         }
-        AlterTableOperation::EnableTrigger { name } => {
-            triggers::switch(&mut table.relation, name, false)?;
-            triggers::switch_references(context, catalog, &mut table.relation, name, false)
-        }
-        AlterTableOperation::DisableTrigger { name } => {
-            triggers::switch(&mut table.relation, name, true)?;
-            triggers::switch_references(context, catalog, &mut table.relation, name, true)
-        }
-        AlterTableOperation::ValidateConstraint { name } => validate(table, &folded(name)),
-        other => set_property(context, catalog, table, other),
+        TableChange::AlterIdentity { .. }
+        | TableChange::Attach { .. }
+        | TableChange::Detach { .. } => unreachable!("these are changes of their own"),
     }
 }
 
-/// The operations that change neither columns nor constraints.
-fn set_property(
-    context: &mut Context,
-    catalog: &mut Catalog,
-    table: &mut Table,
-    operation: &AlterTableOperation,
-) -> Result<()> {
-    match operation {
-        AlterTableOperation::OwnerTo { new_owner } => {
-            access::set_table_owner(context, catalog, &mut table.relation, new_owner)
-        }
-        AlterTableOperation::SetOptionsParens { options } if table.relation.is_view() => {
-            objects::set_view_options(context, &mut table.relation, options, options)
-        }
-        AlterTableOperation::ResetOptions { options } if table.relation.is_view() => {
-            objects::set_view_options(context, &mut table.relation, options, &[])
-        }
-        // Storage options and replica identities have no effect here.
-        AlterTableOperation::ReplicaIdentity { .. }
-        | AlterTableOperation::SetOptionsParens { .. }
-        | AlterTableOperation::ResetOptions { .. }
-        | AlterTableOperation::SetLogged => Ok(()),
-        AlterTableOperation::EnableRowLevelSecurity
-        | AlterTableOperation::DisableRowLevelSecurity
-        | AlterTableOperation::ForceRowLevelSecurity
-        | AlterTableOperation::NoForceRowLevelSecurity => {
-            access::switch_row_security(context, catalog, &mut table.relation, operation)
-        }
-        other => Err(Error::unsupported(format!("ALTER TABLE … {other}")).into()),
-    }
-}
-
-fn rename_table(catalog: &Catalog, relation: &mut Relation, name: &ObjectName) -> Result<()> {
+fn rename_table(catalog: &Catalog, relation: &mut Relation, name: &Name) -> Result<()> {
     let (schema, name) = qualified(name)?;
     if schema.is_some_and(|schema| catalog.schema_named(&schema) != Some(relation.schema)) {
-        return Err(foreign("RENAME TO another schema").hint("Use SET SCHEMA.").into());
+        let message = "RENAME TO another schema is not valid in PostgreSQL";
+        return Err(Error::new(state::SYNTAX_ERROR, message).hint("Use SET SCHEMA.").into());
     }
     if catalog.is_taken(relation.schema, &name) {
         return refuse(state::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"));
@@ -352,10 +299,7 @@ fn add_column(
     let mut later = Vec::new();
     create_table::add_column(context, catalog, &mut table.relation, definition, &mut later)?;
     fill_column(context, catalog, table, position)?;
-    for constraint in &later {
-        constraints::add(context, catalog, table, constraint, false)?;
-    }
-    Ok(())
+    constraints::add_all(context, catalog, table, later)
 }
 
 /// Says what rows hold in a new column that are there already.
@@ -371,11 +315,10 @@ pub(super) fn fill_column(
     let default =
         column.default.as_ref().or_else(|| domains().find_map(|one| one.default.as_ref()));
     if let Some(default) = default.filter(|_| !column.generated) {
-        let ast = crate::parser::parse_expression(default)?;
         // The default may name the sequence that was just made for it.
         let known = std::mem::replace(&mut context.known_catalog, catalog.clone().into());
         let mut binder = Binder::of_kept(context);
-        let typed = binder.in_scope(Vec::new(), |binder| binder.expression(&ast));
+        let typed = binder.stored_value(table.relation.schema, default);
         let value = typed.and_then(|typed| binder.assigned(typed, &column));
         context.known_catalog = known;
         let mut value = value?;
@@ -543,7 +486,6 @@ pub(super) fn drop_constraint(
     drop_indexes(context, table, &[oid])
 }
 
-/// Stored expressions name columns, and have to follow.
 pub(super) fn rename_column(relation: &mut Relation, old: &Ident, new: &Ident) -> Result<()> {
     let (old, new) = (folded(old), folded(new));
     let position = column_of(relation, &old)?;
@@ -551,24 +493,8 @@ pub(super) fn rename_column(relation: &mut Relation, old: &Ident, new: &Ident) -
         let message = format!("column \"{new}\" of relation \"{}\" already exists", relation.name);
         return refuse(state::DUPLICATE_COLUMN, message);
     }
-    relation.columns[position].name.clone_from(&new);
-    let renamed = |text: &mut String| -> Result<()> {
-        *text = super::expression_text::renamed(text, &old, &new)?;
-        Ok(())
-    };
-    for constraint in &mut relation.constraints {
-        if let ConstraintKind::Check(check) = &mut constraint.kind {
-            renamed(&mut check.condition)?;
-        }
-    }
-    for index in &mut relation.indexes {
-        index.predicate.iter_mut().try_for_each(renamed)?;
-        index.keys.iter_mut().filter_map(|key| key.expression.as_mut()).try_for_each(renamed)?;
-    }
-    let generated = relation.columns.iter_mut().filter(|column| column.generated);
-    generated.filter_map(|column| column.default.as_mut()).try_for_each(renamed)?;
-    let keys = relation.partitioning.iter_mut().flat_map(|partitioning| &mut partitioning.keys);
-    keys.filter_map(|key| key.expression.as_mut()).try_for_each(renamed)
+    relation.columns[position].name = new;
+    Ok(())
 }
 
 pub(super) fn alter_column(
@@ -576,17 +502,17 @@ pub(super) fn alter_column(
     catalog: &mut Catalog,
     table: &mut Table,
     name: &str,
-    operation: &AlterColumnOperation,
+    change: &ColumnChange,
 ) -> Result<()> {
     let position = column_of(&table.relation, name)?;
     let relation = &mut table.relation;
-    match operation {
-        AlterColumnOperation::SetNotNull => {
+    match change {
+        ColumnChange::SetNotNull => {
             // Whatever else the statement adds or writes anew is proved by itself.
             table.work.validate |= !proofs::has_no_nulls(context, relation, position)?;
             relation.columns[position].not_null = true;
         }
-        AlterColumnOperation::DropNotNull => {
+        ColumnChange::DropNotNull => {
             let in_key = |index: &crate::catalog::Index| {
                 index.keys.iter().any(|key| key.column == Some(position))
             };
@@ -597,25 +523,23 @@ pub(super) fn alter_column(
             relation.columns[position].not_null = false;
         }
         // Its default takes numbers without a privilege on the sequence.
-        AlterColumnOperation::SetDefault { .. }
-            if relation.columns[position].identity.is_some() =>
-        {
+        ColumnChange::SetDefault(_) if relation.columns[position].identity.is_some() => {
             let table = &relation.name;
             let message =
                 format!("column \"{name}\" of relation \"{table}\" is an identity column");
             return refuse(state::SYNTAX_ERROR, message);
         }
-        AlterColumnOperation::SetDefault { value } => {
+        ColumnChange::SetDefault(value) => {
             let text = create_table::default_text(context, &relation.columns[position], value)?;
             relation.columns[position].default = Some(text);
         }
-        AlterColumnOperation::DropDefault => relation.columns[position].default = None,
-        AlterColumnOperation::SetDataType { data_type: kind, using, .. } => {
-            let (kind, domain) = Binder::new(context, Vec::new()).type_with_domain(kind)?;
+        ColumnChange::DropDefault => relation.columns[position].default = None,
+        ColumnChange::SetType { data_type: kind, using } => {
+            let (kind, domain) = super::declared_type(context, kind)?;
             create_table::refuse_unstorable(context, &relation.columns[position].name, kind)?;
             let before = relation.clone();
             set_type(context, table, position, kind, using.as_ref())?;
-            super::identity::follow_type(catalog, &table.relation, position);
+            identity::follow_type(catalog, &table.relation, position);
             // The rules of a new domain have to be proved for all rows.
             let new = domain.filter(|_| domain != before.columns[position].domain);
             let mut chain = new.into_iter().flat_map(|new| catalog.domain_chain(new));
@@ -623,13 +547,10 @@ pub(super) fn alter_column(
             super::immutable::keep_indexes(context, &before, &table.relation)?;
             table.relation.columns[position].domain = domain;
         }
-        AlterColumnOperation::AddGenerated { generated_as, sequence_options } => {
-            let generated = generated_as.unwrap_or(ast::GeneratedAs::Always);
-            let options = sequence_options.as_deref().unwrap_or_default();
+        ColumnChange::AddIdentity(identity) => {
             table.work.validate |= !relation.columns[position].not_null;
-            create_table::make_identity(context, catalog, relation, position, generated, options)?;
+            create_table::make_identity(context, catalog, relation, position, identity)?;
         }
-        other => return Err(Error::unsupported(format!("ALTER COLUMN … {other}")).into()),
     }
     Ok(())
 }
@@ -672,19 +593,15 @@ fn set_type(
         }
     };
     objects::collated::follow_type(&mut table.relation, position, to);
-    let column = &mut table.relation.columns[position];
-    column.data_type = to;
+    table.relation.columns[position].data_type = to;
+    let column = &table.relation.columns[position];
     if let Some(default) = &column.default
         && !column.generated
         && column.identity.is_none()
         && !default.starts_with("nextval(")
     {
-        let ast = crate::parser::parse_expression(default)?;
-        let plain = match &ast {
-            ast::Expr::Cast { expr, .. } => (**expr).clone(),
-            other => other.clone(),
-        };
-        column.default = Some(Writer::new(context, &[]).default(&plain, to));
+        let retyped = retyped_default(context, &table.relation, default, to)?;
+        table.relation.columns[position].default = Some(retyped);
     }
     let is_changed = table.work.values.iter().any(|(column, _)| *column == position);
     match widening::cost(context, &catalog, &table.relation, position, old, &value) {

@@ -8,33 +8,40 @@ pub(super) mod deferral;
 mod exclusion;
 mod methods;
 
+use std::collections::BTreeMap;
+
+use sql_syntax::definition::{
+    ConstraintDef, CreateIndex, ForeignKeyDef, KeyAction, KeyDef, TableConstraint, Timing,
+};
+use sql_syntax::tree::{self as ast, Direction, ExprKind, Ident, IndexElement};
 use sql_types::error::{Error, state};
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, display_name, oid};
-use sqlparser::ast::{self, CreateIndex, Ident, IndexColumn, TableConstraint};
 
 use self::deferral::add_characteristics;
-use super::expression_text::Writer;
 use super::index_build::Fill;
 use super::inheritance::parents::merge_check;
 use super::rebuild::{self, Work};
 use super::{find_in, has_level_6, immutable, partitions, skipping, using_index};
+use crate::bind::definitions::{Site, stored_expression};
 use crate::bind::{Binder, bind_over, column_of, typed_over};
+use crate::catalog::definition::shown_option;
+use crate::catalog::stored_text::called_name;
 use crate::catalog::{
-    Catalog, Check, Column, Constraint, ConstraintKind, Deferral, ForeignKey, Index, IndexKey,
+    Catalog, Check, Column, Constraint, ConstraintKind, ForeignKey, Index, IndexKey,
     ReferentialAction, Relation,
 };
 use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
-use crate::parser::query_clauses::is_descending;
-use crate::parser::split_collation;
-use crate::parser::{index_options, indexes, is_on_only};
 use crate::partitions::is_complete;
 use crate::write::named_columns;
 
 /// The feature level from which members know that a row may have no witness.
 const LACKING_WITNESSES_LEVEL: u32 = 5;
+
+/// The same for ON DELETE SET NULL of some columns.
+const SET_COLUMNS_LEVEL: u32 = 7;
 
 /// A table whose descriptor is being changed.
 pub(super) struct Table {
@@ -54,65 +61,138 @@ impl Table {
     }
 }
 
+/// Adds the constraints of a new table or column.
+pub(super) fn add_all(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    table: &mut Table,
+    constraints: Vec<&TableConstraint>,
+) -> Result<()> {
+    let mut constraints = without_equal_keys(constraints);
+    // A table may refer to a key of its own that is written behind.
+    constraints.sort_by_key(|one| matches!(one.kind, ConstraintDef::ForeignKey(_)));
+    constraints.iter().try_for_each(|constraint| add(context, catalog, table, constraint))
+}
+
+/// As in PostgreSQL, a unique key that repeats another key only gives its name to that one.
+fn without_equal_keys(constraints: Vec<&TableConstraint>) -> Vec<TableConstraint> {
+    let names = |names: &[Ident]| names.iter().map(folded).collect::<Vec<_>>();
+    let mut kept: Vec<TableConstraint> = Vec::new();
+    let mut keys = BTreeMap::new();
+    for constraint in constraints {
+        if let ConstraintDef::Key(key) = &constraint.kind {
+            let Timing { deferrable, deferred } = constraint.timing;
+            let flags = [deferrable, deferred, key.nulls_not_distinct];
+            let form = (names(&key.columns), names(&key.include), flags);
+            let place = *keys.entry(form).or_insert(kept.len());
+            if let Some(TableConstraint { name, kind: ConstraintDef::Key(first), .. }) =
+                kept.get_mut(place)
+                && !(first.is_primary && key.is_primary)
+            {
+                if name.is_none() || (key.is_primary && constraint.name.is_some()) {
+                    name.clone_from(&constraint.name);
+                }
+                first.is_primary |= key.is_primary;
+                continue;
+            }
+        }
+        kept.push(constraint.clone());
+    }
+    kept
+}
+
 pub(super) fn add(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Table,
     constraint: &TableConstraint,
-    not_valid: bool,
 ) -> Result<()> {
-    match constraint {
-        TableConstraint::PrimaryKey(key) => {
-            refuse_second_primary_key(&table.relation)?;
-            let given = key.name.as_ref().or(key.index_name.as_ref());
-            let wanted = Wanted { given, keys: &key.columns, included: &key.include };
-            let mut index = new_index(context, catalog, &table.relation, wanted, Use::PrimaryKey)?;
-            add_characteristics(context, &mut index, key.characteristics.as_ref())?;
-            partitions::refuse_partial_key(&table.relation, &index.keys, "PRIMARY KEY")?;
-            for key in &index.keys {
-                let column = key.column.unwrap_or(0);
-                table.relation.columns[column].not_null = true;
-            }
-            // The rows lie in the order of the primary key, under its storage.
-            table.work.rewrite |= index.primary;
-            if !index.primary {
-                table.work.validate = true;
-                table.work.new_indexes.push(index.oid);
-            }
-            table.relation.indexes.insert(0, index);
+    match &constraint.kind {
+        ConstraintDef::NotNull(column) => {
+            let column = column_of(&table.relation, &folded(column))?;
+            table.work.validate |= !table.relation.columns[column].not_null;
+            table.relation.columns[column].not_null = true;
+            Ok(())
         }
-        TableConstraint::Unique(key) => {
-            let given = key.name.as_ref().or(key.index_name.as_ref());
-            let wanted = Wanted { given, keys: &key.columns, included: &key.include };
-            let mut index = new_index(context, catalog, &table.relation, wanted, Use::Unique)?;
-            add_characteristics(context, &mut index, key.characteristics.as_ref())?;
-            index.nulls_not_distinct = key.nulls_distinct == ast::NullsDistinctOption::NotDistinct;
-            partitions::refuse_partial_key(&table.relation, &index.keys, "UNIQUE")?;
-            table.work.new_indexes.push(index.oid);
-            table.relation.indexes.push(index);
+        ConstraintDef::Key(key) => add_key(context, catalog, table, constraint, key),
+        ConstraintDef::KeyUsingIndex { is_primary: true, index } => {
+            using_index::add_primary_key(context, catalog, table, constraint, index)
         }
-        TableConstraint::Exclude(exclude) => exclusion::add(context, catalog, table, exclude)?,
-        TableConstraint::Check(check) => {
-            if check.no_inherit && table.relation.partitioning.is_some() {
-                let name = &table.relation.name;
-                let message =
-                    format!("cannot add NO INHERIT constraint to partitioned table \"{name}\"");
-                return refuse(state::INVALID_TABLE_DEFINITION, message);
-            }
-            add_check(context, catalog, table, check, not_valid)?;
+        ConstraintDef::KeyUsingIndex { is_primary: false, index } => {
+            using_index::add_unique(context, catalog, table, constraint, index).map(drop)
         }
-        TableConstraint::ForeignKey(key) => {
-            add_foreign_key(context, catalog, table, key, not_valid)?
+        ConstraintDef::Exclusion(rule) => exclusion::add(context, catalog, table, constraint, rule),
+        ConstraintDef::Check { no_inherit: true, .. } if table.relation.partitioning.is_some() => {
+            let name = &table.relation.name;
+            let message =
+                format!("cannot add NO INHERIT constraint to partitioned table \"{name}\"");
+            refuse(state::INVALID_TABLE_DEFINITION, message)
         }
-        TableConstraint::PrimaryKeyUsingIndex(key) => {
-            using_index::add_primary_key(context, catalog, table, key)?;
+        ConstraintDef::Check { condition, no_inherit } => {
+            add_check(context, catalog, table, constraint, condition, *no_inherit)
         }
-        TableConstraint::UniqueUsingIndex(key) => {
-            using_index::add_unique(context, catalog, table, key)?;
-        }
-        other => return Err(Error::unsupported(format!("The constraint {other}")).into()),
+        ConstraintDef::ForeignKey(key) => add_foreign_key(context, catalog, table, constraint, key),
     }
+}
+
+fn add_key(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    table: &mut Table,
+    constraint: &TableConstraint,
+    key: &KeyDef,
+) -> Result<()> {
+    let (purpose, words) =
+        if key.is_primary { (Use::PrimaryKey, "PRIMARY KEY") } else { (Use::Unique, "UNIQUE") };
+    if key.is_primary {
+        refuse_second_primary_key(&table.relation)?;
+    }
+    let keys: Vec<IndexElement> = key.columns.iter().map(plain_key).collect();
+    let wanted = Wanted { given: constraint.name.as_ref(), keys: &keys, included: &key.include };
+    let mut index = new_index(context, catalog, &table.relation, wanted, purpose)?;
+    add_characteristics(context, &mut index, constraint.timing)?;
+    index.nulls_not_distinct = key.nulls_not_distinct;
+    partitions::refuse_partial_key(&table.relation, &index.keys, words)?;
+    // The rows lie in the order of the primary key, under its storage.
+    table.work.rewrite |= index.primary;
+    if !index.primary {
+        table.work.validate |= key.is_primary;
+        table.work.new_indexes.push(index.oid);
+    }
+    if !key.is_primary {
+        table.relation.indexes.push(index);
+        return Ok(());
+    }
+    for column in index.keys.iter().filter_map(|key| key.column) {
+        table.relation.columns[column].not_null = true;
+    }
+    table.relation.indexes.insert(0, index);
     Ok(())
+}
+
+fn plain_key(column: &Ident) -> IndexElement {
+    IndexElement {
+        expr: ExprKind::Column(column.clone().into()).into(),
+        collation: None,
+        operator_class: None,
+        class_options: Vec::new(),
+        direction: None,
+        nulls_first: None,
+    }
+}
+
+/// The name, if the expression is a column alone.
+pub(super) fn plain_column(value: &ast::Expr) -> Option<&str> {
+    match &value.kind {
+        ExprKind::Column(name) if name.0.len() == 1 => Some(name.last()),
+        _ => None,
+    }
+}
+
+/// The value of a key with its COLLATE clause.
+pub(super) fn collated_value(key: &IndexElement) -> ast::Expr {
+    let Some(collation) = key.collation.clone() else { return key.expr.clone() };
+    ExprKind::Collate { value: Box::new(key.expr.clone()), collation }.into()
 }
 
 pub(super) fn refuse_second_primary_key(table: &Relation) -> Result<()> {
@@ -139,7 +219,7 @@ enum Use {
 /// Name and columns of an index as the client wrote them.
 struct Wanted<'a> {
     given: Option<&'a Ident>,
-    keys: &'a [IndexColumn],
+    keys: &'a [IndexElement],
     included: &'a [Ident],
 }
 
@@ -215,15 +295,11 @@ pub(super) fn free_index_name(
     label: &str,
 ) -> String {
     let parts = keys.iter().map(|key| match (key.column, &key.expression) {
-        (Some(column), _) => table.columns[column].name.as_str(),
+        (Some(column), _) => table.columns[column].name.clone(),
         // A function gives its name to the index.
-        (None, Some(text)) if crate::catalog::pretty::is_call(text) => {
-            let name = text.split('(').next().and_then(|name| name.rsplit('.').next());
-            name.unwrap_or("expr").trim_matches('"')
-        }
-        (None, _) => "expr",
+        (None, text) => text.as_deref().and_then(called_name).unwrap_or_else(|| "expr".to_owned()),
     });
-    let parts = parts.chain(included.iter().map(|&column| table.columns[column].name.as_str()));
+    let parts = parts.chain(included.iter().map(|&column| table.columns[column].name.clone()));
     let parts = parts.collect::<Vec<_>>().join("_");
     let parts = if label == "pkey" { "" } else { &parts };
     crate::names::made(&table.name, parts, label, |name| is_taken(catalog, table, name))
@@ -240,31 +316,34 @@ fn index_key(
     context: &mut Context,
     catalog: &Catalog,
     table: &Relation,
-    key: &IndexColumn,
+    key: &IndexElement,
     purpose: Use,
 ) -> Result<IndexKey> {
-    let options = &key.column.options;
-    let descending = is_descending(&key.column)?;
-    let nulls_first = options.nulls_first.unwrap_or(descending);
-    let (class, class_options) =
-        key.operator_class.as_ref().map(indexes::class_and_options).unzip();
-    let operator_class = class.map(|class| catalog.kept_class(&class));
-    let class_options = class_options.flatten();
+    let descending = key.direction == Some(Direction::Descending);
+    let nulls_first = key.nulls_first.unwrap_or(descending);
+    let operator_class = key.operator_class.as_ref().map(|class| catalog.kept_class(&parts(class)));
+    let options = key.class_options.iter();
+    let options =
+        options.map(|(name, value)| shown_option(&name.value, value.as_deref().unwrap_or("true")));
+    let options = options.collect::<Vec<_>>().join(", ");
+    let class_options = (!options.is_empty()).then(|| format!("({options})"));
     if class_options.is_some() {
         super::require_level_6(context, "a parameter of an operator class")?;
     }
-    let (mut column, mut expression) = (None, None);
-    let (value, collation) = match purpose {
-        Use::Exclusion => (&key.column.expr, None),
-        _ => split_collation(&key.column.expr),
-    };
-    match value {
-        ast::Expr::Identifier(name) => column = Some(column_of(table, &folded(name))?),
-        value => {
-            let any = DataType::plain(oid::ANY);
-            expression = Some(immutable::stored(context, table, value, any, immutable::OF_INDEX)?);
+    let whole = collated_value(key);
+    let (value, collation) = match &whole.kind {
+        ExprKind::Collate { value, collation } if purpose != Use::Exclusion => {
+            (&**value, Some(collation))
         }
-    }
+        _ => (&whole, None),
+    };
+    let (column, expression) = match plain_column(value) {
+        Some(name) => (Some(column_of(table, name)?), None),
+        None => {
+            let any = DataType::plain(oid::ANY);
+            (None, Some(immutable::stored(context, table, value, any, immutable::OF_INDEX)?))
+        }
+    };
     let collation = match collation {
         Some(name) => key_collation(context, table, value, name)?,
         None => None,
@@ -286,7 +365,7 @@ fn key_collation(
     context: &mut Context,
     table: &Relation,
     value: &ast::Expr,
-    name: &ast::ObjectName,
+    name: &ast::Name,
 ) -> Result<Option<u32>> {
     let own = typed_over(context, value, &named_columns(table))?.data_type;
     let named = Binder::new(context, Vec::new()).declared(own, &parts(name))?.collation_oid();
@@ -318,11 +397,12 @@ fn add_check(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Table,
-    check: &ast::CheckConstraint,
-    not_valid: bool,
+    constraint: &TableConstraint,
+    condition: &ast::Expr,
+    no_inherit: bool,
 ) -> Result<()> {
-    let (given, condition) = (check.name.as_ref(), &*check.expr);
-    let no_inherit = check.no_inherit && has_level_6(context)?;
+    let (given, not_valid) = (constraint.name.as_ref(), constraint.not_valid);
+    let no_inherit = no_inherit && has_level_6(context)?;
     let relation = &mut table.relation;
     let columns = named_columns(relation);
     let bound = bind_over(context, condition, &columns, DataType::BOOL)?;
@@ -335,7 +415,7 @@ fn add_check(
     };
     let column = column.to_owned();
     let check = Check {
-        condition: Writer::new(context, &columns).condition(condition),
+        condition: stored_expression(context, Site::Row(relation, DataType::BOOL), condition)?,
         columns: used,
         no_inherit,
     };
@@ -360,14 +440,35 @@ fn add_check(
     Ok(())
 }
 
-fn action(action: Option<ast::ReferentialAction>) -> ReferentialAction {
+fn action(action: KeyAction) -> ReferentialAction {
     match action {
-        Some(ast::ReferentialAction::Restrict) => ReferentialAction::Restrict,
-        Some(ast::ReferentialAction::Cascade) => ReferentialAction::Cascade,
-        Some(ast::ReferentialAction::SetNull) => ReferentialAction::SetNull,
-        Some(ast::ReferentialAction::SetDefault) => ReferentialAction::SetDefault,
-        Some(ast::ReferentialAction::NoAction) | None => ReferentialAction::NoAction,
+        KeyAction::NoAction => ReferentialAction::NoAction,
+        KeyAction::Restrict => ReferentialAction::Restrict,
+        KeyAction::Cascade => ReferentialAction::Cascade,
+        KeyAction::SetNull => ReferentialAction::SetNull,
+        KeyAction::SetDefault => ReferentialAction::SetDefault,
     }
+}
+
+/// The columns after ON DELETE SET NULL or SET DEFAULT, each once.
+fn set_columns(context: &mut Context, table: &Relation, key: &ForeignKeyDef) -> Result<Vec<usize>> {
+    let (own, mut set) = (columns(table, &key.columns)?, Vec::new());
+    for column in columns(table, &key.set_columns)? {
+        if !own.contains(&column) {
+            let name = &table.columns[column].name;
+            let message = format!(
+                "column \"{name}\" referenced in ON DELETE SET action must be part of foreign key"
+            );
+            return refuse(state::INVALID_COLUMN_REFERENCE, message);
+        }
+        if !set.contains(&column) {
+            set.push(column);
+        }
+    }
+    if !set.is_empty() {
+        super::require_level(context, SET_COLUMNS_LEVEL, "a list of columns in ON DELETE")?;
+    }
+    Ok(set)
 }
 
 /// The columns that a foreign key names, or else those of the primary key.
@@ -477,14 +578,15 @@ fn add_foreign_key(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Table,
-    key: &ast::ForeignKeyConstraint,
-    not_valid: bool,
+    constraint: &TableConstraint,
+    key: &ForeignKeyDef,
 ) -> Result<()> {
-    let relation = &table.relation;
+    let (relation, not_valid) = (&table.relation, constraint.not_valid);
+    let set_columns = set_columns(context, relation, key)?;
     let own = columns(relation, &key.columns)?;
     // A table may refer to itself before it exists.
-    let itself = parts(&key.foreign_table).last() == Some(&relation.name);
-    let referred_table = match find_in(catalog, context, &key.foreign_table) {
+    let itself = parts(&key.table).last() == Some(&relation.name);
+    let referred_table = match find_in(catalog, context, &key.table) {
         Ok(found) if found.oid != relation.oid => (*found).clone(),
         Ok(_) => relation.clone(),
         Err(_) if itself => relation.clone(),
@@ -492,7 +594,7 @@ fn add_foreign_key(
     };
     refuse_mixed(relation, &referred_table)?;
     renew(catalog, relation, &referred_table);
-    let referred = referred_columns(&referred_table, &key.referred_columns)?;
+    let referred = referred_columns(&referred_table, &key.referred)?;
     // The partitions of this table get the statement's new indexes only afterwards.
     let is_valid =
         |index| referred_table.oid == relation.oid || is_complete(catalog, &referred_table, index);
@@ -502,11 +604,11 @@ fn add_foreign_key(
     }
     let relation = &table.relation;
     let base = own.iter().map(|&column| relation.columns[column].name.as_str()).collect::<Vec<_>>();
-    let name = constraint_name(relation, key.name.as_ref(), &base.join("_"), "fkey")?;
+    let name = constraint_name(relation, constraint.name.as_ref(), &base.join("_"), "fkey")?;
     for (&first, &second) in own.iter().zip(&referred) {
         comparable(&name, &relation.columns[first], &referred_table.columns[second])?;
     }
-    let Deferral { deferrable, deferred } = indexes::deferral(key.characteristics.as_ref());
+    let Timing { deferrable, deferred } = constraint.timing;
     let constraint = Constraint {
         oid: catalog.take_oid_in(table.relation.schema),
         name,
@@ -517,7 +619,8 @@ fn add_foreign_key(
             index,
             on_delete: action(key.on_delete),
             on_update: action(key.on_update),
-            match_full: key.match_kind == Some(ast::ConstraintReferenceMatchKind::Full),
+            match_full: key.match_full,
+            set_columns,
         }),
         deferrable,
         deferred,
@@ -533,13 +636,13 @@ fn add_foreign_key(
 }
 
 pub(super) fn create_index(context: &mut Context, create: &CreateIndex, fill: Fill) -> Result<()> {
-    let before = super::find_table(context, &create.table_name)?;
+    let before = super::find_table(context, &create.table)?;
     if !before.has_rows() {
         let message = format!("cannot create index on relation \"{}\"", before.name);
         return refuse(state::WRONG_OBJECT_TYPE, message);
     }
-    let given = create.name.as_ref().and_then(|name| parts(name).pop());
-    if let Some(name) = &given
+    let given = create.name.as_ref();
+    if let Some(name) = &given.map(folded)
         && create.if_not_exists
         && context.catalog()?.is_taken(before.schema, name)
     {
@@ -547,21 +650,19 @@ pub(super) fn create_index(context: &mut Context, create: &CreateIndex, fill: Fi
         skipping(context, state::DUPLICATE_TABLE, message);
         return Ok(());
     }
-    let given = given.map(|name| Ident::with_quote('"', name));
     // No other session writes to a temporary table.
     let fill = if before.is_temporary() { Fill::Now } else { fill };
     let work = context.change_catalog(|context, catalog| {
         let mut relation = (*before).clone();
-        let wanted =
-            Wanted { given: given.as_ref(), keys: &create.columns, included: &create.include };
+        let wanted = Wanted { given, keys: &create.keys, included: &create.include };
         let mut index = new_index(context, catalog, &relation, wanted, Use::Index)?;
         index.unique = create.unique;
         if index.unique {
             partitions::refuse_partial_key(&relation, &index.keys, "UNIQUE")?;
         }
-        index.nulls_not_distinct = create.nulls_distinct == Some(false);
+        index.nulls_not_distinct = create.nulls_not_distinct;
         methods::settle(context, catalog, &relation, create, &mut index)?;
-        alter_index::set_options(context, &mut index.options, index_options(create))?;
+        alter_index::set_options(context, &mut index.options, &create.parameters)?;
         if let Some(predicate) = &create.predicate {
             index.predicate = Some(condition(context, &relation, predicate)?);
         }
@@ -574,7 +675,7 @@ pub(super) fn create_index(context: &mut Context, create: &CreateIndex, fill: Fi
     })?;
     rebuild::finish(context, &before, &work)?;
     match before.partitioning {
-        Some(_) if !is_on_only(create) => super::inheritance::follow(context, &before, &[], fill),
+        Some(_) if !create.only => super::inheritance::follow(context, &before, &[], fill),
         _ => Ok(()),
     }
 }

@@ -1,5 +1,6 @@
 //! CREATE, ALTER and DROP DATABASE.
 
+use sql_syntax::definition::{DatabaseChange, DatabaseOptions, RoleName, SettingChange};
 use sql_transactions::Check;
 use sql_types::error::{Error, state};
 
@@ -9,11 +10,8 @@ use crate::catalog::databases::{DEFAULT_DATABASE, Databases};
 use crate::catalog::{self, Relation};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
-use crate::parser::access::RoleName;
-use crate::parser::{DatabaseChange, DatabaseOptions, NewValue};
 
-/// Runs the statement, and returns its command tag.
-pub(crate) fn change_databases(context: &mut Context, change: &DatabaseChange) -> Result<String> {
+pub(super) fn run(context: &mut Context, change: &DatabaseChange) -> Result<()> {
     context.refuse_if_read_only(change.tag())?;
     context.transaction.changes_databases = true;
     let mut databases = Databases::load(context.transaction()?, Check::AtCommit)?;
@@ -43,7 +41,7 @@ pub(crate) fn change_databases(context: &mut Context, change: &DatabaseChange) -
             if *if_exists && databases.named(name).is_none() {
                 let message = format!("database \"{name}\" does not exist, skipping");
                 skipping(context, state::SUCCESS, message);
-                return Ok(change.tag().to_owned());
+                return Ok(());
             }
             let oid = find(context, name)?;
             clear(context, oid)?;
@@ -51,18 +49,18 @@ pub(crate) fn change_databases(context: &mut Context, change: &DatabaseChange) -
             context.change_directory(|directory| _ = directory.databases.remove(&oid))?;
             context.note_destructive(format!("DROP DATABASE {name}"));
         }
-        DatabaseChange::Set { role, database, name, value } => {
+        DatabaseChange::Set { role, database, change } => {
             let role = role.as_ref().map(|role| access::name_of(context, role)).transpose()?;
             match (&role, database) {
                 (None, Some(database)) => _ = require_owner(context, database)?,
                 (role, _) => access::require_to_configure(context, role.as_deref())?,
             }
             let whose = (role.as_deref(), database.as_deref());
-            set(context, &mut databases, whose, name.as_deref(), value)?;
+            set(context, &mut databases, whose, change)?;
         }
     }
     databases.save(context.transaction()?);
-    Ok(change.tag().to_owned())
+    Ok(())
 }
 
 fn require_creator(context: &mut Context, action: &str) -> Result<()> {
@@ -123,8 +121,7 @@ fn set(
     context: &mut Context,
     databases: &mut Databases,
     (role, database): (Option<&str>, Option<&str>),
-    name: Option<&str>,
-    value: &NewValue,
+    change: &SettingChange,
 ) -> Result<()> {
     let database = match database.map(|name| (name, databases.named(name))) {
         Some((name, None)) => {
@@ -133,15 +130,18 @@ fn set(
         Some((_, found)) => found,
         None => None,
     };
-    let key = name.map(str::to_ascii_lowercase);
-    let value = match (&key, value) {
-        (Some(key), NewValue::Given(value)) => {
-            let mut settings = context.settings.clone();
-            settings.set(key, value)?;
-            settings.get(key).map(str::to_owned)
+    let (key, value) = match change {
+        SettingChange::Set { name, value } => {
+            let (key, mut settings) = (name.to_ascii_lowercase(), context.settings.clone());
+            settings.set(&key, value)?;
+            (Some(key.clone()), settings.get(&key).map(str::to_owned))
         }
-        (Some(key), NewValue::Current) => context.settings.get(key).map(str::to_owned),
-        _ => None,
+        SettingChange::FromCurrent(name) => {
+            let key = name.to_ascii_lowercase();
+            (Some(key.clone()), context.settings.get(&key).map(str::to_owned))
+        }
+        SettingChange::Reset(name) => (Some(name.to_ascii_lowercase()), None),
+        SettingChange::ResetAll => (None, None),
     };
     key.iter().zip(&value).try_for_each(|(key, value)| context.check_setting(key, value))?;
     databases.set(database, role, key.as_deref(), value.as_deref());

@@ -3,15 +3,18 @@
 
 use std::sync::Arc;
 
+use sql_syntax::tree::{Expr, ExprKind, Name};
+use sql_syntax::visit::Node;
 use sql_types::error::Error;
-use sqlparser::tokenizer::Token;
+use sql_types::value::data_type::{builtin, element_of, oid};
 
 use super::alter_table::drop_column;
 use super::constraints::Table;
 use super::rebuild::Work;
 use super::{drops, rebuild};
-use crate::catalog::stored_names::sequences_of;
-use crate::catalog::stored_text::{string_in, tokens_of};
+use crate::catalog::stored_text::{
+    Named, has_expression, has_node, may_call, may_hold_name, named_objects,
+};
 use crate::catalog::{Catalog, ConstraintKind, Relation, Routine};
 use crate::context::Context;
 use crate::outcome::Result;
@@ -34,18 +37,24 @@ pub(super) struct Dependent {
 
 /// All whose text meets a condition.
 pub(super) fn find(catalog: &Catalog, uses: impl Fn(&str) -> bool) -> Vec<Dependent> {
+    find_in_schemas(catalog, |_, text| uses(text))
+}
+
+/// As [`find`]. The condition also gets the schema of the text's owner.
+fn find_in_schemas(catalog: &Catalog, uses: impl Fn(u32, &str) -> bool) -> Vec<Dependent> {
     // As they were created.
     let mut found = Vec::new();
     for relation in catalog.relations.values() {
         let (oid, name) = (relation.oid, &relation.name);
+        let uses = |text: &str| uses(relation.schema, text);
         let mut add = |order: u32, part, shown| {
             found.push((order, Dependent { relation: oid, part, shown }));
         };
-        if relation.query.as_deref().is_some_and(&uses) {
+        if relation.query.as_deref().is_some_and(uses) {
             add(oid, Part::View, format!("view {name}"));
         }
         for (place, column) in relation.live_columns() {
-            if column.default.as_deref().is_some_and(&uses) {
+            if column.default.as_deref().is_some_and(uses) {
                 let what = if column.generated { "column" } else { "default value for column" };
                 let shown = format!("{what} {} of table {name}", column.name);
                 add(oid, Part::Default(place), shown);
@@ -59,7 +68,7 @@ pub(super) fn find(catalog: &Catalog, uses: impl Fn(&str) -> bool) -> Vec<Depend
         }
         for index in &relation.indexes {
             let keys = index.keys.iter().filter_map(|key| key.expression.as_deref());
-            if keys.chain(index.predicate.as_deref()).any(&uses) {
+            if keys.chain(index.predicate.as_deref()).any(uses) {
                 add(index.oid, Part::Index(index.oid), format!("index {}", index.name));
             }
         }
@@ -85,32 +94,34 @@ pub(super) fn of_collation(catalog: &Catalog, oid: u32) -> Vec<Dependent> {
 
 /// What calls a function by its name.
 pub(super) fn of_routine(catalog: &Catalog, routine: &Routine) -> Vec<Dependent> {
-    find(catalog, |text| calls(text, routine))
+    let is_call =
+        |kind: &ExprKind| matches!(kind, ExprKind::Call(call) if may_call(call, routine, catalog));
+    find(catalog, |text| has_expression(text, &routine.name, is_call))
 }
 
-/// Whether a text calls a function with this one's name.
+/// Whether a text calls a function with this one's name, in any schema.
 pub(super) fn calls(text: &str, routine: &Routine) -> bool {
-    let tokens = tokens_of(text);
-    let is_name = |token: &Token| match token {
-        Token::Word(word) => word.value.eq_ignore_ascii_case(&routine.name),
-        _ => false,
-    };
-    tokens.windows(2).any(|pair| is_name(&pair[0]) && pair[1] == Token::LParen)
+    let name = &routine.name;
+    has_expression(text, name, |kind| matches!(kind, ExprKind::Call(it) if it.name.last() == name))
 }
 
-/// Whether any of them calls a function, or names a type, of a schema.
-pub(super) fn call_into(catalog: &Catalog, schema: &str) -> bool {
-    let calls = |text: &str| {
-        let tokens = tokens_of(text);
-        let is_schema = |token: &Token| matches!(token, Token::Word(word) if word.value == schema);
-        let mut places = (0..tokens.len()).filter(|&at| is_schema(&tokens[at]));
-        places.any(|at| {
-            tokens.get(at + 1) == Some(&Token::Period)
-                && (tokens.get(at + 3) == Some(&Token::LParen)
-                    || at > 0 && tokens[at - 1] == Token::DoubleColon)
-        })
-    };
-    !find(catalog, calls).is_empty()
+/// Whether a text casts to a type or to its array, or calls its constructor.
+pub(super) fn names_type(catalog: &Catalog, text: &str, kind: u32) -> bool {
+    let kind = element_of(kind).unwrap_or(kind);
+    let of_user = catalog.securable_of_type(kind);
+    let own = of_user.map(|found| found.name).or(builtin(kind).map(|found| found.name.as_str()));
+    let Some(own) = own.filter(|name| may_hold_name(text, name)) else { return false };
+    let schema = of_user.and_then(|found| found.schema).map_or("", |oid| catalog.schema_name(oid));
+    let path = ["public".to_owned(), schema.to_owned()];
+    let is_meant =
+        |name: &Name| name.last() == own && catalog.find_type(&name.parts(), &path) == Some(kind);
+    let is_range =
+        kind >= oid::FIRST_USER && catalog.domains.get(&kind).is_some_and(|it| it.is_range());
+    has_node(text, |node| match node {
+        Node::Type(name) => is_meant(&name.name),
+        Node::Expr(Expr { kind: ExprKind::Call(call), .. }) => is_range && is_meant(&call.name),
+        _ => false,
+    })
 }
 
 /// What takes numbers of a sequence, but for relations that are dropped as well.
@@ -119,18 +130,13 @@ pub(super) fn of_sequence(
     sequence: &Relation,
     dropped: &[Arc<Relation>],
 ) -> Vec<Dependent> {
-    let takes = |text: &str| {
-        text.contains("regclass") && sequences_of(text, catalog).contains(&sequence.oid)
+    let takes = |schema: u32, text: &str| {
+        may_hold_name(text, &sequence.name)
+            && named_objects(text, catalog, schema).contains(&Named::Relation(sequence.oid))
     };
-    let mut found = find(catalog, takes);
+    let mut found = find_in_schemas(catalog, takes);
     found.retain(|one| !dropped.iter().any(|other| other.oid == one.relation));
     found
-}
-
-/// Whether any of them may have `text` as a literal.
-pub(super) fn hold_text(catalog: &Catalog, text: &str) -> bool {
-    let holds = |kept: &str| tokens_of(kept).iter().any(|token| string_in(token) == Some(text));
-    !find(catalog, holds).is_empty()
 }
 
 pub(super) fn drop_all(

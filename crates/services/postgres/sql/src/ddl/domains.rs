@@ -4,23 +4,23 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::{CreateDomain, DomainChange, NewCheck};
+use sql_syntax::tree::{Expr, Ident, Name};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::range::{multirange_of, range_of};
-use sqlparser::ast::{Expr, Ident, ObjectName};
 
-use super::expression_text::Writer;
-use super::{renames, skipping, target, user_types};
-use crate::bind::{Binder, bind_over};
+use super::{skipping, target, user_types};
+use crate::bind::bind_over;
+use crate::bind::definitions::{Site, stored_expression};
 use crate::catalog::{Catalog, Domain, DomainCheck, Relation};
 use crate::context::Context;
-use crate::functions::domain::{self, VALUE};
+use crate::functions::domain::VALUE;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
-use crate::parser::{DomainChange, NewCheck, NewDomain};
 
-pub(super) fn create(context: &mut Context, create: &NewDomain) -> Result<()> {
-    let (base, parent) = Binder::new(context, Vec::new()).type_with_domain(&create.base)?;
+pub(super) fn create(context: &mut Context, create: &CreateDomain) -> Result<()> {
+    let (base, parent) = super::declared_type(context, &create.base)?;
     let default = create.default.as_ref().map(|value| default_text(context, base, value));
     let default = default.transpose()?;
     context.change_catalog(|context, catalog| {
@@ -68,7 +68,7 @@ pub(super) fn refuse_if_taken(catalog: &Catalog, schema: u32, name: &str) -> Res
 /// NULL is what a domain has without a default.
 fn default_text(context: &mut Context, base: DataType, value: &Expr) -> Result<String> {
     bind_over(context, value, &[], base)?;
-    Ok(Writer::new(context, &[]).default(value, base))
+    stored_expression(context, Site::Default(base), value)
 }
 
 fn add_check(
@@ -79,7 +79,7 @@ fn add_check(
 ) -> Result<()> {
     let columns = [(VALUE.to_owned(), domain.base)];
     bind_over(context, &check.condition, &columns, DataType::BOOL)?;
-    let condition = domain::with_value(&Writer::new(context, &columns).condition(&check.condition));
+    let condition = stored_expression(context, Site::Domain(domain.base), &check.condition)?;
     let taken = |name: &str| domain.checks.iter().any(|known| known.name == name);
     let name = match &check.name {
         Some(name) => folded(name),
@@ -94,7 +94,7 @@ fn add_check(
     Ok(())
 }
 
-fn find(context: &Context, catalog: &Catalog, name: &ObjectName) -> Result<Arc<Domain>> {
+fn find(context: &Context, catalog: &Catalog, name: &Name) -> Result<Arc<Domain>> {
     let parts = parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     let found = catalog.find_type(&parts, &context.settings.search_path);
@@ -108,7 +108,7 @@ fn find(context: &Context, catalog: &Catalog, name: &ObjectName) -> Result<Arc<D
     }
 }
 
-pub(super) fn alter(context: &mut Context, name: &ObjectName, change: &DomainChange) -> Result<()> {
+pub(super) fn alter(context: &mut Context, name: &Name, change: &DomainChange) -> Result<()> {
     let catalog = context.catalog()?;
     let before = find(context, &catalog, name)?;
     let default = match change {
@@ -155,10 +155,7 @@ pub(super) fn alter(context: &mut Context, name: &ObjectName, change: &DomainCha
             }
         }
         catalog.domains.insert(domain.oid, Arc::new(domain));
-        match change {
-            DomainChange::Rename(_) => renames::follow(context, catalog),
-            _ => Ok(()),
-        }
+        Ok(())
     })?;
     if validates { check_rows(context, before.oid) } else { Ok(()) }
 }
@@ -200,7 +197,7 @@ fn check_rows(context: &mut Context, domain: u32) -> Result<()> {
 
 pub(super) fn drop(
     context: &mut Context,
-    names: &[ObjectName],
+    names: &[Name],
     if_exists: bool,
     cascade: bool,
 ) -> Result<()> {

@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use sql_rows::Span;
+use sql_syntax::definition::{DropObjects, ObjectKind, Truncate};
+use sql_syntax::tree::Name;
 use sql_transactions::{Check, Direction};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{relation_of_rows, row_type};
-use sqlparser::ast::{CascadeOption, ObjectName, ObjectType, Truncate, TruncateIdentityOption};
 
 use super::inheritance::children;
-use super::objects::changefeeds;
-use super::{dependents, find_in, kind_name, rebuild, sequences, skipping};
-use crate::bind::{views_of, views_of_column};
+use super::objects::{changefeeds, collations};
+use super::{dependents, find_in, rebuild, sequences, skipping};
+use crate::bind::definitions::{views_of, views_of_column};
 use crate::catalog::{
     Catalog, Constraint, ConstraintKind, Relation, RelationKind, Routine, storage_prefix,
 };
@@ -22,50 +23,71 @@ use crate::partitions;
 use crate::temporary;
 use crate::write::{end_statement, fire_for_truncate};
 
+pub(super) fn run(context: &mut Context, statement: &DropObjects) -> Result<()> {
+    let DropObjects { kind, ref names, if_exists, cascade, .. } = *statement;
+    let mut each = names.iter();
+    match kind {
+        ObjectKind::Domain => super::domains::drop(context, names, if_exists, cascade),
+        ObjectKind::Extension => super::extensions::drop(context, names, if_exists, cascade),
+        ObjectKind::Changefeed => {
+            each.try_for_each(|name| changefeeds::drop_named(context, name, if_exists))
+        }
+        ObjectKind::Collation if !super::has_level_6(context)? => Ok(()),
+        ObjectKind::Collation => {
+            each.try_for_each(|name| collations::drop(context, name, if_exists, cascade))
+        }
+        _ => drop(context, kind, names, if_exists, cascade),
+    }
+}
+
+/// DROP of a kind of object that cannot be created.
+pub(super) fn drop_missing(
+    context: &mut Context,
+    kind: &str,
+    name: &str,
+    if_exists: bool,
+) -> Result<()> {
+    let message = format!("{kind} {name} does not exist");
+    if if_exists {
+        skipping(context, state::SUCCESS, message + ", skipping");
+        return Ok(());
+    }
+    let is_code = matches!(kind, "aggregate" | "operator");
+    refuse(if is_code { state::UNDEFINED_FUNCTION } else { state::UNDEFINED_OBJECT }, message)
+}
+
+/// Drops relations, schemas or types.
 pub(super) fn drop(
     context: &mut Context,
-    kind: &ObjectType,
-    names: &[ObjectName],
+    kind: ObjectKind,
+    names: &[Name],
     if_exists: bool,
     cascade: bool,
-) -> Result<String> {
-    let tag = match kind {
-        ObjectType::Table => "DROP TABLE",
-        ObjectType::View => "DROP VIEW",
-        ObjectType::MaterializedView => "DROP MATERIALIZED VIEW",
-        ObjectType::Index => "DROP INDEX",
-        ObjectType::Schema => "DROP SCHEMA",
-        ObjectType::Sequence => "DROP SEQUENCE",
-        ObjectType::Type => "DROP TYPE",
-        other => return Err(Error::unsupported(format!("DROP {other}")).into()),
-    };
+) -> Result<()> {
     context.change_catalog(|context, catalog| {
         let mut dropped = Vec::new();
         for name in names {
             names::refuse_other_database(name, &context.database)?;
             let result = match kind {
-                ObjectType::Index => drop_index(context, catalog, name, cascade),
-                ObjectType::Schema => drop_schema(context, catalog, name, cascade),
-                ObjectType::Type => drop_type(context, catalog, name, cascade),
+                ObjectKind::Index => drop_index(context, catalog, name, cascade),
+                ObjectKind::Schema => drop_schema(context, catalog, name, cascade),
+                ObjectKind::Type => drop_type(context, catalog, name, cascade),
                 _ => find_kind(context, catalog, name, kind).map(|relation| dropped.push(relation)),
             };
             match result {
                 Err(Fail::Error(error)) if if_exists && is_missing(&error) => {
-                    let message =
-                        error.message.replace("relation ", &format!("{} ", kind_name(kind)));
+                    let message = error.message.replace("relation ", &format!("{} ", kind.noun()));
                     skipping(context, state::SUCCESS, message + ", skipping");
                 }
                 Err(Fail::Error(error)) if error.code == state::UNDEFINED_TABLE => {
-                    let message =
-                        error.message.replace("relation ", &format!("{} ", kind_name(kind)));
+                    let message = error.message.replace("relation ", &format!("{} ", kind.noun()));
                     return Err(error.reworded(message).into());
                 }
                 result => result?,
             }
         }
         drop_relations(context, catalog, &dropped, cascade)
-    })?;
-    Ok(tag.to_owned())
+    })
 }
 
 pub(super) fn is_missing(error: &Error) -> bool {
@@ -75,18 +97,18 @@ pub(super) fn is_missing(error: &Error) -> bool {
 fn find_kind(
     context: &Context,
     catalog: &Catalog,
-    name: &ObjectName,
-    kind: &ObjectType,
+    name: &Name,
+    kind: ObjectKind,
 ) -> Result<Arc<Relation>> {
     let relation = find_in(catalog, context, name)?;
     let fits = match kind {
-        ObjectType::View => relation.kind == RelationKind::View,
-        ObjectType::MaterializedView => relation.kind == RelationKind::MaterializedView,
-        ObjectType::Sequence => relation.kind == RelationKind::Sequence,
+        ObjectKind::View => relation.kind == RelationKind::View,
+        ObjectKind::MaterializedView => relation.kind == RelationKind::MaterializedView,
+        ObjectKind::Sequence => relation.kind == RelationKind::Sequence,
         _ => relation.kind == RelationKind::Table,
     };
     if !fits {
-        let message = format!("\"{}\" is not a {}", relation.name, kind_name(kind));
+        let message = format!("\"{}\" is not a {}", relation.name, kind.noun());
         return refuse(state::WRONG_OBJECT_TYPE, message);
     }
     Ok(relation)
@@ -441,7 +463,7 @@ pub(super) fn drop_references_to(catalog: &mut Catalog, relation: &Relation, ind
 fn drop_index(
     context: &mut Context,
     catalog: &mut Catalog,
-    name: &ObjectName,
+    name: &Name,
     cascade: bool,
 ) -> Result<()> {
     let parts = names::parts(name);
@@ -510,7 +532,7 @@ fn remove_index(
 fn drop_schema(
     context: &mut Context,
     catalog: &mut Catalog,
-    name: &ObjectName,
+    name: &Name,
     cascade: bool,
 ) -> Result<()> {
     let name = names::parts(name).pop().unwrap_or_default();
@@ -566,7 +588,7 @@ fn drop_schema(
         catalog.enums.remove(&oid);
     });
     catalog.domains.retain(|_, domain| domain.schema != oid);
-    super::objects::collations::drop_in_schema(context, catalog, oid)?;
+    collations::drop_in_schema(context, catalog, oid)?;
     catalog.schemas.remove(&oid);
     Ok(())
 }
@@ -574,7 +596,7 @@ fn drop_schema(
 fn drop_type(
     context: &mut Context,
     catalog: &mut Catalog,
-    name: &ObjectName,
+    name: &Name,
     cascade: bool,
 ) -> Result<()> {
     let parts = names::parts(name);
@@ -602,9 +624,8 @@ fn drop_type(
 }
 
 pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()> {
-    let cascade = truncate.cascade == Some(CascadeOption::Cascade);
     let mut tables: Vec<Arc<Relation>> = Vec::new();
-    for target in &truncate.table_names {
+    for target in &truncate.tables {
         let table = super::find_table(context, &target.name)?;
         if target.only && table.partitioning.is_some() {
             let message = "cannot truncate only a partitioned table";
@@ -630,7 +651,7 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
             if tables.iter().any(|known| known.oid == referring.oid) {
                 continue;
             }
-            if !cascade {
+            if !truncate.cascade {
                 let message = "cannot truncate a table referenced in a foreign key constraint";
                 return Err(Error::new(state::FEATURE_NOT_SUPPORTED, message)
                     .detail(format!("Table \"{}\" references \"{}\".", referring.name, table.name))
@@ -656,7 +677,7 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
     tables.iter().try_for_each(|table| changefeeds::before_truncate(context, table))?;
     remove_rows(context, &tables)?;
     // Writers come to the tables first, and so does the lock.
-    if truncate.identity == Some(TruncateIdentityOption::Restart) {
+    if truncate.restarts_identity {
         for relation in catalog.relations.values() {
             let Some(sequence) = &relation.sequence else { continue };
             let owner = sequence.owner.map(|(owner, _)| owner);
@@ -673,7 +694,7 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
 
 fn require_truncate(context: &mut Context, truncate: &Truncate, table: &Relation) -> Result<()> {
     context.require(crate::access::Privileges::TRUNCATE, table.securable())?;
-    if truncate.identity != Some(TruncateIdentityOption::Restart) {
+    if !truncate.restarts_identity {
         return Ok(());
     }
     let sequences = owned_sequences(&*context.catalog()?, table.oid, None);

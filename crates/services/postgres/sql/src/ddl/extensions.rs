@@ -1,7 +1,7 @@
 //! CREATE, DROP and COMMENT ON EXTENSION.
 
+use sql_syntax::tree::{Ident, Name};
 use sql_types::error::{Error, state};
-use sqlparser::ast::{CreateExtension, DropExtension, Ident, ObjectName, ReferentialAction};
 
 use super::drops::still_needed;
 use super::{skipping, user_types};
@@ -11,12 +11,17 @@ use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 
-pub(super) fn create(context: &mut Context, create: &CreateExtension) -> Result<()> {
-    let name = folded(&create.name);
+pub(super) fn create(
+    context: &mut Context,
+    name: &Ident,
+    if_not_exists: bool,
+    schema: Option<&Ident>,
+) -> Result<()> {
+    let name = folded(name);
     context.change_catalog(|context, catalog| {
         if installed(catalog).any(|extension| extension.name == name) {
             let message = format!("extension \"{name}\" already exists");
-            if create.if_not_exists {
+            if if_not_exists {
                 skipping(context, state::DUPLICATE_OBJECT, message + ", skipping");
                 return Ok(());
             }
@@ -32,7 +37,7 @@ pub(super) fn create(context: &mut Context, create: &CreateExtension) -> Result<
         if ["btree_gist", "ltree", STATEMENTS, "vector"].contains(&known.name) {
             super::require_level_6(context, &format!("extension \"{name}\""))?;
         }
-        let schema = match &create.schema {
+        let schema = match schema {
             Some(schema) => {
                 let schema = folded(schema);
                 let found = catalog.schema_named(&schema);
@@ -53,23 +58,25 @@ fn missing(name: &str) -> Error {
     Error::new(state::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist"))
 }
 
-pub(super) fn drop(context: &mut Context, drop: &DropExtension) -> Result<()> {
-    let cascade = drop.cascade_or_restrict == Some(ReferentialAction::Cascade);
+pub(super) fn drop(
+    context: &mut Context,
+    names: &[Name],
+    if_exists: bool,
+    cascade: bool,
+) -> Result<()> {
     context.change_catalog(|context, catalog| {
-        drop.names
-            .iter()
-            .try_for_each(|name| drop_one(context, catalog, name, drop.if_exists, cascade))
+        names.iter().try_for_each(|name| drop_one(context, catalog, name, if_exists, cascade))
     })
 }
 
 fn drop_one(
     context: &mut Context,
     catalog: &mut Catalog,
-    name: &Ident,
+    name: &Name,
     if_exists: bool,
     cascade: bool,
 ) -> Result<()> {
-    let name = folded(name);
+    let name = parts(name).join(".");
     if name == PLPGSQL {
         return Err(Error::unsupported("DROP EXTENSION plpgsql").into());
     }
@@ -95,11 +102,7 @@ fn drop_one(
     Ok(())
 }
 
-pub(super) fn comment(
-    context: &mut Context,
-    name: &ObjectName,
-    comment: Option<String>,
-) -> Result<()> {
+pub(super) fn comment(context: &mut Context, name: &Name, comment: Option<String>) -> Result<()> {
     let name = parts(name).pop().unwrap_or_default();
     // That of the language stays, so that dumps can be restored.
     if name == PLPGSQL {

@@ -3,17 +3,16 @@
 //! New ones must not depend on the session (`bind::dependence`). Stored ones that do still work:
 //! queries pass such indexes by.
 
+use sql_syntax::tree as ast;
 use sql_types::error::Error;
 use sql_types::value::data_type::DataType;
-use sqlparser::ast;
 
-use super::expression_text::Writer;
 use crate::SqlState;
+use crate::bind::definitions::{Site, bind_stored, stored_expression};
 use crate::bind::{Dependence, bind_indexes, bind_over};
 use crate::catalog::{Index, Relation};
 use crate::context::Context;
 use crate::outcome::Result;
-use crate::parser::parse_expression;
 use crate::write::named_columns;
 
 pub(super) const OF_INDEX: &str = "functions in index expression must be marked IMMUTABLE";
@@ -26,11 +25,10 @@ pub(super) fn stored(
     data_type: DataType,
     refusal: &str,
 ) -> Result<String> {
-    let columns = named_columns(table);
     // Mistakes are reported as the client wrote them.
-    bind_over(context, expr, &columns, data_type)?;
-    let text = Writer::new(context, &columns).condition(expr);
-    let bound = bind_over(context, &parse_expression(&text)?, &columns, data_type)?;
+    bind_over(context, expr, &named_columns(table), data_type)?;
+    let text = stored_expression(context, Site::Row(table, data_type), expr)?;
+    let bound = bind_stored(context, table, &text, data_type)?;
     match Dependence::of(context, [&bound])? {
         Dependence::Session => Err(not_immutable(refusal).into()),
         Dependence::Nothing | Dependence::SearchLanguage => Ok(text),

@@ -19,9 +19,9 @@ use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use sql_rows::Span;
 use sql_rows::limits::{STAGED_BYTES, STAGED_KEYS};
+use sql_syntax::definition::{CreateIndex, Reindex};
 use sql_transactions::{Check, Direction, Phase};
 use sql_types::error::{Error, state};
-use sqlparser::ast::CreateIndex;
 
 use super::constraints::create_index;
 use super::{rebuild, reindex};
@@ -30,7 +30,6 @@ use crate::context::{Context, TableUse};
 use crate::execute::{stored_row, whole_bytes};
 use crate::limits::CHUNK_BYTES;
 use crate::outcome::Result;
-use crate::parser::Reindex;
 use crate::write::TableWriter;
 
 /// Entries of a batch, and so its rows. With what else it relies on, its commit is not staged.

@@ -8,8 +8,8 @@ pub(super) mod parents;
 
 use std::sync::Arc;
 
+use sql_syntax::definition::{ColumnChange, ConstraintDef, TableChange, TableConstraint};
 use sql_types::error::state;
-use sqlparser::ast::{AlterColumnOperation, AlterTableOperation};
 
 use super::alter_table::{alter_column, drop_column, drop_constraint, fill_column, rename_column};
 use super::constraints::{Table, deferral, free_index_name, refuse_second_primary_key};
@@ -17,14 +17,13 @@ use super::index_build::Fill;
 use super::partitions::refuse_partial_key;
 use super::rebuild::{self, Work};
 use super::triggers::switch_references;
-use crate::catalog::stored_calls::plain_calls;
+use crate::catalog::stored_text;
 use crate::catalog::{
     Catalog, Check, Constraint, ConstraintKind, ForeignKey, Index, IndexKey, Relation,
 };
 use crate::context::Context;
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
-use crate::parser::indexes::altered_constraint;
 use crate::partitions::Layout;
 
 /// Whether a partition has to bring the checks of its table.
@@ -90,7 +89,7 @@ fn settle_constraint(
     if let Some(own) = own {
         let is_same = match (&own.kind, &constraint.kind) {
             (ConstraintKind::Check(own), ConstraintKind::Check(above)) => {
-                plain_calls(&own.condition) == plain_calls(&above.condition)
+                stored_text::is_same(&own.condition, &above.condition)
             }
             (ConstraintKind::ForeignKey(own), ConstraintKind::ForeignKey(above)) => {
                 (own.table, &own.referred) == (above.table, &above.referred)
@@ -124,8 +123,8 @@ fn settle_constraint(
             ConstraintKind::Check(Check { columns, ..check.clone() })
         }
         ConstraintKind::ForeignKey(key) => {
-            let columns = places(&key.columns);
-            ConstraintKind::ForeignKey(ForeignKey { columns, ..key.clone() })
+            let (columns, set_columns) = (places(&key.columns), places(&key.set_columns));
+            ConstraintKind::ForeignKey(ForeignKey { columns, set_columns, ..key.clone() })
         }
     };
     let oid = catalog.take_oid_in(relation.schema);
@@ -153,9 +152,13 @@ pub(super) fn placed(index: &Index, layout: &Layout) -> Index {
 }
 
 fn is_equivalent(own: &Index, wanted: &Index) -> bool {
+    let same_text = |own: &Option<String>, wanted: &Option<String>| match (own, wanted) {
+        (Some(own), Some(wanted)) => stored_text::is_same(own, wanted),
+        _ => own == wanted,
+    };
     let same_key = |(own, wanted): (&IndexKey, &IndexKey)| {
         own.column == wanted.column
-            && own.expression == wanted.expression
+            && same_text(&own.expression, &wanted.expression)
             && own.collation == wanted.collation
             && own.descending == wanted.descending
             && own.nulls_first == wanted.nulls_first
@@ -163,7 +166,7 @@ fn is_equivalent(own: &Index, wanted: &Index) -> bool {
     own.is_declared_unique() == wanted.is_declared_unique()
         && own.is_declared_primary() == wanted.is_declared_primary()
         && (own.constraint || !wanted.constraint)
-        && own.predicate == wanted.predicate
+        && same_text(&own.predicate, &wanted.predicate)
         && own.method == wanted.method
         && own.keys.len() == wanted.keys.len()
         && own.keys.iter().zip(&wanted.keys).all(same_key)
@@ -208,7 +211,7 @@ pub(super) fn add_index(
 pub(super) fn follow(
     context: &mut Context,
     before: &Relation,
-    operations: &[AlterTableOperation],
+    changes: &[&TableChange],
     fill: Fill,
 ) -> Result<()> {
     let catalog = context.catalog()?;
@@ -220,11 +223,11 @@ pub(super) fn follow(
     for partition in partitions {
         let mut table = Table { relation: (*partition).clone(), work: Work::default() };
         context.change_catalog(|context, catalog| {
-            for operation in operations {
-                inherit(context, catalog, (before, &parent), &mut table, operation)?;
+            for change in changes {
+                inherit(context, catalog, (before, &parent), &mut table, change)?;
             }
             settle(catalog, &added, &mut table, Checks::AreAdded)?;
-            if !operations.is_empty()
+            if !changes.is_empty()
                 && !context.principal()?.may_alter(partition.securable())
                 && crate::catalog::encode(&table.relation) != crate::catalog::encode(&*partition)
             {
@@ -239,7 +242,7 @@ pub(super) fn follow(
         })?;
         rebuild::finish(context, &partition, &table.work)?;
         if partition.partitioning.is_some() {
-            follow(context, &partition, operations, fill)?;
+            follow(context, &partition, changes, fill)?;
         }
     }
     Ok(())
@@ -250,14 +253,17 @@ fn inherit(
     catalog: &mut Catalog,
     (before, parent): (&Relation, &Relation),
     table: &mut Table,
-    operation: &AlterTableOperation,
+    change: &TableChange,
 ) -> Result<()> {
-    if let Some((name, wanted)) = altered_constraint(operation) {
-        return deferral::alter(&mut table.relation, &name, wanted);
-    }
-    match operation {
-        AlterTableOperation::AddColumn { column_def, .. } => {
-            let name = folded(&column_def.name);
+    match change {
+        TableChange::AlterConstraint { name, timing } => {
+            deferral::alter(&mut table.relation, &folded(name), *timing)
+        }
+        TableChange::AddConstraint(
+            not_null @ TableConstraint { kind: ConstraintDef::NotNull(_), .. },
+        ) => super::constraints::add(context, catalog, table, not_null),
+        TableChange::AddColumn { column, .. } => {
+            let name = folded(&column.name);
             let added = parent.column_named(&name).map(|place| parent.columns[place].clone());
             if let Some(mut column) = added.filter(|_| table.relation.column_named(&name).is_none())
             {
@@ -268,23 +274,19 @@ fn inherit(
             }
             Ok(())
         }
-        AlterTableOperation::DropColumn { column_names, .. } => {
-            let mut names = column_names.iter().map(folded);
+        TableChange::DropColumn { name, .. } => {
             table.relation.partition.take().map_or(Ok(()), |partition| {
-                let dropped = names
-                    .try_for_each(|name| drop_column(context, catalog, table, &name, true, true));
+                let dropped = drop_column(context, catalog, table, &folded(name), true, true);
                 table.relation.partition = Some(partition);
                 dropped
             })
         }
-        AlterTableOperation::RenameColumn { old_column_name, new_column_name } => {
-            rename_column(&mut table.relation, old_column_name, new_column_name)
+        TableChange::RenameColumn { name, to } => rename_column(&mut table.relation, name, to),
+        TableChange::AlterColumn { change: ColumnChange::AddIdentity(_), .. } => Ok(()),
+        TableChange::AlterColumn { name, change } => {
+            alter_column(context, catalog, table, &folded(name), change)
         }
-        AlterTableOperation::AlterColumn { column_name, op } => match op {
-            AlterColumnOperation::AddGenerated { .. } => Ok(()),
-            op => alter_column(context, catalog, table, &folded(column_name), op),
-        },
-        AlterTableOperation::DropConstraint { name, .. } => {
+        TableChange::DropConstraint { name, .. } => {
             let name = folded(name);
             let index = before.indexes.iter().find(|index| index.constraint && index.name == name);
             let own = index.and_then(|index| {
@@ -293,17 +295,14 @@ fn inherit(
             });
             drop_constraint(context, catalog, table, &own.unwrap_or(name), true, true)
         }
-        AlterTableOperation::EnableTrigger { name } => {
-            switch_references(context, catalog, &mut table.relation, name, false)
+        TableChange::SwitchTriggers { triggers, disabled } => {
+            switch_references(context, catalog, &mut table.relation, triggers, *disabled)
         }
-        AlterTableOperation::DisableTrigger { name } => {
-            switch_references(context, catalog, &mut table.relation, name, true)
-        }
-        AlterTableOperation::RenameConstraint { old_name, new_name } => {
-            let old = folded(old_name);
+        TableChange::RenameConstraint { name, to } => {
+            let old = folded(name);
             let own = table.relation.constraints.iter_mut().find(|own| own.name == old);
             if let Some(own) = own {
-                own.name = folded(new_name);
+                own.name = folded(to);
             }
             Ok(())
         }

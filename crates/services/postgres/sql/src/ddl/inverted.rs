@@ -1,17 +1,15 @@
 //! CREATE INDEX … USING gin: what such an index can be. Its entries are in `crate::inverted`.
 
+use sql_syntax::definition::CreateIndex;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, category, display_name, oid};
-use sqlparser::ast::CreateIndex;
 
-use crate::bind::typed_over;
+use crate::bind::definitions::typed_stored;
 use crate::catalog::extensions::of_class;
 use crate::catalog::{Catalog, Index, IndexKey, Relation, index_methods, operator_classes};
 use crate::context::Context;
 use crate::inverted::LEXEME_CLASS;
 use crate::outcome::{Result, refuse};
-use crate::parser::parse_expression;
-use crate::write::named_columns;
 
 /// Its operator classes. Extensions bring some of them.
 const CLASSES: [&str; 6] =
@@ -29,12 +27,11 @@ pub(super) fn settle(
     create: &CreateIndex,
     index: &mut Index,
 ) -> Result<()> {
-    let options = || create.columns.iter().map(|key| &key.column.options);
     let lacks = [
         (create.unique, "unique indexes"),
         (!create.include.is_empty(), "included columns"),
-        (options().any(|option| option.sort.is_some()), "ASC/DESC options"),
-        (options().any(|option| option.nulls_first.is_some()), "NULLS FIRST/LAST options"),
+        (create.keys.iter().any(|key| key.direction.is_some()), "ASC/DESC options"),
+        (create.keys.iter().any(|key| key.nulls_first.is_some()), "NULLS FIRST/LAST options"),
     ];
     if let Some((_, what)) = lacks.iter().find(|(given, _)| *given) {
         let message = format!("access method \"gin\" does not support {what}");
@@ -76,10 +73,7 @@ pub(super) fn settle(
 
 pub(super) fn key_type(context: &mut Context, table: &Relation, key: &IndexKey) -> Result<u32> {
     match &key.expression {
-        Some(text) => {
-            let typed = typed_over(context, &parse_expression(text)?, &named_columns(table))?;
-            Ok(typed.data_type.oid)
-        }
+        Some(text) => Ok(typed_stored(context, table, text)?.data_type.oid),
         None => Ok(table.columns[key.column.unwrap_or(0)].data_type.oid),
     }
 }

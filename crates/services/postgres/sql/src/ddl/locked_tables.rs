@@ -6,9 +6,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sqlparser::ast::{self, AlterTableOperation, Lock, LockTableMode, ObjectType, Statement};
+use sql_syntax::definition::{Definition, TableChange};
+use sql_syntax::session::{Lock, LockMode};
 
-use crate::bind::{is_writable, relations_of_view};
+use crate::bind::definitions::relations_of_view;
+use crate::bind::is_writable;
 use crate::catalog::{Catalog, Constraint, ConstraintKind, Relation};
 use crate::context::{Context, TableLock, TableMode, TableUse, not_available};
 use crate::outcome::Result;
@@ -101,15 +103,18 @@ pub(crate) fn lock_referring(
 }
 
 /// LOCK TABLE.
-pub(super) fn run(context: &mut Context, lock: &Lock) -> Result<()> {
-    let (usage, mode) = match lock.lock_mode {
-        Some(LockTableMode::AccessShare) => (None, None),
-        Some(LockTableMode::RowShare) => (Some(TableUse::Refer), None),
-        Some(LockTableMode::RowExclusive) => (Some(TableUse::Write), None),
-        Some(LockTableMode::Exclusive | LockTableMode::AccessExclusive) | None => {
-            (None, Some(TableMode::Exclusive))
-        }
-        Some(_) => (None, Some(TableMode::Share)),
+pub(crate) fn lock_tables(context: &mut Context, lock: &Lock) -> Result<()> {
+    super::access::authorize_lock(context, lock)?;
+    context.defining(|context| lock_named(context, lock))
+}
+
+fn lock_named(context: &mut Context, lock: &Lock) -> Result<()> {
+    let (usage, mode) = match lock.mode {
+        LockMode::AccessShare => (None, None),
+        LockMode::RowShare => (Some(TableUse::Refer), None),
+        LockMode::RowExclusive => (Some(TableUse::Write), None),
+        LockMode::Exclusive | LockMode::AccessExclusive => (None, Some(TableMode::Exclusive)),
+        _ => (None, Some(TableMode::Share)),
     };
     let mut wanted = Vec::new();
     for target in &lock.tables {
@@ -138,18 +143,18 @@ pub(super) fn run(context: &mut Context, lock: &Lock) -> Result<()> {
 }
 
 /// Whether PostgreSQL lets writers pass this change.
-pub(super) fn lets_writers_pass(statement: &Statement) -> bool {
-    let passes = |operation: &AlterTableOperation| match operation {
-        AlterTableOperation::ValidateConstraint { .. } => true,
-        AlterTableOperation::DetachPartitionOf { mode, .. } => mode.is_some(),
-        _ => false,
+pub(super) fn lets_writers_pass(definition: &Definition) -> bool {
+    let passes = |change: &TableChange| {
+        matches!(
+            change,
+            TableChange::ValidateConstraint(_) | TableChange::Detach { concurrently: true, .. }
+        )
     };
-    match statement {
-        Statement::Comment { .. } => true,
-        Statement::CreateIndex(ast::CreateIndex { concurrently, .. }) => *concurrently,
-        // The parser's spelling of CONCURRENTLY.
-        Statement::Drop { object_type: ObjectType::Index, purge, .. } => *purge,
-        Statement::AlterTable(alter) => alter.operations.iter().all(passes),
+    match definition {
+        Definition::Comment { .. } => true,
+        Definition::CreateIndex(create) => create.concurrently,
+        Definition::Drop(drop) => drop.concurrently,
+        Definition::AlterTable(alter) => alter.changes.iter().all(passes),
         _ => false,
     }
 }

@@ -2,64 +2,42 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::{CreateTableAs, Refresh};
 use sql_types::error::{Error, state};
-use sqlparser::ast::{CreateView, RefreshMaterializedView};
 
-use super::create_table::{fill, storage_options};
-use super::{any_target, rebuild, skipping};
-use crate::bind::{Binder, view_text};
-use crate::catalog::stored_text::printed;
-use crate::catalog::{Column, Relation, RelationKind};
+use super::create_table::{empty, fill};
+use super::objects::columns_of_query;
+use super::rebuild;
+use crate::bind::Binder;
+use crate::bind::definitions::stored_query;
+use crate::catalog::{Relation, RelationKind};
 use crate::context::Context;
-use crate::names::folded;
 use crate::outcome::{Result, refuse};
 
-/// Returns the command tag.
-pub(super) fn create(
-    context: &mut Context,
-    create: &CreateView,
-    with_data: bool,
-) -> Result<String> {
+/// Returns the number of rows, if the query has run.
+pub(super) fn create(context: &mut Context, create: &CreateTableAs) -> Result<Option<usize>> {
     let bound = Binder::of_kept(context).settled_query(&create.query)?;
-    let query = view_text(context, &printed(&create.query), &[])?;
+    let query = stored_query(context, &create.query)?;
     let created = context.change_catalog(|context, catalog| {
-        let (schema, name) = any_target(catalog, context, &create.name, false)?;
-        if catalog.is_taken(schema, &name) {
-            let message = format!("relation \"{name}\" already exists");
-            if create.if_not_exists {
-                skipping(context, state::DUPLICATE_TABLE, message + ", skipping");
-                return Ok(None);
-            }
-            return refuse(state::DUPLICATE_TABLE, message);
-        }
-        let mut named = create.columns.iter().map(|column| folded(&column.name));
-        let column = |column: &crate::plan::OutputColumn| {
-            let name = named.next().unwrap_or_else(|| column.name.clone());
-            Column::new(name, column.data_type)
-        };
-        let columns: Vec<Column> = bound.columns.iter().map(column).collect();
-        super::objects::refuse_equal_names(&columns)?;
-        let oid = catalog.take_oid_in(schema);
-        let mut view = Relation::new(oid, schema, name, RelationKind::MaterializedView);
-        (view.columns, view.query, view.is_unpopulated) = (columns, Some(query), !with_data);
-        view.options = storage_options(&create.options);
+        let kind = RelationKind::MaterializedView;
+        let Some(mut view) = empty(context, catalog, &create.table, kind)? else { return Ok(None) };
+        view.columns = columns_of_query(&create.columns, &bound.columns)?;
+        (view.query, view.is_unpopulated) = (Some(query), !create.with_data);
+        let oid = view.oid;
         catalog.put_relation(view);
         Ok(Some(oid))
     })?;
     let view = created.and_then(|oid| context.known_catalog.relation(oid).cloned());
-    match view.filter(|_| with_data) {
-        Some(view) => Ok(format!("SELECT {}", fill(context, &view, bound.node)?)),
-        None => Ok("CREATE MATERIALIZED VIEW".to_owned()),
-    }
+    view.filter(|_| create.with_data).map(|view| fill(context, &view, bound.node)).transpose()
 }
 
-pub(super) fn refresh(context: &mut Context, refresh: &RefreshMaterializedView) -> Result<()> {
+pub(super) fn refresh(context: &mut Context, refresh: &Refresh) -> Result<()> {
     let view = super::find_table(context, &refresh.name)?;
     if view.kind != RelationKind::MaterializedView {
         let message = format!("\"{}\" is not a materialized view", view.name);
         return refuse(state::FEATURE_NOT_SUPPORTED, message);
     }
-    let with_data = refresh.with_data != Some(false);
+    let with_data = refresh.with_data;
     if refresh.concurrently {
         refuse_concurrently(context, &view, with_data)?;
     }

@@ -6,13 +6,11 @@ use sql_types::value::data_type::{DataType, oid};
 
 use super::dependents;
 use crate::access::Principal;
-use crate::bind::bind_over;
+use crate::bind::definitions::bind_stored;
 use crate::catalog::{Catalog, ConstraintKind, Relation, Routine};
 use crate::context::Context;
 use crate::outcome::{Fail, Result};
-use crate::parser::parse_expression;
 use crate::plan::Expr;
-use crate::write::named_columns;
 
 /// Refuses a function that such an expression would call. The context knows the catalog that has
 /// the function.
@@ -23,8 +21,7 @@ pub(super) fn refuse_if_called(
 ) -> Result<()> {
     for table in catalog.relations.values() {
         for text in rules_of(table).filter(|text| dependents::calls(text, routine)) {
-            let (ast, columns) = (parse_expression(text)?, named_columns(table));
-            let mut bound = match bind_over(context, &ast, &columns, DataType::plain(oid::ANY)) {
+            let mut bound = match bind_stored(context, table, text, DataType::plain(oid::ANY)) {
                 Err(Fail::Error(_)) => continue,
                 bound => bound?,
             };

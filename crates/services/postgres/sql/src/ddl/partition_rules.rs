@@ -1,20 +1,19 @@
 //! What ALTER TABLE may not do, since partitions must have the columns and constraints of the table
 //! above them, and keys decide where rows lie.
 
+use sql_syntax::definition::{ColumnChange, ConstraintDef, TableChange};
 use sql_types::error::state;
-use sqlparser::ast::{AlterColumnOperation, AlterTableOperation, TableConstraint};
 
-use super::expression_text::mentions;
+use crate::catalog::stored_text::mentions;
 use crate::catalog::{Catalog, PartitionKey, Relation};
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
-use crate::parser::indexes::altered_constraint;
 
 /// Refuses a change of a partition that only its table may make.
 pub(super) fn check_partition(
     catalog: &Catalog,
     table: &Relation,
-    operation: &AlterTableOperation,
+    change: &TableChange,
 ) -> Result<()> {
     let parent = table.partition.as_ref().and_then(|own| catalog.relation(own.parent));
     let Some(parent) = parent else { return Ok(()) };
@@ -23,42 +22,41 @@ pub(super) fn check_partition(
     let is_part_of_key = |name: &str| {
         table.indexes.iter().any(|own| own.constraint && own.parent.is_some() && own.name == name)
     };
-    if let Some((name, _)) = altered_constraint(operation).filter(|(name, _)| is_inherited(name)) {
-        let message = format!("cannot alter constraint \"{name}\" on relation \"{}\"", table.name);
-        return refuse(state::NOT_IN_PREREQUISITE_STATE, message);
-    }
-    let message = match operation {
-        AlterTableOperation::AddColumn { column_def, .. }
-            if table.column_named(&folded(&column_def.name)).is_none() =>
+    let message = match change {
+        TableChange::AlterConstraint { name, .. } if is_inherited(&folded(name)) => {
+            let (name, table) = (folded(name), &table.name);
+            let message = format!("cannot alter constraint \"{name}\" on relation \"{table}\"");
+            return refuse(state::NOT_IN_PREREQUISITE_STATE, message);
+        }
+        TableChange::AddColumn { column, .. }
+            if table.column_named(&folded(&column.name)).is_none() =>
         {
             return refuse(state::WRONG_OBJECT_TYPE, "cannot add column to a partition");
         }
-        AlterTableOperation::RenameColumn { old_column_name, .. } => {
-            format!("cannot rename inherited column \"{}\"", folded(old_column_name))
+        TableChange::RenameColumn { name, .. } => {
+            format!("cannot rename inherited column \"{}\"", folded(name))
         }
-        AlterTableOperation::AlterColumn { column_name, op } => {
-            let name = folded(column_name);
+        TableChange::AlterColumn { name, change } => {
+            let name = folded(name);
             let Some(above) = parent.column_named(&name) else { return Ok(()) };
-            match op {
-                AlterColumnOperation::SetDataType { .. } => {
+            match change {
+                ColumnChange::SetType { .. } => {
                     format!("cannot alter inherited column \"{name}\"")
                 }
-                AlterColumnOperation::DropNotNull if parent.columns[above].not_null => {
+                ColumnChange::DropNotNull if parent.columns[above].not_null => {
                     format!("column \"{name}\" is marked NOT NULL in parent table")
                 }
                 _ => return Ok(()),
             }
         }
-        AlterTableOperation::DropConstraint { name, .. }
+        TableChange::DropConstraint { name, .. }
             if is_inherited(&folded(name)) || is_part_of_key(&folded(name)) =>
         {
             let (name, table) = (folded(name), &table.name);
             format!("cannot drop inherited constraint \"{name}\" of relation \"{table}\"")
         }
-        AlterTableOperation::RenameConstraint { old_name, .. }
-            if is_inherited(&folded(old_name)) =>
-        {
-            format!("cannot rename inherited constraint \"{}\"", folded(old_name))
+        TableChange::RenameConstraint { name, .. } if is_inherited(&folded(name)) => {
+            format!("cannot rename inherited constraint \"{}\"", folded(name))
         }
         _ => return Ok(()),
     };
@@ -66,37 +64,33 @@ pub(super) fn check_partition(
 }
 
 /// Refuses a change under ONLY that the partitions of the table would have to follow.
-pub(super) fn check_only(operation: &AlterTableOperation) -> Result<()> {
-    let message = match operation {
-        _ if altered_constraint(operation).is_some() => {
+pub(super) fn check_only(change: &TableChange) -> Result<()> {
+    let message = match change {
+        TableChange::AlterConstraint { .. } => {
             "constraint must be altered in child tables too".to_owned()
         }
-        AlterTableOperation::AddColumn { .. } => {
-            "column must be added to child tables too".to_owned()
-        }
-        AlterTableOperation::DropColumn { .. } => {
+        TableChange::AddColumn { .. } => "column must be added to child tables too".to_owned(),
+        TableChange::DropColumn { .. } => {
             "cannot drop column from only the partitioned table when partitions exist".to_owned()
         }
-        AlterTableOperation::RenameColumn { old_column_name, .. } => {
-            let name = folded(old_column_name);
+        TableChange::RenameColumn { name, .. } => {
+            let name = folded(name);
             format!("inherited column \"{name}\" must be renamed in child tables too")
         }
-        AlterTableOperation::AlterColumn {
-            column_name,
-            op: AlterColumnOperation::SetDataType { .. },
-        } => {
-            let name = folded(column_name);
+        TableChange::AlterColumn { name, change: ColumnChange::SetType { .. } } => {
+            let name = folded(name);
             format!("type of inherited column \"{name}\" must be changed in child tables too")
         }
-        AlterTableOperation::AddConstraint { constraint: TableConstraint::Check(_), .. } => {
-            "constraint must be added to child tables too".to_owned()
-        }
-        AlterTableOperation::AddConstraint {
-            constraint: TableConstraint::ForeignKey(_), ..
-        } => {
-            let message = "cannot use ONLY for foreign key on partitioned table";
-            return refuse(state::WRONG_OBJECT_TYPE, message);
-        }
+        TableChange::AddConstraint(constraint) => match constraint.kind {
+            ConstraintDef::Check { .. } => {
+                "constraint must be added to child tables too".to_owned()
+            }
+            ConstraintDef::ForeignKey(_) => {
+                let message = "cannot use ONLY for foreign key on partitioned table";
+                return refuse(state::WRONG_OBJECT_TYPE, message);
+            }
+            _ => return Ok(()),
+        },
         _ => return Ok(()),
     };
     refuse(state::INVALID_TABLE_DEFINITION, message)

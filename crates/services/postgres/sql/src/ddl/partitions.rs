@@ -5,12 +5,13 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::{PartitionBound, PartitionBy, RangeEdge};
+use sql_syntax::tree::{self as ast, IndexElement};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::derivation::{C, DEFAULT, POSIX};
-use sqlparser::ast::{self, ForValues, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
 
-use super::constraints::Table;
+use super::constraints::{Table, collated_value, plain_column};
 use super::index_build::Fill;
 use super::inheritance::{Checks, follow, settle};
 use super::rebuild::{self, Work};
@@ -28,16 +29,12 @@ use crate::outcome::{Fail, Result, refuse};
 use crate::partitions::{ancestors, can_hash, is_empty, leaves, overlap, referring};
 use crate::write::named_columns;
 
-/// Reads `RANGE (a, b)`, which looks like a call.
 pub(super) fn partitioning(
     context: &mut Context,
     table: &Relation,
-    by: &ast::Expr,
+    by: &PartitionBy,
 ) -> Result<Partitioning> {
-    let ast::Expr::Function(Function { name, args: FunctionArguments::List(list), .. }) = by else {
-        return refuse(state::SYNTAX_ERROR, "a partitioning strategy is expected");
-    };
-    let name = crate::names::parts(name).pop().unwrap_or_default();
+    let name = folded(&by.strategy);
     let strategy = match name.as_str() {
         "range" => Strategy::Range,
         "list" => Strategy::List,
@@ -48,11 +45,8 @@ pub(super) fn partitioning(
         }
     };
     let mut keys = Vec::new();
-    for argument in &list.args {
-        let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = argument else {
-            return refuse(state::SYNTAX_ERROR, "a partition key is expected");
-        };
-        let key = partition_key(context, table, value)?;
+    for key in &by.keys {
+        let key = partition_key(context, table, key)?;
         if strategy == Strategy::Hash && !can_hash(key.data_type.oid) {
             return Err(Error::unsupported("A hash of this type").into());
         }
@@ -65,10 +59,17 @@ pub(super) fn partitioning(
     Ok(Partitioning { strategy, keys })
 }
 
-fn partition_key(context: &mut Context, table: &Relation, key: &ast::Expr) -> Result<PartitionKey> {
-    if let ast::Expr::Identifier(name) = key {
-        let name = folded(name);
-        let Some(column) = table.column_named(&name) else {
+fn partition_key(
+    context: &mut Context,
+    table: &Relation,
+    key: &IndexElement,
+) -> Result<PartitionKey> {
+    if key.operator_class.is_some() {
+        return Err(Error::unsupported("An operator class in a partition key").into());
+    }
+    let key = &collated_value(key);
+    if let Some(name) = plain_column(key) {
+        let Some(column) = table.column_named(name) else {
             let message = format!("column \"{name}\" named in partition key does not exist");
             return refuse(state::UNDEFINED_COLUMN, message);
         };
@@ -126,7 +127,7 @@ pub(super) fn columns_of(parent: &Relation) -> Vec<Column> {
 pub(super) fn find_parent(
     context: &Context,
     catalog: &Catalog,
-    name: &ast::ObjectName,
+    name: &ast::Name,
 ) -> Result<Arc<Relation>> {
     let parent = find_in(catalog, context, name)?;
     if parent.partitioning.is_none() {
@@ -141,7 +142,7 @@ pub(super) fn join(
     catalog: &mut Catalog,
     parent: &Arc<Relation>,
     table: &mut Table,
-    values: &ForValues,
+    values: &PartitionBound,
     checks: Checks,
 ) -> Result<()> {
     let bound = bound(context, parent, values)?;
@@ -184,7 +185,7 @@ pub(super) fn join(
     Ok(())
 }
 
-fn bound(context: &mut Context, parent: &Relation, values: &ForValues) -> Result<Bound> {
+fn bound(context: &mut Context, parent: &Relation, values: &PartitionBound) -> Result<Bound> {
     let Some(partitioning) = &parent.partitioning else {
         return refuse(state::WRONG_OBJECT_TYPE, format!("\"{}\" is not partitioned", parent.name));
     };
@@ -194,35 +195,33 @@ fn bound(context: &mut Context, parent: &Relation, values: &ForValues) -> Result
         Ok(StoredValue::new(evaluate(&bound, &[], context)?))
     };
     let bound = match (values, partitioning.strategy) {
-        (ForValues::Default, Strategy::Hash) => {
+        (PartitionBound::Default, Strategy::Hash) => {
             let message = "a hash-partitioned table may not have a default partition";
             return refuse(state::INVALID_TABLE_DEFINITION, message);
         }
-        (ForValues::Default, _) => Bound::Default,
-        (ForValues::In(values), Strategy::List) => {
+        (PartitionBound::Default, _) => Bound::Default,
+        (PartitionBound::List(values), Strategy::List) => {
             let values = values.iter().map(|one| value(one, keys[0].data_type));
             Bound::List(values.collect::<Result<_>>()?)
         }
-        (ForValues::From { from, to }, Strategy::Range) => {
+        (PartitionBound::Range { from, to }, Strategy::Range) => {
             if from.len() != keys.len() || to.len() != keys.len() {
                 let side = if from.len() == keys.len() { "TO" } else { "FROM" };
                 let message =
                     format!("{side} must specify exactly one value per partitioning column");
                 return refuse(state::SYNTAX_ERROR, message);
             }
-            let mut edges = |edges: &[ast::PartitionBoundValue]| -> Result<Vec<Edge>> {
-                let edge = |(edge, key): (&ast::PartitionBoundValue, &PartitionKey)| match edge {
-                    ast::PartitionBoundValue::MinValue => Ok(Edge::Least),
-                    ast::PartitionBoundValue::MaxValue => Ok(Edge::Greatest),
-                    ast::PartitionBoundValue::Expr(one) => {
-                        value(one, key.data_type).map(Edge::Value)
-                    }
+            let mut edges = |edges: &[RangeEdge]| -> Result<Vec<Edge>> {
+                let edge = |(edge, key): (&RangeEdge, &PartitionKey)| match edge {
+                    RangeEdge::Least => Ok(Edge::Least),
+                    RangeEdge::Greatest => Ok(Edge::Greatest),
+                    RangeEdge::Value(one) => value(one, key.data_type).map(Edge::Value),
                 };
                 edges.iter().zip(keys).map(edge).collect()
             };
             Bound::Range { from: edges(from)?, to: edges(to)? }
         }
-        (ForValues::With { modulus, remainder }, Strategy::Hash) => {
+        (PartitionBound::Hash { modulus, remainder }, Strategy::Hash) => {
             if *modulus == 0 || remainder >= modulus {
                 let message = "remainder for hash partition must be less than modulus";
                 return refuse(state::INVALID_TABLE_DEFINITION, message);
@@ -240,9 +239,9 @@ fn bound(context: &mut Context, parent: &Relation, values: &ForValues) -> Result
 
 pub(super) fn attach(
     context: &mut Context,
-    parent: &ast::ObjectName,
-    partition: &ast::ObjectName,
-    values: &ForValues,
+    parent: &ast::Name,
+    partition: &ast::Name,
+    values: &PartitionBound,
 ) -> Result<()> {
     let before = super::find_table(context, partition)?;
     let mut table = Table { relation: (*before).clone(), work: Work::default() };
@@ -385,8 +384,8 @@ pub(super) fn refuse_missing_columns(parent: &Relation, table: &Relation) -> Res
 
 pub(super) fn detach(
     context: &mut Context,
-    parent: &ast::ObjectName,
-    partition: &ast::ObjectName,
+    parent: &ast::Name,
+    partition: &ast::Name,
 ) -> Result<()> {
     let (name, references) = context.change_catalog(|context, catalog| {
         let parent = find_parent(context, catalog, parent)?;
@@ -438,11 +437,11 @@ fn keep_referred(
 /// `ALTER INDEX … ATTACH PARTITION`: the index is the partition's part of another one.
 pub(super) fn attach_index(
     context: &mut Context,
-    index: &ast::ObjectName,
-    part: &ast::ObjectName,
+    index: &ast::Name,
+    part: &ast::Name,
 ) -> Result<()> {
     context.change_catalog(|context, catalog| {
-        let find = |name: &ast::ObjectName| {
+        let find = |name: &ast::Name| {
             let parts = crate::names::parts(name);
             let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
             let oid = catalog.find_relation(&parts, &context.settings.search_path);

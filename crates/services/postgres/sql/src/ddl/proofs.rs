@@ -10,14 +10,13 @@ use std::ops::Bound::{self as End, Excluded, Included, Unbounded};
 use sql_types::value::data_type::{DataType, element_of, oid};
 use sql_types::value::datum::Datum;
 
-use crate::bind::{bind_over, holds_times};
+use crate::bind::definitions::bind_stored;
+use crate::bind::holds_times;
 use crate::catalog::{Bound, ConstraintKind, Edge, Relation, StoredValue};
 use crate::context::Context;
 use crate::outcome::Result;
-use crate::parser::parse_expression;
 use crate::partitions::ancestors;
 use crate::plan::{Comparison, Expr, Quantifier};
-use crate::write::named_columns;
 
 /// Some values of a column.
 enum Region {
@@ -72,14 +71,13 @@ fn has_none_in(
     regions: &[Region],
 ) -> Result<bool> {
     let is_time = holds_times(table.columns[column].data_type.oid);
-    let (columns, mut checks) = (named_columns(table), Vec::new());
+    let mut checks = Vec::new();
     for constraint in table.constraints.iter().filter(|constraint| !constraint.not_valid) {
         if let ConstraintKind::Check(check) = &constraint.kind
             && check.columns.contains(&column)
             && (!is_time || matches!(regions, [Region::Null]) || has_iso_dates(&check.condition))
         {
-            let condition = parse_expression(&check.condition)?;
-            checks.push(bind_over(context, &condition, &columns, DataType::BOOL)?);
+            checks.push(bind_stored(context, table, &check.condition, DataType::BOOL)?);
         }
     }
     for region in regions {

@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use sql_rows::limits::STAGES_LEVEL;
+use sql_syntax::definition::{Reindex, Reindexed};
+use sql_syntax::tree::Name;
 use sql_types::collation::VERSION;
 use sql_types::error::{Error, state};
-use sqlparser::ast::ObjectName;
 
 use super::index_build::IndexId;
 use super::rebuild::{self, Work};
@@ -16,7 +17,6 @@ use crate::catalog::{Catalog, Index, Relation};
 use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
-use crate::parser::{Reindex, Reindexed};
 use crate::partitions::leaves;
 
 /// Runs the statement within the open transaction.
@@ -131,7 +131,7 @@ pub(crate) fn reset_witnesses(context: &mut Context, table: u32) -> Result<()> {
 pub(super) fn index_named<'a>(
     context: &Context,
     catalog: &'a Catalog,
-    name: &ObjectName,
+    name: &Name,
 ) -> Option<(&'a Arc<Relation>, &'a Index)> {
     let parts = parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
@@ -142,7 +142,7 @@ pub(super) fn index_named<'a>(
 fn find_index<'a>(
     context: &mut Context,
     catalog: &'a Catalog,
-    name: &ObjectName,
+    name: &Name,
 ) -> Result<(&'a Arc<Relation>, &'a Index)> {
     if let Some(found) = index_named(context, catalog, name) {
         return Ok(found);
@@ -155,7 +155,7 @@ fn find_index<'a>(
 fn find_tables(
     context: &mut Context,
     catalog: &Catalog,
-    name: &ObjectName,
+    name: &Name,
 ) -> Result<Vec<Arc<Relation>>> {
     let other = match index_named(context, catalog, name) {
         Some((_, index)) => index.name.clone(),

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::{ColumnChange, TableChange};
+use sql_syntax::tree::{Expr, ExprKind};
 use sql_types::value::data_type::{DataType, is_integer};
-use sqlparser::ast::{self, AlterColumnOperation, AlterTableOperation};
 
-use super::constraints::comparable;
+use super::constraints::{comparable, plain_column};
 use super::rebuild::{self, Work};
 use super::widening::is_wider;
 use crate::catalog::{Catalog, Constraint, ConstraintKind, Relation};
@@ -18,14 +19,14 @@ use crate::partitions::{leaves, tree};
 pub(super) fn prove(
     context: &mut Context,
     before: &Relation,
-    operations: &[AlterTableOperation],
+    changes: &[&TableChange],
 ) -> Result<()> {
     let catalog = context.catalog()?;
     let Some(after) = catalog.relation(before.oid) else { return Ok(()) };
-    for operation in operations {
-        let AlterTableOperation::AlterColumn { column_name, op } = operation else { continue };
-        let AlterColumnOperation::SetDataType { using, .. } = op else { continue };
-        let name = folded(column_name);
+    for change in changes {
+        let TableChange::AlterColumn { name, change } = change else { continue };
+        let ColumnChange::SetType { using, .. } = change else { continue };
+        let name = folded(name);
         let kind = |table: &Relation| Some(table.columns[table.column_named(&name)?].data_type);
         let is_kept = kind(before).zip(kind(after)).is_some_and(|(from, to)| {
             using.as_ref().is_none_or(|using| is_cast_of(using, &name, from))
@@ -42,20 +43,16 @@ pub(super) fn prove(
 }
 
 /// The column itself, or its cast to a type that takes every value as it is.
-fn is_cast_of(using: &ast::Expr, column: &str, from: DataType) -> bool {
-    use ast::DataType::{BigInt, Int, Int4, Int8, Integer, Text};
-    match using {
-        ast::Expr::Identifier(name) => folded(name) == column,
-        ast::Expr::Cast { expr, data_type, .. } => {
-            let takes_all = match data_type {
-                BigInt(_) | Int(_) | Int4(_) | Int8(_) | Integer(_) => is_integer(from.oid),
-                Text => is_integer(from.oid) || is_wider(from, DataType::TEXT),
-                _ => false,
-            };
-            takes_all && matches!(&**expr, ast::Expr::Identifier(name) if folded(name) == column)
-        }
+fn is_cast_of(using: &Expr, column: &str, from: DataType) -> bool {
+    let ExprKind::Cast { value, to, .. } = &using.kind else {
+        return plain_column(using) == Some(column);
+    };
+    let takes_all = match to.name.builtin().filter(|_| !to.is_array) {
+        Some("int4" | "int8") => is_integer(from.oid),
+        Some("text") => is_integer(from.oid) || is_wider(from, DataType::TEXT),
         _ => false,
-    }
+    };
+    takes_all && plain_column(value) == Some(column)
 }
 
 /// Whether each value stays equal to what it was, unless it is refused.

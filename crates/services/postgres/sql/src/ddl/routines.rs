@@ -2,22 +2,23 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::{
+    CreateRoutine, NewParameter, ParameterMode, RoutineChange, RoutineKind, RoutineOption,
+    SettingChange, Signature,
+};
+use sql_syntax::tree::TypeName;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, display_name, element_of, oid};
-use sqlparser::ast;
 
-use super::expression_text::Writer;
-use super::{dependents, drops, overloads, skipping, target};
+use super::{drops, overloads, skipping, target};
 use crate::access::{Access, Privileges};
+use crate::bind::definitions::{Site, stored_expression};
 use crate::bind::{Binder, is_open};
-use crate::catalog::routine::{Language, Volatility};
+use crate::catalog::routine::{Language, Mode, Volatility};
 use crate::catalog::{Catalog, Parameter, Routine, TEMPORARY_SCHEMA};
 use crate::context::Context;
 use crate::names::{self, folded};
 use crate::outcome::{Result, refuse};
-use crate::parser::routine::{
-    CreateRoutine, NewParameter, RoutineChange, RoutineKind, RoutineOption, Signature,
-};
 use crate::plpgsql;
 
 /// Numbers of functions that only one session knows.
@@ -130,7 +131,7 @@ fn create_temporary(context: &mut Context, mut routine: Routine, replaces: bool)
 }
 
 /// The type that a name stands for, and its domain if that can be stored.
-fn declared_type(context: &mut Context, name: &ast::DataType) -> Result<(DataType, Option<u32>)> {
+fn declared_type(context: &mut Context, name: &TypeName) -> Result<(DataType, Option<u32>)> {
     let (data_type, domain) = Binder::new(context, Vec::new()).type_with_domain(name)?;
     let is_stored = domain.is_some() && context.transaction()?.feature_level() >= DOMAINS_LEVEL;
     Ok((data_type, domain.filter(|_| is_stored)))
@@ -138,7 +139,8 @@ fn declared_type(context: &mut Context, name: &ast::DataType) -> Result<(DataTyp
 
 fn parameter(context: &mut Context, parameter: &NewParameter) -> Result<Parameter> {
     let (data_type, domain) = declared_type(context, &parameter.data_type)?;
-    if parameter.is_variadic && element_of(data_type.oid).is_none() && !is_open(data_type.oid) {
+    let is_variadic = parameter.mode == ParameterMode::Variadic;
+    if is_variadic && element_of(data_type.oid).is_none() && !is_open(data_type.oid) {
         let message = "VARIADIC parameter must be an array";
         return refuse(state::INVALID_FUNCTION_DEFINITION, message);
     }
@@ -149,14 +151,19 @@ fn parameter(context: &mut Context, parameter: &NewParameter) -> Result<Paramete
             let mut binder = Binder::of_kept(context);
             let typed = binder.in_scope(Vec::new(), |binder| binder.expression(value))?;
             binder.coerce(typed, data_type, sql_types::value::cast::Strictness::Assignment)?;
-            Some(Writer::new(context, &[]).default(value, data_type))
+            Some(stored_expression(context, Site::Default(data_type), value)?)
         }
     };
     let name = parameter.name.as_ref().map(folded).unwrap_or_default();
     // The length of a varchar does not belong to it.
     let data_type = DataType::plain(data_type.oid);
-    let is_variadic = parameter.is_variadic;
-    Ok(Parameter { name, mode: parameter.mode, data_type, domain, default, is_variadic })
+    let mode = match parameter.mode {
+        ParameterMode::In | ParameterMode::Variadic => Mode::In,
+        ParameterMode::Out => Mode::Out,
+        ParameterMode::InOut => Mode::InOut,
+        ParameterMode::Table => Mode::Table,
+    };
+    Ok(Parameter { name, mode, data_type, domain, default, is_variadic })
 }
 
 fn refuse_open_type(data_type: DataType) -> Result<()> {
@@ -292,7 +299,9 @@ fn result(
 fn apply(context: &mut Context, routine: &mut Routine, options: &[RoutineOption]) -> Result<()> {
     for option in options {
         match option {
-            RoutineOption::Volatility(volatility) => routine.volatility = *volatility,
+            RoutineOption::Immutable => routine.volatility = Volatility::Immutable,
+            RoutineOption::Stable => routine.volatility = Volatility::Stable,
+            RoutineOption::Volatile => routine.volatility = Volatility::Volatile,
             RoutineOption::Strict(strict) => routine.strict = *strict,
             RoutineOption::SecurityDefiner(definer) => {
                 routine.security_definer = *definer;
@@ -302,37 +311,40 @@ fn apply(context: &mut Context, routine: &mut Routine, options: &[RoutineOption]
             RoutineOption::Parallel(letter) => routine.parallel = *letter,
             RoutineOption::Cost(cost) => routine.cost = Some(*cost),
             RoutineOption::Rows(rows) => routine.rows = Some(*rows),
-            RoutineOption::ResetAll => routine.settings.clear(),
-            RoutineOption::SetFromCurrent(name) => {
-                let Some(value) = context.settings.get(name).map(str::to_owned) else {
-                    let message = format!("unrecognized configuration parameter \"{name}\"");
-                    return refuse(state::UNDEFINED_OBJECT, message);
-                };
-                context.settings.clone().set(name, &value)?;
-                context.check_setting(name, &value)?;
-                routine.settings.retain(|(known, _)| known != name);
-                routine.settings.push((name.clone(), value));
-            }
-            RoutineOption::Set(name, value) => {
-                routine.settings.retain(|(known, _)| known != name);
-                if let Some(value) = value {
-                    // Finds mistakes now.
-                    context.settings.clone().set(name, value)?;
-                    context.check_setting(name, value)?;
-                    routine.settings.push((name.clone(), value.clone()));
-                }
-            }
+            RoutineOption::Setting(change) => change_setting(context, routine, change)?,
         }
     }
     Ok(())
 }
 
-fn kind_name(kind: RoutineKind) -> &'static str {
-    match kind {
-        RoutineKind::Function => "function",
-        RoutineKind::Procedure => "procedure",
-        RoutineKind::Any => "routine",
+fn change_setting(
+    context: &mut Context,
+    routine: &mut Routine,
+    change: &SettingChange,
+) -> Result<()> {
+    let (name, value) = match change {
+        SettingChange::ResetAll => {
+            routine.settings.clear();
+            return Ok(());
+        }
+        SettingChange::Reset(name) => (name, None),
+        SettingChange::Set { name, value } => (name, Some(value.clone())),
+        SettingChange::FromCurrent(name) => {
+            let Some(value) = context.settings.get(name) else {
+                let message = format!("unrecognized configuration parameter \"{name}\"");
+                return refuse(state::UNDEFINED_OBJECT, message);
+            };
+            (name, Some(value.to_owned()))
+        }
+    };
+    routine.settings.retain(|(known, _)| known != name);
+    if let Some(value) = value {
+        // Finds mistakes now.
+        context.settings.clone().set(name, &value)?;
+        context.check_setting(name, &value)?;
+        routine.settings.push((name.clone(), value));
     }
+    Ok(())
 }
 
 /// The function that a signature names, which must be the only one.
@@ -367,19 +379,17 @@ pub(super) fn find(
             let (catalog, path) = (&context.known_catalog, &context.settings.search_path);
             let types = types.iter().map(|kind| catalog.shown_type(*kind, path));
             let types = types.collect::<Vec<_>>().join(", ");
-            let message = format!("{} {shown}({types}) does not exist", kind_name(kind));
+            let message = format!("{} {shown}({types}) does not exist", kind.noun());
             refuse(state::UNDEFINED_FUNCTION, message)
         }
         ([], None) => {
-            let message = format!("could not find a {} named \"{shown}\"", kind_name(kind));
+            let message = format!("could not find a {} named \"{shown}\"", kind.noun());
             refuse(state::UNDEFINED_FUNCTION, message)
         }
         _ => {
-            let message = format!("{} name \"{shown}\" is not unique", kind_name(kind));
-            let hint = format!(
-                "Specify the argument list to select the {} unambiguously.",
-                kind_name(kind)
-            );
+            let message = format!("{} name \"{shown}\" is not unique", kind.noun());
+            let hint =
+                format!("Specify the argument list to select the {} unambiguously.", kind.noun());
             Err(Error::new(state::AMBIGUOUS_FUNCTION, message).hint(hint).into())
         }
     }
@@ -400,7 +410,7 @@ pub(super) fn drop(
                 let message = match signature.types {
                     // Only here, PostgreSQL writes no blanks.
                     Some(_) => error.message.replace(", ", ","),
-                    None => format!("{} {shown}() does not exist", kind_name(kind)),
+                    None => format!("{} {shown}() does not exist", kind.noun()),
                 };
                 skipping(context, state::SUCCESS, message + ", skipping");
                 continue;
@@ -462,11 +472,6 @@ pub(super) fn alter(
                 let found = catalog.schema_named(&schema);
                 after.schema = found.ok_or_else(|| Catalog::schema_missing(&schema))?;
             }
-        }
-        let is_moved = after.name != routine.name || after.schema != routine.schema;
-        if is_moved && !dependents::of_routine(catalog, &routine).is_empty() {
-            let what = "Another name for a function that defaults, checks, indexes or views use";
-            return Err(Error::unsupported(what).into());
         }
         let is_taken = |other: &Arc<Routine>| {
             other.oid != after.oid

@@ -1,39 +1,63 @@
-//! ALTER SCHEMA … RENAME TO, and ALTER TABLE … SET SCHEMA. What is stored names schemas other than
-//! public, and follows.
+//! CREATE SCHEMA, ALTER SCHEMA … RENAME TO, and ALTER TABLE … SET SCHEMA.
 
+use sql_syntax::definition::CreateSchema;
+use sql_syntax::tree::{Ident, Name};
 use sql_types::error::{Error, state};
-use sqlparser::ast::{AlterSchema, AlterSchemaOperation, Ident, ObjectName};
 
-use super::{dependents, find_table, renames, skipping};
-use crate::catalog::{Catalog, INFORMATION_SCHEMA, PUBLIC, Relation};
+use super::{access, find_table, skipping};
+use crate::access::Access;
+use crate::catalog::{Catalog, INFORMATION_SCHEMA, PUBLIC, Relation, Schema};
 use crate::context::Context;
-use crate::names::{folded, parts};
+use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
 use crate::temporary;
 
-pub(super) fn alter(context: &mut Context, alter: &AlterSchema) -> Result<()> {
-    let from = parts(&alter.name).pop().unwrap_or_default();
-    let [AlterSchemaOperation::Rename { name }] = alter.operations.as_slice() else {
-        return Err(Error::unsupported("This change of a schema").into());
-    };
-    let to = parts(name).pop().unwrap_or_default();
+/// Returns its name.
+pub(super) fn create(context: &mut Context, create: &CreateSchema) -> Result<String> {
+    let (mut name, mut access) = (create.name.as_ref().map(folded), Access::default());
+    if let Some(role) = &create.owner {
+        name = name.or(Some(access::name_of(context, role)?));
+        access.owner = access::new_owner(context, role)?;
+    }
+    let name = name.unwrap_or_default();
     context.change_catalog(|context, catalog| {
+        if catalog.schema_named(&name).is_some() {
+            let message = format!("schema \"{name}\" already exists");
+            if create.if_not_exists {
+                skipping(context, state::DUPLICATE_SCHEMA, message + ", skipping");
+                return Ok(name);
+            }
+            return refuse(state::DUPLICATE_SCHEMA, message);
+        }
+        refuse_reserved(&name)?;
+        let oid = catalog.take_oid();
+        catalog.schemas.insert(oid, Schema { oid, name: name.clone(), access, comment: None });
+        Ok(name)
+    })
+}
+
+fn refuse_reserved(name: &str) -> Result<()> {
+    if !name.starts_with("pg_") {
+        return Ok(());
+    }
+    let message = format!("unacceptable schema name \"{name}\"");
+    let detail = "The prefix \"pg_\" is reserved for system schemas.";
+    Err(Error::new(state::RESERVED_NAME, message).detail(detail).into())
+}
+
+pub(super) fn rename(context: &mut Context, from: &Ident, to: &Ident) -> Result<()> {
+    let (from, to) = (folded(from), folded(to));
+    context.change_catalog(|_, catalog| {
         let oid = catalog.schema_named(&from).ok_or_else(|| Catalog::schema_missing(&from))?;
         if catalog.schema_named(&to).is_some() {
             return refuse(state::DUPLICATE_SCHEMA, format!("schema \"{to}\" already exists"));
         }
-        super::objects::refuse_reserved(&to)?;
+        refuse_reserved(&to)?;
         let is_own = oid > PUBLIC && !matches!(oid, INFORMATION_SCHEMA | temporary::SCHEMA);
         let Some(schema) = catalog.schemas.get_mut(&oid).filter(|_| is_own) else {
             return Err(Error::unsupported("Another name for this schema").into());
         };
         schema.name.clone_from(&to);
-        renames::follow(context, catalog)?;
-        if dependents::call_into(catalog, &from) {
-            let what = "Another name for a schema whose functions defaults, checks, indexes or \
-                        views use";
-            return Err(Error::unsupported(what).into());
-        }
         Ok(())
     })
 }
@@ -41,7 +65,7 @@ pub(super) fn alter(context: &mut Context, alter: &AlterSchema) -> Result<()> {
 /// Moves a table, view or sequence, and the sequences that belong to it.
 pub(super) fn move_relation(
     context: &mut Context,
-    name: &ObjectName,
+    name: &Name,
     if_exists: bool,
     schema: &Ident,
 ) -> Result<()> {
@@ -53,7 +77,7 @@ pub(super) fn move_relation(
         found => found?,
     };
     let schema = folded(schema);
-    context.change_catalog(|context, catalog| {
+    context.change_catalog(|_, catalog| {
         let to = catalog.schema_named(&schema).ok_or_else(|| Catalog::schema_missing(&schema))?;
         if to == relation.schema {
             return Ok(());
@@ -85,6 +109,6 @@ pub(super) fn move_relation(
             relation.schema = to;
             catalog.put_relation(relation);
         }
-        renames::follow(context, catalog)
+        Ok(())
     })
 }

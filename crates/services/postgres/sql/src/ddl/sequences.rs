@@ -1,17 +1,19 @@
 //! Sequences, those of serial and identity columns included.
 
+use sql_syntax::definition::{CreateSequence, SequenceOption};
+use sql_syntax::tree::{Ident, Name};
 use sql_transactions::SequenceState;
-use sql_types::error::state;
+use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
-use sqlparser::ast::{ObjectName, SequenceOptions};
+use sql_types::value::text_form::input;
 
-use super::{any_target, find_in, integer_option, skipping};
+use super::{any_target, find_in, skipping};
 use crate::bind::{column_of, data_type};
+use crate::catalog::stored_text::next_value;
 use crate::catalog::{Catalog, Relation, RelationKind, Sequence};
 use crate::context::Context;
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::{SequenceChange, sequence_name};
 use crate::sequences::put_own;
 
 fn limits(kind: u32) -> (i64, i64) {
@@ -45,31 +47,30 @@ struct Options {
     start: Option<i64>,
     cycle: bool,
     cache: Option<i64>,
-    owner: Option<Option<ObjectName>>,
+    owner: Option<(Name, Ident)>,
+    name: Option<String>,
 }
 
 impl Options {
-    fn read(context: &mut Context, options: &[SequenceOptions]) -> Result<Self> {
+    fn read(context: &mut Context, options: &[SequenceOption]) -> Result<Self> {
         let mut read = Self::default();
         for option in options {
             match option {
-                SequenceOptions::DataType(name) => read.data_type = Some(data_type(context, name)?),
-                SequenceOptions::IncrementBy(value, _) => {
-                    read.increment = Some(integer_option(context, value)?);
+                SequenceOption::DataType(name) => read.data_type = Some(data_type(context, name)?),
+                SequenceOption::Increment(text) => read.increment = Some(integer(context, text)?),
+                SequenceOption::Least(text) => read.least = optional(context, text.as_deref())?,
+                SequenceOption::Greatest(text) => {
+                    read.greatest = optional(context, text.as_deref())?
                 }
-                SequenceOptions::MinValue(Some(value)) => {
-                    read.least = Some(integer_option(context, value)?)
+                SequenceOption::Start(text) => read.start = Some(integer(context, text)?),
+                SequenceOption::Restart(None) => {}
+                SequenceOption::Restart(Some(_)) => {
+                    return Err(Error::unsupported("RESTART WITH for a new sequence").into());
                 }
-                SequenceOptions::MaxValue(Some(value)) => {
-                    read.greatest = Some(integer_option(context, value)?);
-                }
-                SequenceOptions::MinValue(None) | SequenceOptions::MaxValue(None) => {}
-                SequenceOptions::StartWith(value, _) => {
-                    read.start = Some(integer_option(context, value)?)
-                }
-                SequenceOptions::Cache(value) => read.cache = Some(integer_option(context, value)?),
-                SequenceOptions::Cycle(no) => read.cycle = !no,
-                SequenceOptions::OwnedBy(owner) => read.owner = Some(owner.clone()),
+                SequenceOption::Cache(text) => read.cache = Some(integer(context, text)?),
+                SequenceOption::Cycle(cycle) => read.cycle = *cycle,
+                SequenceOption::OwnedBy(owner) => read.owner.clone_from(owner),
+                SequenceOption::Name(name) => read.name = names::parts(name).pop(),
             }
         }
         Ok(read)
@@ -100,26 +101,28 @@ impl Options {
     }
 }
 
-pub(super) fn create(
-    context: &mut Context,
-    name: &ObjectName,
-    if_not_exists: bool,
-    is_temporary: bool,
-    options: &[SequenceOptions],
-) -> Result<()> {
-    let options = Options::read(context, options)?;
+fn integer(context: &Context, text: &str) -> Result<i64> {
+    Ok(input(text, DataType::INT8, &context.forms())?.as_int().unwrap_or(0))
+}
+
+fn optional(context: &Context, text: Option<&str>) -> Result<Option<i64>> {
+    text.map(|text| integer(context, text)).transpose()
+}
+
+pub(super) fn create(context: &mut Context, create: &CreateSequence) -> Result<()> {
+    let options = Options::read(context, &create.options)?;
     context.change_catalog(|context, catalog| {
-        let (schema, name) = any_target(catalog, context, name, is_temporary)?;
+        let (schema, name) = any_target(catalog, context, &create.name, create.is_temporary)?;
         if catalog.is_taken(schema, &name) {
             let message = format!("relation \"{name}\" already exists");
-            if if_not_exists {
+            if create.if_not_exists {
                 skipping(context, state::DUPLICATE_TABLE, message + ", skipping");
                 return Ok(());
             }
             return refuse(state::DUPLICATE_TABLE, message);
         }
         let mut sequence = options.sequence(DataType::INT8)?;
-        if let Some(Some(owner)) = &options.owner {
+        if let Some(owner) = &options.owner {
             sequence.owner = Some(owner_column(catalog, context, owner)?);
         }
         add(context, catalog, schema, name, sequence);
@@ -143,13 +146,13 @@ fn add(
     oid
 }
 
-/// `table.column` or `schema.table.column`.
-fn owner_column(catalog: &Catalog, context: &Context, name: &ObjectName) -> Result<(u32, usize)> {
-    let mut table = name.clone();
-    let column =
-        table.0.pop().map(|part| names::parts(&ObjectName(vec![part]))).unwrap_or_default();
-    let table = find_in(catalog, context, &table)?;
-    Ok((table.oid, column_of(&table, &column.concat())?))
+fn owner_column(
+    catalog: &Catalog,
+    context: &Context,
+    (table, column): &(Name, Ident),
+) -> Result<(u32, usize)> {
+    let table = find_in(catalog, context, table)?;
+    Ok((table.oid, column_of(&table, &names::folded(column))?))
 }
 
 /// The sequence of a serial or identity column; returns the column's default.
@@ -158,13 +161,14 @@ pub(super) fn create_owned(
     catalog: &mut Catalog,
     table: &Relation,
     column: usize,
-    options: &[SequenceOptions],
+    options: &[SequenceOption],
 ) -> Result<String> {
     let kind = table.columns[column].data_type;
-    let mut sequence = Options::read(context, options)?.sequence(kind)?;
+    let options = Options::read(context, options)?;
+    let mut sequence = options.sequence(kind)?;
     sequence.owner = Some((table.oid, column));
     let taken = |name: &str| catalog.is_taken(table.schema, name);
-    let name = match sequence_name(options).and_then(|name| names::parts(name).pop()) {
+    let name = match options.name {
         Some(name) if taken(&name) || name == table.name => {
             return refuse(state::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"));
         }
@@ -172,17 +176,14 @@ pub(super) fn create_owned(
         None => names::made(&table.name, &table.columns[column].name, "seq", taken),
     };
     add(context, catalog, table.schema, name.clone(), sequence);
-    // With its schema, since sessions with other search paths insert rows, too.
-    let quoted = sql_types::identifier::quoted;
-    let shown = format!("{}.{}", quoted(catalog.schema_name(table.schema)), quoted(&name));
-    Ok(format!("nextval('{}'::regclass)", shown.replace('\'', "''")))
+    Ok(next_value(catalog.schema_name(table.schema), &name))
 }
 
-pub(crate) fn alter_sequence(
+pub(super) fn alter(
     context: &mut Context,
-    name: &ObjectName,
+    name: &Name,
     if_exists: bool,
-    changes: &[SequenceChange],
+    changes: &[SequenceOption],
 ) -> Result<()> {
     let found = super::find_table(context, name);
     let relation = match found {
@@ -199,57 +200,48 @@ pub(crate) fn alter_sequence(
 pub(super) fn change_sequence(
     context: &mut Context,
     relation: &Relation,
-    changes: &[SequenceChange],
+    changes: &[SequenceOption],
 ) -> Result<()> {
     let Some(mut sequence) = relation.sequence.clone() else {
         let message = format!("\"{}\" is not a sequence", relation.name);
         return refuse(state::WRONG_OBJECT_TYPE, message);
     };
-    let (mut restart, mut new_name) = (None, None);
+    let mut restart = None;
     for change in changes {
         match change {
-            SequenceChange::Increment(value) => {
-                sequence.increment = integer_option(context, value)?
+            SequenceOption::Increment(text) => sequence.increment = integer(context, text)?,
+            SequenceOption::Least(text) => {
+                sequence.least = optional(context, text.as_deref())?.unwrap_or(1);
             }
-            SequenceChange::Least(value) => {
-                let value =
-                    value.as_ref().map(|value| integer_option(context, value)).transpose()?;
-                sequence.least = value.unwrap_or(1);
+            SequenceOption::Greatest(text) => {
+                let highest = limits(sequence.data_type.oid).1;
+                sequence.greatest = optional(context, text.as_deref())?.unwrap_or(highest);
             }
-            SequenceChange::Greatest(value) => {
-                let value =
-                    value.as_ref().map(|value| integer_option(context, value)).transpose()?;
-                sequence.greatest = value.unwrap_or(limits(sequence.data_type.oid).1);
+            SequenceOption::Start(text) => sequence.start = integer(context, text)?,
+            SequenceOption::Restart(text) => {
+                restart = Some(optional(context, text.as_deref())?.unwrap_or(sequence.start));
             }
-            SequenceChange::Start(value) => sequence.start = integer_option(context, value)?,
-            SequenceChange::Restart(value) => {
-                let value =
-                    value.as_ref().map(|value| integer_option(context, value)).transpose()?;
-                restart = Some(value.unwrap_or(sequence.start));
-            }
-            SequenceChange::Cache(value) => sequence.cache = integer_option(context, value)?,
-            SequenceChange::Cycle(cycle) => sequence.cycle = *cycle,
-            SequenceChange::OwnedBy(owner) => {
+            SequenceOption::Cache(text) => sequence.cache = integer(context, text)?,
+            SequenceOption::Cycle(cycle) => sequence.cycle = *cycle,
+            SequenceOption::OwnedBy(owner) => {
                 let catalog = context.catalog()?;
                 let owner = owner.as_ref().map(|owner| owner_column(&catalog, context, owner));
                 sequence.owner = owner.transpose()?;
             }
-            SequenceChange::DataType(name) => {
+            SequenceOption::DataType(name) => {
                 set_type(&mut sequence, data_type(context, name)?);
             }
-            SequenceChange::RenameTo(name) => new_name = Some(names::folded(name)),
+            SequenceOption::Name(_) => {
+                return refuse(state::SYNTAX_ERROR, "invalid sequence option SEQUENCE NAME");
+            }
         }
     }
     if let Some(last) = restart {
         restart_at(context, relation.oid, last)?;
     }
-    context.change_catalog(|context, catalog| {
-        let mut changed = relation.clone();
-        let is_renamed = new_name.is_some();
-        changed.name = new_name.unwrap_or(changed.name);
-        changed.sequence = Some(sequence);
-        catalog.put_relation(changed);
-        if is_renamed { super::renames::follow(context, catalog) } else { Ok(()) }
+    context.change_catalog(|_, catalog| {
+        catalog.put_relation(Relation { sequence: Some(sequence), ..relation.clone() });
+        Ok(())
     })
 }
 

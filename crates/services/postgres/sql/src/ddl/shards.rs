@@ -2,9 +2,10 @@
 
 use sql_rows::Span;
 use sql_rows::limits::KEY_BYTES_MAX;
+use sql_syntax::definition::{MoveRows, MovedRows};
+use sql_syntax::tree::Expr;
 use sql_types::error::{Error, state};
 use sql_types::value::key_encoding;
-use sqlparser::ast::Expr;
 
 use super::find_table;
 use crate::bind::bind_over;
@@ -12,14 +13,12 @@ use crate::catalog::{Relation, storage_prefix};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::outcome::{Result, refuse};
-use crate::parser::{MoveRows, Part};
 use crate::step::{Need, ShardMove};
 
 /// Returns once the host has moved the rows.
-pub(crate) fn move_rows(context: &mut Context, statement: &MoveRows) -> Result<String> {
+pub(super) fn move_rows(context: &mut Context, statement: &MoveRows) -> Result<()> {
     if let Some(outcome) = context.statement.moved.take() {
-        outcome?;
-        return Ok("ALTER TABLE".to_owned());
+        return Ok(outcome?);
     }
     context.refuse_if_read_only("ALTER TABLE")?;
     let table = find_table(context, &statement.table)?;
@@ -27,16 +26,16 @@ pub(crate) fn move_rows(context: &mut Context, statement: &MoveRows) -> Result<S
         return refuse(state::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", table.name));
     }
     let rows = Span::prefix(&storage_prefix(table.storage));
-    let spans = match &statement.part {
-        Part::From(values) => {
+    let spans = match &statement.rows {
+        MovedRows::From(values) => {
             let start = place(context, &table, values)?;
             vec![Span { start: start.into(), ..rows }]
         }
-        Part::Before(values) => {
+        MovedRows::Before(values) => {
             let end = place(context, &table, values)?;
             vec![Span { end: end.into(), ..rows }]
         }
-        Part::Whole => {
+        MovedRows::All => {
             let indexes = table.stored_indexes().filter(|index| !index.primary);
             let others = table.witness.into_iter().chain(indexes.map(|index| index.storage));
             let others = others.map(|storage| Span::prefix(&storage_prefix(storage)));

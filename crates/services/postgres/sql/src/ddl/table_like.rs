@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::TableLike;
 use sql_types::error::state;
-use sqlparser::ast::{ColumnDef, DataType};
 
 use super::constraints::Table;
 use super::inheritance::{add_index, parents, placed};
@@ -15,35 +15,26 @@ use crate::partitions::Layout;
 
 pub(super) struct Like {
     source: Arc<Relation>,
-    /// INCLUDING and EXCLUDING, in their order.
-    options: Vec<String>,
+    including: Vec<&'static str>,
 }
 
 impl Like {
     fn includes(&self, what: &str) -> bool {
-        let mut options = self.options.iter().rev();
-        let found = options.find(|option| {
-            option.split(' ').next_back().is_some_and(|word| word == what || word == "all")
-        });
-        found.is_some_and(|option| option.starts_with("including"))
+        self.including.contains(&what)
     }
 }
 
-/// Adds the columns. The parser has made the clause a column of its own.
+/// Adds the columns.
 pub(super) fn add_columns(
     context: &mut Context,
     catalog: &mut Catalog,
     relation: &mut Relation,
-    clause: &ColumnDef,
+    clause: &TableLike,
 ) -> Result<Like> {
-    let DataType::Custom(name, options) = &clause.data_type else {
-        return refuse(state::SYNTAX_ERROR, "LIKE needs the name of a table");
-    };
-    let source = find_in(catalog, context, name)?;
+    let source = find_in(catalog, context, &clause.table)?;
     let wanted = crate::access::Privileges::SELECT | crate::access::Privileges::USAGE;
     context.require(wanted, source.securable())?;
-    let options = options.iter().map(|option| option.to_string().replace('\'', ""));
-    let like = Like { source, options: options.collect() };
+    let like = Like { source, including: clause.including.clone() };
     let source = like.source.clone();
     for (_, column) in source.live_columns() {
         let inherited = parents::inherited_column(relation, &column.name);

@@ -3,19 +3,21 @@
 use std::sync::Arc;
 
 use sql_rows::limits::STAGES_LEVEL;
+use sql_syntax::definition::{CreateTrigger, Event, Timing, Triggers};
+use sql_syntax::tree::{Ident, Name};
 use sql_types::error::{Error, SqlState, state};
-use sqlparser::ast::{Ident, ObjectName};
 
-use super::expression_text::Writer;
 use super::{find_in, require_level_6, skipping};
 use crate::access::Privileges;
+use crate::bind::definitions::{Site, stored_expression};
 use crate::bind::{column_of, trigger_condition};
 use crate::catalog::routine::TriggerConstraint;
-use crate::catalog::{Catalog, ConstraintKind, Relation, RelationKind, Trigger, TriggerEvent};
+use crate::catalog::{
+    Catalog, ConstraintKind, Deferral, Relation, RelationKind, Trigger, TriggerEvent,
+};
 use crate::context::Context;
 use crate::names::{self, folded};
 use crate::outcome::{Result, refuse};
-use crate::parser::routine::CreateTrigger;
 use crate::partitions::referring;
 use crate::write::named_columns;
 
@@ -40,7 +42,7 @@ pub(super) fn create(context: &mut Context, create: &CreateTrigger) -> Result<()
         let message = format!("function {shown} must return type trigger");
         return refuse(INVALID_DEFINITION, message);
     }
-    if create.per_row && create.events.contains(&TriggerEvent::Truncate) {
+    if create.per_row && create.events.contains(&Event::Truncate) {
         let message = "TRUNCATE FOR EACH ROW triggers are not supported";
         return refuse(state::FEATURE_NOT_SUPPORTED, message);
     }
@@ -49,7 +51,7 @@ pub(super) fn create(context: &mut Context, create: &CreateTrigger) -> Result<()
     let condition = condition(context, &table, create)?;
     let name = folded(&create.name);
     let owner = context.owner_of_new_code()?;
-    if create.deferral.is_some() {
+    if create.timing.is_some() {
         require_level_6(context, "a constraint trigger")?;
     }
     if table.partitioning.is_some() && (create.old_table.is_some() || create.new_table.is_some()) {
@@ -68,7 +70,7 @@ pub(super) fn create(context: &mut Context, create: &CreateTrigger) -> Result<()
             is_before: create.is_before,
             is_instead: create.is_instead,
             per_row: create.per_row,
-            events: create.events.clone(),
+            events: create.events.iter().copied().map(event_of).collect(),
             columns,
             condition,
             arguments: create.arguments.clone(),
@@ -81,6 +83,15 @@ pub(super) fn create(context: &mut Context, create: &CreateTrigger) -> Result<()
         catalog.put_relation(table);
         Ok(())
     })
+}
+
+fn event_of(event: Event) -> TriggerEvent {
+    match event {
+        Event::Insert => TriggerEvent::Insert,
+        Event::Delete => TriggerEvent::Delete,
+        Event::Update => TriggerEvent::Update,
+        Event::Truncate => TriggerEvent::Truncate,
+    }
 }
 
 /// Returns the number of the trigger that OR REPLACE removes.
@@ -104,7 +115,8 @@ fn constraint(
     table: &Relation,
     create: &CreateTrigger,
 ) -> Result<Option<TriggerConstraint>> {
-    let Some(deferral) = create.deferral else { return Ok(None) };
+    let Some(Timing { deferrable, deferred }) = create.timing else { return Ok(None) };
+    let deferral = Deferral { deferrable, deferred };
     let referenced = create.referenced.as_ref().map(|name| find_in(catalog, context, name));
     let referenced = referenced.transpose()?;
     if let Some(referenced) = &referenced {
@@ -156,8 +168,8 @@ fn refuse_wrong_tables(table: &Relation, create: &CreateTrigger) -> Result<()> {
     if old.is_none() && new.is_none() {
         return Ok(());
     }
-    let never = |event: TriggerEvent| !create.events.contains(&event);
-    let without_update = never(TriggerEvent::Update);
+    let never = |event: Event| !create.events.contains(&event);
+    let without_update = never(Event::Update);
     if table.is_view() {
         let message = format!("\"{}\" is a view", table.name);
         let detail = "Triggers on views cannot have transition tables.";
@@ -170,7 +182,7 @@ fn refuse_wrong_tables(table: &Relation, create: &CreateTrigger) -> Result<()> {
     }
     let (code, message) = if create.is_before {
         (INVALID_DEFINITION, "transition table name can only be specified for an AFTER trigger")
-    } else if !never(TriggerEvent::Truncate) {
+    } else if !never(Event::Truncate) {
         let message = "TRUNCATE triggers with transition tables are not supported";
         (state::FEATURE_NOT_SUPPORTED, message)
     } else if create.events.len() > 1 {
@@ -179,9 +191,9 @@ fn refuse_wrong_tables(table: &Relation, create: &CreateTrigger) -> Result<()> {
     } else if !create.columns.is_empty() {
         let message = "transition tables cannot be specified for triggers with column lists";
         (state::FEATURE_NOT_SUPPORTED, message)
-    } else if new.is_some() && never(TriggerEvent::Insert) && without_update {
+    } else if new.is_some() && never(Event::Insert) && without_update {
         (INVALID_DEFINITION, "NEW TABLE can only be specified for an INSERT or UPDATE trigger")
-    } else if old.is_some() && never(TriggerEvent::Delete) && without_update {
+    } else if old.is_some() && never(Event::Delete) && without_update {
         (INVALID_DEFINITION, "OLD TABLE can only be specified for a DELETE or UPDATE trigger")
     } else if old.map(folded) == new.map(folded) {
         (INVALID_DEFINITION, "OLD TABLE name and NEW TABLE name cannot be the same")
@@ -202,15 +214,15 @@ fn condition(
     let bound = trigger_condition(context, condition, &columns)?;
     let used = bound.columns();
     let refers = |old: bool| used.iter().any(|column| (*column < columns.len()) == old);
-    let is_for = |event: TriggerEvent| create.events.contains(&event);
+    let is_for = |event: Event| create.events.contains(&event);
     let message = if !create.per_row && !used.is_empty() {
         "statement trigger's WHEN condition cannot reference column values"
-    } else if is_for(TriggerEvent::Insert) && refers(true) {
+    } else if is_for(Event::Insert) && refers(true) {
         "INSERT trigger's WHEN condition cannot reference OLD values"
-    } else if is_for(TriggerEvent::Delete) && refers(false) {
+    } else if is_for(Event::Delete) && refers(false) {
         "DELETE trigger's WHEN condition cannot reference NEW values"
     } else {
-        return Ok(Some(Writer::of_trigger(context, &columns).condition(condition)));
+        return stored_expression(context, Site::Trigger(table), condition).map(Some);
     };
     refuse(INVALID_DEFINITION, message)
 }
@@ -218,7 +230,7 @@ fn condition(
 pub(super) fn drop(
     context: &mut Context,
     name: &Ident,
-    table: &ObjectName,
+    table: &Name,
     if_exists: bool,
 ) -> Result<()> {
     let name = folded(name);
@@ -251,12 +263,7 @@ fn missing(name: &str, table: &Relation) -> String {
     format!("trigger \"{name}\" for table \"{}\" does not exist", table.name)
 }
 
-pub(super) fn rename(
-    context: &mut Context,
-    name: &Ident,
-    table: &ObjectName,
-    new: &Ident,
-) -> Result<()> {
+pub(super) fn rename(context: &mut Context, name: &Ident, table: &Name, new: &Ident) -> Result<()> {
     let new = folded(new);
     change(context, name, table, |table, place| {
         if table.triggers.iter().any(|trigger| trigger.name == new) {
@@ -272,7 +279,7 @@ pub(super) fn rename(
 pub(super) fn comment(
     context: &mut Context,
     name: &Ident,
-    table: &ObjectName,
+    table: &Name,
     comment: Option<String>,
 ) -> Result<()> {
     change(context, name, table, |table, place| {
@@ -284,7 +291,7 @@ pub(super) fn comment(
 fn change(
     context: &mut Context,
     name: &Ident,
-    table: &ObjectName,
+    table: &Name,
     change: impl FnOnce(&mut Relation, usize) -> Result<()>,
 ) -> Result<()> {
     let name = folded(name);
@@ -300,15 +307,16 @@ fn change(
 }
 
 /// ENABLE and DISABLE TRIGGER, for one or for all.
-pub(super) fn switch(table: &mut Relation, name: &Ident, disabled: bool) -> Result<()> {
-    let is_all = name.quote_style.is_none() && ["all", "user"].contains(&&*folded(name));
-    let name = folded(name);
-    let message = missing(&name, table);
-    let mut found = is_all;
-    for trigger in table.triggers.iter_mut().filter(|one| is_all || one.name == name) {
-        (trigger.disabled, found) = (disabled, true);
+pub(super) fn switch(table: &mut Relation, triggers: &Triggers, disabled: bool) -> Result<()> {
+    let name = if let Triggers::Named(name) = triggers { Some(folded(name)) } else { None };
+    if let Some(name) = &name
+        && table.triggers.iter().all(|one| one.name != *name)
+    {
+        return refuse(state::UNDEFINED_OBJECT, missing(name, table));
     }
-    if found { Ok(()) } else { refuse(state::UNDEFINED_OBJECT, message) }
+    let meant = table.triggers.iter_mut().filter(|one| name.iter().all(|name| one.name == *name));
+    meant.for_each(|trigger| trigger.disabled = disabled);
+    Ok(())
 }
 
 /// The same for foreign keys, which are triggers in PostgreSQL: ALL includes those of the table,
@@ -317,10 +325,10 @@ pub(super) fn switch_references(
     context: &mut Context,
     catalog: &Catalog,
     table: &mut Relation,
-    name: &Ident,
+    triggers: &Triggers,
     disabled: bool,
 ) -> Result<()> {
-    if name.quote_style.is_some() || folded(name) != "all" {
+    if !matches!(triggers, Triggers::All) {
         return Ok(());
     }
     let is_key =

@@ -9,9 +9,9 @@ mod users;
 
 use std::sync::Arc;
 
+use sql_syntax::tree::{Ident, Name};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::relation_of_rows;
-use sqlparser::ast::{AlterType, AlterTypeOperation, Ident, ObjectName};
 
 pub(super) use self::attributes::alter_composite;
 pub(super) use self::ranges::create_range;
@@ -21,50 +21,38 @@ pub(super) use self::users::{
     drop_users, drop_users_of_collation, drop_users_of_rows, drop_users_of_schema,
 };
 use super::domains::refuse_if_taken;
-use super::{dependents, renames, target};
-use crate::catalog::{Catalog, Domain, Relation, RelationKind};
+use super::target;
+use crate::catalog::{Catalog, Relation, RelationKind};
 use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 
-/// ALTER TYPE … RENAME TO of a composite type, range or domain. Returns whether it was that.
-pub(super) fn rename(context: &mut Context, alter: &AlterType) -> Result<bool> {
-    let AlterTypeOperation::Rename(rename) = &alter.operation else { return Ok(false) };
-    let known = context.catalog()?;
-    let kind = find(context, &known, &alter.name)?;
-    let relation = relation_of_rows(kind).and_then(|oid| known.relation(oid));
-    let (domain, name) = (known.domains.get(&kind), folded(&rename.new_name));
-    if relation.is_none() && domain.is_none() {
-        return Ok(false);
-    }
+/// ALTER TYPE … RENAME TO.
+pub(super) fn rename(context: &mut Context, name: &Name, to: &Ident) -> Result<()> {
     context.change_catalog(|context, catalog| {
-        if let Some(relation) = relation {
-            if relation.kind != RelationKind::Composite {
-                let message = format!("{} is a table's row type", relation.name);
-                return refuse(state::WRONG_OBJECT_TYPE, message);
-            }
-            refuse_if_taken(catalog, relation.schema, &name)?;
-            catalog.put_relation(Relation { name, ..Relation::clone(relation) });
-        } else if let Some(domain) = domain {
-            refuse_if_taken(catalog, domain.schema, &name)?;
-            let calls = |text: &str| domain.is_range() && users::calls(text, &domain.name);
-            if let Some(user) = dependents::find(catalog, calls).first() {
-                let what = format!("Renaming a type whose constructor {} calls", user.shown);
-                return Err(Error::unsupported(what).into());
-            }
-            catalog.domains.insert(kind, Arc::new(Domain { name, ..Domain::clone(domain) }));
+        let (kind, name) = (find(context, catalog, name)?, folded(to));
+        let relation = relation_of_rows(kind).and_then(|oid| catalog.relation(oid)).cloned();
+        if let Some(table) = relation.as_ref().filter(|one| one.kind != RelationKind::Composite) {
+            let message = format!("{} is a table's row type", table.name);
+            return refuse(state::WRONG_OBJECT_TYPE, message);
         }
-        renames::follow(context, catalog)?;
-        Ok(true)
+        let Some(schema) = catalog.securable_of_type(kind).and_then(|found| found.schema) else {
+            return refuse(state::INSUFFICIENT_PRIVILEGE, "system catalogs cannot be changed");
+        };
+        refuse_if_taken(catalog, schema, &name)?;
+        if let Some(composite) = relation {
+            catalog.put_relation(Relation { name, ..Relation::clone(&composite) });
+        } else if let Some(entry) = catalog.enums.get_mut(&kind) {
+            Arc::make_mut(entry).name = name;
+        } else if let Some(entry) = catalog.domains.get_mut(&kind) {
+            Arc::make_mut(entry).name = name;
+        }
+        Ok(())
     })
 }
 
 /// COMMENT ON TYPE and COMMENT ON DOMAIN.
-pub(super) fn comment(
-    context: &mut Context,
-    name: &ObjectName,
-    comment: Option<String>,
-) -> Result<()> {
+pub(super) fn comment(context: &mut Context, name: &Name, comment: Option<String>) -> Result<()> {
     context.change_catalog(|context, catalog| {
         let kind = find(context, catalog, name)?;
         let relation = relation_of_rows(kind).and_then(|oid| catalog.relation(oid));
@@ -82,11 +70,11 @@ pub(super) fn comment(
 }
 
 /// ALTER TYPE … SET SCHEMA.
-pub(super) fn set_schema(context: &mut Context, name: &ObjectName, schema: &Ident) -> Result<()> {
+pub(super) fn set_schema(context: &mut Context, name: &Name, schema: &Ident) -> Result<()> {
     context.change_catalog(|context, catalog| {
         let kind = find(context, catalog, name)?;
-        let own = Ident::with_quote('"', parts(name).pop().unwrap_or_default());
-        let (schema, name) = target(catalog, context, &vec![schema.clone(), own].into())?;
+        let own = Ident::new(parts(name).pop().unwrap_or_default());
+        let (schema, name) = target(catalog, context, &Name(vec![schema.clone(), own]))?;
         if catalog.find_type(&[catalog.schema_name(schema), &name], &[]) != Some(kind) {
             refuse_if_taken(catalog, schema, &name)?;
         }
@@ -100,11 +88,11 @@ pub(super) fn set_schema(context: &mut Context, name: &ObjectName, schema: &Iden
         } else {
             return refuse(state::WRONG_OBJECT_TYPE, format!("type {name} cannot be moved"));
         }
-        renames::follow(context, catalog)
+        Ok(())
     })
 }
 
-fn find(context: &Context, catalog: &Catalog, name: &ObjectName) -> Result<u32, Error> {
+pub(super) fn find(context: &Context, catalog: &Catalog, name: &Name) -> Result<u32, Error> {
     let parts = parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     catalog.find_type(&parts, &context.settings.search_path).ok_or_else(|| {

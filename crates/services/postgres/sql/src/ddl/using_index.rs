@@ -1,7 +1,8 @@
 //! ADD PRIMARY KEY and ADD UNIQUE … USING INDEX: an index becomes that of a constraint.
 
+use sql_syntax::definition::TableConstraint;
+use sql_syntax::tree::Ident;
 use sql_types::error::{Error, state};
-use sqlparser::ast::ConstraintUsingIndex;
 
 use super::constraints::deferral::add_characteristics;
 use super::constraints::{Table, is_taken, refuse_second_primary_key};
@@ -16,14 +17,15 @@ pub(super) fn add_unique(
     context: &mut Context,
     catalog: &mut Catalog,
     Table { relation: table, work }: &mut Table,
-    key: &ConstraintUsingIndex,
+    key: &TableConstraint,
+    index: &Ident,
 ) -> Result<usize> {
     if table.partitioning.is_some() {
         let message =
             "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables";
         return refuse(state::FEATURE_NOT_SUPPORTED, message);
     }
-    let old = folded(&key.index_name);
+    let old = folded(index);
     let Some(position) = table.indexes.iter().position(|index| index.name == old) else {
         if catalog.index_in(table.schema, &old).is_none_or(|(owner, _)| owner.oid == table.oid) {
             return refuse(state::UNDEFINED_OBJECT, format!("index \"{old}\" does not exist"));
@@ -45,7 +47,7 @@ pub(super) fn add_unique(
     let index = &mut table.indexes[position];
     (index.constraint, index.name) = (true, new);
     let storage = index.storage;
-    add_characteristics(context, index, key.characteristics.as_ref())?;
+    add_characteristics(context, index, key.timing)?;
     if index.rule.is_some() {
         rebuild::abandon(context, storage)?;
         index.storage = catalog.take_oid_in(table.schema);
@@ -59,9 +61,10 @@ pub(super) fn add_primary_key(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Table,
-    key: &ConstraintUsingIndex,
+    key: &TableConstraint,
+    index: &Ident,
 ) -> Result<()> {
-    let position = add_unique(context, catalog, table, key)?;
+    let position = add_unique(context, catalog, table, key, index)?;
     let Table { relation, work } = table;
     refuse_second_primary_key(relation)?;
     let mut index = relation.indexes.remove(position);

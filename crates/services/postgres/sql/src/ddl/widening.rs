@@ -2,8 +2,8 @@
 
 use sql_types::value::data_type::{DataType, is_integer, numeric_modifier, oid};
 
-use super::expression_text::mentions;
 use super::partition_rules::is_in_key;
+use crate::catalog::stored_text::mentions;
 use crate::catalog::{Catalog, ConstraintKind, Relation};
 use crate::context::Context;
 use crate::partitions::ancestors;

@@ -1,19 +1,31 @@
-//! Functions that show the definitions of functions and triggers.
+//! Functions that show definitions: of functions, triggers, indexes, constraints and views.
 
+use std::sync::Arc;
+
+use sql_syntax::Parentheses;
+use sql_syntax::tree::ExprKind;
+use sql_types::functions::{armor, citext, hstore, unaccent};
+use sql_types::identifier::quoted;
 use sql_types::value::data_type::{DataType, display_name, oid::*};
 use sql_types::value::datum::Datum;
+use sql_types::value::text_form::input;
+use sql_types::{ltree, vector};
 
-use super::{Function, function};
-use crate::catalog::definition::Form;
-use crate::catalog::stored_calls::shown_calls;
-use crate::catalog::stored_text::with_escaped_strings;
-use crate::catalog::{Catalog, Relation, Routine, Trigger, procedures};
+use super::{Function, cryptography, distance, function, trigram, uuid};
+use crate::bind::definitions::{Shown, Site};
+use crate::catalog::definition::{self, constraint_oid};
+use crate::catalog::stored_text::{self, with_escaped_strings};
+use crate::catalog::{Catalog, ConstraintKind, PUBLIC, Relation, Routine, Trigger, procedures};
 use crate::context::Context;
 use crate::outcome::Result;
 
 pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_get_functiondef", &[OID], TEXT, |c, a, _| {
-        shown(c, &a[0], |catalog, routine, _| Some(catalog.routine_definition(routine)))
+        // The text names all schemas.
+        let own = std::mem::replace(&mut c.settings.search_path, Arc::from([]));
+        let text = shown(c, &a[0], |catalog, routine, _| Some(catalog.routine_definition(routine)));
+        c.settings.search_path = own;
+        text
     })
     .stable(),
     function("pg_get_function_arguments", &[OID], TEXT, |c, a, _| {
@@ -53,7 +65,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
 ];
 
 /// A definition with its strings as the session reads them.
-pub(super) fn for_session(definition: String, context: &Context) -> Datum {
+fn for_session(definition: String, context: &Context) -> Datum {
     Datum::text(match context.settings.get("standard_conforming_strings") {
         Some("off") => with_escaped_strings(&definition),
         _ => definition,
@@ -75,7 +87,19 @@ fn shown(
     show: impl FnOnce(&Catalog, &Routine, &[String]) -> Option<String>,
 ) -> Result<Datum> {
     let (catalog, path) = (context.catalog()?, context.settings.search_path.clone());
-    let text = routine(&catalog, value).and_then(|routine| show(&catalog, routine, &path));
+    let Some(mut routine) = routine(&catalog, value).map(std::borrow::Cow::Borrowed) else {
+        return Ok(Datum::Null);
+    };
+    if routine.parameters.iter().any(|parameter| parameter.default.is_some()) {
+        let schema = routine.schema;
+        for parameter in &mut routine.to_mut().parameters {
+            if let Some(text) = &mut parameter.default {
+                let site = Site::Default(parameter.data_type);
+                *text = showing(context, None).expression(site, schema, text)?;
+            }
+        }
+    }
+    let text = show(&catalog, &routine, &path);
     Ok(text.map_or(Datum::Null, |text| for_session(text, context)))
 }
 
@@ -92,18 +116,175 @@ fn own_result(value: &Datum) -> Datum {
     Datum::text(format!("{set}{}", display_name(DataType::plain(procedure.result))))
 }
 
+/// `pretty` is the argument of that name.
+fn showing<'a>(context: &'a mut Context, pretty: Option<&Datum>) -> Shown<'a> {
+    let is_pretty = pretty.is_some_and(Datum::is_true);
+    Shown { context, parentheses: if is_pretty { Parentheses::Pretty } else { Parentheses::Full } }
+}
+
 fn trigger(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
     let (catalog, path) = (context.catalog()?, context.settings.search_path.clone());
-    let form = if arguments.get(1).is_some_and(Datum::is_true) { Form::Pretty } else { Form::Full };
-    let oid = number(&arguments[0]);
-    let all = catalog
-        .relations
-        .values()
-        .flat_map(|table| table.triggers.iter().map(move |trigger| (&**table, trigger)));
-    let mut found = all.filter(|(_, trigger): &(&Relation, &Trigger)| trigger.oid == oid);
-    Ok(found.next().map_or(Datum::Null, |(table, trigger)| {
-        let condition = trigger.condition.as_deref().map(|text| shown_calls(text, &catalog, &path));
-        let trigger = Trigger { condition, ..trigger.clone() };
-        for_session(catalog.trigger_definition(table, &trigger, form, &path), context)
-    }))
+    let tables = catalog.relations.values();
+    let mut all = tables.flat_map(|table| table.triggers.iter().map(move |one| (table, one)));
+    let Some((table, trigger)) = all.find(|(_, one)| one.oid == number(&arguments[0])) else {
+        return Ok(Datum::Null);
+    };
+    let mut shown = showing(context, arguments.get(1));
+    let condition = trigger.condition.as_deref();
+    let condition = condition.map(|it| shown.expression(Site::Trigger(table), table.schema, it));
+    let trigger = Trigger { condition: condition.transpose()?, ..trigger.clone() };
+    let text = catalog.trigger_definition(table, &trigger, shown.parentheses, &path);
+    Ok(for_session(text, context))
+}
+
+/// `pg_get_expr`. The system catalogs hold stored text where PostgreSQL has a tree.
+pub(super) fn expression(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
+    let (catalog, text) = (context.catalog()?, arguments[0].as_text());
+    let (site, schema) = match catalog.relation(number(&arguments[1])) {
+        Some(table) => (site_in_table(table, text), table.schema),
+        None => site_in_domain(&catalog, text),
+    };
+    let mut shown = showing(context, arguments.get(2));
+    let parts = listed(text).into_iter().map(|one| shown.expression(site, schema, &one));
+    let text = parts.collect::<Result<Vec<String>>>()?.join(", ");
+    Ok(for_session(text, context))
+}
+
+fn site_in_table<'a>(table: &'a Relation, text: &str) -> Site<'a> {
+    let has_text = |stored: &Option<String>| stored.as_deref() == Some(text);
+    let mut policies = table.row_security.policies.iter();
+    match table.columns.iter().find(|column| !column.generated && has_text(&column.default)) {
+        Some(column) => Site::Default(column.data_type),
+        None if policies.any(|one| has_text(&one.using) || has_text(&one.check)) => {
+            Site::Policy(table)
+        }
+        None if table.triggers.iter().any(|one| has_text(&one.condition)) => Site::Trigger(table),
+        None => Site::Row(table, DataType::plain(ANY)),
+    }
+}
+
+fn site_in_domain(catalog: &Catalog, text: &str) -> (Site<'static>, u32) {
+    for domain in catalog.domains.values() {
+        if domain.checks.iter().any(|check| check.condition == text) {
+            return (Site::Domain(domain.base), domain.schema);
+        } else if domain.default.as_deref() == Some(text) {
+            return (Site::Default(domain.base), domain.schema);
+        }
+    }
+    (Site::Default(DataType::plain(ANY)), PUBLIC)
+}
+
+/// The expressions of an index or a partitioned table stand in one text, with commas between them.
+fn listed(text: &str) -> Vec<String> {
+    let row = text.contains(',').then(|| stored_text::expression(&format!("ROW({text})")));
+    match row.and_then(std::result::Result::ok).map(|row| row.kind) {
+        Some(ExprKind::Row { fields, .. }) if fields.len() > 1 => {
+            fields.iter().map(ToString::to_string).collect()
+        }
+        _ => vec![text.to_owned()],
+    }
+}
+
+/// `column` counts the keys from 1; 0 asks for the whole statement.
+pub(super) fn index_definition(
+    context: &mut Context,
+    arguments: &[Datum],
+    column: i64,
+) -> Result<Datum> {
+    let (catalog, path) = (context.catalog()?, context.settings.search_path.clone());
+    let Some((table, index)) = catalog.index(number(&arguments[0])) else { return Ok(Datum::Null) };
+    let mut shown = showing(context, arguments.get(2));
+    let index = shown.index(table, index)?;
+    let text = match usize::try_from(column).ok().and_then(|column| column.checked_sub(1)) {
+        None => definition::index(&catalog, table, &index, &path, shown.parentheses),
+        Some(at) => {
+            index.keys.get(at).map(|it| definition::index_key(table, it)).unwrap_or_default()
+        }
+    };
+    Ok(for_session(text, context))
+}
+
+/// PARTITION BY, without these words.
+pub(super) fn partition_keys(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
+    let catalog = context.catalog()?;
+    let Some(table) = catalog.relation(number(&arguments[0])) else { return Ok(Datum::Null) };
+    let Some(partitioning) = &table.partitioning else { return Ok(Datum::Null) };
+    let keys = partitioning.keys.iter().map(|key| match &key.expression {
+        Some(text) => showing(context, None).key(table, text),
+        None => Ok(quoted(&table.columns[key.column.unwrap_or(0)].name)),
+    });
+    let keys = keys.collect::<Result<Vec<String>>>()?.join(", ");
+    Ok(for_session(format!("{} ({keys})", partitioning.strategy.name()), context))
+}
+
+pub(super) fn constraint_definition(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
+    let found = constraint(&mut showing(context, arguments.get(1)), number(&arguments[0]))?;
+    Ok(found.map_or(Datum::Null, |text| for_session(text, context)))
+}
+
+/// Finds a constraint by its number, whether it is one of a table or stands for an index.
+fn constraint(shown: &mut Shown<'_>, oid: u32) -> Result<Option<String>> {
+    let (catalog, path) = (shown.context.catalog()?, shown.context.settings.search_path.clone());
+    for domain in catalog.domains.values() {
+        if let Some(check) = domain.checks.iter().find(|check| check.oid == oid) {
+            let text = shown.expression(Site::Domain(domain.base), domain.schema, &check.condition);
+            return Ok(Some(format!("CHECK ({})", text?)));
+        }
+    }
+    for table in catalog.relations.values() {
+        if let Some(index) = table.indexes.iter().find(|index| constraint_oid(index) == oid) {
+            return Ok(Some(definition::key_constraint(table, &shown.index(table, index)?)));
+        }
+        let mut triggers = table.triggers.iter().filter_map(|trigger| trigger.constraint);
+        if let Some(found) = triggers.find(|one| one.oid == oid).map(|one| one.deferral) {
+            let deferral = definition::deferral(found.deferrable, found.deferred);
+            return Ok(Some(format!("TRIGGER{deferral}")));
+        }
+        if let Some(mut found) = table.constraints.iter().find(|one| one.oid == oid).cloned() {
+            if let ConstraintKind::Check(check) = &mut found.kind {
+                check.condition = shown.over_row(table, &check.condition)?;
+            }
+            return Ok(Some(definition::table_constraint(&catalog, table, &found, &path)));
+        }
+    }
+    Ok(None)
+}
+
+pub(super) fn named_view_definition(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
+    context.catalog()?;
+    let relation = input(arguments[0].as_text(), DataType::plain(REGCLASS), &context.forms())?;
+    view_definition(context, &[relation])
+}
+
+pub(super) fn view_definition(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
+    let catalog = context.catalog()?;
+    let Some(view) = catalog.relation(number(&arguments[0])).filter(|it| it.query.is_some()) else {
+        return Ok(Datum::Null);
+    };
+    let query = showing(context, None).view(view)?;
+    Ok(for_session(format!(" {query};"), context))
+}
+
+/// The extension that brings a function or operator in PostgreSQL. Here all are built in.
+pub(crate) fn extension_of(function: &Function) -> Option<&'static str> {
+    fn holds<T>(list: &[sql_types::functions::Function<T>], function: &Function) -> bool {
+        list.iter().any(|one| (one.name, one.arguments) == (function.name, function.arguments))
+    }
+    let is_cryptographic = || {
+        holds(cryptography::FUNCTIONS, function) && !function.name.starts_with("sha")
+            || holds(cryptography::openpgp::FUNCTIONS, function)
+            || holds(armor::FUNCTIONS, function)
+    };
+    Some(match () {
+        () if holds(uuid::FUNCTIONS, function) => "uuid-ossp",
+        () if holds(trigram::FUNCTIONS, function) => "pg_trgm",
+        () if holds(citext::FUNCTIONS, function) => "citext",
+        () if holds(hstore::FUNCTIONS, function) => "hstore",
+        () if holds(unaccent::FUNCTIONS, function) => "unaccent",
+        () if holds(ltree::functions::FUNCTIONS, function) => "ltree",
+        () if is_cryptographic() => "pgcrypto",
+        () if holds(vector::functions::FUNCTIONS.as_flattened(), function) => "vector",
+        () if holds(distance::FUNCTIONS, function) => "btree_gist",
+        () => return None,
+    })
 }

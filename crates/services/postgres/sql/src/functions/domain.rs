@@ -6,16 +6,14 @@ use sql_types::limits::STORED_DEPTH;
 use sql_types::value::composite::relation_within;
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
-use sqlparser::tokenizer::Token;
 
 use super::{Function, function};
 use crate::bind::bind_over;
-use crate::catalog::stored_text::{Edit, edited};
-use crate::catalog::{Column, Domain};
+use crate::bind::definitions::at_home;
+use crate::catalog::{Column, Domain, stored_text};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::outcome::Result;
-use crate::parser::parse_expression;
 use crate::plan::{Call, Expr, Signature};
 
 /// What the conditions of a domain call the value.
@@ -40,16 +38,6 @@ pub(crate) fn checked(value: Expr, base: DataType, domain: u32) -> Expr {
         arguments: vec![value, domain],
         signature: Signature { arguments, result: base, spreads: false },
     }))
-}
-
-/// The condition with `VALUE` as PostgreSQL shows it.
-pub(crate) fn with_value(condition: &str) -> String {
-    edited(condition, |tokens, at| match &tokens[at] {
-        Token::Word(word) if word.quote_style.is_none() && word.value == VALUE => {
-            Some(Edit::of_token(VALUE.to_uppercase()))
-        }
-        _ => None,
-    })
 }
 
 /// What the values of a domain have to meet, the rules of those that it was made of first.
@@ -101,9 +89,9 @@ impl DomainRules {
             let collation = parent.map(|one| one.base.collation).unwrap_or_default();
             let columns = [(VALUE.to_owned(), domain.base.collated(collation))];
             for check in &domain.checks {
-                let condition = parse_expression(&check.condition)?;
-                let condition = bind_over(context, &condition, &columns, DataType::BOOL)?;
-                checks.push((check.name.clone(), condition));
+                let condition = stored_text::expression(&check.condition)?;
+                let bind = |it: &mut Context| bind_over(it, &condition, &columns, DataType::BOOL);
+                checks.push((check.name.clone(), at_home(context, domain.schema, bind)?));
             }
         }
         Ok(Self { name, schema: schema.unwrap_or_default(), not_null, checks, fields: Vec::new() })

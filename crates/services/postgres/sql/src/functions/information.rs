@@ -6,17 +6,18 @@ use sql_types::value::data_type::{DataType, oid::*, relation_of_rows};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::input;
 
-use super::definition::for_session;
+use super::definition::{
+    constraint_definition, expression, index_definition, named_view_definition, partition_keys,
+    view_definition,
+};
 use super::{Function, function};
 use crate::activity::Activity;
 use crate::catalog::PG_CATALOG;
-use crate::catalog::definition::{self, Form};
+use crate::catalog::definition;
 use crate::catalog::extensions::installed;
-use crate::catalog::stored_names::shown_from;
-use crate::catalog::stored_text::with_standard_strings;
 use crate::context::Context;
 use crate::effects::Reach;
-use crate::outcome::{Fail, Result, refuse};
+use crate::outcome::{Result, refuse};
 use crate::plan::Signature;
 use crate::settings::SERVER_VERSION;
 
@@ -106,13 +107,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_get_viewdef", &[TEXT, BOOL], TEXT, |c, a, _| named_view_definition(c, a)).stable(),
     function("pg_get_statisticsobjdef_columns", &[OID], TEXT, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_get_ruledef", &[OID, BOOL], TEXT, |_, _, _| Ok(Datum::Null)).stable(),
-    function("pg_get_partkeydef", &[OID], TEXT, |c, a, _| {
-        let catalog = c.catalog()?;
-        let table = catalog.relation(number(&a[0]));
-        let text = table.and_then(|table| definition::partitioning(table));
-        text.map_or(Ok(Datum::Null), |text| stored(c, &text))
-    })
-    .stable(),
+    function("pg_get_partkeydef", &[OID], TEXT, |c, a, _| partition_keys(c, a)).stable(),
     function("pg_partition_root", &[REGCLASS], REGCLASS, |c, a, _| {
         let catalog = c.catalog()?;
         let Some(table) = catalog.relation(number(&a[0])) else { return Ok(Datum::Null) };
@@ -256,68 +251,6 @@ fn setting(context: &Context, name: &Datum, missing_ok: bool) -> Result<Datum> {
         Err(_) if missing_ok => Ok(Datum::Null),
         value => Ok(Datum::text(value?)),
     }
-}
-
-/// A stored text with names as the session writes them.
-fn stored(context: &mut Context, text: &str) -> Result<Datum> {
-    let catalog = context.catalog()?;
-    let text = shown_from(text, &catalog, &context.settings.search_path);
-    Ok(for_session(with_standard_strings(&text), context))
-}
-
-fn expression(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
-    match super::privileges::policy_condition(context, arguments)? {
-        Some(condition) => Ok(condition),
-        None => stored(context, &form(arguments.get(2)).expression(arguments[0].as_text())),
-    }
-}
-
-fn form(pretty: Option<&Datum>) -> Form {
-    if pretty.is_some_and(Datum::is_true) { Form::Pretty } else { Form::Full }
-}
-
-fn index_definition(context: &mut Context, arguments: &[Datum], column: i64) -> Result<Datum> {
-    let catalog = context.catalog()?;
-    let Some((table, index)) = catalog.index(number(&arguments[0])) else { return Ok(Datum::Null) };
-    let form = form(arguments.get(2));
-    Ok(match usize::try_from(column) {
-        Ok(0) | Err(_) => {
-            let search_path = &context.settings.search_path;
-            let text = definition::index(&catalog, table, index, search_path, form);
-            stored(context, &text)?
-        }
-        Ok(column) => match index.keys.get(column - 1) {
-            Some(key) => stored(context, &definition::index_key(table, key, false, form))?,
-            None => Datum::text(""),
-        },
-    })
-}
-
-fn constraint_definition(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
-    let catalog = context.catalog()?;
-    let path = context.settings.search_path.clone();
-    let found =
-        definition::constraint(&catalog, number(&arguments[0]), &path, form(arguments.get(1)));
-    found.map_or(Ok(Datum::Null), |found| stored(context, &found))
-}
-
-fn named_view_definition(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
-    context.catalog()?;
-    let relation = input(arguments[0].as_text(), DataType::plain(REGCLASS), &context.forms())?;
-    view_definition(context, &[relation])
-}
-
-fn view_definition(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
-    let catalog = context.catalog()?;
-    let query = catalog.relation(number(&arguments[0])).and_then(|relation| relation.query.clone());
-    let Some(query) = query else { return Ok(Datum::Null) };
-    let path = context.settings.search_path.clone();
-    // An earlier release may have stored a query that is rejected now. It must not stop a dump.
-    let text = match crate::bind::view_text(context, &query, &path) {
-        Err(Fail::Error(_)) => query,
-        text => text?,
-    };
-    Ok(for_session(format!(" {text};"), context))
 }
 
 /// The comment on an object, or on one of its columns.

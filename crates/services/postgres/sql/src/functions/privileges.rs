@@ -13,7 +13,7 @@ use crate::access::{
     Access, Acl, AclItem, ObjectKind as Kind, PUBLIC_ROLE, Principal, Privileges, Securable,
     missing_role,
 };
-use crate::bind::{PolicyNames, column_of};
+use crate::bind::column_of;
 use crate::catalog::FIRST_STORAGE;
 use crate::catalog::databases::Databases;
 use crate::catalog::relation_rows::acl_value;
@@ -272,23 +272,4 @@ fn exploded(
         }
     }
     Ok(Datum::array(RECORD, records))
-}
-
-/// For `pg_get_expr`: the condition of a policy, with names as the session writes them.
-pub(super) fn policy_condition(
-    context: &mut Context,
-    arguments: &[Datum],
-) -> Result<Option<Datum>> {
-    let (text, catalog) = (arguments[0].as_text(), context.catalog()?);
-    let table = catalog.relation(oid_of(context, &arguments[1], REGCLASS)?);
-    let Some(table) = table.filter(|table| {
-        table.row_security.policies.iter().flat_map(|one| one.conditions()).any(|one| one == text)
-    }) else {
-        return Ok(None);
-    };
-    let shown =
-        PolicyNames::of(context, table, text)?.text(&catalog, &context.settings.search_path);
-    let is_word = shown.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
-    let shown = if is_word { shown } else { format!("({shown})") };
-    Ok(Some(super::definition::for_session(shown, context)))
 }

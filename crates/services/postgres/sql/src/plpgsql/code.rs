@@ -4,12 +4,12 @@
 
 use std::sync::Arc;
 
+use sql_syntax::session::SessionStatement;
+use sql_syntax::tree::Expr;
 use sql_types::value::data_type::DataType;
-use sqlparser::ast::{SetExpr, Statement};
 
 use crate::bind::{Preferred, Variable};
-use crate::parser::Command;
-use crate::prepared::Prepared;
+use crate::prepared::{Command, Prepared};
 
 #[derive(Debug)]
 pub(crate) struct Program {
@@ -44,28 +44,19 @@ pub(super) struct Slot {
 pub(super) struct Sql {
     pub(super) prepared: Arc<Prepared>,
     /// The expression, if that is all.
-    pub(super) value: Option<Box<sqlparser::ast::Expr>>,
+    pub(super) value: Option<Box<Expr>>,
     /// The variables that it can name.
     pub(super) names: Arc<[Variable]>,
 }
 
 impl Sql {
     pub(super) fn is_call(&self) -> bool {
-        matches!(&self.prepared.command, Command::Statement(statement)
-            if matches!(**statement, Statement::Call(_)))
+        matches!(self.prepared.command, Command::Session(SessionStatement::Call(_)))
     }
 
-    /// Whether it is an INSERT, UPDATE or DELETE.
+    /// Whether it is an INSERT, UPDATE, DELETE or MERGE.
     pub(super) fn writes(&self) -> bool {
-        let Command::Statement(statement) = &self.prepared.command else { return false };
-        match &**statement {
-            Statement::Query(query) => !matches!(
-                *query.body,
-                SetExpr::Select(_) | SetExpr::Query(_) | SetExpr::SetOperation { .. }
-            ),
-            Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) => true,
-            _ => false,
-        }
+        matches!(&self.prepared.command, Command::Query(query) if query.body.is_write())
     }
 }
 

@@ -8,14 +8,15 @@ mod loops;
 mod raise;
 mod statements;
 
+use std::ops::Range;
 use std::sync::Arc;
 
+use sql_syntax::Parser;
+use sql_syntax::lexer::{Token, TokenKind, tokenize};
+use sql_syntax::tree::{self as ast, Query, QueryBody, SelectItem};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::derivation::Derivation;
-use sqlparser::ast;
-use sqlparser::dialect::PostgreSqlDialect;
-use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 
 use super::code::{Destination, Heights, Instruction, Program, Slot, Sql, Target};
 use super::conditions;
@@ -23,8 +24,8 @@ use crate::bind::{Preferred, Variable};
 use crate::catalog::{Parameter, Routine};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
-use crate::parser::{self, Command, Parsed};
-use crate::prepared::Prepared;
+use crate::parser;
+use crate::prepared::{Command, Prepared};
 
 /// What stands around the statement at hand.
 struct Around {
@@ -44,7 +45,7 @@ pub(super) struct Compiler<'a> {
     collation: Derivation,
     context: &'a mut Context,
     text: Arc<str>,
-    tokens: Vec<TokenWithSpan>,
+    tokens: Vec<Token<'a>>,
     at: usize,
     code: Vec<Instruction>,
     slots: Vec<Slot>,
@@ -58,6 +59,15 @@ pub(super) struct Compiler<'a> {
     cursors: Vec<cursors::BoundCursor>,
     /// Branches around the statement at hand.
     depth: usize,
+    origin: Origin,
+}
+
+/// Where the text of a program comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    Client,
+    /// An earlier release may have stored syntax that PostgreSQL rejects.
+    Catalog,
 }
 
 /// What RETURN is followed by.
@@ -75,6 +85,7 @@ pub(super) fn compile(
     context: &mut Context,
     routine: Option<&Routine>,
     body: &str,
+    origin: Origin,
 ) -> Result<Program> {
     let has_outputs = routine.is_some_and(|routine| routine.outputs().next().is_some());
     let returns = match routine {
@@ -83,11 +94,11 @@ pub(super) fn compile(
         Some(routine) if !routine.is_procedure && routine.result.oid != oid::VOID => Returns::Value,
         _ => Returns::Nothing,
     };
-    let mut compiler = Compiler::new(context, body, returns)?;
+    let mut compiler = Compiler::new(context, body, returns, origin)?;
     compiler.options()?;
     let (arguments, outputs) = compiler.parameters(routine);
     compiler.block()?;
-    compiler.take(&Token::SemiColon);
+    compiler.take(";");
     if !compiler.is_done() {
         return Err(compiler.unexpected());
     }
@@ -95,8 +106,12 @@ pub(super) fn compile(
 }
 
 /// Compiles the statements of a function in SQL, the last of which tells the result.
-pub(super) fn compile_sql(context: &mut Context, routine: &Routine) -> Result<Program> {
-    let mut compiler = Compiler::new(context, &routine.body, Returns::Nothing)?;
+pub(super) fn compile_sql(
+    context: &mut Context,
+    routine: &Routine,
+    origin: Origin,
+) -> Result<Program> {
+    let mut compiler = Compiler::new(context, &routine.body, Returns::Nothing, origin)?;
     compiler.preferred = Preferred::Column;
     let (arguments, _) = compiler.parameters(Some(routine));
     // Nothing else is a variable here.
@@ -105,10 +120,10 @@ pub(super) fn compile_sql(context: &mut Context, routine: &Routine) -> Result<Pr
     while !compiler.is_done() {
         let tokens = compiler.until(&[";"]);
         if !tokens.is_empty() {
-            let statement = compiler.statement(&tokens)?;
+            let statement = compiler.statement(tokens)?;
             compiler.code.push(Instruction::Perform(statement));
         }
-        compiler.take(&Token::SemiColon);
+        compiler.take(";");
     }
     if let Some(Instruction::Perform(last)) = compiler.code.pop() {
         compiler.code.push(match routine.returns_set {
@@ -119,54 +134,18 @@ pub(super) fn compile_sql(context: &mut Context, routine: &Routine) -> Result<Pr
     Ok(compiler.finish(arguments, Vec::new()))
 }
 
-/// All tokens but blanks. `1..10` is read as two numbers with points, and becomes a range here.
-fn tokens(text: &str) -> Result<Vec<TokenWithSpan>> {
-    let all = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize_with_location();
-    let all = all.map_err(|error| {
-        let position = parser::position_of(text, error.location);
-        Error::new(state::SYNTAX_ERROR, error.message.to_lowercase()).at(position)
-    })?;
-    let mut kept: Vec<TokenWithSpan> = Vec::with_capacity(all.len());
-    let mut after_point = false;
-    for TokenWithSpan { token, span } in all {
-        let mut add = |token| kept.push(TokenWithSpan { token, span });
-        match token {
-            Token::Whitespace(_) => continue,
-            Token::Number(digits, long) if digits.ends_with('.') => {
-                add(Token::Number(digits.trim_end_matches('.').to_owned(), long));
-                add(Token::Period);
-                after_point = true;
-                continue;
-            }
-            Token::Number(digits, long) if after_point && digits.starts_with('.') => {
-                add(Token::Period);
-                add(Token::Number(digits.trim_start_matches('.').to_owned(), long));
-            }
-            // `n..1` has one point for itself, and one that the number takes.
-            Token::Period => {
-                add(Token::Period);
-                after_point = true;
-                continue;
-            }
-            token => add(token),
-        }
-        after_point = false;
-    }
-    Ok(kept)
-}
-
-fn is_word(token: &Token, word: &str) -> bool {
-    matches!(token, Token::Word(found)
-        if found.quote_style.is_none() && found.value.eq_ignore_ascii_case(word))
-}
-
 impl<'a> Compiler<'a> {
-    fn new(context: &'a mut Context, body: &str, returns: Returns) -> Result<Self> {
+    fn new(
+        context: &'a mut Context,
+        body: &'a str,
+        returns: Returns,
+        origin: Origin,
+    ) -> Result<Self> {
         let mut compiler = Self {
             collation: Derivation::Default,
             context,
             text: Arc::from(body),
-            tokens: tokens(body)?,
+            tokens: tokenize(body)?,
             at: 0,
             code: Vec::new(),
             slots: Vec::new(),
@@ -178,6 +157,7 @@ impl<'a> Compiler<'a> {
             returns,
             cursors: Vec::new(),
             depth: 0,
+            origin,
         };
         let own = [("found", oid::BOOL), ("sqlstate", oid::TEXT), ("sqlerrm", oid::TEXT)];
         for (name, kind) in own {
@@ -205,66 +185,63 @@ impl Compiler<'_> {
         self.at >= self.tokens.len()
     }
 
-    fn peek(&self, ahead: usize) -> &Token {
-        self.tokens.get(self.at + ahead).map_or(&Token::EOF, |token| &token.token)
+    /// The word or sign at this distance; empty for any other token.
+    fn word(&self, ahead: usize) -> &str {
+        self.tokens.get(self.at + ahead).map_or("", Token::word)
+    }
+
+    fn kind(&self, ahead: usize) -> TokenKind {
+        self.tokens.get(self.at + ahead).map_or(TokenKind::End, |token| token.kind)
+    }
+
+    fn is_name(&self, ahead: usize) -> bool {
+        matches!(self.kind(ahead), TokenKind::Word(_) | TokenKind::QuotedName)
+    }
+
+    /// Takes the next token if it is of this kind, and returns its value.
+    fn take_kind(&mut self, kind: TokenKind) -> Option<String> {
+        let token = self.tokens.get(self.at).filter(|token| token.kind == kind)?;
+        self.at += 1;
+        Some(token.text.to_string())
     }
 
     fn is_next(&self, word: &str) -> bool {
-        is_word(self.peek(0), word)
+        self.word(0) == word
     }
 
-    fn take(&mut self, token: &Token) -> bool {
-        let is_next = self.peek(0) == token;
-        self.at += usize::from(is_next);
-        is_next
-    }
-
-    fn take_word(&mut self, word: &str) -> bool {
+    fn take(&mut self, word: &str) -> bool {
         let is_next = self.is_next(word);
         self.at += usize::from(is_next);
         is_next
     }
 
     fn take_words(&mut self, words: &[&str]) -> bool {
-        let are_next = words.iter().enumerate().all(|(at, word)| is_word(self.peek(at), word));
+        let are_next = words.iter().enumerate().all(|(at, word)| self.word(at) == *word);
         self.at += if are_next { words.len() } else { 0 };
         are_next
     }
 
-    fn expect(&mut self, token: &Token) -> Result<()> {
-        if self.take(token) { Ok(()) } else { Err(self.unexpected()) }
-    }
-
-    fn expect_word(&mut self, word: &str) -> Result<()> {
-        if self.take_word(word) { Ok(()) } else { Err(self.unexpected()) }
+    fn expect(&mut self, word: &str) -> Result<()> {
+        if self.take(word) { Ok(()) } else { Err(self.unexpected()) }
     }
 
     /// PostgreSQL's error for a token that does not fit.
     fn unexpected(&self) -> crate::outcome::Fail {
         let message = match self.tokens.get(self.at) {
-            Some(token) => format!("syntax error at or near \"{}\"", token.token),
+            Some(token) => format!("syntax error at or near \"{}\"", token.span.of(&self.text)),
             None => "syntax error at end of input".to_owned(),
         };
         Error::new(state::SYNTAX_ERROR, message).into()
     }
 
     fn name(&mut self) -> Result<String> {
-        match self.peek(0) {
-            Token::Word(word) => {
-                let name = match word.quote_style {
-                    Some(_) => word.value.clone(),
-                    None => word.value.to_lowercase(),
-                };
-                self.at += 1;
-                Ok(name)
-            }
-            _ => Err(self.unexpected()),
-        }
+        let name = if self.is_name(0) { self.take_kind(self.kind(0)) } else { None };
+        name.ok_or_else(|| self.unexpected())
     }
 
     /// `#variable_conflict use_column`
     fn options(&mut self) -> Result<()> {
-        while self.take(&Token::Sharp) {
+        while self.take("#") {
             let (option, value) = (self.name()?, self.name()?);
             self.preferred = match (option.as_str(), value.as_str()) {
                 ("variable_conflict", "use_column") => Preferred::Column,
@@ -317,32 +294,26 @@ impl Compiler<'_> {
     }
 
     fn label(&mut self) -> Result<Option<String>> {
-        if !self.take(&Token::ShiftLeft) {
+        if !self.take("<<") {
             return Ok(None);
         }
         let label = self.name()?;
-        self.expect(&Token::ShiftRight)?;
+        self.expect(">>")?;
         Ok(Some(label))
     }
 
     /// The label may follow END.
     fn end_label(&mut self, label: Option<&String>) -> Result<()> {
-        match self.peek(0) {
-            Token::Word(_) => {
-                let name = self.name()?;
-                if label == Some(&name) {
-                    return Ok(());
-                }
-                let message = match label {
-                    Some(label) => {
-                        format!("end label \"{name}\" differs from block's label \"{label}\"")
-                    }
-                    None => format!("end label \"{name}\" specified for unlabeled block"),
-                };
-                refuse(state::SYNTAX_ERROR, message)
-            }
-            _ => Ok(()),
+        if !self.is_name(0) {
+            return Ok(());
         }
+        let name = self.name()?;
+        let message = match label {
+            Some(label) if *label == name => return Ok(()),
+            Some(label) => format!("end label \"{name}\" differs from block's label \"{label}\""),
+            None => format!("end label \"{name}\" specified for unlabeled block"),
+        };
+        refuse(state::SYNTAX_ERROR, message)
     }
 
     fn block(&mut self) -> Result<()> {
@@ -353,10 +324,10 @@ impl Compiler<'_> {
     /// `[DECLARE …] BEGIN … [EXCEPTION …] END`
     fn block_after(&mut self, label: Option<String>) -> Result<()> {
         let visible = self.names.len();
-        if self.take_word("declare") {
+        if self.take("declare") {
             self.declarations(label.as_deref().unwrap_or_default())?;
         }
-        self.expect_word("begin")?;
+        self.expect("begin")?;
         let outside = self.heights;
         let attempt = self.code.len();
         self.code.push(Instruction::Attempt(Vec::new()));
@@ -368,11 +339,11 @@ impl Compiler<'_> {
         self.code.push(Instruction::EndAttempt);
         self.heights = outside;
         let mut ends = vec![self.jump()];
-        if self.take_word("exception") {
+        if self.take("exception") {
             let handlers = self.handlers(&mut ends)?;
             self.code[attempt] = Instruction::Attempt(handlers);
         }
-        self.expect_word("end")?;
+        self.expect("end")?;
         self.end_label(label.as_ref())?;
         let around = self.around.pop().expect("it was pushed above");
         ends.extend(around.exits);
@@ -384,15 +355,15 @@ impl Compiler<'_> {
 
     fn handlers(&mut self, ends: &mut Vec<usize>) -> Result<Vec<super::code::Handler>> {
         let mut handlers = Vec::new();
-        while self.take_word("when") {
+        while self.take("when") {
             let mut conditions = Vec::new();
             loop {
                 conditions.push(self.condition()?);
-                if !self.take_word("or") {
+                if !self.take("or") {
                     break;
                 }
             }
-            self.expect_word("then")?;
+            self.expect("then")?;
             handlers.push(super::code::Handler { conditions, at: self.code.len() });
             self.heights.errors += 1;
             self.statements(&["when", "end"])?;
@@ -405,14 +376,8 @@ impl Compiler<'_> {
 
     fn condition(&mut self) -> Result<super::code::Condition> {
         use super::code::Condition;
-        if self.take_word("sqlstate") {
-            return match self.peek(0).clone() {
-                Token::SingleQuotedString(code) if conditions::is_code(&code) => {
-                    self.at += 1;
-                    Ok(Condition::Code(code))
-                }
-                _ => refuse(state::SYNTAX_ERROR, "invalid SQLSTATE code"),
-            };
+        if self.take("sqlstate") {
+            return self.error_code().map(Condition::Code);
         }
         let name = self.name()?;
         if name == "others" {
@@ -424,9 +389,17 @@ impl Compiler<'_> {
         Ok(Condition::Code(code.to_owned()))
     }
 
+    /// What follows SQLSTATE.
+    fn error_code(&mut self) -> Result<String> {
+        match self.take_kind(TokenKind::String) {
+            Some(code) if conditions::is_code(&code) => Ok(code),
+            _ => refuse(state::SYNTAX_ERROR, "invalid SQLSTATE code"),
+        }
+    }
+
     fn declarations(&mut self, label: &str) -> Result<()> {
         while !self.is_next("begin") {
-            if self.take_word("declare") {
+            if self.take("declare") {
                 continue;
             }
             let name = self.name()?;
@@ -436,25 +409,25 @@ impl Compiler<'_> {
                 let (block, name) = (Arc::from(label), Arc::from(name));
                 self.names.push(Variable { block, name, slot });
                 self.shared_names = None;
-                self.expect(&Token::SemiColon)?;
+                self.expect(";")?;
                 continue;
             }
-            let is_constant = self.take_word("constant");
+            let is_constant = self.take("constant");
             if self.cursor(label, &name)? {
                 continue;
             }
-            let (mut data_type, domain) = self.data_type()?;
-            if self.take_word("collate") {
+            let (mut data_type, domain) =
+                self.data_type(&[":=", "=", "default", "not", "collate"])?;
+            if self.take("collate") {
                 let mut name = vec![self.name()?];
-                while self.take(&Token::Period) {
+                while self.take(".") {
                     name.push(self.name()?);
                 }
                 data_type =
                     crate::bind::Binder::of_kept(self.context).declared(data_type, &name)?;
             }
             let not_null = self.take_words(&["not", "null"]);
-            let has_default =
-                self.take_word("default") || self.take(&Token::Assignment) || self.take(&Token::Eq);
+            let has_default = self.take("default") || self.take(":=") || self.take("=");
             // What it begins with may refer to another variable with the same name.
             let value = if has_default { Some(self.sql_until(&[";"])?) } else { None };
             let slot = self.declare(label, &name, data_type);
@@ -475,56 +448,40 @@ impl Compiler<'_> {
                 None => {}
             }
             (self.slots[slot].is_constant, self.slots[slot].not_null) = (is_constant, not_null);
-            self.expect(&Token::SemiColon)?;
+            self.expect(";")?;
         }
         Ok(())
     }
 
     /// A type, `table.column%TYPE`, `variable%TYPE` or `table%ROWTYPE`, with its domain.
-    fn data_type(&mut self) -> Result<(DataType, Option<u32>)> {
-        let start = self.at;
-        let ends = |token: &Token| {
-            matches!(token, Token::SemiColon | Token::Assignment | Token::Eq | Token::EOF)
-                || ["default", "not", "collate"].iter().any(|word| is_word(token, word))
-        };
-        while !ends(self.peek(0)) {
-            self.at += 1;
-        }
-        let tokens = self.tokens[start..self.at].to_vec();
-        if let [name @ .., percent, kind] = &tokens[..]
-            && percent.token == Token::Mod
+    fn data_type(&mut self, ends: &[&str]) -> Result<(DataType, Option<u32>)> {
+        let written = self.closed_until(ends)?;
+        if let [name @ .., percent, kind] = &self.tokens[written.clone()]
+            && percent.word() == "%"
         {
-            return self.borrowed_type(name, &kind.token);
+            let parts = name.iter().filter(|token| token.class().is_some());
+            let parts = parts.map(|token| token.text.to_string()).collect();
+            return self.borrowed_type(parts, kind.word() == "rowtype");
         }
-        if let [only] = &tokens[..]
-            && is_word(&only.token, "record")
-        {
+        let name = self.parse(&self.tokens[written], Parser::type_name)?;
+        if name.name.builtin() == Some("record") && !name.is_array {
             return Ok((DataType::plain(oid::RECORD), None));
         }
-        let name = parser::parse_data_type(&tokens, &self.text)?;
         crate::bind::Binder::new(self.context, Vec::new()).type_with_domain(&name)
     }
 
     fn borrowed_type(
         &mut self,
-        name: &[TokenWithSpan],
-        kind: &Token,
+        parts: Vec<String>,
+        is_row: bool,
     ) -> Result<(DataType, Option<u32>)> {
-        let parts: Vec<String> = name
-            .iter()
-            .filter_map(|token| match &token.token {
-                Token::Word(word) if word.quote_style.is_some() => Some(word.value.clone()),
-                Token::Word(word) => Some(word.value.to_lowercase()),
-                _ => None,
-            })
-            .collect();
         let catalog = self.context.catalog()?;
         let path = self.context.settings.search_path.clone();
         let relation = |parts: &[String]| {
             let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
             catalog.find_relation(&parts, &path).and_then(|oid| catalog.relation(oid)).cloned()
         };
-        if is_word(kind, "rowtype") {
+        if is_row {
             let message = format!("relation \"{}\" does not exist", parts.join("."));
             let found = relation(&parts).ok_or_else(|| Error::new(state::UNDEFINED_TABLE, message));
             return Ok((DataType::plain(sql_types::value::data_type::row_type(found?.oid)), None));
@@ -569,32 +526,23 @@ impl Compiler<'_> {
     }
 
     /// The tokens up to one of these words or signs, outside parentheses. The end is not taken.
-    fn until(&mut self, ends: &[&str]) -> Vec<TokenWithSpan> {
+    fn until(&mut self, ends: &[&str]) -> Range<usize> {
         let (start, mut depth) = (self.at, 0_usize);
         while !self.is_done() {
-            let token = self.peek(0);
-            let is_end = |end: &&str| match *end {
-                ";" => *token == Token::SemiColon,
-                "," => *token == Token::Comma,
-                ")" => *token == Token::RParen,
-                ".." => *token == Token::Period && *self.peek(1) == Token::Period,
-                word => is_word(token, word),
-            };
-            if *token == Token::SemiColon || (depth == 0 && ends.iter().any(is_end)) {
-                break;
-            }
-            match token {
-                Token::LParen | Token::LBracket => depth += 1,
-                Token::RParen | Token::RBracket => depth = depth.saturating_sub(1),
+            match self.word(0) {
+                ";" => break,
+                word if depth == 0 && ends.contains(&word) => break,
+                "(" | "[" => depth += 1,
+                ")" | "]" => depth = depth.saturating_sub(1),
                 _ => {}
             }
             self.at += 1;
         }
-        self.tokens[start..self.at].to_vec()
+        start..self.at
     }
 
     /// The same, but there must be something, and an end.
-    fn closed_until(&mut self, ends: &[&str]) -> Result<Vec<TokenWithSpan>> {
+    fn closed_until(&mut self, ends: &[&str]) -> Result<Range<usize>> {
         let tokens = self.until(ends);
         if tokens.is_empty() || self.is_done() { Err(self.unexpected()) } else { Ok(tokens) }
     }
@@ -602,34 +550,49 @@ impl Compiler<'_> {
     /// An expression up to one of these words or signs.
     fn sql_until(&mut self, ends: &[&str]) -> Result<Sql> {
         let tokens = self.closed_until(ends)?;
-        self.expression(&tokens)
+        let query = self.parse(&self.tokens[tokens], Parser::select_tail)?;
+        Ok(self.value_of(query))
     }
 
-    fn expression(&mut self, tokens: &[TokenWithSpan]) -> Result<Sql> {
-        let mut all = Vec::with_capacity(tokens.len() + 1);
-        let span = tokens.first().map_or(sqlparser::tokenizer::Span::empty(), |first| first.span);
-        all.push(TokenWithSpan { token: Token::make_keyword("SELECT"), span });
-        all.extend_from_slice(tokens);
-        let mut sql = self.statement(&all)?;
-        if let Command::Statement(statement) = &sql.prepared.command {
-            sql.value = plain_value(statement).map(|value| Box::new(value.clone()));
-        }
-        Ok(sql)
+    fn parse<'t, T>(
+        &'t self,
+        tokens: &'t [Token<'t>],
+        rule: fn(&mut Parser<'t>) -> sql_syntax::Result<T>,
+    ) -> Result<T> {
+        let parser = || Parser::new(&self.text, tokens);
+        Ok(parser().whole(rule).or_else(|error| match self.origin {
+            Origin::Client => Err(error),
+            Origin::Catalog => parser().lenient().whole(rule).map_err(|_| error),
+        })?)
     }
 
-    fn statement(&mut self, tokens: &[TokenWithSpan]) -> Result<Sql> {
-        let command = parser::parse_tokens(tokens, &self.text)?;
-        let prepared = Prepared::new(Parsed { command }, Vec::new(), self.text.clone());
-        Ok(Sql { prepared: Arc::new(prepared), value: None, names: self.visible_names() })
+    fn expression(&mut self, expr: ast::Expr) -> Sql {
+        let select =
+            ast::Select { items: vec![SelectItem { expr, alias: None }], ..Default::default() };
+        self.value_of(QueryBody::Select(Box::new(select)).into())
+    }
+
+    fn value_of(&mut self, query: Query) -> Sql {
+        let value = crate::bind::bare_value(&query).cloned().map(Box::new);
+        Sql { value, ..self.embedded(Command::Query(Box::new(query))) }
+    }
+
+    fn statement(&mut self, tokens: Range<usize>) -> Result<Sql> {
+        let statement = self.parse(&self.tokens[tokens], Parser::statement)?;
+        Ok(self.embedded(statement.into()))
+    }
+
+    fn embedded(&mut self, command: Command) -> Sql {
+        let prepared = Prepared::new(command, Vec::new(), self.text.clone());
+        Sql { prepared: Arc::new(prepared), value: None, names: self.visible_names() }
     }
 
     /// A variable, a field or an element that gets a value.
     fn variable(&mut self) -> Result<Target> {
         let mut names = Vec::new();
-        if let Token::Placeholder(number) = self.peek(0).clone() {
-            self.at += 1;
+        if let Some(number) = self.take_kind(TokenKind::Parameter) {
             // Arguments are declared first, behind the variables of every program.
-            let number = number.trim_start_matches('$').parse::<usize>().unwrap_or(0);
+            let number = number.parse::<usize>().unwrap_or(0);
             let is_known = (1..self.slots.len() - 2).contains(&number);
             let message = format!("\"${number}\" is not a known variable");
             return match is_known {
@@ -639,10 +602,9 @@ impl Compiler<'_> {
         }
         loop {
             names.push(self.name()?);
-            if *self.peek(0) != Token::Period || *self.peek(1) == Token::Period {
+            if !self.take(".") {
                 break;
             }
-            self.at += 1;
         }
         let found = self.names.iter().rev().find_map(|known| match &names[..] {
             [only] if *known.name == **only => Some((known.slot, None)),
@@ -664,29 +626,15 @@ impl Compiler<'_> {
             let message = format!("variable \"{}\" is declared CONSTANT", self.slots[slot].name);
             return refuse(state::ERROR_IN_ASSIGNMENT, message);
         }
-        if *self.peek(0) == Token::LBracket && field.is_none() {
+        if self.word(0) == "[" && field.is_none() {
             let mut places = Vec::new();
-            while self.take(&Token::LBracket) {
-                let tokens = self.until_bracket();
-                places.push(self.expression(&tokens)?);
-                self.expect(&Token::RBracket)?;
+            while self.take("[") {
+                places.push(self.sql_until(&["]"])?);
+                self.expect("]")?;
             }
             return Ok(Target::Element(slot, places));
         }
         Ok(field.map_or(Target::Variable(slot), |field| Target::Field(slot, field)))
-    }
-
-    fn until_bracket(&mut self) -> Vec<TokenWithSpan> {
-        let (start, mut depth) = (self.at, 0_usize);
-        while !self.is_done() && (depth > 0 || *self.peek(0) != Token::RBracket) {
-            match self.peek(0) {
-                Token::LBracket => depth += 1,
-                Token::RBracket => depth -= 1,
-                _ => {}
-            }
-            self.at += 1;
-        }
-        self.tokens[start..self.at].to_vec()
     }
 
     fn whole_variable(&self, target: &Target) -> Result<usize> {
@@ -698,31 +646,11 @@ impl Compiler<'_> {
 
     /// The variables after INTO.
     fn into(&mut self) -> Result<Destination> {
-        let strict = self.take_word("strict");
+        let strict = self.take("strict");
         let mut targets = vec![self.variable()?];
-        while self.take(&Token::Comma) {
+        while self.take(",") {
             targets.push(self.variable()?);
         }
         Ok(Destination { targets, strict })
-    }
-}
-
-/// The expression of a SELECT that has nothing else.
-fn plain_value(statement: &ast::Statement) -> Option<&ast::Expr> {
-    let ast::Statement::Query(query) = statement else { return None };
-    let ast::SetExpr::Select(select) = &*query.body else { return None };
-    let has_more = query.with.is_some()
-        || query.order_by.is_some()
-        || query.limit_clause.is_some()
-        || query.fetch.is_some()
-        || !query.locks.is_empty()
-        || select.distinct.is_some()
-        || !select.from.is_empty()
-        || select.selection.is_some()
-        || select.having.is_some()
-        || !matches!(&select.group_by, ast::GroupByExpr::Expressions(all, _) if all.is_empty());
-    match &select.projection[..] {
-        [ast::SelectItem::UnnamedExpr(value)] if !has_more => Some(value),
-        _ => None,
     }
 }

@@ -5,6 +5,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use sql_syntax::session::Motion;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
@@ -15,7 +16,6 @@ use super::frame::{Frame, convert};
 use crate::context::{Context, LazyMap};
 use crate::execute::{DetachedQuery, RowHistory, RowQueue};
 use crate::outcome::{Result, refuse};
-use crate::parser::Motion;
 use crate::plan::OutputColumn;
 use crate::prepared::Prepared;
 

@@ -2,25 +2,24 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::{Definition, SettingChange};
+use sql_syntax::session::{SessionStatement, TransactionStatement};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Row};
-use sqlparser::ast::{ContextModifier, Reset, Set, Statement};
 
 use super::code::{Destination, Instruction, Source, Sql, Target};
 use super::frame::Frame;
 use crate::bind::{self, Fields, Typed, Variables};
 use crate::catalog::Parameter;
 use crate::context::{Context, Run};
-use crate::ddl;
 use crate::execute::evaluate::evaluate;
 use crate::execute::{self, Cursor, DetachedQuery, Restartable, RowQueue, Rows, Running};
-use crate::names;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::{self, Command};
+use crate::parser;
 use crate::plan::{Expr, OutputColumn, Plan, PlanKind};
-use crate::prepared::Prepared;
-use crate::session::setting_value;
+use crate::prepared::{Command, Prepared};
+use crate::session::run_shared;
 
 /// Rows that a loop or cursor reads when it is opened. A query with fewer needs no snapshot.
 const FIRST_ROWS: usize = 10;
@@ -97,12 +96,7 @@ impl Frame {
             Ok(Some(value)) if !value.expr.has_subquery() => Bound::Value(Arc::new(value)),
             Err(Fail::Error(error)) if !needs_query(&error) => return Err(Fail::Error(error)),
             Err(pause @ Fail::Pause(_)) => return Err(pause),
-            _ => {
-                let Command::Statement(statement) = &sql.prepared.command else {
-                    return refuse(state::SYNTAX_ERROR, "this statement has no plan");
-                };
-                Bound::Plan(Arc::new(bind::plan_with(context, statement, variables)?))
-            }
+            _ => Bound::Plan(Arc::new(bind::plan_with(context, &sql.prepared.command, variables)?)),
         };
         let planned = Planned { fields: self.fields.clone(), tables, bound: bound.clone() };
         let id = (context.environment()?, id.1);
@@ -251,7 +245,7 @@ impl Frame {
         context.work.reserve(parser::memory_for(&text))?;
         let mut answer = Answer::default();
         for parsed in parser::parse(&text)? {
-            let statement = Arc::new(Prepared::new(parsed, types.clone(), text.clone()));
+            let statement = Arc::new(Prepared::new(parsed.into(), types.clone(), text.clone()));
             let run = Run { parameters: parameters.clone(), ..Run::default() };
             answer = match statement.command.is_planned() {
                 true => run_plan(&bind::plan(context, &statement)?, run, wanted, context)?,
@@ -274,10 +268,8 @@ impl Frame {
             else {
                 continue;
             };
-            if let Command::Statement(statement) = &sql.prepared.command
-                && sql.prepared.command.is_planned()
-            {
-                bind::plan_with(context, statement, self.variables(sql))?;
+            if sql.prepared.command.is_planned() {
+                bind::plan_with(context, &sql.prepared.command, self.variables(sql))?;
             }
         }
         Ok(())
@@ -356,38 +348,44 @@ fn counted(tag: &str) -> usize {
 
 /// Runs a statement that has no plan.
 fn run_command(statement: &Prepared, run: Run, context: &mut Context) -> Result<Answer> {
+    use TransactionStatement::{Commit, Rollback, RollbackTo, SetModes, SetSnapshot};
     context.note_program();
     let tag = context.nested(run, |context| match &statement.command {
-        Command::Empty => Ok(String::new()),
-        Command::Utility(utility) => match ddl::run_utility(context, utility)? {
-            Some(tag) => Ok(tag),
-            None => Err(Error::unsupported("This statement in a function").into()),
-        },
-        Command::Statement(statement) => match &**statement {
-            Statement::Commit { .. } | Statement::Rollback { .. } => {
+        Command::Session(SessionStatement::Transaction(statement)) => match statement {
+            Commit { .. } | Rollback { .. } | RollbackTo(_) => {
                 refuse(state::INVALID_TERMINATION, "invalid transaction termination")
             }
-            Statement::StartTransaction { .. }
-            | Statement::Savepoint { .. }
-            | Statement::ReleaseSavepoint { .. } => {
+            SetModes(_) | SetSnapshot(_) => {
+                Err(Error::unsupported("SET TRANSACTION in a function").into())
+            }
+            _ => {
                 let message = "unsupported transaction command in PL/pgSQL";
                 refuse(state::FEATURE_NOT_SUPPORTED, message)
             }
-            Statement::Set(Set::SingleAssignment { scope, variable, values, .. }) => {
-                let name = names::parts(variable).join(".");
-                let is_local = *scope == Some(ContextModifier::Local);
-                context.set_within_statement(name, setting_value(values), is_local)?;
-                Ok("SET".to_owned())
-            }
-            Statement::Reset(reset) if let Reset::ConfigurationParameter(name) = &reset.reset => {
-                context.set_within_statement(names::parts(name).join("."), None, false)?;
-                Ok("RESET".to_owned())
-            }
-            statement => match context.run_channel_statement(statement)? {
-                Some(tag) => Ok(tag.to_owned()),
-                None => ddl::run(context, statement),
-            },
         },
+        command @ Command::Session(SessionStatement::Set { change, is_local, tag }) => {
+            let (name, value) = match change {
+                SettingChange::Set { name, value } => (name, Some(value.clone())),
+                SettingChange::FromCurrent(name) => {
+                    (name, Some(context.shown_setting(name)?.to_owned()))
+                }
+                SettingChange::Reset(name) => (name, None),
+                SettingChange::ResetAll => return run_shared(context, command),
+            };
+            context.set_within_statement(name.clone(), value, *is_local)?;
+            Ok((*tag).to_owned())
+        }
+        Command::Definition(definition) if needs_own_transaction(definition) => {
+            Err(Error::unsupported("This statement in a function").into())
+        }
+        command => run_shared(context, command),
     })?;
     Ok(Answer { count: counted(&tag), ..Answer::default() })
+}
+
+fn needs_own_transaction(definition: &Definition) -> bool {
+    match definition {
+        Definition::Database(change) => change.needs_own_transaction(),
+        other => matches!(other, Definition::MoveRows(_)),
+    }
 }

@@ -14,7 +14,6 @@ use crate::catalog::routine::{Language, Volatility};
 use crate::catalog::{Catalog, Routine};
 use crate::context::Context;
 use crate::outcome::Result;
-use crate::parser::Command;
 use crate::plan::{Expr, Node, OutputColumn, PlanKind, ProgramCall};
 
 /// A function whose query is part of a plan.
@@ -44,9 +43,11 @@ pub(crate) fn query_of(
     }
     let program = context.program(&call.routine)?;
     let [Instruction::ReturnQuery(Source::Fixed(sql))] = &program.code[..] else { return Ok(None) };
-    let Command::Statement(statement) = &sql.prepared.command else { return Ok(None) };
+    if !sql.prepared.command.is_planned() {
+        return Ok(None);
+    }
     let variables = Frame::new(program.clone()).variables(sql);
-    let plan = plan_within(context, statement, variables, last_id)?;
+    let plan = plan_within(context, &sql.prepared.command, variables, last_id)?;
     let PlanKind::Query { mut root, has_effects: false } = plan.kind else { return Ok(None) };
     let value = |slot| call.arguments.get(program.arguments.iter().position(|one| *one == slot)?);
     let catalog = context.catalog()?;

@@ -6,9 +6,9 @@
 
 use std::sync::Arc;
 
+use sql_syntax::session::{SessionStatement, TransactionStatement};
 use sql_types::error::state;
 use sql_types::value::datum::Datum;
-use sqlparser::ast::Statement;
 
 use super::code::{Instruction, Source, Sql};
 use super::embedded::Answer;
@@ -20,9 +20,8 @@ use crate::context::{Context, Run};
 use crate::execute::evaluate::evaluate_all;
 use crate::execute::{Rows, Running, Tag};
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::routine::Program;
-use crate::parser::{Command, Utility};
 use crate::plan::{Expr, OutputColumn, Plan, PlanKind};
+use crate::prepared::Command;
 
 pub(crate) struct Procedure {
     frame: Frame,
@@ -53,14 +52,15 @@ pub(crate) enum Stop {
 impl Procedure {
     /// `None` unless the command is a DO in PL/pgSQL.
     pub(crate) fn of_block(command: &Command, context: &mut Context) -> Result<Option<Self>> {
-        let Command::Utility(Utility::Program(Program::Do { language, body })) = command else {
+        let Command::Session(SessionStatement::Do { language, body }) = command else {
             return Ok(None);
         };
         if language != "plpgsql" {
             return Ok(None);
         }
         context.catalog()?;
-        let frame = Frame::new(Arc::new(compiler::compile(context, None, body)?));
+        let program = compiler::compile(context, None, body, compiler::Origin::Client)?;
+        let frame = Frame::new(Arc::new(program));
         Ok(Some(Self { frame, at: 0, routine: None, columns: None, callee: None }))
     }
 
@@ -199,12 +199,10 @@ impl Procedure {
 }
 
 fn ending_of(command: &Command) -> Option<Ending> {
-    let Command::Statement(statement) = command else { return None };
-    match **statement {
-        Statement::Commit { chain, .. } => Some(Ending { commits: true, chains: chain }),
-        Statement::Rollback { chain, savepoint: None } => {
-            Some(Ending { commits: false, chains: chain })
-        }
+    let Command::Session(SessionStatement::Transaction(statement)) = command else { return None };
+    match *statement {
+        TransactionStatement::Commit { chain } => Some(Ending { commits: true, chains: chain }),
+        TransactionStatement::Rollback { chain } => Some(Ending { commits: false, chains: chain }),
         _ => None,
     }
 }

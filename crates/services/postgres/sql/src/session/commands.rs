@@ -1,33 +1,34 @@
 //! Commands: statements about the session itself, and the way of all others to where they run.
 
 mod index_build;
+mod shared;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use sql_syntax::definition::{Definition, SettingChange};
+use sql_syntax::session::{Declare, Discarded, Motion, SessionStatement, TransactionMode};
+use sql_syntax::tree::{Expr, ExprKind, Ident, Literal, Statement, TypeName};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::date_time::MICROS_PER_SECOND;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::interval_text::{self, IntervalStyle, Range};
 use sql_types::value::time_zone::Zone;
-use sqlparser::ast::{
-    CloseCursor, ContextModifier, Declare, DiscardObject, Expr, Ident, Reset, Set, Statement, Value,
-};
 
 pub(super) use self::index_build::IndexBuild;
+pub(crate) use self::shared::run_shared;
 use super::formats::Formats;
 use super::portal::{Portal, no_rows};
 use super::{Session, missing};
 use crate::context::Isolation;
 use crate::execute::{self, Rows, Running, Tag};
-use crate::names::{folded, parts};
+use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::{Command, Motion, Parsed, Utility};
 use crate::plan::{OutputColumn, Plan};
 use crate::plpgsql::cursors::OpenCursor;
-use crate::prepared::{Prepared, check_columns};
-use crate::settings::without_effect;
+use crate::prepared::{Command, Prepared, check_columns};
+use crate::settings::{Settings, without_effect};
 use crate::{bind, changefeeds, copy, ddl, explain};
 
 impl Session {
@@ -45,25 +46,26 @@ impl Session {
             return execute::start(&plan, &mut self.context);
         }
         self.context.statement.run.command = Some(statement.clone());
-        if let Some(running) = self.run_build_step(&statement.command)? {
-            return Ok(running);
-        }
         match &statement.command {
             Command::Empty => Ok(Running::Empty),
-            Command::Utility(utility) => self.execute_utility(utility),
-            Command::Statement(statement) => {
-                if let Some(tag) = self.control_transaction(statement)? {
-                    return Ok(Running::Complete(tag));
-                }
-                // Several statements of one query are a block of their own.
-                if matches!(**statement, Statement::Lock(_)) && !self.is_one_of_several {
-                    self.explicit_block("LOCK TABLE")?;
-                }
-                if let Some(running) = self.execute_session_command(statement)? {
+            Command::CopyChangefeed(step) => {
+                changefeeds::run_step(&mut self.context, step).map(|()| Running::Empty)
+            }
+            Command::ResetWitnesses(table) => {
+                ddl::reset_witnesses(&mut self.context, *table).map(|()| Running::Empty)
+            }
+            Command::Definition(definition) => {
+                if let Some(running) = self.run_build_step(definition)? {
                     return Ok(running);
                 }
-                ddl::run(&mut self.context, statement).map(Running::Complete)
+                self.refuse_in_block(definition)?;
+                self.execute_shared(&statement.command)
             }
+            Command::Session(inner) => match self.execute_session_statement(inner)? {
+                Some(running) => Ok(running),
+                None => self.execute_shared(&statement.command),
+            },
+            other => self.execute_shared(other),
         }
     }
 
@@ -97,141 +99,127 @@ impl Session {
         }
     }
 
-    fn execute_utility(&mut self, utility: &Utility) -> Result<Running> {
-        match utility {
-            Utility::Copy(copy) => copy::start(&mut self.context, copy),
-            Utility::CopyChangefeed(step) => {
-                changefeeds::run_step(&mut self.context, step).map(|()| Running::Empty)
+    /// Rejects a statement that no rollback could undo.
+    fn refuse_in_block(&self, definition: &Definition) -> Result<()> {
+        let message = match definition {
+            _ if !self.block.as_ref().is_some_and(|block| block.explicit) => return Ok(()),
+            Definition::Database(change) if change.needs_own_transaction() => {
+                format!("{} cannot run inside a transaction block", change.tag())
             }
-            Utility::ResetWitnesses(table) => {
-                ddl::reset_witnesses(&mut self.context, *table).map(|()| Running::Empty)
-            }
-            Utility::Fetch { cursor, motion, moves } => self.fetch(cursor, *motion, *moves),
-            Utility::Database(change) if change.needs_own_transaction() => {
-                if self.block.as_ref().is_some_and(|block| block.explicit) {
-                    let message = format!("{} cannot run inside a transaction block", change.tag());
-                    return refuse(state::ACTIVE_TRANSACTION, message);
-                }
-                ddl::change_databases(&mut self.context, change).map(Running::Complete)
-            }
-            Utility::MoveRows(statement) => {
-                if self.block.as_ref().is_some_and(|block| block.explicit) {
-                    let message = "rows cannot move inside a transaction block";
-                    return refuse(state::ACTIVE_TRANSACTION, message);
-                }
-                ddl::access::authorize_utility(&mut self.context, utility)?;
-                ddl::move_rows(&mut self.context, statement).map(Running::Complete)
-            }
-            other => {
-                let temporary = self.context.temporary.clone();
-                let tag = ddl::run_utility(&mut self.context, other)?;
-                if !Arc::ptr_eq(&temporary, &self.context.temporary) {
-                    // Calls may mean another function now.
-                    self.plans.clear();
-                }
-                crate::write::end_statement(&mut self.context)?;
-                Ok(Running::Complete(tag.unwrap_or_default()))
-            }
-        }
+            Definition::MoveRows(_) => "rows cannot move inside a transaction block".to_owned(),
+            _ => return Ok(()),
+        };
+        refuse(state::ACTIVE_TRANSACTION, message)
     }
 
-    fn execute_session_command(&mut self, statement: &Statement) -> Result<Option<Running>> {
+    fn execute_shared(&mut self, command: &Command) -> Result<Running> {
+        let temporary = self.context.temporary.clone();
+        let tag = run_shared(&mut self.context, command)?;
+        if !Arc::ptr_eq(&temporary, &self.context.temporary) {
+            // Calls may mean another function now.
+            self.plans.clear();
+        }
+        crate::write::end_statement(&mut self.context)?;
+        Ok(Running::Complete(tag))
+    }
+
+    /// `None` leaves the statement to [`run_shared`].
+    fn execute_session_statement(
+        &mut self,
+        statement: &SessionStatement,
+    ) -> Result<Option<Running>> {
         let tag = match statement {
-            Statement::Set(set) => {
-                self.execute_set(set)?;
-                "SET"
+            SessionStatement::Transaction(statement) => self.control_transaction(statement)?,
+            SessionStatement::Set { change, is_local, tag } => {
+                self.execute_set(change, *is_local).map(|()| *tag)?
             }
-            Statement::Reset(reset) => {
-                self.execute_reset(&reset.reset)?;
-                "RESET"
+            SessionStatement::SetZoneOffset { offset, is_local } => self
+                .change_setting("TimeZone", Some(zone_at(offset)?), *is_local)
+                .map(|()| "SET")?,
+            SessionStatement::SetDefaultModes(modes) => {
+                self.set_default_modes(modes).map(|()| "SET")?
             }
-            Statement::ShowVariable { variable } => return self.show(variable).map(Some),
-            Statement::Discard { object_type } => {
-                self.discard(object_type)?;
-                match object_type {
-                    DiscardObject::ALL => "DISCARD ALL",
-                    DiscardObject::PLANS => "DISCARD PLANS",
-                    DiscardObject::SEQUENCES => "DISCARD SEQUENCES",
-                    DiscardObject::TEMP => "DISCARD TEMP",
+            SessionStatement::Show(name) => return self.show(name.as_deref()).map(Some),
+            SessionStatement::Discard(what) => self.discard(*what)?,
+            SessionStatement::Prepare { name, types, statement } => {
+                self.prepare(name, types, statement).map(|()| "PREPARE")?
+            }
+            SessionStatement::Execute { name, parameters } => {
+                let statement = self.with_parameters(&name.value, parameters)?;
+                return self.execute(&statement).map(Some);
+            }
+            SessionStatement::Deallocate(None) => {
+                self.context.statements.deallocate_all();
+                "DEALLOCATE ALL"
+            }
+            SessionStatement::Deallocate(Some(Ident { value: name, .. })) => {
+                if !self.context.statements.deallocate(name) {
+                    return Err(missing(state::INVALID_STATEMENT_NAME, "prepared statement", name));
                 }
+                "DEALLOCATE"
             }
-            Statement::Prepare { name, data_types, statement } => {
-                self.prepare(name, data_types, statement)?;
-                "PREPARE"
+            SessionStatement::Declare(declare) => {
+                self.declare(declare).map(|()| "DECLARE CURSOR")?
             }
-            Statement::Deallocate { name, .. } => {
-                let name = folded(name);
-                if name == "all" {
-                    self.context.statements.deallocate_all();
-                } else if !self.context.statements.deallocate(&name) {
-                    return Err(missing(
-                        state::INVALID_STATEMENT_NAME,
-                        "prepared statement",
-                        &name,
-                    ));
-                }
-                if name == "all" { "DEALLOCATE ALL" } else { "DEALLOCATE" }
+            SessionStatement::Fetch { cursor, motion, moves } => {
+                return self.fetch(cursor, *motion, *moves).map(Some);
             }
-            Statement::Execute { name: Some(name), parameters, .. } => {
-                let name = parts(name).join(".");
-                return self.execute_prepared(&name, parameters).map(Some);
+            SessionStatement::Close(cursor) => self.close_cursor(cursor.as_ref())?,
+            SessionStatement::Copy(copy) => return copy::start(&mut self.context, copy).map(Some),
+            SessionStatement::Explain(explain) => return explain::run(self, explain).map(Some),
+            // Several statements of one query are a block of their own.
+            SessionStatement::Lock(_) if !self.is_one_of_several => {
+                return self.explicit_block("LOCK TABLE").map(|_| None);
             }
-            Statement::Declare { stmts, .. } => {
-                for declare in stmts {
-                    self.declare(declare)?;
-                }
-                "DECLARE CURSOR"
-            }
-            Statement::Close { cursor } => {
-                self.close_cursor(cursor)?;
-                if *cursor == CloseCursor::All { "CLOSE CURSOR ALL" } else { "CLOSE CURSOR" }
-            }
-            Statement::Explain { .. } => return explain::run(self, statement).map(Some),
-            other => match self.context.run_channel_statement(other)? {
-                Some(tag) => tag,
-                None => return Ok(None),
-            },
+            _ => return Ok(None),
         };
         Ok(Some(Running::Complete(tag.to_owned())))
     }
 
-    fn execute_set(&mut self, set: &Set) -> Result<()> {
-        match set {
-            Set::SingleAssignment { scope, variable, values, hivevar: _ } => {
-                let name = parts(variable).join(".");
-                let local = *scope == Some(ContextModifier::Local);
-                self.set_checked(&name, setting_value(values), local)
+    fn execute_set(&mut self, change: &SettingChange, local: bool) -> Result<()> {
+        match change {
+            SettingChange::Set { name, value } => self.set_checked(name, value.clone(), local),
+            SettingChange::FromCurrent(name) => {
+                let value = self.context.shown_setting(name)?.to_owned();
+                self.set_checked(name, value, local)
             }
-            Set::SetTimeZone { local, value } => {
-                let value = zone_value(value)?;
-                self.change_setting("TimeZone", value.filter(|value| value != "local"), *local)
-            }
-            Set::SetNames { charset_name, collation_name: _ } => {
-                self.change_setting("client_encoding", Some(charset_name.value.clone()), false)
-            }
-            Set::SetTransaction { modes, session: false, snapshot: None } => {
-                self.set_transaction_modes(modes)
-            }
-            Set::SetTransaction { modes, session: true, snapshot: None } => {
-                for mode in modes {
-                    let text = mode.to_string().to_lowercase();
-                    let (name, value) = match text.strip_prefix("isolation level ") {
-                        Some(level) => ("default_transaction_isolation", level),
-                        None if text == "read only" => ("default_transaction_read_only", "on"),
-                        None => ("default_transaction_read_only", "off"),
-                    };
-                    self.change_setting(name, Some(value.to_owned()), false)?;
+            SettingChange::Reset(name) => {
+                self.change_setting(name, None, local)?;
+                if name == "session_authorization" {
+                    self.change_setting("role", None, local)?;
                 }
                 Ok(())
             }
-            _ => Err(Error::unsupported("This form of SET").into()),
+            SettingChange::ResetAll => {
+                let mut settings = self.context.settings.clone();
+                settings.reset_all();
+                if let Some(block) = &mut self.block {
+                    block.lasting_settings.reset_all();
+                }
+                self.replace_settings(settings);
+                Ok(())
+            }
         }
     }
 
+    fn set_default_modes(&mut self, modes: &[TransactionMode]) -> Result<()> {
+        for mode in modes {
+            let (name, value) = match mode {
+                TransactionMode::Isolation(level) => {
+                    ("default_transaction_isolation", level.name())
+                }
+                TransactionMode::ReadOnly => ("default_transaction_read_only", "on"),
+                TransactionMode::ReadWrite => ("default_transaction_read_only", "off"),
+            };
+            self.change_setting(name, Some(value.to_owned()), false)?;
+        }
+        Ok(())
+    }
+
     /// As [`Self::change_setting`], if the current role may.
-    fn set_checked(&mut self, name: &str, value: Option<String>, local: bool) -> Result<()> {
-        value.iter().try_for_each(|value| self.context.check_setting(name, value))?;
-        self.change_setting(name, value, local)
+    fn set_checked(&mut self, name: &str, value: String, local: bool) -> Result<()> {
+        self.context.check_setting(name, &value)?;
+        self.change_setting(name, Some(value), local)
     }
 
     /// `None` resets it.
@@ -276,42 +264,20 @@ impl Session {
         Ok(())
     }
 
-    fn execute_reset(&mut self, reset: &Reset) -> Result<()> {
-        match reset {
-            Reset::ConfigurationParameter(name) => {
-                self.change_setting(&parts(name).join("."), None, false)
-            }
-            Reset::ALL => {
-                let mut settings = self.context.settings.clone();
-                settings.reset_all();
-                if let Some(block) = &mut self.block {
-                    block.lasting_settings.reset_all();
-                }
-                self.replace_settings(settings);
-                Ok(())
-            }
-            Reset::SessionAuthorization => {
-                self.change_setting("session_authorization", None, false)?;
-                self.change_setting("role", None, false)
-            }
-        }
-    }
-
-    fn show(&mut self, variable: &[Ident]) -> Result<Running> {
+    fn show(&mut self, name: Option<&str>) -> Result<Running> {
         let text = |row: [String; 3]| row.map(Datum::text).to_vec();
-        let name = shown_name(variable);
-        if name == "all" {
+        let Some(name) = name.map(shown_name) else {
             let all = self.context.settings.all().into_iter();
             let rows = all.map(|(name, value)| text([name, value, String::new()])).collect();
             return Ok(answer(&["name", "setting", "description"], rows, "SHOW"));
-        }
+        };
         let value = self.context.shown_setting(&name)?;
         Ok(answer(&[&name], VecDeque::from([vec![Datum::text(value)]]), "SHOW"))
     }
 
-    fn discard(&mut self, object: &DiscardObject) -> Result<()> {
-        match object {
-            DiscardObject::ALL => {
+    fn discard(&mut self, what: Discarded) -> Result<&'static str> {
+        match what {
+            Discarded::All => {
                 if self.block.as_ref().is_some_and(|block| block.explicit) {
                     let message = "DISCARD ALL cannot run inside a transaction block";
                     return refuse(state::ACTIVE_TRANSACTION, message);
@@ -324,29 +290,23 @@ impl Session {
                 ddl::drop_temporary(&mut self.context)?;
                 self.plans.clear();
                 self.context.unlisten(None);
-                self.execute_reset(&Reset::SessionAuthorization)?;
-                self.execute_reset(&Reset::ALL)
+                self.execute_set(&SettingChange::Reset("session_authorization".to_owned()), false)?;
+                self.execute_set(&SettingChange::ResetAll, false).map(|()| "DISCARD ALL")
             }
-            DiscardObject::SEQUENCES => {
+            Discarded::Sequences => {
                 self.context.sequences.discard();
-                Ok(())
+                Ok("DISCARD SEQUENCES")
             }
-            DiscardObject::TEMP => ddl::drop_temporary(&mut self.context),
-            DiscardObject::PLANS => Ok(()),
+            Discarded::Temporary => ddl::drop_temporary(&mut self.context).map(|()| "DISCARD TEMP"),
+            Discarded::Plans => Ok("DISCARD PLANS"),
         }
     }
 
-    fn prepare(
-        &mut self,
-        name: &Ident,
-        types: &[sqlparser::ast::DataType],
-        statement: &Statement,
-    ) -> Result<()> {
+    fn prepare(&mut self, name: &Ident, types: &[TypeName], statement: &Statement) -> Result<()> {
         let name = folded(name);
         let types = types.iter().map(|data_type| bind::data_type(&mut self.context, data_type));
         let types = types.collect::<Result<Vec<DataType>>>()?;
-        let command = Command::Statement(Box::new(statement.clone()));
-        let prepared = Arc::new(Prepared::new(Parsed { command }, types, self.text()));
+        let prepared = Arc::new(Prepared::new(statement.clone().into(), types, self.text()));
         let plan = match prepared.command.is_planned() {
             true => Some(self.plan_to_describe(&prepared)?),
             false => None,
@@ -354,9 +314,10 @@ impl Session {
         self.keep_statement(&name, prepared, plan.as_deref(), true)
     }
 
-    fn execute_prepared(&mut self, name: &str, parameters: &[Expr]) -> Result<Running> {
-        let statement = self.with_parameters(name, parameters)?;
-        self.execute(&statement)
+    /// A part of the statement at hand, with the same parameters.
+    pub(crate) fn inner_statement(&self, command: Command) -> Arc<Prepared> {
+        let types = self.context.statement.run.parameter_types();
+        Arc::new(Prepared::new(command, types, self.text()))
     }
 
     /// Finds a prepared statement, and gives the run its parameters.
@@ -392,10 +353,7 @@ impl Session {
     }
 
     fn declare(&mut self, declare: &Declare) -> Result<()> {
-        let (Some(name), Some(query)) = (declare.names.first(), &declare.for_query) else {
-            return Err(Error::unsupported("This form of DECLARE").into());
-        };
-        let (name, held) = (folded(name), declare.hold == Some(true));
+        let (name, held) = (folded(&declare.name), declare.is_held);
         if self.portals.contains_key(&name) {
             return refuse(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists"));
         }
@@ -403,13 +361,10 @@ impl Session {
             let message = "DECLARE CURSOR can only be used in transaction blocks";
             return refuse(state::NO_ACTIVE_TRANSACTION, message);
         }
-        let command = Command::Statement(Box::new(Statement::Query(query.clone())));
-        let types = self.context.statement.run.parameter_types();
-        let statement = Arc::new(Prepared::new(Parsed { command }, types, self.text()));
+        let statement = self.inner_statement(Command::Query(declare.query.clone()));
         let mut portal = Portal::new(statement.clone(), Arc::default(), Formats::default());
         (portal.is_declared, portal.held, portal.since) = (true, held, self.context.now);
-        portal.is_binary = declare.binary == Some(true);
-        portal.forward_only = declare.scroll == Some(false);
+        (portal.is_binary, portal.forward_only) = (declare.is_binary, declare.forward_only);
         let running = self.execute(&statement)?;
         portal.open(running, std::mem::take(&mut self.context.statement.run));
         let settled = if held { self.settle(&mut portal) } else { Ok(()) };
@@ -465,22 +420,18 @@ impl Session {
         read
     }
 
-    fn close_cursor(&mut self, cursor: &CloseCursor) -> Result<()> {
-        match cursor {
-            CloseCursor::All => {
-                self.portals.clear();
-                self.context.transaction.cursors.clear();
-            }
-            CloseCursor::Specific { name } => {
-                let name = folded(name);
-                if self.portals.remove(&name).is_none()
-                    && self.context.transaction.cursors.remove(&name).is_none()
-                {
-                    return Err(missing(state::INVALID_CURSOR_NAME, "cursor", &name));
-                }
-            }
+    fn close_cursor(&mut self, cursor: Option<&Ident>) -> Result<&'static str> {
+        let Some(Ident { value: name, .. }) = cursor else {
+            self.portals.clear();
+            self.context.transaction.cursors.clear();
+            return Ok("CLOSE CURSOR ALL");
+        };
+        if self.portals.remove(name).is_none()
+            && self.context.transaction.cursors.remove(name).is_none()
+        {
+            return Err(missing(state::INVALID_CURSOR_NAME, "cursor", name));
         }
-        Ok(())
+        Ok("CLOSE CURSOR")
     }
 
     /// Columns of statements that have no plan, for the extended protocol.
@@ -488,25 +439,19 @@ impl Session {
         &mut self,
         statement: &Prepared,
     ) -> Result<Option<Arc<[OutputColumn]>>> {
-        let statement = match &statement.command {
-            Command::Statement(statement) => statement,
-            Command::Utility(Utility::Fetch { cursor, moves: false, .. }) => {
-                let (name, of_programs) = (folded(cursor), &self.context.transaction.cursors);
-                return Ok(match self.portals.get(&name) {
+        let Command::Session(statement) = &statement.command else { return Ok(None) };
+        Ok(match statement {
+            SessionStatement::Fetch { cursor: Ident { value: name, .. }, moves: false, .. } => {
+                match self.portals.get(name) {
                     Some(portal) => portal.columns(),
-                    None => of_programs.get(&name).map(|cursor| cursor.columns.clone()),
-                });
+                    None => self.context.transaction.cursors.get(name).map(|it| it.columns.clone()),
+                }
             }
-            _ => return Ok(None),
-        };
-        Ok(match &**statement {
-            Statement::ShowVariable { variable } => match shown_name(variable).as_str() {
-                "all" => Some(text_columns(&["name", "setting", "description"])),
-                name => Some(text_columns(&[name])),
-            },
-            Statement::Explain { .. } => Some(text_columns(&["QUERY PLAN"])),
-            Statement::Execute { name: Some(name), .. } => {
-                let statement = self.statement(&parts(name).join("."))?;
+            SessionStatement::Show(None) => Some(text_columns(&["name", "setting", "description"])),
+            SessionStatement::Show(Some(name)) => Some(text_columns(&[&shown_name(name)])),
+            SessionStatement::Explain(_) => Some(text_columns(&["QUERY PLAN"])),
+            SessionStatement::Execute { name, .. } => {
+                let statement = self.statement(&name.value)?;
                 match statement.command.is_planned() {
                     true => self.plan(&statement)?.columns.clone(),
                     false => None,
@@ -528,15 +473,9 @@ fn fetched(cursor: &mut OpenCursor, motion: Motion, moves: bool) -> Running {
     }
 }
 
-/// `SHOW TIME ZONE` and `SHOW TRANSACTION ISOLATION LEVEL` have names of several words.
-fn shown_name(variable: &[Ident]) -> String {
-    let words: Vec<String> = variable.iter().map(|word| word.value.to_lowercase()).collect();
-    match words.join(" ").as_str() {
-        "time zone" => "TimeZone".to_owned(),
-        "transaction isolation level" => "transaction_isolation".to_owned(),
-        "session authorization" => "session_authorization".to_owned(),
-        _ => crate::settings::Settings::canonical(&words.join(".")),
-    }
+/// The name of a setting as PostgreSQL spells it.
+fn shown_name(name: &str) -> String {
+    Settings::canonical(&name.to_lowercase())
 }
 
 pub(super) fn text_columns(names: &[&str]) -> Arc<[OutputColumn]> {
@@ -548,44 +487,31 @@ pub(crate) fn answer(names: &[&str], rows: VecDeque<Row>, tag: &str) -> Running 
     Running::Rows { columns: text_columns(names), rows: Rows::Ready(rows.into()), tag }
 }
 
-/// The value of SET TIME ZONE: a name, an interval, or hours east of Greenwich.
-fn zone_value(value: &Expr) -> Result<Option<String>> {
-    let seconds = match value {
-        Expr::Interval(interval) => {
-            let text = match &*interval.value {
-                Expr::Value(value) => value.value.clone().into_string().unwrap_or_default(),
-                other => other.to_string(),
-            };
-            let first =
-                interval.leading_field.as_ref().map(|field| field.to_string().to_lowercase());
-            let last = interval.last_field.as_ref().map(|field| field.to_string().to_lowercase());
-            let range = Range::new(first.as_deref().or(Some("hour")), last.as_deref(), None);
-            let found = interval_text::read(&text, range, IntervalStyle::Postgres).ok();
-            found.filter(|found| found.months == 0 && found.days == 0).map(|found| found.micros)
+/// The zone of SET TIME ZONE with an interval, or with hours east of Greenwich.
+fn zone_at(offset: &Expr) -> Result<String> {
+    let seconds = match &offset.kind {
+        ExprKind::Literal(Literal::Number(hours)) => {
+            hours.parse::<f64>().ok().map(|hours| (hours * 3600.0) as i64)
         }
-        Expr::Value(_) | Expr::UnaryOp { .. } => {
-            let hours = value.to_string().replace(' ', "").parse::<f64>().ok();
-            hours.map(|hours| (hours * 3600.0) as i64 * MICROS_PER_SECOND)
+        ExprKind::Cast { value, to, .. } => {
+            let (first, last) = to.interval_fields.map(|it| (it.first, it.last)).unzip();
+            let range = Range::new(first.or(Some("hour")), last, None);
+            let found = match &value.kind {
+                ExprKind::Literal(Literal::String(text)) => {
+                    interval_text::read(text, range, IntervalStyle::Postgres).ok()
+                }
+                _ => None,
+            };
+            let found = found.filter(|found| found.months == 0 && found.days == 0);
+            found.map(|found| found.micros / MICROS_PER_SECOND)
         }
         _ => None,
     };
-    let Some(micros) = seconds else { return Ok(setting_value(std::slice::from_ref(value))) };
-    let zone = Zone::fixed(micros / MICROS_PER_SECOND);
-    let message = format!("invalid value for parameter \"TimeZone\": {value}");
-    let zone = zone.ok_or_else(|| Error::new(state::INVALID_PARAMETER_VALUE, message))?;
-    Ok(Some(zone.name().to_owned()))
-}
-
-/// The text of `SET name = a, b`; `None` for DEFAULT.
-pub(crate) fn setting_value(values: &[Expr]) -> Option<String> {
-    let texts = values.iter().map(|value| match value {
-        Expr::Value(value) => match &value.value {
-            Value::SingleQuotedString(text) | Value::EscapedStringLiteral(text) => text.clone(),
-            other => other.to_string(),
-        },
-        Expr::Identifier(name) => name.value.clone(),
-        other => other.to_string(),
-    });
-    let text = texts.collect::<Vec<_>>().join(", ");
-    (!text.eq_ignore_ascii_case("default")).then_some(text)
+    match seconds.and_then(Zone::fixed) {
+        Some(zone) => Ok(zone.name().to_owned()),
+        None => {
+            let message = format!("invalid value for parameter \"TimeZone\": {offset}");
+            refuse(state::INVALID_PARAMETER_VALUE, message)
+        }
+    }
 }

@@ -18,7 +18,7 @@ use crate::named_statements::NamedStatement;
 use crate::outcome::{Result, refuse};
 use crate::parser;
 use crate::plan::Plan;
-use crate::prepared::{Prepared, check_columns};
+use crate::prepared::{Command, Prepared, check_columns};
 use crate::step::{Format, Request, Step, TransactionStatus};
 
 impl Session {
@@ -180,7 +180,7 @@ impl Session {
             let message = "cannot insert multiple commands into a prepared statement";
             return refuse(state::SYNTAX_ERROR, message);
         }
-        let parsed = parsed.pop().unwrap_or_else(parser::Parsed::empty);
+        let parsed = parsed.pop().unwrap_or(Command::Empty);
         let known =
             |&declared: &u32| DataType::plain(if declared == 0 { oid::UNKNOWN } else { declared });
         let types = declared.iter().map(known).collect();

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use mutants::Threshold;
+use sql_syntax::session::{Motion, SessionStatement, TransactionStatement};
 use sql_types::error::{Error, state};
 use sql_types::limits::TEXT_BYTES;
 use sql_types::value::datum::Datum;
 use sql_types::value::{binary_form, text_form};
 use sql_types::work::check_written;
-use sqlparser::ast::Statement;
 
 use super::formats::Formats;
 use super::procedure_run::ProcedureRun;
@@ -16,14 +16,12 @@ use super::shapes::Shaped;
 use super::transaction_block::{End, serialization_failure};
 use super::{CopyInput, Session};
 use crate::context::Run;
-use crate::execute::{self, Cursor, Restartable, RowQueue, Rows, Running, Tag};
+use crate::execute::{Cursor, Restartable, RowQueue, Rows, Running, Tag};
 use crate::limits;
-use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::{Command, Motion, Utility};
 use crate::plan::OutputColumn;
 use crate::plpgsql::cursors::{Declaration, OpenCursor};
-use crate::prepared::{Prepared, check_columns};
+use crate::prepared::{Command, Prepared, check_columns};
 use crate::step::{DataRow, Format, Need, Step};
 
 pub(super) struct Portal {
@@ -224,7 +222,8 @@ impl Session {
         if ends_transaction && implicit && !portal.committed && is_settled(portal) {
             // A statement that has its transaction for itself can be repeated, unless it would need
             // the client's data again.
-            let copies = matches!(&portal.statement.command, Command::Utility(Utility::Copy(_)));
+            let copies =
+                matches!(&portal.statement.command, Command::Session(SessionStatement::Copy(_)));
             let alone = !copies && self.block.as_ref().is_none_or(|block| block.statements == 1);
             if self.commit()? == End::Conflict {
                 self.prepare_attempt(alone)?;
@@ -273,13 +272,14 @@ impl Session {
             None => self.prepare_portal(portal)?,
         }
         let run = Run { parameters: portal.parameters.clone(), ..Run::default() };
-        let only_locks = matches!(&portal.statement.command, Command::Statement(statement)
-            if matches!(**statement, Statement::Lock(_)));
+        let only_locks =
+            matches!(&portal.statement.command, Command::Session(SessionStatement::Lock(_)));
         let running = self.attempt(run, |session| {
             let command = &portal.statement.command;
             // Other statements change the session, which no restart undoes.
-            let may_restart =
-                command.is_planned() || matches!(command, Command::Utility(Utility::Program(_)));
+            let may_restart = command.is_planned()
+                || matches!(command, Command::Session(SessionStatement::Do { .. }))
+                || matches!(command, Command::Definition(it) if it.is_about_code());
             let running = match session.may_run_as_procedure(command) {
                 true => session.run_procedure(portal)?,
                 false => session.execute(&portal.statement.clone())?,
@@ -355,9 +355,9 @@ impl Session {
     /// Settles its parameters and formats, and checks its columns.
     fn prepare_portal(&mut self, portal: &mut Portal) -> Result<()> {
         self.bind_literals(portal)?;
-        if let Command::Utility(Utility::Fetch { cursor, .. }) = &portal.statement.command
+        if let Command::Session(SessionStatement::Fetch { cursor, .. }) = &portal.statement.command
             && portal.plain
-            && self.portals.get(&folded(cursor)).is_some_and(|cursor| cursor.is_binary)
+            && self.portals.get(&cursor.value).is_some_and(|cursor| cursor.is_binary)
         {
             portal.formats = Formats::All(Format::Binary);
         }
@@ -374,8 +374,7 @@ impl Session {
 
     /// Prepares the open cursors for a new statement, and begins it.
     fn begin_statement(&mut self, command: &Command) -> Result<()> {
-        let ends_block = matches!(command, Command::Statement(statement)
-                if execute::may_run_when_failed(statement));
+        let ends_block = may_run_when_failed(command);
         let keeps_view = self.only_uses_cursor(command);
         if ends_block {
             self.close_unread_cursors();
@@ -404,8 +403,8 @@ impl Session {
     /// Whether open portals can stay attached: the statement writes nothing and needs no new view.
     fn only_uses_cursor(&self, command: &Command) -> bool {
         let uses_cursor = match command {
-            Command::Utility(Utility::Fetch { cursor, .. }) => {
-                self.portals.get(&folded(cursor)).is_some_and(|portal| portal.begun)
+            Command::Session(SessionStatement::Fetch { cursor, .. }) => {
+                self.portals.get(&cursor.value).is_some_and(|portal| portal.begun)
             }
             command => is_close(command),
         };
@@ -616,8 +615,17 @@ impl Session {
 }
 
 fn is_close(command: &Command) -> bool {
-    let Command::Statement(statement) = command else { return false };
-    matches!(**statement, Statement::Close { .. })
+    matches!(command, Command::Session(SessionStatement::Close(_)))
+}
+
+fn may_run_when_failed(command: &Command) -> bool {
+    use TransactionStatement::{Commit, Rollback, RollbackTo};
+    matches!(
+        command,
+        Command::Session(SessionStatement::Transaction(
+            Commit { .. } | Rollback { .. } | RollbackTo(_)
+        ))
+    )
 }
 
 /// The command tag after so many rows.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use sqlparser::ast::Statement;
+use sql_syntax::session::SessionStatement;
 
 use super::Session;
 use super::portal::Portal;
@@ -13,8 +13,8 @@ use super::transaction_block::{End, serialization_failure};
 use crate::context::{Isolation, Run};
 use crate::execute::Running;
 use crate::outcome::Result;
-use crate::parser::{Command, Utility, routine::Program};
 use crate::plpgsql::procedure::{Ending, Procedure, Stop};
+use crate::prepared::Command;
 use crate::step::{Need, Step};
 
 /// How far the procedure of a portal is.
@@ -45,11 +45,10 @@ impl ProcedureRun {
 impl Session {
     /// Whether a statement may end transactions.
     pub(super) fn may_run_as_procedure(&self, command: &Command) -> bool {
-        let is_program = match command {
-            Command::Utility(Utility::Program(Program::Do { .. })) => true,
-            Command::Statement(statement) => matches!(**statement, Statement::Call(_)),
-            _ => false,
-        };
+        let is_program = matches!(
+            command,
+            Command::Session(SessionStatement::Do { .. } | SessionStatement::Call(_))
+        );
         // Several statements of one query are a block of their own.
         is_program && !self.is_one_of_several && self.block.as_ref().is_none_or(|one| !one.explicit)
     }

@@ -13,7 +13,7 @@ use super::portal::Portal;
 use crate::limits;
 use crate::outcome::{Fail, Result};
 use crate::parser::{self, Literal};
-use crate::prepared::Prepared;
+use crate::prepared::{Command, Prepared};
 
 /// A statement that stands for another one with literals.
 pub(super) struct Shaped {
@@ -47,7 +47,8 @@ impl Session {
                 // Several statements have no shape.
                 let parsed = parsed.filter(|all| all.len() == 1).and_then(|mut all| all.pop());
                 let types = shape.literals.iter().map(declared).collect();
-                let statement = parsed.map(|parsed| Arc::new(Prepared::new(parsed, types, text)));
+                let statement =
+                    parsed.map(|parsed| Arc::new(Prepared::new(parsed.into(), types, text)));
                 self.cached_bytes += parser::memory_for(&shape.key);
                 if self.shapes.len() >= limits::CACHED_PLANS
                     || self.cached_bytes > limits::CACHED_BYTES
@@ -90,7 +91,7 @@ impl Session {
             Ok(values) => portal.parameters = values,
             Err(_) => {
                 let parsed = parser::parse(&shaped.text)?.pop();
-                let parsed = parsed.unwrap_or_else(parser::Parsed::empty);
+                let parsed = parsed.map_or(Command::Empty, Command::from);
                 let text = Arc::from(shaped.text.as_str());
                 portal.statement = Arc::new(Prepared::new(parsed, Vec::new(), text));
                 portal.shaped = None;

@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
+use sql_syntax::session::{IsolationLevel, TransactionMode, TransactionStatement};
 use sql_types::error::{Error, state};
-use sqlparser::ast::{
-    Set, Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode,
-};
 
 use super::Session;
 use crate::catalog::Routine;
@@ -88,10 +86,13 @@ impl Session {
         block
     }
 
-    /// Runs a statement that controls the transaction; `None` if this is none.
-    pub(super) fn control_transaction(&mut self, statement: &Statement) -> Result<Option<String>> {
-        let tag = match statement {
-            Statement::StartTransaction { modes, begin, .. } => {
+    /// Runs a statement that controls the transaction, and returns its tag.
+    pub(super) fn control_transaction(
+        &mut self,
+        statement: &TransactionStatement,
+    ) -> Result<&'static str> {
+        Ok(match statement {
+            TransactionStatement::Begin { modes, tag } => {
                 if self.block.as_ref().is_some_and(|block| block.explicit) {
                     self.refuse_if_failed()?;
                     let message = "there is already a transaction in progress";
@@ -99,9 +100,9 @@ impl Session {
                 }
                 self.open_block(true);
                 self.set_transaction_modes(modes)?;
-                if *begin { "BEGIN" } else { "START TRANSACTION" }
+                tag
             }
-            Statement::Commit { chain, .. } => {
+            TransactionStatement::Commit { chain } => {
                 let failed = self.block.as_ref().is_some_and(|block| block.failed);
                 if failed {
                     self.roll_back();
@@ -114,20 +115,20 @@ impl Session {
                 self.chain(*chain);
                 if failed { "ROLLBACK" } else { "COMMIT" }
             }
-            Statement::Rollback { savepoint: Some(name), .. } => {
-                self.roll_back_to_savepoint(&crate::names::folded(name))?;
+            TransactionStatement::RollbackTo(name) => {
+                self.roll_back_to_savepoint(&name.value)?;
                 "ROLLBACK"
             }
-            Statement::Rollback { chain, .. } => {
+            TransactionStatement::Rollback { chain } => {
                 self.warn_if_none();
                 self.roll_back();
                 self.chain(*chain);
                 "ROLLBACK"
             }
-            Statement::Savepoint { name } => {
+            TransactionStatement::Savepoint(name) => {
                 let lasting = self.block.as_ref().map(|block| block.lasting_settings.clone());
                 let savepoint = NamedSavepoint {
-                    name: crate::names::folded(name),
+                    name: name.value.clone(),
                     savepoint: self.context.savepoint(),
                     temporary: self.context.temporary.clone(),
                     listen_changes: self.context.listen_changes(),
@@ -141,21 +142,20 @@ impl Session {
                 self.context.set_lock_depth(depth);
                 "SAVEPOINT"
             }
-            Statement::ReleaseSavepoint { name } => {
-                let name = crate::names::folded(name);
+            TransactionStatement::Release(name) => {
                 let block = self.explicit_block("RELEASE SAVEPOINT")?;
-                let at = block.savepoint_named(&name)?;
+                let at = block.savepoint_named(&name.value)?;
                 block.savepoints.truncate(at);
                 self.context.set_lock_depth(at);
                 "RELEASE"
             }
-            Statement::Set(Set::SetTransaction { snapshot: Some(identifier), .. }) => {
-                self.import_snapshot(&identifier.value.clone().into_string().unwrap_or_default())?;
-                "SET"
+            TransactionStatement::SetModes(modes) => {
+                self.set_transaction_modes(modes).map(|()| "SET")?
             }
-            _ => return Ok(None),
-        };
-        Ok(Some(tag.to_owned()))
+            TransactionStatement::SetSnapshot(name) => {
+                self.import_snapshot(name).map(|()| "SET")?
+            }
+        })
     }
 
     pub(super) fn refuse_if_failed(&self) -> Result<()> {
@@ -202,22 +202,21 @@ impl Session {
     pub(super) fn set_transaction_modes(&mut self, modes: &[TransactionMode]) -> Result<()> {
         for mode in modes {
             match mode {
-                TransactionMode::AccessMode(access) => {
-                    self.context.transaction.read_only = *access == TransactionAccessMode::ReadOnly;
-                }
-                TransactionMode::IsolationLevel(level) => {
+                TransactionMode::ReadOnly => self.context.transaction.read_only = true,
+                TransactionMode::ReadWrite => self.context.transaction.read_only = false,
+                TransactionMode::Isolation(level) => {
                     if self.context.has_view() {
                         let message =
                             "SET TRANSACTION ISOLATION LEVEL must be called before any query";
                         return refuse(state::ACTIVE_TRANSACTION, message);
                     }
-                    self.context.is_read_uncommitted =
-                        *level == TransactionIsolationLevel::ReadUncommitted;
+                    self.context.is_read_uncommitted = *level == IsolationLevel::ReadUncommitted;
                     self.context.transaction.isolation = match level {
-                        TransactionIsolationLevel::ReadCommitted
-                        | TransactionIsolationLevel::ReadUncommitted => Isolation::ReadCommitted,
-                        TransactionIsolationLevel::RepeatableRead => Isolation::RepeatableRead,
-                        _ => Isolation::Serializable,
+                        IsolationLevel::ReadCommitted | IsolationLevel::ReadUncommitted => {
+                            Isolation::ReadCommitted
+                        }
+                        IsolationLevel::RepeatableRead => Isolation::RepeatableRead,
+                        IsolationLevel::Serializable => Isolation::Serializable,
                     };
                 }
             }

@@ -14,14 +14,15 @@ use sql_types::value::row_encoding::encode_row;
 use sql_types::value::text_form::to_text;
 
 use super::{Change, TableWriter, evaluate_stored};
-use crate::bind::{Dependence, bind_over};
-use crate::catalog::definition::{Form, index_key};
+use crate::bind::Dependence;
+use crate::bind::definitions::bind_stored;
+use crate::catalog::definition::index_key;
+use crate::catalog::stored_text::key_in_message;
 use crate::catalog::{Index, Relation, Structure, storage_prefix};
 use crate::context::Context;
 use crate::execute::{row_key, stored_row};
 use crate::inverted;
 use crate::outcome::Result;
-use crate::parser::parse_expression;
 use crate::plan::Expr;
 
 #[derive(Clone, Debug)]
@@ -47,17 +48,11 @@ pub(super) struct Entry {
 
 impl IndexWriter {
     /// For the indexes of a table that are built.
-    pub(super) fn all(
-        context: &mut Context,
-        table: &Relation,
-        columns: &[(String, DataType)],
-    ) -> Result<Vec<Self>> {
+    pub(super) fn all(context: &mut Context, table: &Relation) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         for index in table.stored_indexes().filter(|one| one.structure != Some(Structure::Nothing))
         {
-            let mut bind = |text: &str, data_type| {
-                bind_over(context, &parse_expression(text)?, columns, data_type)
-            };
+            let mut bind = |text: &str, data_type| bind_stored(context, table, text, data_type);
             let mut keys = Vec::new();
             for key in &index.keys {
                 let expr = match (&key.expression, key.column) {
@@ -392,7 +387,10 @@ pub(super) fn violation(
     keys: [&[Datum]; 2],
     context: &Context,
 ) -> Error {
-    let names = index.keys.iter().map(|key| index_key(table, key, false, Form::Pretty));
+    let names = index.keys.iter().map(|key| match &key.expression {
+        Some(text) => key_in_message(text),
+        None => index_key(table, key),
+    });
     let names = names.collect::<Vec<_>>().join(", ");
     let [key, other] = keys.map(|values| {
         let shown = values.iter().zip(types).map(|(value, data_type)| match value {

@@ -517,7 +517,9 @@ fn act(first: &DeferredCheck, checks: Queue<DeferredCheck>, context: &mut Contex
             None => Ok(()),
         });
     }
-    let (table, columns) = (&first.table, &foreign_key(&first.constraint).columns);
+    let (table, key) = (&first.table, foreign_key(&first.constraint));
+    let columns =
+        if deletes && !key.set_columns.is_empty() { &key.set_columns } else { &key.columns };
     let removes = deletes && action == ReferentialAction::Cascade;
     let mode = if removes { LockMode::WithKeys } else { LockMode::Exclusive };
     let found = referring_rows(&first, &checks, mode, context)?;

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use mutants::Threshold;
 use sql_rows::Span;
 use sql_rows::limits::STORAGE_BYTES;
+use sql_syntax::parse_expression;
 use sql_transactions::{Check, Direction};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
@@ -22,13 +23,13 @@ use sql_types::value::range;
 use super::entries::{IndexWriter, violation};
 use super::event::Event;
 use super::{Queued, TableWriter, named_columns};
-use crate::bind::{bind_over, typed_over};
+use crate::bind::bind_over;
+use crate::bind::definitions::typed_stored;
 use crate::catalog::{Index, Relation, Structure, storage_prefix};
 use crate::context::Context;
 use crate::execute::evaluate::is_true;
 use crate::execute::{row_key, stored_row};
 use crate::outcome::{Fail, Result};
-use crate::parser::parse_expression;
 use crate::plan::Expr;
 
 /// Entries of a group that one read fetches.
@@ -79,7 +80,7 @@ impl Comparison {
         let (columns, mut types) = (named_columns(table), Vec::new());
         for key in &index.keys {
             types.push(match &key.expression {
-                Some(text) => typed_over(context, &parse_expression(text)?, &columns)?.data_type,
+                Some(text) => typed_stored(context, table, text)?.data_type,
                 None => columns[key.column.unwrap_or(0)].1,
             });
         }

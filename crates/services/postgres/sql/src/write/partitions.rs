@@ -11,6 +11,7 @@ use sql_types::value::text_form::to_text;
 use super::updates::Pass;
 use super::{Change, TableWriter};
 use crate::catalog::Relation;
+use crate::catalog::stored_text::key_in_message;
 use crate::context::{Context, TableUse};
 use crate::outcome::Result;
 use crate::partitions::{Layout, Router, ancestors, leaves};
@@ -77,7 +78,7 @@ impl Parts {
         let keys: Vec<_> = keys.flat_map(|partitioning| &partitioning.keys).collect();
         let names = keys.iter().map(|key| match (&key.expression, key.column) {
             (None, Some(column)) => self.table.columns[column].name.clone(),
-            (expression, _) => expression.clone().unwrap_or_default(),
+            (expression, _) => expression.as_deref().map(key_in_message).unwrap_or_default(),
         });
         let shown = values.iter().zip(&keys).map(|(value, key)| match value {
             Datum::Null => "null".to_owned(),

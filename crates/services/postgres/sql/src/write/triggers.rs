@@ -12,12 +12,13 @@ use sql_types::value::datum::{Datum, Record, Row};
 use super::Queued;
 use super::after::TransitionTables;
 use super::event::{Event, Subject};
+use crate::bind::definitions::at_home;
 use crate::bind::{self, Fields, GivenTable};
+use crate::catalog::stored_text;
 use crate::catalog::{Relation, Routine, Trigger, TriggerEvent};
 use crate::context::Context;
 use crate::execute::evaluate::is_true;
 use crate::outcome::{Result, refuse};
-use crate::parser::parse_expression;
 use crate::partitions::{Layout, ancestors};
 use crate::plan::{Expr, OutputColumn};
 use crate::plpgsql::trigger::{Firing, fire};
@@ -79,9 +80,13 @@ impl Triggers {
             let routine = catalog.routines.get(&trigger.function).cloned();
             let builtin = || crate::plpgsql::search_trigger::numbered(trigger.function);
             let Some(routine) = routine.or_else(builtin) else { continue };
-            let condition = trigger.condition.as_deref().map(parse_expression).transpose()?;
+            let condition =
+                trigger.condition.as_deref().map(stored_text::expression).transpose()?;
             let condition = condition.map(|condition| {
-                bind::trigger_condition(context, &condition, &super::named_columns(table))
+                let columns = super::named_columns(table);
+                at_home(context, table.schema, |it| {
+                    bind::trigger_condition(it, &condition, &columns)
+                })
             });
             all.push(BoundTrigger { trigger, routine, condition: condition.transpose()? });
         }

@@ -127,9 +127,10 @@ fn a_column_is_rejected_if_its_values_could_not_be_read() {
 fn an_attribute_stays_while_a_stored_expression_needs_it() {
     let mut client = client();
     works(&mut client, "create table t (v pair default '(1,x)'); create index on t (((v).a))");
-    for change in ["add attribute c int", "drop attribute b", "rename attribute a to c"] {
+    for change in ["add attribute c int", "drop attribute b"] {
         fails(&client.query(&format!("alter type pair {change}"), ""), "0A000");
     }
+    works(&mut client, "alter type pair rename attribute a to c; insert into t default values");
 }
 
 #[test]
@@ -169,6 +170,16 @@ fn what_earlier_releases_accepted_keeps_its_meaning() {
     works(&mut client, "create table t (p point, v vector); insert into t values ('north', 1)");
     works(&mut client, "update t set t.v = 2");
     run(&mut client, "select * from t", "p|v\nnorth|2");
+}
+
+#[test]
+fn a_stored_function_may_have_syntax_that_only_earlier_releases_read() {
+    let mut client = MemoryHost::default().connect();
+    let create = "create function f() returns text language plpgsql
+                  as 'begin return string_to_array(''a b'', '' '')[2]; end'";
+    fails(&client.query(create, ""), "42601");
+    works(&mut client, &format!("set check_function_bodies = off; {create}"));
+    run(&mut client, "select f()", "f\nb");
 }
 
 /// Trap: drivers send a vector as a text or an array, and the query casts it.

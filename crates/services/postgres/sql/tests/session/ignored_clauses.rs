@@ -19,8 +19,8 @@ fn client() -> Client {
     clients(Nodes::One, SCHEMA).0
 }
 
-/// `sqlparser` reads all of these, and each would give a wrong result without its clause.
-const OF_OTHER_DIALECTS: [&str; 46] = [
+/// Each would give a wrong result without its clause.
+const OF_OTHER_DIALECTS: [&str; 44] = [
     "delete from t limit 1",
     "with gone as (delete from t returning a limit 1) select * from gone",
     "do $$ begin delete from t limit 1; end $$",
@@ -55,9 +55,7 @@ const OF_OTHER_DIALECTS: [&str; 46] = [
     "select * from generate_series(1, 2) tablesample bernoulli (1)",
     "select * from unnest(array[1]) with offset",
     "select lag(b) ignore nulls over (order by a) from t",
-    "select floor(1.25, 1)",
     "select cast(1 as text format 'x')",
-    "select trim('abc', 'a', 'c')",
     "truncate t partition (a = 1)",
     "create table n like t",
     "create table n clone t",
@@ -75,8 +73,9 @@ fn clauses_of_other_dialects_are_syntax_errors() {
     for statement in OF_OTHER_DIALECTS {
         let answer = client.query(statement, "");
         assert!(answer.starts_with("ERROR:  42601:"), "{statement}: {answer}");
-        assert!(answer.contains("is not valid in PostgreSQL"), "{statement}: {answer}");
     }
+    fails(&client.query("select floor(1.25, 1)", ""), "42883");
+    fails(&client.query("select trim('abc', 'a', 'c')", ""), "42883");
     run(&mut client, "select * from t", "a|b|c\n1|1|a\n2|2|B");
 }
 
@@ -181,10 +180,11 @@ fn a_binary_cursor_gives_binary_rows() {
 }
 
 #[test]
-fn a_view_with_shifted_columns_rejects_writes() {
+fn a_view_of_all_fields_keeps_its_columns_when_the_table_gains_one() {
     let mut client = client();
     works(&mut client, "create view flat as select (t).*, b as first, c as second from t");
     works(&mut client, "update flat set second = '1'");
     works(&mut client, "alter table t add column d int");
-    fails(&client.query("update flat set second = '1'", ""), "0A000");
+    works(&mut client, "update flat set second = '2' where first = 2");
+    run(&mut client, "select * from flat", "a|b|c|first|second\n1|1|1|1|1\n2|2|2|2|2");
 }

@@ -522,3 +522,15 @@ fn the_comment_on_a_key_is_kept_from_feature_level_7_on() {
         assert_eq!(client.query(shown, ""), expected);
     }
 }
+
+#[test]
+fn on_delete_names_columns_from_feature_level_7_on() {
+    let mut host = MemoryHost::default();
+    let mut client = host.connect();
+    works(&mut client, "create table t (a int, b int, c int, primary key (a, b))");
+    let add = "alter table t add foreign key (a, c) references t on delete set null (c)";
+    host.set_feature_level(6);
+    fails(&client.query(add, ""), "0A000");
+    host.set_feature_level(7);
+    works(&mut client, add);
+}

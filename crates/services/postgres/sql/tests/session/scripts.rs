@@ -13,6 +13,9 @@ use crate::spilling::spill_early;
 
 /// Runs a script, and returns all answers.
 fn run(script: &str, mut host: MemoryHost) -> String {
+    if script.starts_with("-- Needs feature level 7.") {
+        host.set_feature_level(7);
+    }
     let mut client = host.connect();
     let (mut shown, mut statement) = (String::new(), String::new());
     let mut lines = script.lines();

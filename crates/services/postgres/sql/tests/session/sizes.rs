@@ -221,3 +221,24 @@ fn binding_nested_ordered_set_aggregates_can_be_cancelled() {
     let answer = thread.spawn(move || client.query(&query, "")).unwrap().join().unwrap();
     assert!(answer.contains("57014"), "{answer}");
 }
+
+#[test]
+fn binding_nested_operands_that_are_repeated_can_be_cancelled() {
+    let nest = |inner, _| format!("({inner} between false and true)");
+    let query = format!("prepare p as select {}", (0..40).fold("true".to_owned(), nest));
+    let mut client = MemoryHost::default().connect();
+    client.interrupt_soon();
+    let thread = std::thread::Builder::new().stack_size(16 << 20);
+    let answer = thread.spawn(move || client.query(&query, "")).unwrap().join().unwrap();
+    assert!(answer.contains("57014"), "{answer}");
+}
+
+#[test]
+fn only_union_all_combines_any_number_of_queries() {
+    let mut client = MemoryHost::default().connect();
+    let chain =
+        |operator: &str| format!("select 0.5 as n{}", format!(" {operator} select 1").repeat(600));
+    let sum = format!("select sum(n) from ({}) s", chain("union all"));
+    assert_eq!(client.query(&sum, ""), "sum\n600.5\n");
+    assert!(client.query(&chain("except"), "").contains("54001"));
+}

@@ -1,6 +1,8 @@
-//! Indexes whose expressions PostgreSQL would refuse, and older versions have accepted.
+//! Stored definitions. Here: indexes that PostgreSQL refuses and older versions have accepted.
 
+mod earlier_releases;
 mod random_strings;
+mod renames;
 
 use crate::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};

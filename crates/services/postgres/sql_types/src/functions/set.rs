@@ -144,31 +144,22 @@ pub fn record_fields(name: &str, signature: &Signature) -> Option<Arc<[(String, 
     })
 }
 
-/// PostgreSQL's words, by class and by whether they can name a column without AS.
-const KEYWORDS: &str = include_str!("keywords.txt");
-
 fn keywords(signature: &Signature) -> Datum {
+    use sql_syntax::keywords::{ALL, Class, Keyword};
     let fields = record_fields("pg_get_keywords", signature).unwrap_or_else(|| Arc::from([]));
-    let mut rows = Vec::new();
-    for line in KEYWORDS.lines() {
-        let (class, words) = line.split_once(' ').unwrap_or((line, ""));
-        let is_bare = class.ends_with('t');
-        let described = match &class[..1] {
-            "U" => "unreserved",
-            "C" => "unreserved (cannot be function or type name)",
-            "T" => "reserved (can be function or type name)",
-            _ => "reserved",
+    let row = |keyword: &Keyword| {
+        let (code, described) = match keyword.class {
+            Class::Name | Class::Unreserved => ("U", "unreserved"),
+            Class::ColumnName => ("C", "unreserved (cannot be function or type name)"),
+            Class::TypeFunctionName => ("T", "reserved (can be function or type name)"),
+            Class::Reserved => ("R", "reserved"),
         };
-        let label = if is_bare { "can be bare label" } else { "requires AS" };
-        let row = |word: &str| {
-            let [word, class] = [word, &class[..1]].map(Datum::text);
-            let described = [described, label].map(Datum::text);
-            let values = [vec![word, class, Datum::Bool(is_bare)], described.to_vec()].concat();
-            Datum::Record(Arc::new(Record { fields: fields.clone(), values }))
-        };
-        rows.extend(words.split(' ').map(row));
-    }
-    Datum::array(RECORD, rows)
+        let label = if keyword.is_bare_label { "can be bare label" } else { "requires AS" };
+        let mut values = Vec::from([keyword.word, code, described, label].map(Datum::text));
+        values.insert(2, Datum::Bool(keyword.is_bare_label));
+        Datum::Record(Arc::new(Record { fields: fields.clone(), values }))
+    };
+    Datum::array(RECORD, ALL.iter().map(row).collect())
 }
 
 /// Queries read a [`Series`] row by row instead.

@@ -1,24 +1,22 @@
 //! Constructors of the range and multirange types that users create. Each has its type's name.
 
+use sql_syntax::tree::Name;
 use sql_types::functions::range::{USER_MULTIRANGE, USER_RANGE};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::range::{bound_type, is_user_defined, range_of};
-use sqlparser::ast::{ObjectName, Spanned};
 
-use crate::bind::view_names::Named;
 use crate::bind::{Binder, Typed};
+use crate::functions;
 use crate::outcome::Result;
-use crate::{functions, names};
 
 impl Binder<'_> {
     /// `None` if the call is none of a constructor.
     pub(super) fn range_constructor(
         &mut self,
-        name: &ObjectName,
+        name: &Name,
         values: &[Typed],
     ) -> Result<Option<Typed>> {
-        let parts = names::parts(name);
-        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+        let parts = name.parts();
         let catalog = self.catalog()?;
         // Stored expressions name a constructor without its schema.
         let anywhere = || {
@@ -33,7 +31,7 @@ impl Binder<'_> {
             (_, Some(range), count) => (USER_MULTIRANGE, vec![range; count]),
             _ => return Ok(None),
         };
-        self.note_name(name.span(), Named::Type(kind));
+        self.note_constructor(name, kind);
         let types: Vec<DataType> = types.into_iter().map(DataType::plain).collect();
         let (function, mut signature) = functions::resolve(constructor, &types)?;
         signature.result = DataType::plain(kind);

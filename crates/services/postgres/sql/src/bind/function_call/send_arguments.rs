@@ -1,13 +1,11 @@
 //! The arguments of `quorate.send`, which may be named and, after the third, left out.
 
+use sql_syntax::tree as ast;
 use sql_types::error::state;
 use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
-use sqlparser::ast::{self, FunctionArg, FunctionArgExpr, FunctionArguments};
 
-use super::named;
 use crate::bind::{Binder, Typed};
-use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::Expr;
 
@@ -18,36 +16,32 @@ const REQUIRED: usize = 3;
 impl Binder<'_> {
     /// All six arguments, in their order. `None` for a call that needs nothing of this, or that is
     /// rejected like that of any other function.
-    pub(super) fn send_arguments(
-        &mut self,
-        function: &ast::Function,
-    ) -> Result<Option<Vec<Typed>>> {
-        let FunctionArguments::List(list) = &function.args else { return Ok(None) };
-        let is_plain = list.duplicate_treatment.is_none()
-            && list.clauses.is_empty()
+    pub(super) fn send_arguments(&mut self, function: &ast::Call) -> Result<Option<Vec<Typed>>> {
+        let arguments = &function.arguments;
+        let is_plain = !function.distinct
+            && !function.variadic
+            && function.order_by.is_empty()
             && function.within_group.is_empty()
             && function.filter.is_none()
             && function.over.is_none();
-        let has_names = list.args.iter().any(|argument| named(argument).is_some());
-        if !is_plain || !(has_names || (REQUIRED + 1..NAMES.len()).contains(&list.args.len())) {
+        let has_names = arguments.iter().any(|argument| argument.name.is_some());
+        if !is_plain || !(has_names || (REQUIRED + 1..NAMES.len()).contains(&arguments.len())) {
             return Ok(None);
         }
         let mut values = [const { None }; NAMES.len()];
         let mut follows_name = false;
-        for (at, argument) in list.args.iter().enumerate() {
-            let (place, value) = match (argument, named(argument)) {
-                (_, Some((name, value))) => {
+        for (at, ast::Argument { name, value }) in arguments.iter().enumerate() {
+            let place = match name {
+                Some(name) => {
                     follows_name = true;
-                    (place_of(&names::folded(name))?, value)
+                    place_of(&name.value)?
                 }
-                _ if follows_name => {
+                None if follows_name => {
                     let message = "positional argument cannot follow named argument";
                     return refuse(state::SYNTAX_ERROR, message);
                 }
-                (FunctionArg::Unnamed(FunctionArgExpr::Expr(value)), _) if at < NAMES.len() => {
-                    (at, value)
-                }
-                _ => return Ok(None),
+                None if at < NAMES.len() => at,
+                None => return Ok(None),
             };
             if values[place].replace(self.expression(value)?).is_some() {
                 let message = format!("argument name \"{}\" used more than once", NAMES[place]);

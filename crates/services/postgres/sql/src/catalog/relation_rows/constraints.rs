@@ -4,7 +4,7 @@ use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 
 use super::{Table, access_method, int, letter, list, number, optional, vector};
-use crate::catalog::definition::{Form, constraint_oid};
+use crate::catalog::definition::constraint_oid;
 use crate::catalog::{
     Catalog, Constraint, ConstraintKind, Index, IndexKey, ReferentialAction, Relation,
     operator_classes,
@@ -35,8 +35,7 @@ pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
                 .iter()
                 .map(|key| i64::from(key.descending) | i64::from(key.nulls_first) << 1);
             let expressions = index.keys.iter().filter_map(|key| key.expression.as_deref());
-            let expressions: Vec<String> =
-                expressions.map(|text| Form::Full.condition(text)).collect();
+            let expressions: Vec<String> = expressions.map(str::to_owned).collect();
             let expressions = (!expressions.is_empty()).then(|| expressions.join(", "));
             let classes = index.keys.iter().map(|key| operator_class(relation, index, key));
             let collations = index.keys.iter().map(|key| {
@@ -64,10 +63,7 @@ pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
                 ("indclass", vector(oid::OID, classes)),
                 ("indoption", vector(oid::INT2, options)),
                 ("indexprs", optional(expressions)),
-                (
-                    "indpred",
-                    optional(index.predicate.as_ref().map(|text| Form::Full.condition(text))),
-                ),
+                ("indpred", optional(index.predicate.as_ref())),
             ]);
         }
     }
@@ -101,12 +97,16 @@ pub(super) fn constraints(catalog: &Catalog, table: &mut Table) {
                         ("contype", letter('c')),
                         ("connoinherit", Datum::Bool(check.no_inherit)),
                         ("conkey", list(oid::INT2, columns)),
-                        ("conbin", Datum::text(Form::Full.condition(&check.condition))),
+                        ("conbin", Datum::text(&check.condition)),
                     ]);
                 }
                 ConstraintKind::ForeignKey(key) => {
                     let columns = key.columns.iter().map(|&column| attribute(column));
                     let referred = key.referred.iter().map(|&column| attribute(column));
+                    let set_columns = match &key.set_columns[..] {
+                        [] => Datum::Null,
+                        columns => list(oid::INT2, columns.iter().map(|&column| attribute(column))),
+                    };
                     values.extend([
                         ("contype", letter('f')),
                         ("conindid", number(key.index)),
@@ -116,6 +116,7 @@ pub(super) fn constraints(catalog: &Catalog, table: &mut Table) {
                         ("confmatchtype", letter(if key.match_full { 'f' } else { 's' })),
                         ("conkey", list(oid::INT2, columns)),
                         ("confkey", list(oid::INT2, referred)),
+                        ("confdelsetcols", set_columns),
                     ]);
                 }
             }
@@ -164,7 +165,7 @@ fn domain_constraints(catalog: &Catalog, table: &mut Table) {
                 ("contypid", number(domain.oid)),
                 ("convalidated", Datum::Bool(true)),
                 ("conislocal", Datum::Bool(true)),
-                ("conbin", Datum::text(Form::Full.condition(&check.condition))),
+                ("conbin", Datum::text(&check.condition)),
             ]);
         }
     }

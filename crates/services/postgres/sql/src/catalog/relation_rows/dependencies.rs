@@ -3,11 +3,12 @@
 use sql_types::value::data_type::{oid, row_type};
 use sql_types::value::datum::Datum;
 
+use super::collations::PG_COLLATION;
 use super::relations::{PG_CLASS, default_oid};
 use super::{Table, int, letter, number};
-use crate::bind::relations_of_view;
+use crate::bind::definitions::relations_of_view;
 use crate::catalog::definition::constraint_oid;
-use crate::catalog::stored_names::sequences_of;
+use crate::catalog::stored_text::{Named, named_objects};
 use crate::catalog::{Catalog, ConstraintKind, Index, Relation, RelationKind};
 use crate::context::Context;
 use crate::outcome::Result;
@@ -140,9 +141,61 @@ fn index_rows(relation: &Relation, index: &Index, table: &mut Table) {
     }
 }
 
+/// Stored SQL needs what it names. The tables of a view are in [`rows`].
+fn definitions(catalog: &Catalog, table: &mut Table) {
+    let may_be_named = table.wanted.may_be_named(catalog);
+    let mut add = |object: (u32, u32), schema: u32, text: &str| {
+        let named = may_be_named(text).then(|| named_objects(text, catalog, schema));
+        for one in named.into_iter().flatten() {
+            let on = match one {
+                Named::Relation(oid) => (PG_CLASS, oid),
+                Named::Type(oid) => (PG_TYPE, oid),
+                Named::Routine(oid) => (PG_PROC, oid),
+                Named::Collation(oid) => (PG_COLLATION, oid),
+            };
+            add_whole(table, object, on, 'n');
+        }
+    };
+    for relation in catalog.relations.values() {
+        let mut add = |object, text: Option<&String>| {
+            text.into_iter().for_each(|text| add(object, relation.schema, text));
+        };
+        add((PG_REWRITE, rule_oid(relation)), relation.query.as_ref());
+        for (position, column) in relation.live_columns() {
+            let default = column.default.as_ref().filter(|_| column.identity.is_none());
+            add((PG_ATTRDEF, default_oid(relation, position)), default);
+        }
+        for constraint in &relation.constraints {
+            if let ConstraintKind::Check(check) = &constraint.kind {
+                add((PG_CONSTRAINT, constraint.oid), Some(&check.condition));
+            }
+        }
+        for index in &relation.indexes {
+            let texts = index.keys.iter().map(|key| &key.expression).chain([&index.predicate]);
+            texts.for_each(|text| add((PG_CLASS, index.oid), text.as_ref()));
+        }
+        let keys = relation.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
+        keys.for_each(|key| add((PG_CLASS, relation.oid), key.expression.as_ref()));
+        for trigger in &relation.triggers {
+            add((PG_TRIGGER, trigger.oid), trigger.condition.as_ref());
+        }
+    }
+    for domain in catalog.domains.values() {
+        domain.default.iter().for_each(|text| add((PG_TYPE, domain.oid), domain.schema, text));
+        for check in &domain.checks {
+            add((PG_CONSTRAINT, check.oid), domain.schema, &check.condition);
+        }
+    }
+    for routine in catalog.routines.values() {
+        let defaults = routine.parameters.iter().filter_map(|one| one.default.as_ref());
+        defaults.for_each(|text| add((PG_PROC, routine.oid), routine.schema, text));
+    }
+}
+
 pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     let may_be_named = table.wanted.may_be_named(catalog);
     programs(catalog, table);
+    definitions(catalog, table);
     super::user_types::dependencies(catalog, table);
     for relation in catalog.relations.values() {
         indexes_and_constraints(relation, table);
@@ -169,18 +222,11 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
             }
         }
         for (position, column) in relation.live_columns() {
-            let Some(default) = column.default.as_ref().filter(|_| column.identity.is_none())
-            else {
+            if column.default.is_none() || column.identity.is_some() {
                 continue;
-            };
+            }
             let object = (PG_ATTRDEF, default_oid(relation, position));
             Dependency { object, on: relation.oid, column: position + 1, kind: 'a' }.add(table);
-            if !may_be_named(default) {
-                continue;
-            }
-            for on in sequences_of(default, catalog) {
-                Dependency { object, on, column: 0, kind: 'n' }.add(table);
-            }
         }
     }
     Ok(())

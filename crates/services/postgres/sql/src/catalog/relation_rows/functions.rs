@@ -43,7 +43,11 @@ pub(super) fn routines(catalog: &Catalog, table: &mut Table) {
         });
         let has_names = all.iter().any(|one| !one.name.is_empty());
         let names = Datum::array(oid::TEXT, all.iter().map(|one| Datum::text(&one.name)).collect());
-        let settings = routine.settings.iter().map(|(name, value)| format!("{name}={value}"));
+        let settings = routine.settings.iter().map(|(name, value)| match (&**name, &**value) {
+            // `pg_dump` reads this one as a list of names.
+            ("search_path", "") => format!("{name}=\"\""),
+            _ => format!("{name}={value}"),
+        });
         let settings = Datum::array(oid::TEXT, settings.map(Datum::text).collect());
         let optional = |value: Datum, is_there: bool| if is_there { value } else { Datum::Null };
         let rows = routine.rows.unwrap_or(if routine.returns_set { 1000.0 } else { 0.0 });

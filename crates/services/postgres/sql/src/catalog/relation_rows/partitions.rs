@@ -5,7 +5,7 @@ use sql_types::value::datum::Datum;
 use sql_types::value::text_form::Forms;
 
 use super::{Table, int, letter, number, optional, vector};
-use crate::catalog::definition::{Form, shown_edge, shown_value};
+use crate::catalog::definition::{shown_edge, shown_value};
 use crate::catalog::{Bound, Catalog, PartitionKey, Relation, Strategy, operator_classes};
 
 pub(super) fn inheritance(catalog: &Catalog, table: &mut Table) {
@@ -44,7 +44,7 @@ pub(super) fn partitioned(catalog: &Catalog, table: &mut Table) {
         };
         let collation = |key: &PartitionKey| i64::from(key.data_type.collation_oid());
         let expressions = keys.iter().filter_map(|key| key.expression.as_deref());
-        let expressions: Vec<String> = expressions.map(|one| Form::Full.condition(one)).collect();
+        let expressions: Vec<&str> = expressions.collect();
         let is_default = |one: &std::sync::Arc<Relation>| {
             one.partition.as_ref().is_some_and(|partition| partition.bound == Bound::Default)
         };

@@ -14,7 +14,7 @@ use super::dependencies::{PG_PROC, PG_TRIGGER};
 use super::{
     OWNER, Table, access_method, int, letter, number, optional, partitions, system_relations,
 };
-use crate::catalog::definition::{Form, constraint_oid};
+use crate::catalog::definition::constraint_oid;
 use crate::catalog::{
     Catalog, ConstraintKind, Identity, Index, PG_CATALOG, Relation, RelationKind, extensions,
 };
@@ -322,7 +322,7 @@ pub(super) fn defaults(catalog: &Catalog, table: &mut Table) {
                     ("oid", number(default_oid(relation, position))),
                     ("adrelid", number(relation.oid)),
                     ("adnum", int(position + 1)),
-                    ("adbin", Datum::text(Form::Full.condition(default))),
+                    ("adbin", Datum::text(default)),
                 ]);
             }
         }

@@ -6,7 +6,7 @@ use sql_types::value::datum::Datum;
 use super::{OWNER, Table, activity, number};
 use crate::catalog::{Catalog, PG_CATALOG, extensions};
 use crate::context::Context;
-use crate::parser::Command;
+use crate::prepared::Command;
 
 pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
     match table.relation.name.as_str() {
@@ -74,7 +74,7 @@ fn cursors(context: &Context, table: &mut Table) {
     let opened = opened.filter_map(|(name, cursor)| Some((name, cursor.declaration.as_ref()?)));
     for (name, cursor) in portals.chain(opened) {
         let statement = match &cursor.statement.command {
-            Command::Statement(query) if cursor.is_embedded => Datum::text(query.to_string()),
+            Command::Query(query) if cursor.is_embedded => Datum::text(query.to_string()),
             _ => Datum::text(cursor.statement.text.trim_end()),
         };
         table.add(&[

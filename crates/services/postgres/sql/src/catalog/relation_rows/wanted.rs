@@ -101,10 +101,14 @@ impl Wanted {
         by_number.collect::<BTreeMap<_, _>>().into_values().collect()
     }
 
-    /// Tells cheaply whether stored SQL may name a wanted relation or index.
+    /// Tells cheaply whether stored SQL may name a wanted object.
     pub(super) fn may_be_named(&self, catalog: &Catalog) -> impl Fn(&str) -> bool + use<> {
         let numbers = self.values.iter().filter_map(|oid| u32::try_from(oid.as_int()?).ok());
-        let names = numbers.filter_map(|oid| Some(catalog.relation_name(oid)?.1.to_owned()));
+        let name = |oid| {
+            let of_type = || catalog.securable_of_type(oid).map(|found| found.name);
+            catalog.relation_name(oid).map(|(_, name)| name).or_else(of_type).map(str::to_owned)
+        };
+        let names = numbers.filter_map(name);
         let (is_all, names) = (self.is_all(), names.collect::<Vec<_>>());
         move |text| is_all || names.iter().any(|name| may_hold_name(text, name))
     }

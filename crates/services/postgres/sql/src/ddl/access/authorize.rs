@@ -1,25 +1,23 @@
 //! Authorization: what a schema change needs of the objects that it names.
 //!
-//! A statement that is not listed here is allowed only to roles that administer the database. A
-//! name that means nothing passes, and its statement reports it. Not here: what creating an object
-//! takes (`new_objects`), and the checks of functions and TRUNCATE, which find their own objects.
+//! A name that means nothing passes, and its statement reports it. Not here: what creating an
+//! object takes (`new_objects`), and the checks of functions and TRUNCATE, which find their own
+//! objects.
 
 use std::sync::Arc;
 
-use sql_types::error::state;
-use sqlparser::ast::{
-    AlterTableOperation, CommentObject, DropBehavior, LockTableMode, ObjectName, ObjectType,
-    Statement,
+use sql_syntax::definition::{
+    AccessChange, Commented, CreateTable, Definition, DropObjects, IndexChange, ObjectKind,
+    Reindexed, TableChange,
 };
+use sql_syntax::session::{Lock, LockMode};
+use sql_syntax::tree::{Ident, Name};
 
 use crate::access::{Privileges, Securable};
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
 use crate::names;
-use crate::outcome::{Result, refuse};
-use crate::parser::access::AccessChange;
-use crate::parser::routine::{Commented, Program};
-use crate::parser::{ChangefeedStatement, CollationStatement, ObjectChange, Reindexed, Utility};
+use crate::outcome::Result;
 
 /// What a name is looked up as.
 #[derive(Clone, Copy)]
@@ -30,156 +28,126 @@ enum Lookup {
     Schema,
 }
 
-pub(crate) fn authorize(context: &mut Context, statement: &Statement) -> Result<()> {
-    context.statement.cascades = cascades(statement);
+pub(crate) fn authorize(context: &mut Context, definition: &Definition) -> Result<()> {
+    context.statement.cascades = cascades(definition);
     if context.principal()?.administers() {
         return Ok(());
     }
-    match statement {
-        Statement::CreateTable(create) => {
-            create.partition_of.iter().try_for_each(|name| own(context, Lookup::Relation, name))
-        }
-        Statement::CreateSequence { .. }
-        | Statement::CreateView(_)
-        | Statement::CreateSchema { .. }
-        | Statement::CreateType { .. }
-        | Statement::CreateExtension(_)
-        | Statement::DropExtension(_)
-        | Statement::Explain { .. }
-        | Statement::Truncate(_) => Ok(()),
-        Statement::AlterTable(alter) => {
+    match definition {
+        // These change nothing that exists, or make their own checks.
+        Definition::CreateTableAs(_)
+        | Definition::CreateView(_)
+        | Definition::CreateSequence(_)
+        | Definition::CreateSchema(_)
+        | Definition::CreateExtension { .. }
+        | Definition::CreateType { .. }
+        | Definition::CreateDomain(_)
+        | Definition::CreateCollation { .. }
+        | Definition::AlterCollation { .. }
+        | Definition::CreateRoutine(_)
+        | Definition::AlterRoutine { .. }
+        | Definition::DropRoutines { .. }
+        | Definition::Truncate(_)
+        | Definition::Access(_)
+        | Definition::Database(_)
+        | Definition::Statistics { .. }
+        | Definition::DropMissing { .. }
+        | Definition::Unsupported(_) => Ok(()),
+        Definition::CreateTable(create) => own_parent(context, create),
+        Definition::AlterTable(alter) => {
             own(context, Lookup::Relation, &alter.name)?;
-            alter.operations.iter().try_for_each(|operation| match operation {
-                AlterTableOperation::AttachPartitionOf { partition, .. } => {
-                    own(context, Lookup::Relation, partition)
-                }
+            alter.changes.iter().try_for_each(|change| match change {
+                TableChange::Attach { partition, .. } => own(context, Lookup::Relation, partition),
                 _ => Ok(()),
             })
         }
-        Statement::AlterView(alter) => own(context, Lookup::Relation, &alter.name),
-        Statement::CreateIndex(create) => own(context, Lookup::Relation, &create.table_name),
-        Statement::RefreshMaterializedView(view) => own(context, Lookup::Relation, &view.name),
-        Statement::AlterType(alter) => own(context, Lookup::Type, &alter.name),
-        Statement::AlterSchema(alter) => own(context, Lookup::Schema, &alter.name),
-        Statement::Drop { object_type, names, .. } => match object_type {
-            ObjectType::Schema => drop_all(context, Lookup::Schema, names),
-            ObjectType::Type => drop_all(context, Lookup::Type, names),
-            _ => drop_all(context, Lookup::Relation, names),
+        Definition::AlterIndex { name, change: IndexChange::Attach(part), .. } => {
+            [part, name].into_iter().try_for_each(|name| own(context, Lookup::Relation, name))
+        }
+        Definition::AlterIndex { name, .. }
+        | Definition::AlterSequence { name, .. }
+        | Definition::RenameTrigger { table: name, .. }
+        | Definition::DropTrigger { table: name, .. } => own(context, Lookup::Relation, name),
+        Definition::CreateIndex(create) => own(context, Lookup::Relation, &create.table),
+        Definition::CreateChangefeed(create) => own(context, Lookup::Relation, &create.table),
+        Definition::MoveRows(statement) => own(context, Lookup::Relation, &statement.table),
+        Definition::Refresh(view) => own(context, Lookup::Relation, &view.name),
+        Definition::AlterType { name, .. } | Definition::AlterDomain { name, .. } => {
+            own(context, Lookup::Type, name)
+        }
+        Definition::RenameSchema { name, .. } => own_schema(context, name),
+        Definition::SetSchema { kind, name, .. } => own_named(context, *kind, name),
+        Definition::Reindex(statement) => match &statement.object {
+            Reindexed::Index(name) | Reindexed::Table(name) => own(context, Lookup::Relation, name),
+            Reindexed::Schema(name) => own_schema(context, name),
+            Reindexed::Database(_) | Reindexed::System(_) => own_database(context),
         },
-        Statement::Comment { object_type, object_name, .. } => {
-            comment(context, *object_type, object_name)
+        Definition::CreateTrigger(create) => {
+            let may = |it: &mut Context, one: Securable<'_>| it.require(Privileges::TRIGGER, one);
+            check_named(context, Lookup::Relation, &create.table, may)
         }
-        Statement::Lock(lock) => {
-            let writing = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE;
-            let wanted = match lock.lock_mode {
-                Some(LockTableMode::AccessShare) => Privileges::SELECT,
-                Some(LockTableMode::RowExclusive) => writing | Privileges::INSERT,
-                _ => writing,
-            };
-            lock.tables.iter().try_for_each(|target| {
-                let table = crate::ddl::find_table(context, &target.name)?;
-                require_to_lock(context, wanted, table)
-            })
+        Definition::Drop(DropObjects { kind, names, .. }) => {
+            Lookup::of(*kind).map_or(Ok(()), |lookup| drop_all(context, lookup, names))
         }
-        _ => refuse(state::INSUFFICIENT_PRIVILEGE, "must be superuser to run this statement"),
+        Definition::Comment { object, .. } => comment(context, object),
     }
 }
 
-pub(crate) fn authorize_utility(context: &mut Context, utility: &Utility) -> Result<()> {
-    context.statement.cascades = utility_cascades(utility);
-    let (lookup, name) = match utility {
-        // These change nothing, or make their own checks.
-        Utility::Copy(_)
-        | Utility::CopyChangefeed(_)
-        | Utility::ResetWitnesses(_)
-        | Utility::Maintenance { .. }
-        | Utility::Ignored { .. }
-        | Utility::Fetch { .. }
-        | Utility::SetConstraints { .. }
-        | Utility::Database(_)
-        | Utility::Access(_)
-        | Utility::CreateSchema { .. }
-        | Utility::DropMissing { .. }
-        | Utility::CommentConstraint { is_domain: true, .. }
-        | Utility::Unsupported(_) => return Ok(()),
-        Utility::CommentConstraint { owner, .. } => (Lookup::Relation, owner),
-        Utility::SetSchema { tag: "ALTER TYPE", name, .. } => (Lookup::Type, name),
-        Utility::AlterSequence { name, .. } | Utility::SetSchema { name, .. } => {
-            (Lookup::Relation, name)
-        }
-        Utility::MoveRows(statement) => (Lookup::Relation, &statement.table),
-        Utility::Reindex(statement) => match &statement.object {
-            Reindexed::Index(name) | Reindexed::Table(name) => (Lookup::Relation, name),
-            Reindexed::Schema(name) => (Lookup::Schema, &ObjectName::from(vec![name.clone()])),
-            Reindexed::Database(_) | Reindexed::System(_) => return own_database(context),
-        },
-        Utility::Program(program) => match program {
-            Program::Create(_)
-            | Program::Drop { .. }
-            | Program::Alter { .. }
-            | Program::Do { .. }
-            | Program::Comment { object: Commented::Routine(..), .. } => return Ok(()),
-            Program::CreateTrigger(create) => {
-                let may =
-                    |it: &mut Context, one: Securable<'_>| it.require(Privileges::TRIGGER, one);
-                return check_named(context, Lookup::Relation, &create.table, may);
-            }
-            Program::DropTrigger { table, .. }
-            | Program::RenameTrigger { table, .. }
-            | Program::Comment { object: Commented::Trigger { table, .. }, .. }
-            | Program::AlterComposite { name: table, .. } => (Lookup::Relation, table),
-        },
-        Utility::Object(change) => match change {
-            ObjectChange::Changefeed(ChangefeedStatement::Create(new)) => {
-                (Lookup::Relation, &new.table)
-            }
-            ObjectChange::CreateMaterialized { .. }
-            | ObjectChange::Changefeed(_)
-            | ObjectChange::CreateDomain(_)
-            | ObjectChange::Collation(_) => {
-                return Ok(());
-            }
-            ObjectChange::AlterDomain { name, .. } => (Lookup::Type, name),
-            ObjectChange::DropDomains { names, .. } => {
-                return drop_all(context, Lookup::Type, names);
-            }
-            ObjectChange::AlterIndex { name, change, .. } => {
-                if let crate::parser::indexes::IndexChange::Attach(part) = change {
-                    own(context, Lookup::Relation, part)?;
-                }
-                (Lookup::Relation, name)
-            }
-            ObjectChange::AlterIdentity { table, .. } => (Lookup::Relation, table),
-        },
+/// LOCK TABLE.
+pub(crate) fn authorize_lock(context: &mut Context, lock: &Lock) -> Result<()> {
+    if context.principal()?.administers() {
+        return Ok(());
+    }
+    let writing = Privileges::UPDATE | Privileges::DELETE | Privileges::TRUNCATE;
+    let wanted = match lock.mode {
+        LockMode::AccessShare => Privileges::SELECT,
+        LockMode::RowExclusive => writing | Privileges::INSERT,
+        _ => writing,
     };
-    own(context, lookup, name)
+    lock.tables.iter().try_for_each(|target| {
+        let table = crate::ddl::find_table(context, &target.name)?;
+        require_to_lock(context, wanted, table)
+    })
 }
 
-fn cascades(statement: &Statement) -> bool {
-    match statement {
-        Statement::Drop { cascade, .. } => *cascade,
-        Statement::AlterTable(alter) => alter.operations.iter().any(|operation| {
-            use AlterTableOperation::DropColumn;
-            matches!(operation, DropColumn { drop_behavior: Some(DropBehavior::Cascade), .. })
-        }),
+fn cascades(definition: &Definition) -> bool {
+    match definition {
+        Definition::Drop(DropObjects { cascade, .. })
+        | Definition::DropRoutines { cascade, .. } => *cascade,
+        Definition::AlterTable(alter) => {
+            let mut changes = alter.changes.iter();
+            changes.any(|change| matches!(change, TableChange::DropColumn { cascade: true, .. }))
+        }
+        Definition::Access(one) => {
+            matches!(one.change, AccessChange::DropOwned { cascade: true, .. })
+        }
         _ => false,
     }
 }
 
-fn utility_cascades(utility: &Utility) -> bool {
-    match utility {
-        Utility::Program(Program::Drop { cascade, .. })
-        | Utility::Object(ObjectChange::Collation(CollationStatement::Drop { cascade, .. }))
-        | Utility::Object(ObjectChange::DropDomains { cascade, .. }) => *cascade,
-        Utility::Access(one) => matches!(one.change, AccessChange::DropOwned { cascade: true, .. }),
-        _ => false,
+impl Lookup {
+    /// `None` for objects whose statements make their own checks.
+    fn of(kind: ObjectKind) -> Option<Self> {
+        match kind {
+            ObjectKind::Table
+            | ObjectKind::View
+            | ObjectKind::MaterializedView
+            | ObjectKind::Sequence
+            | ObjectKind::Index => Some(Self::Relation),
+            ObjectKind::Type | ObjectKind::Domain => Some(Self::Type),
+            ObjectKind::Schema => Some(Self::Schema),
+            ObjectKind::Collation
+            | ObjectKind::Extension
+            | ObjectKind::Changefeed
+            | ObjectKind::Database => None,
+        }
     }
 }
 
 fn find<'a>(
     catalog: &'a Catalog,
     lookup: Lookup,
-    name: &ObjectName,
+    name: &Name,
     path: &[String],
 ) -> Option<Securable<'a>> {
     let parts = names::parts(name);
@@ -196,7 +164,7 @@ fn find<'a>(
 fn check_named(
     context: &mut Context,
     lookup: Lookup,
-    name: &ObjectName,
+    name: &Name,
     check: impl Fn(&mut Context, Securable<'_>) -> Result<()>,
 ) -> Result<()> {
     let catalog = context.catalog()?;
@@ -208,8 +176,20 @@ fn check_named(
     check(context, object)
 }
 
-fn own(context: &mut Context, lookup: Lookup, name: &ObjectName) -> Result<()> {
+fn own(context: &mut Context, lookup: Lookup, name: &Name) -> Result<()> {
     check_named(context, lookup, name, Context::require_owner)
+}
+
+fn own_named(context: &mut Context, kind: ObjectKind, name: &Name) -> Result<()> {
+    Lookup::of(kind).map_or(Ok(()), |lookup| own(context, lookup, name))
+}
+
+fn own_schema(context: &mut Context, name: &Ident) -> Result<()> {
+    own(context, Lookup::Schema, &Name(vec![name.clone()]))
+}
+
+fn own_parent(context: &mut Context, create: &CreateTable) -> Result<()> {
+    create.partition_of.iter().try_for_each(|(name, _)| own(context, Lookup::Relation, name))
 }
 
 pub(super) fn own_database(context: &mut Context) -> Result<()> {
@@ -230,15 +210,13 @@ pub(crate) fn require_drop(context: &mut Context, object: Securable<'_>) -> Resu
     }
 }
 
-fn drop_all(context: &mut Context, lookup: Lookup, names: &[ObjectName]) -> Result<()> {
+fn drop_all(context: &mut Context, lookup: Lookup, names: &[Name]) -> Result<()> {
     let (catalog, path) = (context.catalog()?, context.settings.search_path.clone());
     for (place, name) in names.iter().enumerate() {
         check_named(context, lookup, name, require_drop)?;
         // Once an earlier name is dropped, this one may mean what that had hidden.
         for schema in path.iter().filter(|_| place > 0 && name.0.len() == 1) {
-            let mut qualified =
-                ObjectName::from(vec![sqlparser::ast::Ident::with_quote('"', schema)]);
-            qualified.0.extend(name.0.clone());
+            let qualified = Name(vec![Ident::new(schema), name.0[0].clone()]);
             let hidden = find(&catalog, lookup, &qualified, &[]);
             hidden.map_or(Ok(()), |object| require_drop(context, object))?;
         }
@@ -246,17 +224,14 @@ fn drop_all(context: &mut Context, lookup: Lookup, names: &[ObjectName]) -> Resu
     Ok(())
 }
 
-fn comment(context: &mut Context, kind: CommentObject, name: &ObjectName) -> Result<()> {
-    match kind {
-        CommentObject::Column => {
-            let table = ObjectName(name.0[..name.0.len().saturating_sub(1)].to_vec());
-            own(context, Lookup::Relation, &table)
-        }
-        CommentObject::Schema => own(context, Lookup::Schema, name),
-        CommentObject::Type | CommentObject::Domain => own(context, Lookup::Type, name),
-        CommentObject::Extension => Ok(()),
-        CommentObject::Database => own_database(context),
-        _ => own(context, Lookup::Relation, name),
+fn comment(context: &mut Context, object: &Commented) -> Result<()> {
+    match object {
+        Commented::Named(ObjectKind::Database, _) => own_database(context),
+        Commented::Named(kind, name) => own_named(context, *kind, name),
+        Commented::Column { table, .. }
+        | Commented::Trigger { table, .. }
+        | Commented::Constraint { table, .. } => own(context, Lookup::Relation, table),
+        Commented::Routine(..) | Commented::DomainConstraint { .. } => Ok(()),
     }
 }
 
@@ -275,7 +250,7 @@ fn require_to_lock(context: &mut Context, wanted: Privileges, table: Arc<Relatio
                 true => principal.clone(),
                 false => context.roles.principal(relation.access.owner()),
             };
-            let read = crate::bind::relations_of_view(context, &relation)?.into_iter();
+            let read = crate::bind::definitions::relations_of_view(context, &relation)?.into_iter();
             open.extend(
                 read.filter_map(|oid| Some((owner.clone(), catalog.relation(oid)?.clone()))),
             );

@@ -1,5 +1,7 @@
 //! Default privileges: ALTER DEFAULT PRIVILEGES, and what a new object gets from it.
 
+use sql_syntax::definition::RoleName;
+
 use super::grants::{GrantChange, privileges_named};
 use super::roles::INVALID_GRANT;
 use super::{known_roles, not_member, skip_or_fail};
@@ -7,7 +9,6 @@ use crate::access::{Acl, DefaultPrivileges, ObjectKind, Privileges, Securable};
 use crate::catalog::Catalog;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
-use crate::parser::access::RoleName;
 
 pub(super) fn alter(
     context: &mut Context,
@@ -15,7 +16,7 @@ pub(super) fn alter(
     roles: &[RoleName],
     schemas: &[String],
 ) -> Result<()> {
-    let (kind, mut privileges) = (change.grant.kind, Privileges::NONE);
+    let (kind, mut privileges) = (change.kind, Privileges::NONE);
     if kind == ObjectKind::Schema && !schemas.is_empty() {
         let message = "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS";
         return refuse(INVALID_GRANT, message);

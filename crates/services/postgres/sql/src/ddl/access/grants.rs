@@ -1,5 +1,6 @@
 //! GRANT and REVOKE on objects.
 
+use sql_syntax::definition::{Grant, Granted, GrantedKind, ObjectRef, RoutineKind};
 use sql_types::error::{Error, SqlState, state};
 
 use super::roles::INVALID_GRANT;
@@ -11,8 +12,6 @@ use crate::bind::column_of;
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
-use crate::parser::access::{Grant, Granted, ObjectRef};
-use crate::parser::routine::RoutineKind;
 
 const NOT_GRANTED: SqlState = SqlState("01007");
 const NOT_REVOKED: SqlState = SqlState("01006");
@@ -20,6 +19,7 @@ const NOT_REVOKED: SqlState = SqlState("01006");
 /// A statement whose grantees exist.
 pub(super) struct GrantChange<'a> {
     pub(super) grant: &'a Grant,
+    pub(super) kind: ObjectKind,
     grantees: Vec<String>,
 }
 
@@ -30,7 +30,15 @@ pub(super) fn run(context: &mut Context, grant: &Grant) -> Result<()> {
     {
         return refuse(state::FEATURE_NOT_SUPPORTED, "grantor must be current user");
     }
-    let change = GrantChange { grant, grantees: grantees(context, &grant.grantees)? };
+    let kind = match grant.kind {
+        GrantedKind::Table => ObjectKind::Table,
+        GrantedKind::Sequence => ObjectKind::Sequence,
+        GrantedKind::Routine(_) => ObjectKind::Function,
+        GrantedKind::Schema => ObjectKind::Schema,
+        GrantedKind::Type => ObjectKind::Type,
+        GrantedKind::Database => ObjectKind::Database,
+    };
+    let change = GrantChange { grant, kind, grantees: grantees(context, &grant.grantees)? };
     if grant.grant_option && !grant.revokes && change.grantees.iter().any(|one| one == PUBLIC_ROLE)
     {
         return refuse(INVALID_GRANT, "grant options can only be granted to roles");
@@ -49,9 +57,9 @@ pub(super) fn run(context: &mut Context, grant: &Grant) -> Result<()> {
                 }
             }
         }
-        Granted::AllIn { schemas, routines } => {
+        Granted::AllIn { schemas } => {
             for schema in schemas {
-                oids.extend(all_in(context, schema, grant.kind, *routines)?);
+                oids.extend(all_in(context, schema, &change)?);
             }
         }
         Granted::Future { roles, schemas } => {
@@ -78,20 +86,15 @@ fn warn_of_builtin(context: &mut Context) {
     context.notice("WARNING", Error::new(state::WARNING, message));
 }
 
-fn all_in(
-    context: &mut Context,
-    schema: &str,
-    kind: ObjectKind,
-    routines: RoutineKind,
-) -> Result<Vec<u32>> {
+fn all_in(context: &mut Context, schema: &str, change: &GrantChange<'_>) -> Result<Vec<u32>> {
     let catalog = context.catalog()?;
     let schema = catalog.schema_named(schema).ok_or_else(|| Catalog::schema_missing(schema))?;
     context.require_on_schema(Privileges::USAGE, schema)?;
     let is_meant = |object: &Securable<'_>| {
         let is_procedure = catalog.routines.get(&object.oid).is_some_and(|one| one.is_procedure);
-        (object.kind, object.schema) == (kind, Some(schema))
-            && (routines == RoutineKind::Any
-                || is_procedure == (routines == RoutineKind::Procedure))
+        let other = if is_procedure { RoutineKind::Function } else { RoutineKind::Procedure };
+        (object.kind, object.schema) == (change.kind, Some(schema))
+            && change.grant.kind != GrantedKind::Routine(other)
     };
     Ok(catalog.securables().filter(is_meant).map(|object| object.oid).collect())
 }
@@ -143,7 +146,7 @@ impl GrantChange<'_> {
         };
         for named in &self.grant.privileges {
             // GRANT … ON TABLE may name a sequence, with the privileges of either.
-            let of_table = |_| privileges_named(&named.name, self.grant.kind);
+            let of_table = |_| privileges_named(&named.name, self.kind);
             if named.columns.is_empty() {
                 let found = privileges_named(&named.name, object.kind).or_else(of_table)?;
                 add(None, found & object.kind.all());
@@ -167,7 +170,7 @@ impl GrantChange<'_> {
         object: Securable<'_>,
         table: Option<&Relation>,
     ) -> Result<Access> {
-        let kinds = (self.grant.kind, object.kind);
+        let kinds = (self.kind, object.kind);
         if kinds.0 != kinds.1 && kinds != (ObjectKind::Table, ObjectKind::Sequence) {
             let kind = format!("{:?}", kinds.0).to_lowercase();
             return refuse(

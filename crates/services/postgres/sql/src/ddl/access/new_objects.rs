@@ -14,7 +14,8 @@ use crate::context::Context;
 use crate::outcome::{Result, refuse};
 use crate::temporary;
 
-pub(super) fn settle(context: &mut Context, before: &Catalog, after: &mut Catalog) -> Result<()> {
+/// Checks and completes a change of the catalog before it is saved.
+pub(crate) fn settle(context: &mut Context, before: &Catalog, after: &mut Catalog) -> Result<()> {
     let (principal, stores) = (context.principal()?, context.stores_access()?);
     if before.extensions != after.extensions {
         context.require_on_database(Privileges::CREATE)?;

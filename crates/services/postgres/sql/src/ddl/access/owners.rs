@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::{self as syntax, ObjectRef, RoleName};
+use sql_syntax::tree::{Ident, Name};
 use sql_types::error::{Error, state};
-use sqlparser::ast::{Ident, ObjectName, ObjectType, Owner, SchemaName};
 
-use super::{enroll, existing_role, name_of, new_owner, resolve, role_of, roles_in, skip_or_fail};
+use super::{enroll, existing_role, name_of, new_owner, resolve, roles_in, skip_or_fail};
 use crate::access::{Access, ObjectKind, Principal, Privileges, Roles, Securable, denied};
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
 use crate::ddl::{drops, is_index, skipping};
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::access::{ObjectRef, RoleName};
 
 pub(super) fn alter(
     context: &mut Context,
@@ -52,27 +52,13 @@ pub(in crate::ddl) fn set_table_owner(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Relation,
-    owner: &Owner,
+    role: &RoleName,
 ) -> Result<()> {
-    let role = match owner {
-        Owner::Ident(name) => role_of(name),
-        Owner::CurrentRole | Owner::CurrentUser => RoleName::CurrentUser,
-        Owner::SessionUser => RoleName::SessionUser,
-    };
-    if let Some(owner) = checked_owner(context, table.securable(), &role)? {
+    if let Some(owner) = checked_owner(context, table.securable(), role)? {
         set_owner(catalog, table.oid, &owner);
         table.access.set_owner(&owner);
     }
     Ok(())
-}
-
-/// What AUTHORIZATION gives a new schema.
-pub(in crate::ddl) fn schema_access(context: &mut Context, name: &SchemaName) -> Result<Access> {
-    let (SchemaName::NamedAuthorization(_, role) | SchemaName::UnnamedAuthorization(role)) = name
-    else {
-        return Ok(Access::default());
-    };
-    Ok(Access { owner: new_owner(context, &role_of(role))?, ..Access::default() })
 }
 
 /// `None` if the owner stays.
@@ -219,16 +205,18 @@ pub(super) fn drop(context: &mut Context, roles: &[RoleName], cascade: bool) -> 
     })?;
     // Types come before schemas, and before the types that they are made of.
     for object in objects.iter().rev() {
-        let kind =
-            if object.kind == ObjectKind::Schema { ObjectType::Schema } else { ObjectType::Type };
+        let kind = if object.kind == ObjectKind::Schema {
+            syntax::ObjectKind::Schema
+        } else {
+            syntax::ObjectKind::Type
+        };
         let parts =
             object.schema.map(|oid| before.schema_name(oid)).into_iter().chain([object.name]);
-        let name =
-            ObjectName::from(parts.map(|one| Ident::with_quote('"', one)).collect::<Vec<_>>());
+        let name = Name(parts.map(Ident::new).collect());
         if before.collations.contains_key(&object.oid) {
             crate::ddl::objects::collations::drop(context, &name, false, cascade)?;
         } else if context.catalog()?.securable(object.oid).is_some() {
-            drops::drop(context, &kind, &[name], false, cascade)?;
+            drops::drop(context, kind, &[name], false, cascade)?;
         }
     }
     context.change_directory(|directory| {

@@ -1,24 +1,21 @@
-//! Policies: their statements, the switch of row-level security, and what they depend on.
+//! Policies: their statements, and the switch of row-level security.
 
-use std::sync::Arc;
-
+use sql_syntax::definition::{GuardedCommand, PolicyChange, PolicyClauses, RoleName, TableChange};
+use sql_syntax::tree::Name;
 use sql_types::error::state;
-use sqlparser::ast::{AlterTableOperation, ObjectName};
 
 use super::{enroll, existing_role, owners, warn_before_upgrade};
 use crate::access::{PUBLIC_ROLE, Policy, PolicyCommand};
-use crate::bind::PolicyNames;
-use crate::catalog::stored_text::printed;
+use crate::bind::definitions::{self, Site};
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
 use crate::ddl::{drops, find_table, skipping};
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::access::{PolicyChange, PolicyClauses, RoleName};
 
 pub(super) fn run(
     context: &mut Context,
     name: &str,
-    table: &ObjectName,
+    table: &Name,
     change: &PolicyChange,
 ) -> Result<()> {
     let if_exists = matches!(change, PolicyChange::Drop { if_exists: true });
@@ -45,7 +42,7 @@ pub(super) fn run(
                 let mut policy = Policy {
                     oid,
                     name,
-                    command,
+                    command: command_of(command),
                     is_permissive,
                     roles,
                     using,
@@ -72,6 +69,16 @@ pub(super) fn run(
         catalog.put_relation(changed);
         Ok(())
     })
+}
+
+fn command_of(command: GuardedCommand) -> PolicyCommand {
+    match command {
+        GuardedCommand::All => PolicyCommand::All,
+        GuardedCommand::Select => PolicyCommand::Select,
+        GuardedCommand::Insert => PolicyCommand::Insert,
+        GuardedCommand::Update => PolicyCommand::Update,
+        GuardedCommand::Delete => PolicyCommand::Delete,
+    }
 }
 
 fn require_table(table: &Relation) -> Result<()> {
@@ -109,12 +116,10 @@ fn apply(
     for (given, stored) in
         [(&clauses.using, &mut policy.using), (&clauses.check, &mut policy.check)]
     {
-        let Some(mut given) = given.as_ref() else { continue };
-        while let sqlparser::ast::Expr::Nested(inner) = given {
-            given = inner;
-        }
-        let names = PolicyNames::of(context, table, &printed(given))?;
-        let objects = names.objects(&catalog).into_iter().filter_map(|oid| catalog.securable(oid));
+        let Some(given) = given else { continue };
+        let text = definitions::stored_expression(context, Site::Policy(table), given)?;
+        let objects = definitions::objects_of_policy(context, table, &text)?;
+        let objects = objects.into_iter().filter_map(|oid| catalog.securable(oid));
         for schema in objects.filter_map(|object| object.schema) {
             if schema == crate::temporary::SCHEMA && !table.is_temporary() {
                 return refuse(
@@ -124,7 +129,7 @@ fn apply(
             }
             context.require_on_schema(crate::access::Privileges::USAGE, schema)?;
         }
-        *stored = Some(names.text(&catalog, &[]));
+        *stored = Some(text);
     }
     Ok(())
 }
@@ -134,7 +139,7 @@ pub(in crate::ddl) fn switch_row_security(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Relation,
-    operation: &AlterTableOperation,
+    change: &TableChange,
 ) -> Result<()> {
     if !context.stores_access()? {
         warn_before_upgrade(context, "row-level security");
@@ -152,91 +157,9 @@ pub(in crate::ddl) fn switch_row_security(
         table.access.set_owner(&principal.name);
     }
     let security = &mut table.row_security;
-    match operation {
-        AlterTableOperation::EnableRowLevelSecurity => security.is_enabled = true,
-        AlterTableOperation::DisableRowLevelSecurity => security.is_enabled = false,
-        other => security.is_forced = *other == AlterTableOperation::ForceRowLevelSecurity,
+    match *change {
+        TableChange::ForceRowSecurity(is_on) => security.is_forced = is_on,
+        _ => security.is_enabled = matches!(change, TableChange::EnableRowSecurity(true)),
     }
     Ok(())
-}
-
-/// Has policies use new names, and keeps what they use from being dropped without CASCADE. The
-/// context still knows the catalog before.
-pub(super) fn follow(context: &mut Context, before: &Catalog, after: &mut Catalog) -> Result<()> {
-    let tables = after.relations.values().filter(|one| !one.row_security.policies.is_empty());
-    let tables: Vec<Arc<Relation>> = tables.cloned().collect();
-    if tables.is_empty() {
-        return Ok(());
-    }
-    let changed = changed_names(before, after);
-    for table in tables {
-        let Some(old) = before.relation(table.oid) else { continue };
-        let is_affected = |text: &&mut String| {
-            changed.iter().any(|(oid, name)| *oid == table.oid || text.contains(name))
-        };
-        let mut policies = Vec::new();
-        for mut policy in table.row_security.policies.clone() {
-            let mut lost = None;
-            for text in policy.using.iter_mut().chain(&mut policy.check).filter(is_affected) {
-                let names = match PolicyNames::of(context, old, text) {
-                    Err(Fail::Error(_)) => continue,
-                    names => names?,
-                };
-                lost = lost.or(lost_object(&names, before, after)?);
-                *text = names.text(after, &[]);
-            }
-            let Some(lost) = lost else {
-                policies.push(policy);
-                continue;
-            };
-            // Without a restrictive policy, more rows are visible.
-            let principal = context.principal()?;
-            if principal.permissions.writes && !principal.owns(&table.access) {
-                return Err(table.securable().not_owned());
-            }
-            let dependent = format!("policy {} on table {}", policy.name, table.name);
-            let cascade = context.statement.cascades;
-            drops::settle_dependents(context, &lost, &[(dependent, lost.clone())], cascade)?;
-        }
-        if policies != table.row_security.policies {
-            let mut table = Relation::clone(&table);
-            table.row_security.policies = policies;
-            after.put_relation(table);
-        }
-    }
-    Ok(())
-}
-
-/// The objects that were dropped, renamed or got other columns, as SQL spelled them before.
-fn changed_names(before: &Catalog, after: &Catalog) -> Vec<(u32, String)> {
-    let has_other_columns = |oid| {
-        let Some((old, new)) = before.relation(oid).zip(after.relation(oid)) else { return false };
-        let columns = crate::write::named_columns;
-        !Arc::ptr_eq(old, new) && columns(old) != columns(new)
-    };
-    let changed = before.securables().filter(|old| {
-        after.securable(old.oid).is_none_or(|new| (new.name, new.schema) != (old.name, old.schema))
-            || has_other_columns(old.oid)
-    });
-    changed.map(|old| (old.oid, old.name.replace('"', "\"\""))).collect()
-}
-
-/// Describes something that the policy uses and the change drops.
-fn lost_object(names: &PolicyNames, before: &Catalog, after: &Catalog) -> Result<Option<String>> {
-    let lost = names.objects(before).into_iter().find(|oid| after.securable(*oid).is_none());
-    if let Some(object) = lost.and_then(|oid| before.securable(oid)) {
-        return Ok(Some(format!("{} {}", object.noun, object.name)));
-    }
-    for (oid, at) in names.columns() {
-        let Some((table, new)) = before.relation(oid).zip(after.relation(oid)) else { continue };
-        let Some((old, new)) = table.columns.get(at).zip(new.columns.get(at)) else { continue };
-        if new.dropped {
-            return Ok(Some(format!("column {} of table {}", old.name, table.name)));
-        }
-        if new.data_type != old.data_type {
-            let message = "cannot alter type of a column used in a policy definition";
-            return refuse(state::FEATURE_NOT_SUPPORTED, message);
-        }
-    }
-    Ok(None)
 }

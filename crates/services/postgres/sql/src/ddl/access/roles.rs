@@ -3,6 +3,7 @@
 //! A role that can log in is a user of the cluster. Invariant: no SQL role, not even a superuser,
 //! takes over a user that has roles of the cluster, since that could open other services.
 
+use sql_syntax::definition::{Membership, RoleChange, RoleName, RoleOptions, Secret};
 use sql_types::error::{Error, SqlState, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::text_form::input;
@@ -14,7 +15,6 @@ use crate::access::{
 use crate::context::Context;
 use crate::ddl::skipping;
 use crate::outcome::{Result, refuse};
-use crate::parser::access::{Membership, RoleChange, RoleName, RoleOptions};
 
 pub(super) const INVALID_GRANT: SqlState = SqlState("0LP01");
 
@@ -216,10 +216,11 @@ fn apply(context: &mut Context, name: &str, options: &RoleOptions) -> Result<()>
     {
         context.change_account(AccountChange::Create { name: name.to_owned() })?;
     }
-    if let Some(password) = &options.password {
+    if let Some(Secret(text)) = &options.password {
         require_account(context, name)?;
+        let password = Password(text.clone());
         password.check()?;
-        let password = Some(password.clone()).filter(|Password(text)| !text.is_empty());
+        let password = Some(password).filter(|_| !text.is_empty());
         context.change_account(AccountChange::SetPassword { name: name.to_owned(), password })?;
     }
     change_role(context, name, |role| role.attributes = new)?;

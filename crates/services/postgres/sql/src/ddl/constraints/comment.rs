@@ -2,8 +2,8 @@
 //!
 //! Not kept: comments on the checks of domains and on constraint triggers.
 
+use sql_syntax::tree::{Ident, Name};
 use sql_types::error::{Error, state};
-use sqlparser::ast::{Ident, ObjectName};
 
 use crate::catalog::Relation;
 use crate::context::Context;
@@ -17,7 +17,7 @@ const KEY_COMMENTS_LEVEL: u32 = 7;
 pub(in crate::ddl) fn of_table(
     context: &mut Context,
     constraint: &Ident,
-    table: &ObjectName,
+    table: &Name,
     comment: Option<String>,
 ) -> Result<()> {
     let (name, mut table) = (folded(constraint), Relation::clone(&*find_table(context, table)?));
@@ -40,7 +40,7 @@ pub(in crate::ddl) fn of_table(
 pub(in crate::ddl) fn of_domain(
     context: &mut Context,
     constraint: &Ident,
-    domain: &ObjectName,
+    domain: &Name,
 ) -> Result<()> {
     let (name, shown) = (folded(constraint), parts(domain).pop().unwrap_or_default());
     let catalog = context.catalog()?;

@@ -4,24 +4,24 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::Timing;
+use sql_syntax::tree::Name;
 use sql_types::error::{Error, state};
-use sqlparser::ast::{ConstraintCharacteristics, ObjectName};
 
-use crate::catalog::{Catalog, ConstraintKind, Deferral, Index, KeyRule, Relation};
+use crate::catalog::{Catalog, ConstraintKind, Index, KeyRule, Relation};
 use crate::context::Context;
 use crate::ddl::alter_table::missing_constraint;
 use crate::ddl::has_level_6;
 use crate::names;
 use crate::outcome::{Result, refuse};
-use crate::parser::indexes::deferral;
 
 /// A deferrable key gets an index whose entries can repeat, in a storage of its own.
 pub(in crate::ddl) fn add_characteristics(
     context: &mut Context,
     index: &mut Index,
-    given: Option<&ConstraintCharacteristics>,
+    timing: Timing,
 ) -> Result<()> {
-    Deferral { deferrable: index.deferrable, deferred: index.deferred } = deferral(given);
+    (index.deferrable, index.deferred) = (timing.deferrable, timing.deferred);
     if !index.deferrable || index.rule.is_some() {
         return Ok(());
     }
@@ -47,11 +47,11 @@ fn warn_not_deferred(context: &mut Context, name: &str) {
 }
 
 /// ALTER CONSTRAINT.
-pub(in crate::ddl) fn alter(table: &mut Relation, name: &str, deferral: Deferral) -> Result<()> {
+pub(in crate::ddl) fn alter(table: &mut Relation, name: &str, timing: Timing) -> Result<()> {
     let is_key = table.indexes.iter().any(|index| index.constraint && index.name == name);
     match table.constraints.iter_mut().find(|one| one.name == name) {
         Some(found) if matches!(found.kind, ConstraintKind::ForeignKey(_)) => {
-            (found.deferrable, found.deferred) = (deferral.deferrable, deferral.deferred);
+            (found.deferrable, found.deferred) = (timing.deferrable, timing.deferred);
             Ok(())
         }
         None if !is_key => Err(missing_constraint(name, &table.name).into()),
@@ -66,11 +66,7 @@ pub(in crate::ddl) fn alter(table: &mut Relation, name: &str, deferral: Deferral
 }
 
 /// SET CONSTRAINTS, for all if no name is given.
-pub(in crate::ddl) fn set_constraints(
-    context: &mut Context,
-    names: &[ObjectName],
-    deferred: bool,
-) -> Result<()> {
+pub(crate) fn set_constraints(context: &mut Context, names: &[Name], deferred: bool) -> Result<()> {
     let catalog = context.catalog()?;
     if names.is_empty() {
         context.transaction.deferred.set_all(deferred);

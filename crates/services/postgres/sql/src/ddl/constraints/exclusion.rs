@@ -3,8 +3,8 @@
 //! With only `=`, it is a unique index with another message. Not here: the check for other
 //! operators (`write::key_checks`).
 
+use sql_syntax::definition::{ExclusionDef, TableConstraint};
 use sql_types::error::{Error, state};
-use sqlparser::ast::{ExcludeConstraint, ExcludeConstraintOperator, IndexColumn};
 
 use super::deferral::add_characteristics;
 use super::{Table, Use, Wanted, condition, methods, new_index};
@@ -23,18 +23,18 @@ pub(super) fn add(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Table,
-    exclude: &ExcludeConstraint,
+    constraint: &TableConstraint,
+    exclude: &ExclusionDef,
 ) -> Result<()> {
     let relation = &table.relation;
     if relation.partitioning.is_some() {
         let what = "exclusion constraints are not supported on partitioned tables";
         return refuse(state::FEATURE_NOT_SUPPORTED, what);
     }
-    let keys: Vec<IndexColumn> =
-        exclude.elements.iter().map(|element| element.column.clone()).collect();
-    let wanted = Wanted { given: exclude.name.as_ref(), keys: &keys, included: &exclude.include };
+    let given = constraint.name.as_ref();
+    let wanted = Wanted { given, keys: &exclude.keys, included: &exclude.include };
     let mut index = new_index(context, catalog, relation, wanted, Use::Exclusion)?;
-    if let Some(method) = exclude.index_method.as_ref().map(folded).filter(|one| one != "btree") {
+    if let Some(method) = exclude.method.as_ref().map(folded).filter(|one| one != "btree") {
         methods::refuse_missing(catalog, &method)?;
         if !matches!(method.as_str(), "gist" | "spgist" | "hash") {
             let message =
@@ -48,7 +48,7 @@ pub(super) fn add(
         }
         index.method = method;
     }
-    let operators = exclude.elements.iter().map(|one| operator(&one.operator, &index.method));
+    let operators = exclude.operators.iter().map(|one| operator(one, &index.method));
     let operators = operators.collect::<Result<Vec<String>>>()?;
     if operators.iter().any(|operator| operator != "=") {
         (index.unique, index.rule) = (false, Some(KeyRule::Exclusion(operators)));
@@ -56,8 +56,8 @@ pub(super) fn add(
         let is_plain = stored.into_iter().eq(0..index.keys.len());
         index.structure = Some(if is_plain { Structure::Tree } else { Structure::Exclusion });
     }
-    add_characteristics(context, &mut index, exclude.characteristics.as_ref())?;
-    if let Some(wanted) = &exclude.where_clause {
+    add_characteristics(context, &mut index, constraint.timing)?;
+    if let Some(wanted) = &exclude.predicate {
         index.predicate = Some(condition(context, relation, wanted)?);
     }
     table.work.new_indexes.push(index.oid);
@@ -65,13 +65,9 @@ pub(super) fn add(
     Ok(())
 }
 
-fn operator(given: &ExcludeConstraintOperator, method: &str) -> Result<String> {
-    let name = match given {
-        ExcludeConstraintOperator::Token(name) => name.clone(),
-        ExcludeConstraintOperator::PGOperator(parts) => parts.last().cloned().unwrap_or_default(),
-    };
-    if name == "=" || (OPERATORS.contains(&name.as_str()) && matches!(method, "gist" | "spgist")) {
-        return Ok(name);
+fn operator(name: &str, method: &str) -> Result<String> {
+    if name == "=" || (OPERATORS.contains(&name) && matches!(method, "gist" | "spgist")) {
+        return Ok(name.to_owned());
     }
     Err(Error::unsupported(format!("EXCLUDE USING {method} with the operator {name}")).into())
 }

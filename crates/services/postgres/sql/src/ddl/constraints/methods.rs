@@ -2,9 +2,9 @@
 //!
 //! Invariant: the entries of such an index have a bounded size, so it never rejects a row.
 
+use sql_syntax::definition::CreateIndex;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{category, oid};
-use sqlparser::ast::{CreateIndex, IndexType};
 
 use crate::catalog::{
     Catalog, Index, IndexKey, Relation, Structure, index_methods, operator_classes,
@@ -33,11 +33,10 @@ pub(super) fn settle(
     create: &CreateIndex,
     index: &mut Index,
 ) -> Result<()> {
-    index.method = match &create.using {
-        None | Some(IndexType::BTree) => return Ok(()),
-        Some(IndexType::Custom(name)) => folded(name),
-        Some(known) => known.to_string().to_lowercase(),
-    };
+    match create.method.as_ref().map(folded) {
+        Some(method) if method != "btree" => index.method = method,
+        _ => return Ok(()),
+    }
     refuse_missing(catalog, &index.method)?;
     let types = index.keys.iter().map(|key| key_type(context, table, key));
     let types = types.collect::<Result<Vec<u32>>>()?;
@@ -47,7 +46,6 @@ pub(super) fn settle(
     }
     match index.method.as_str() {
         GIN => return inverted::settle(context, catalog, table, create, index),
-        "btree" => return Ok(()),
         // Earlier releases accepted a unique one.
         "hash" if is_old || index.unique => return Ok(()),
         method if index.unique => {

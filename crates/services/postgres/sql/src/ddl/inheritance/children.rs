@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use sql_syntax::definition::{ColumnChange, ConstraintDef, TableChange, TableConstraint};
 use sql_types::error::state;
-use sqlparser::ast::{AlterColumnOperation, AlterTableOperation, DropBehavior, TableConstraint};
 
 use super::parents::{add_check, adopt_orphans, notice, push_column};
 use crate::catalog::{Catalog, Relation};
@@ -19,7 +19,7 @@ use crate::outcome::{Result, refuse};
 pub(in crate::ddl) fn check_child(
     catalog: &Catalog,
     table: &Relation,
-    operation: &AlterTableOperation,
+    change: &TableChange,
     changing: &BTreeSet<u32>,
 ) -> Result<()> {
     for parent in catalog.parents_of(table).iter().filter(|one| !changing.contains(&one.oid)) {
@@ -31,21 +31,16 @@ pub(in crate::ddl) fn check_child(
             let found = parent.inheritable_checks().find(|one| one.name == folded(name));
             found.map(|one| format!("cannot {verb} inherited constraint \"{}\"", one.name))
         };
-        let message = match operation {
-            AlterTableOperation::RenameColumn { old_column_name, .. } => {
-                column("rename", old_column_name)
+        let message = match change {
+            TableChange::RenameColumn { name, .. } => column("rename", name),
+            TableChange::AlterColumn { name, change: ColumnChange::SetType { .. } } => {
+                column("alter", name)
             }
-            AlterTableOperation::AlterColumn {
-                column_name,
-                op: AlterColumnOperation::SetDataType { .. },
-            } => column("alter", column_name),
-            AlterTableOperation::RenameConstraint { old_name, .. } => check("rename", old_name),
+            TableChange::RenameConstraint { name, .. } => check("rename", name),
             // What one parent drops, the child keeps for the others.
             _ if !changing.is_empty() => None,
-            AlterTableOperation::DropColumn { column_names, .. } => {
-                column_names.iter().find_map(|name| column("drop", name))
-            }
-            AlterTableOperation::DropConstraint { name, .. } => {
+            TableChange::DropColumn { name, .. } => column("drop", name),
+            TableChange::DropConstraint { name, .. } => {
                 check("drop", name).map(|text| format!("{text} of relation \"{}\"", table.name))
             }
             _ => None,
@@ -61,18 +56,18 @@ pub(in crate::ddl) fn check_child(
 pub(in crate::ddl) fn stay(
     context: &mut Context,
     before: &Relation,
-    operation: &AlterTableOperation,
+    change: &TableChange,
 ) -> Result<()> {
-    match operation {
-        AlterTableOperation::DropColumn { .. } | AlterTableOperation::DropConstraint { .. } => {}
-        AlterTableOperation::AddConstraint { constraint, .. } if !is_inheritable(constraint) => {
+    match change {
+        TableChange::DropColumn { .. } | TableChange::DropConstraint { .. } => {}
+        TableChange::AddConstraint(constraint) if !is_inheritable(constraint) => {
             return Ok(());
         }
-        _ if changes_check(before, operation) => {
+        _ if changes_check(before, change) => {
             let message = "constraint must be changed in child tables too";
             return refuse(state::INVALID_TABLE_DEFINITION, message);
         }
-        _ => return partition_rules::check_only(operation),
+        _ => return partition_rules::check_only(change),
     }
     context.change_catalog(|_, catalog| {
         for child in catalog.descendants(before) {
@@ -85,14 +80,13 @@ pub(in crate::ddl) fn stay(
 }
 
 fn is_inheritable(constraint: &TableConstraint) -> bool {
-    matches!(constraint, TableConstraint::Check(check) if !check.no_inherit)
+    matches!(constraint.kind, ConstraintDef::Check { no_inherit: false, .. })
 }
 
 /// Whether it renames or validates a check that children have.
-fn changes_check(parent: &Relation, operation: &AlterTableOperation) -> bool {
-    match operation {
-        AlterTableOperation::RenameConstraint { old_name: name, .. }
-        | AlterTableOperation::ValidateConstraint { name } => {
+fn changes_check(parent: &Relation, change: &TableChange) -> bool {
+    match change {
+        TableChange::RenameConstraint { name, .. } | TableChange::ValidateConstraint(name) => {
             parent.inheritable_checks().any(|check| check.name == folded(name))
         }
         _ => false,
@@ -103,18 +97,16 @@ fn changes_check(parent: &Relation, operation: &AlterTableOperation) -> bool {
 pub(in crate::ddl) fn follow(
     context: &mut Context,
     before: &Relation,
-    operation: &AlterTableOperation,
+    change: &TableChange,
 ) -> Result<()> {
-    let is_repeated = match operation {
-        AlterTableOperation::AlterColumn {
-            op: AlterColumnOperation::AddGenerated { .. }, ..
-        } => return Ok(()),
-        AlterTableOperation::AlterColumn { .. } | AlterTableOperation::RenameColumn { .. } => true,
-        AlterTableOperation::AddColumn { .. }
-        | AlterTableOperation::AddConstraint { .. }
-        | AlterTableOperation::DropColumn { .. }
-        | AlterTableOperation::DropConstraint { .. } => false,
-        _ if changes_check(before, operation) => true,
+    let is_repeated = match change {
+        TableChange::AlterColumn { change: ColumnChange::AddIdentity(_), .. } => return Ok(()),
+        TableChange::AlterColumn { .. } | TableChange::RenameColumn { .. } => true,
+        TableChange::AddColumn { .. }
+        | TableChange::AddConstraint(_)
+        | TableChange::DropColumn { .. }
+        | TableChange::DropConstraint { .. } => false,
+        _ if changes_check(before, change) => true,
         _ => return Ok(()),
     };
     let catalog = context.catalog()?;
@@ -131,13 +123,13 @@ pub(in crate::ddl) fn follow(
         context.require_owner(child.securable())?;
         change_table(context, &child, |context, catalog, table| {
             if is_repeated {
-                check_child(catalog, &table.relation, operation, &changing)?;
-                return operate(context, catalog, table, operation);
+                check_child(catalog, &table.relation, change, &changing)?;
+                return operate(context, catalog, table, change);
             }
             add_new(context, catalog, before, after, table)?;
-            drop_orphans(context, catalog, table, operation)
+            drop_orphans(context, catalog, table, change)
         })?;
-        retyped_keys::prove(context, &child, std::slice::from_ref(operation))?;
+        retyped_keys::prove(context, &child, &[change])?;
     }
     Ok(())
 }
@@ -190,12 +182,9 @@ fn drop_orphans(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Table,
-    operation: &AlterTableOperation,
+    change: &TableChange,
 ) -> Result<()> {
-    let cascade = matches!(
-        operation,
-        AlterTableOperation::DropColumn { drop_behavior: Some(DropBehavior::Cascade), .. }
-    );
+    let cascade = matches!(change, TableChange::DropColumn { cascade: true, .. });
     let child = table.relation.clone();
     // Generated columns lie behind those that they use.
     for column in child.columns.iter().rev().filter(|one| one.is_inherited && !one.dropped) {

@@ -5,11 +5,13 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::{ColumnDef, ColumnOption, CreateTable, TableConstraint, TableElement};
+use sql_syntax::tree::Name;
 use sql_types::error::{Error, SqlState, state};
 use sql_types::value::data_type::display_name;
-use sqlparser::ast::{ColumnDef, ColumnOption, CreateTable, ObjectName, TableConstraint};
 
 use super::{Checks, settle_constraint};
+use crate::catalog::stored_text::is_same;
 use crate::catalog::{
     Catalog, Check, Column, Constraint, ConstraintKind, OnCommit, Relation, Trigger,
 };
@@ -30,7 +32,7 @@ pub(in crate::ddl) fn add_columns(
     table: &mut Relation,
     create: &CreateTable,
 ) -> Result<()> {
-    for name in create.inherits.iter().flatten() {
+    for name in &create.inherits {
         if create.partition_by.is_some() || create.partition_of.is_some() {
             let message = "cannot create partitioned table as inheritance child";
             return refuse(state::INVALID_DEFINITION, message);
@@ -49,9 +51,13 @@ pub(in crate::ddl) fn add_columns(
                 let message = format!("inherited column \"{name}\" has a generation conflict");
                 return refuse(state::DATATYPE_MISMATCH, message);
             }
-            let differs = own.default.iter().zip(&column.default).any(|(one, other)| one != other);
-            if differs
-                && !create.columns.iter().any(|one| folded(&one.name) == *name && has_default(one))
+            let mut defaults = own.default.iter().zip(&column.default);
+            let has_own = |element: &TableElement| {
+                matches!(element, TableElement::Column(one)
+                    if folded(&one.name) == *name && has_default(one))
+            };
+            if defaults.any(|(one, other)| !is_same(one, other))
+                && !create.elements.iter().any(has_own)
             {
                 let message = format!("column \"{name}\" inherits conflicting default values");
                 return refuse(INVALID_COLUMN_DEFINITION, message);
@@ -64,7 +70,7 @@ pub(in crate::ddl) fn add_columns(
 }
 
 fn has_default(definition: &ColumnDef) -> bool {
-    definition.options.iter().any(|one| matches!(one.option, ColumnOption::Default(_)))
+    definition.options.iter().any(|one| matches!(one, ColumnOption::Default(_)))
 }
 
 pub(super) fn push_column(table: &mut Relation, column: Column) -> Result<()> {
@@ -81,12 +87,12 @@ pub(in crate::ddl) fn inherited_column(table: &Relation, name: &str) -> Option<u
 }
 
 /// Adds a column of a new table, which may inherit one with that name.
-pub(in crate::ddl) fn define_column(
+pub(in crate::ddl) fn define_column<'a>(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Relation,
-    definition: &ColumnDef,
-    later: &mut Vec<TableConstraint>,
+    definition: &'a ColumnDef,
+    later: &mut Vec<&'a TableConstraint>,
 ) -> Result<()> {
     let Some(position) = inherited_column(table, &folded(&definition.name)) else {
         return create_table::add_column(context, catalog, table, definition, later);
@@ -193,7 +199,7 @@ pub(in crate::ddl) fn merge_check<'a>(
 ) -> Option<&'a mut Constraint> {
     let own = table.constraints.iter_mut().find(|own| own.is_inherited && own.name == name)?;
     let ConstraintKind::Check(old) = &own.kind else { return None };
-    if table.partition.is_some() || new.no_inherit || old.condition != new.condition {
+    if table.partition.is_some() || new.no_inherit || !is_same(&old.condition, &new.condition) {
         return None;
     }
     notice(context, format!("merging constraint \"{name}\" with inherited definition"));
@@ -224,7 +230,7 @@ pub(in crate::ddl) fn inherit(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Table,
-    name: &ObjectName,
+    name: &Name,
 ) -> Result<()> {
     let child = &mut table.relation;
     if !child.is_table() || child.partition.is_some() || child.partitioning.is_some() {
@@ -261,7 +267,7 @@ pub(in crate::ddl) fn disinherit(
     context: &Context,
     catalog: &Catalog,
     table: &mut Relation,
-    name: &ObjectName,
+    name: &Name,
 ) -> Result<()> {
     let parent = find_in(catalog, context, name)?;
     if !table.parents.contains(&parent.oid) {
@@ -289,7 +295,7 @@ fn add_parent(
     context: &mut Context,
     catalog: &Catalog,
     table: &mut Relation,
-    name: &ObjectName,
+    name: &Name,
 ) -> Result<Arc<Relation>> {
     require_level_6(context, "table inheritance")?;
     let parent = find_in(catalog, context, name)?;

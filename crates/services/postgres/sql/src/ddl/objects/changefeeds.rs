@@ -6,6 +6,8 @@
 use std::sync::Arc;
 
 use outbox::PendingCopy;
+use sql_syntax::definition::{CreateChangefeed, StorageParameter};
+use sql_syntax::tree::Name;
 use sql_transactions::Check;
 use sql_types::error::{Error, state};
 use sql_types::value::composite::relation_within;
@@ -22,29 +24,11 @@ use crate::context::{Context, TableLock, TableMode};
 use crate::ddl::{find_table, rebuild, require_level_6, skipping, widening};
 use crate::execute::stored_row;
 use crate::limits::{FEED_PARTITIONS, FEED_PARTITIONS_MAX, FEEDS_PER_TABLE};
-use crate::names::folded;
+use crate::names::{folded, parts};
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::{ChangefeedStatement, NewChangefeed};
 use crate::plan::Expr;
 
-/// Returns the command tag.
-pub(in crate::ddl) fn run(
-    context: &mut Context,
-    statement: &ChangefeedStatement,
-) -> Result<&'static str> {
-    match statement {
-        ChangefeedStatement::Create(new) => create(context, new).map(|()| "CREATE CHANGEFEED"),
-        ChangefeedStatement::Drop { name, if_exists } => {
-            drop_named(context, &folded(name), *if_exists).map(|()| "DROP CHANGEFEED")
-        }
-        ChangefeedStatement::Publication => {
-            let hint = "CREATE CHANGEFEED sends the changes of a table to a topic.";
-            Err(Error::unsupported("CREATE PUBLICATION").hint(hint).into())
-        }
-    }
-}
-
-fn create(context: &mut Context, new: &NewChangefeed) -> Result<()> {
+pub(in crate::ddl) fn create(context: &mut Context, new: &CreateChangefeed) -> Result<()> {
     require_level_6(context, "CREATE CHANGEFEED")?;
     let (name, table) = (folded(&new.name), find_table(context, &new.table)?);
     if context.catalog()?.changefeeds().any(|(_, feed)| feed.name == name) {
@@ -110,7 +94,7 @@ fn names_object(kind: u32) -> bool {
     builtin(kind).is_some() && display_name(DataType::plain(kind)).starts_with("reg")
 }
 
-fn named_columns(table: &Relation, new: &NewChangefeed) -> Result<Option<Vec<usize>>> {
+fn named_columns(table: &Relation, new: &CreateChangefeed) -> Result<Option<Vec<usize>>> {
     if new.columns.is_empty() {
         return Ok(None);
     }
@@ -124,15 +108,14 @@ fn named_columns(table: &Relation, new: &NewChangefeed) -> Result<Option<Vec<usi
     Ok(Some(columns))
 }
 
-fn partitions(new: &NewChangefeed) -> Result<u32> {
+fn partitions(new: &CreateChangefeed) -> Result<u32> {
     let (mut partitions, most) = (FEED_PARTITIONS, FEED_PARTITIONS_MAX);
-    for (name, value) in &new.options {
-        let name = folded(name);
+    for StorageParameter { name, value } in &new.parameters {
         if name != "partitions" {
             let message = format!("unrecognized parameter \"{name}\"");
             return refuse(state::INVALID_PARAMETER_VALUE, message);
         }
-        let Some(count) = u32::try_from(*value).ok().filter(|n| (1..=most).contains(n)) else {
+        let Some(count) = value.parse().ok().filter(|n| (1..=most).contains(n)) else {
             let message = format!("a changefeed has 1 to {most} partitions, not {value}");
             return refuse(state::INVALID_PARAMETER_VALUE, message);
         };
@@ -170,8 +153,12 @@ fn check_topic(context: &mut Context, topic: &str) -> Result<()> {
     }
 }
 
-fn drop_named(context: &mut Context, name: &str, if_exists: bool) -> Result<()> {
-    let catalog = context.catalog()?;
+pub(in crate::ddl) fn drop_named(
+    context: &mut Context,
+    name: &Name,
+    if_exists: bool,
+) -> Result<()> {
+    let (catalog, name) = (context.catalog()?, parts(name).join("."));
     let Some((table, feed)) = catalog.changefeeds().find(|(_, feed)| feed.name == name) else {
         let message = format!("changefeed \"{name}\" does not exist");
         if !if_exists {

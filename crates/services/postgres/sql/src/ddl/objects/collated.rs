@@ -15,14 +15,13 @@ use sql_types::value::data_type::{DataType, category};
 use sql_types::value::derivation::Derivation;
 
 use super::collations::warn_of_ignored_collation;
-use crate::bind::{Binder, Typed, typed_over};
+use crate::bind::definitions::typed_stored;
+use crate::bind::{Binder, Typed};
 use crate::catalog::{Catalog, Index, Relation, Strategy};
 use crate::context::Context;
 use crate::ddl::{has_level_6, rebuild};
 use crate::outcome::{Result, refuse};
-use crate::parser::parse_expression;
 use crate::plan::Expr;
-use crate::write::named_columns;
 
 /// Must run before a changed catalog is saved.
 pub(crate) fn settle_collations(
@@ -75,7 +74,7 @@ fn remove_collations(context: &mut Context, catalog: &mut Catalog, oid: u32) {
     }
     for text in texts {
         removed.extend(known.collations_of(text));
-        *text = known.with_collations(text, &[], |_| Some("\"C\"".to_owned()));
+        *text = crate::catalog::stored_text::in_byte_order(text);
     }
     removed.iter().for_each(|one| warn_of_ignored_collation(context, &one.name));
 }
@@ -122,8 +121,7 @@ fn bound(
     let typed =
         |at: usize| Typed { expr: Expr::Column(at), data_type: table.columns[at].data_type };
     let Some(text) = text else { return Ok(column.map(typed)) };
-    context
-        .bind_for_all(table, |it| typed_over(it, &parse_expression(text)?, &named_columns(table)))
+    context.bind_for_all(table, |it| typed_stored(it, table, text))
 }
 
 /// Makes the copies of new indexes, and has the others follow the names of theirs.

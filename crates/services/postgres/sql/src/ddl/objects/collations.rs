@@ -4,42 +4,19 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::{CollationChange, CollationSource, LocaleOptions};
+use sql_syntax::tree::{Ident, Name};
 use sql_types::collation::{check_locale, is_byte_order};
 use sql_types::error::{Error, state};
 use sql_types::value::derivation::DEFAULT;
-use sqlparser::ast::{Ident, ObjectName};
 
 use crate::bind::Binder;
 use crate::catalog::Catalog;
 use crate::catalog::collations::{Collation, Locale, builtin_named};
 use crate::context::Context;
-use crate::ddl::{access, drops, has_level_6, renames, skipping, target, user_types};
+use crate::ddl::{access, drops, has_level_6, skipping, target, user_types};
 use crate::names::{folded, parts};
 use crate::outcome::{Fail, Result, refuse};
-use crate::parser::{CollationChange, CollationSource, CollationStatement, LocaleOptions};
-
-/// Returns the command tag.
-pub(in crate::ddl) fn run(
-    context: &mut Context,
-    statement: &CollationStatement,
-) -> Result<&'static str> {
-    match statement {
-        CollationStatement::Create { name, if_not_exists, source } => {
-            create(context, name, *if_not_exists, source).map(|()| "CREATE COLLATION")
-        }
-        CollationStatement::Alter { name, change } => {
-            alter(context, name, change)?;
-            let is_comment = matches!(change, CollationChange::Comment(_));
-            Ok(if is_comment { "COMMENT" } else { "ALTER COLLATION" })
-        }
-        CollationStatement::Drop { names, if_exists, cascade } => {
-            if has_level_6(context)? {
-                names.iter().try_for_each(|name| drop(context, name, *if_exists, *cascade))?;
-            }
-            Ok("DROP COLLATION")
-        }
-    }
-}
 
 /// Tells once in a statement that a collation or locale is not stored, unless it orders by bytes.
 pub(crate) fn warn_of_ignored_collation(context: &mut Context, name: &str) {
@@ -78,12 +55,20 @@ pub(in crate::ddl) fn database_locale(
     Ok(Locale::default())
 }
 
-fn create(
+pub(in crate::ddl) fn create(
     context: &mut Context,
-    name: &ObjectName,
+    name: &Name,
     if_not_exists: bool,
     source: &CollationSource,
 ) -> Result<()> {
+    let is_deterministic =
+        |value: &String| ["true", "on", "1"].contains(&value.to_lowercase().as_str());
+    if let CollationSource::Options(options) = source
+        && !options.get("deterministic").is_none_or(is_deterministic)
+    {
+        // Unique keys would then depend on the version of the library.
+        return Err(Error::unsupported("A nondeterministic collation").into());
+    }
     if !has_level_6(context)? {
         warn_of_ignored_collation(context, &parts(name).pop().unwrap_or_default());
         return Ok(());
@@ -145,32 +130,47 @@ fn locale_of(options: &LocaleOptions) -> Result<Locale> {
     Ok(locale)
 }
 
-fn find(context: &mut Context, name: &ObjectName) -> Result<Collation> {
+fn find(context: &mut Context, name: &Name) -> Result<Collation> {
     let oid = Binder::new(context, Vec::new()).collation_named(&parts(name))?;
     Ok(context.catalog()?.collation(oid).expect("it was found").clone())
 }
 
-fn alter(context: &mut Context, name: &ObjectName, change: &CollationChange) -> Result<()> {
+pub(in crate::ddl) fn alter(
+    context: &mut Context,
+    name: &Name,
+    change: &CollationChange,
+) -> Result<()> {
     let mut collation = find(context, name)?;
-    if matches!(change, CollationChange::RefreshVersion) {
-        // Each index has its own version.
-        context.notice("NOTICE", Error::new(state::SUCCESS, "version has not changed"));
-        return Ok(());
+    match change {
+        CollationChange::Rename(name) => collation.name = folded(name),
+        CollationChange::SetSchema(schema) => {
+            let name = Name(vec![schema.clone(), Ident::new(&collation.name)]);
+            collation.schema = target(&*context.catalog()?, context, &name)?.0;
+        }
+        CollationChange::RefreshVersion => {
+            // Each index has its own version.
+            context.notice("NOTICE", Error::new(state::SUCCESS, "version has not changed"));
+            return Ok(());
+        }
     }
+    replace(context, collation)
+}
+
+pub(in crate::ddl) fn comment(
+    context: &mut Context,
+    name: &Name,
+    comment: Option<String>,
+) -> Result<()> {
+    let collation = find(context, name)?;
+    replace(context, Collation { comment, ..collation })
+}
+
+fn replace(context: &mut Context, collation: Collation) -> Result<()> {
     context.change_catalog(|context, catalog| {
         let Some(object) = catalog.securable(collation.oid) else {
             return refuse(state::INSUFFICIENT_PRIVILEGE, "system catalogs cannot be changed");
         };
         context.require_owner(object)?;
-        match change {
-            CollationChange::Rename(name) => collation.name = folded(name),
-            CollationChange::SetSchema(schema) => {
-                let name = vec![schema.clone(), Ident::with_quote('"', &collation.name)];
-                collation.schema = target(catalog, context, &name.into())?.0;
-            }
-            CollationChange::Comment(comment) => collation.comment.clone_from(comment),
-            CollationChange::RefreshVersion => {}
-        }
         let Collation { oid, schema, ref name, .. } = collation;
         if catalog.collation_in(schema, name).is_some_and(|other| other.oid != oid) {
             let schema = catalog.schema_name(schema);
@@ -178,13 +178,13 @@ fn alter(context: &mut Context, name: &ObjectName, change: &CollationChange) -> 
             return refuse(state::DUPLICATE_OBJECT, message);
         }
         catalog.collations.insert(oid, Arc::new(collation));
-        renames::follow(context, catalog)
+        Ok(())
     })
 }
 
 pub(in crate::ddl) fn drop(
     context: &mut Context,
-    name: &ObjectName,
+    name: &Name,
     if_exists: bool,
     cascade: bool,
 ) -> Result<()> {

@@ -1,25 +1,23 @@
 //! ALTER TYPE of the attributes of a composite type. Stored values follow in `stored_values`.
 
+use sql_syntax::definition::AttributeChange;
+use sql_syntax::tree::Name;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::row_type;
-use sqlparser::ast::ObjectName;
-use sqlparser::tokenizer::Token;
 
 use super::stored_columns;
-use super::users::casts_to;
 use crate::bind::column_of;
-use crate::catalog::stored_text::tokens_of;
+use crate::catalog::stored_text::selects_field;
 use crate::catalog::{Catalog, Column, Relation, RelationKind};
 use crate::context::Context;
 use crate::ddl::objects::attribute;
 use crate::ddl::{dependents, find_table, skipping};
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
-use crate::parser::routine::AttributeChange;
 
 pub(in crate::ddl) fn alter_composite(
     context: &mut Context,
-    name: &ObjectName,
+    name: &Name,
     changes: &[AttributeChange],
 ) -> Result<()> {
     let relation = find_table(context, name)?;
@@ -30,13 +28,13 @@ pub(in crate::ddl) fn alter_composite(
     let (known, mut after) = (context.catalog()?, Relation::clone(&relation));
     let is_stored = stored_columns(&known, |one| one.oid == relation.oid).next().is_some();
     for change in changes {
-        if is_stored || matches!(change, AttributeChange::Rename(..)) {
+        if is_stored {
             refuse_if_used(&known, &relation, change)?;
         }
         match change {
-            AttributeChange::Add(name, kind) => {
-                refuse_if_taken(&after, &folded(name))?;
-                after.columns.push(attribute(context, name, kind)?);
+            AttributeChange::Add(new) => {
+                refuse_if_taken(&after, &folded(&new.name))?;
+                after.columns.push(attribute(context, new)?);
             }
             AttributeChange::Drop { name, if_exists: true }
                 if after.column_named(&folded(name)).is_none() =>
@@ -49,9 +47,9 @@ pub(in crate::ddl) fn alter_composite(
                 let place = column_of(&after, &folded(name))?;
                 after.columns[place].dropped = true;
             }
-            AttributeChange::Alter(name, kind) => {
-                let place = column_of(&after, &folded(name))?;
-                after.columns[place] = attribute(context, name, kind)?;
+            AttributeChange::Alter(new) => {
+                let place = column_of(&after, &folded(&new.name))?;
+                after.columns[place] = attribute(context, new)?;
             }
             AttributeChange::Rename(name, new) => {
                 let place = column_of(&after, &folded(name))?;
@@ -82,31 +80,16 @@ fn refuse_if_used(catalog: &Catalog, relation: &Relation, change: &AttributeChan
     let builds = |text: &str| {
         let is_default = holders.iter().any(|column| column.default.as_deref() == Some(text));
         !text.starts_with("'{}'")
-            && (is_default || casts_to(catalog, text, row_type(relation.oid), &relation.name))
+            && (is_default || dependents::names_type(catalog, text, row_type(relation.oid)))
     };
     let users = dependents::find(catalog, |text| match change {
         AttributeChange::Add(..) => builds(text),
-        AttributeChange::Drop { name, .. } => builds(text) || selects(text, &folded(name)),
-        AttributeChange::Rename(name, _) => selects(text, &folded(name)),
-        AttributeChange::Alter(..) => false,
+        AttributeChange::Drop { name, .. } => builds(text) || selects_field(text, &folded(name)),
+        AttributeChange::Rename(..) | AttributeChange::Alter(_) => false,
     });
     let Some(user) = users.first() else { return Ok(()) };
     let message = format!("cannot alter type \"{}\" because {} uses it", relation.name, user.shown);
     Err(Error::new(state::FEATURE_NOT_SUPPORTED, message)
         .hint("Drop it, alter the type, and create it again.")
         .into())
-}
-
-/// Whether a text may have `(value).field`, also behind further fields or subscripts.
-fn selects(text: &str, field: &str) -> bool {
-    let tokens = tokens_of(text);
-    let ends =
-        (0..tokens.len()).filter(|&at| matches!(tokens[at], Token::RParen | Token::RBracket));
-    ends.into_iter().any(|end| {
-        let mut names = tokens[end + 1..].chunks(2).map_while(|pair| match pair {
-            [Token::Period, Token::Word(name)] => Some(&name.value),
-            _ => None,
-        });
-        names.any(|name| name.eq_ignore_ascii_case(field))
-    })
 }

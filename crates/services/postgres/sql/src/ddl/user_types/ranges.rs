@@ -6,11 +6,12 @@
 
 use std::sync::Arc;
 
+use sql_syntax::definition::RangeOption;
+use sql_syntax::tree::{Name, TypeName};
 use sql_types::error::{Error, state};
 use sql_types::geometry::is_geometric;
 use sql_types::value::data_type::{DataType, category, display_name, oid};
 use sql_types::value::range::{USER_TYPES_PER_SUBTYPE, is_user_defined, multirange_of, user_type};
-use sqlparser::ast::{self, ObjectName, UserDefinedTypeRangeOption as RangeOption};
 
 use crate::bind::Binder;
 use crate::catalog::Domain;
@@ -22,7 +23,7 @@ use crate::outcome::{Result, refuse};
 
 pub(in crate::ddl) fn create_range(
     context: &mut Context,
-    name: &ObjectName,
+    name: &Name,
     options: &[RangeOption],
 ) -> Result<()> {
     require_level_6(context, "a range type")?;
@@ -30,13 +31,15 @@ pub(in crate::ddl) fn create_range(
     for option in options {
         match option {
             RangeOption::Subtype(name) => bound = Some(subtype(context, name)?),
-            RangeOption::MultirangeTypeName(name) => multirange_name = Some(name),
-            RangeOption::SubtypeDiff(_) => {
+            RangeOption::MultirangeName(name) => multirange_name = Some(name),
+            RangeOption::SubtypeDiff => {
                 let message = "subtype_diff has no effect: it only tunes GiST indexes";
                 context.notice("NOTICE", Error::new(state::SUCCESS, message));
             }
             RangeOption::Collation(name) if parts(name).last().is_some_and(|it| it == "C") => {}
-            other => return Err(Error::unsupported(format!("A range with {other}")).into()),
+            RangeOption::Collation(_) => {
+                return Err(Error::unsupported("A range with a collation other than \"C\"").into());
+            }
         }
     }
     let is_ordered = options.iter().any(|option| matches!(option, RangeOption::Collation(_)));
@@ -79,7 +82,7 @@ impl Domain {
     }
 }
 
-fn subtype(context: &mut Context, name: &ast::DataType) -> Result<u32> {
+fn subtype(context: &mut Context, name: &TypeName) -> Result<u32> {
     let (kind, domain) = Binder::new(context, Vec::new()).type_with_domain(name)?;
     if domain.is_some() || kind.oid >= oid::FIRST_USER {
         return Err(Error::unsupported("A range over a user-defined type").into());

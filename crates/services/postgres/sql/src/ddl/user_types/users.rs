@@ -3,11 +3,9 @@
 use std::sync::Arc;
 
 use sql_types::error::Error;
-use sql_types::value::data_type::{DataType, element_of, oid, relation_of_rows, row_type};
+use sql_types::value::data_type::{DataType, element_of, relation_of_rows, row_type};
 use sql_types::value::range::{bound_type, is_user_defined, multirange_of, range_of};
-use sqlparser::tokenizer::Token;
 
-use crate::catalog::stored_text::tokens_of;
 use crate::catalog::{Catalog, Relation, RelationKind, Routine, extensions};
 use crate::context::Context;
 use crate::ddl::alter_table::drop_column;
@@ -152,11 +150,8 @@ impl Users {
                 let routines = catalog.routines_with(kind);
                 self.routines.extend(routines.map(|routine| (routine.clone(), named(kind))));
             }
-            if let Some(name) = own_name(catalog, kind) {
-                let uses = |text: &str| {
-                    casts_to(catalog, text, kind, name)
-                        || (is_user_defined(kind) && calls(text, name))
-                };
+            if has_own_name(catalog, kind) {
+                let uses = |text: &str| dependents::names_type(catalog, text, kind);
                 let found = dependents::find(catalog, uses).into_iter();
                 self.expressions.extend(found.map(|one| (one, named(kind))));
             }
@@ -229,43 +224,10 @@ fn remove_column(context: &mut Context, catalog: &mut Catalog, oid: u32, name: &
     Ok(())
 }
 
-/// `None` for the rows of a table or view.
-fn own_name(catalog: &Catalog, kind: u32) -> Option<&str> {
-    if kind < oid::FIRST_USER {
-        return sql_types::value::data_type::builtin(kind).map(|found| found.name.as_str());
+/// The rows of a table or view have the name of their relation.
+fn has_own_name(catalog: &Catalog, kind: u32) -> bool {
+    match relation_of_rows(kind) {
+        Some(oid) => catalog.relation(oid).is_some_and(|one| one.kind == RelationKind::Composite),
+        None => element_of(kind).is_none(),
     }
-    let relation = relation_of_rows(kind).and_then(|oid| catalog.relation(oid));
-    let composite = relation.filter(|one| one.kind == RelationKind::Composite).map(|one| &one.name);
-    let domain = catalog.domains.get(&kind).map(|one| &one.name);
-    composite.or(domain).or(catalog.enums.get(&kind).map(|one| &one.name)).map(String::as_str)
-}
-
-/// The tokens of a text without blanks; none unless it has this name.
-fn tokens_near(text: &str, name: &str) -> Vec<Token> {
-    let has_name = text.to_lowercase().contains(&name.to_lowercase());
-    let mut tokens = if has_name { tokens_of(text) } else { Vec::new() };
-    tokens.retain(|token| !matches!(token, Token::Whitespace(_)));
-    tokens
-}
-
-pub(super) fn calls(text: &str, name: &str) -> bool {
-    tokens_near(text, name).windows(2).any(|pair| match pair {
-        [Token::Word(word), Token::LParen] => word.value.eq_ignore_ascii_case(name),
-        _ => false,
-    })
-}
-
-/// Whether a stored text has `::name` for this type.
-pub(super) fn casts_to(catalog: &Catalog, text: &str, kind: u32, name: &str) -> bool {
-    let tokens = tokens_near(text, name);
-    (0..tokens.len()).any(|at| {
-        let (schema, word) = match &tokens[at..] {
-            [Token::DoubleColon, Token::Word(schema), Token::Period, Token::Word(word), ..] => {
-                (schema.value.as_str(), word)
-            }
-            [Token::DoubleColon, Token::Word(word), ..] => ("public", word),
-            _ => return false,
-        };
-        word.value == name && catalog.find_type(&[schema, name], &[]) == Some(kind)
-    })
 }

@@ -1,7 +1,9 @@
 //! Cursors: declarations, OPEN, FETCH, MOVE, CLOSE, and loops over what they return.
 
+use std::ops::Range;
+
+use sql_syntax::tree::{ExprKind, Literal};
 use sql_types::value::data_type::{DataType, oid};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::Compiler;
 use crate::bind::Variable;
@@ -12,56 +14,44 @@ use crate::plpgsql::code::{Destination, Instruction, Source, Step, Target};
 pub(super) struct BoundCursor {
     slot: usize,
     parameters: Vec<Variable>,
-    query: Vec<TokenWithSpan>,
+    /// Its tokens.
+    query: Range<usize>,
 }
 
 impl Compiler<'_> {
     /// `[NO SCROLL] CURSOR [(a int)] FOR query`, behind the name. False for other variables.
     pub(super) fn cursor(&mut self, label: &str, name: &str) -> Result<bool> {
         let start = self.at;
-        let _ = self.take_words(&["no", "scroll"]) || self.take_word("scroll");
-        if !self.take_word("cursor") {
+        let _ = self.take_words(&["no", "scroll"]) || self.take("scroll");
+        if !self.take("cursor") {
             self.at = start;
             return Ok(false);
         }
         let mut parameters = Vec::new();
-        if self.take(&Token::LParen) {
+        if self.take("(") {
             let visible = self.names.len();
             loop {
                 let name = self.name()?;
-                let (from, mut depth) = (self.at, 0_usize);
-                while depth > 0 || !matches!(self.peek(0), Token::Comma | Token::RParen) {
-                    match self.peek(0) {
-                        Token::LParen => depth += 1,
-                        Token::RParen => depth -= 1,
-                        Token::EOF => return Err(self.unexpected()),
-                        _ => {}
-                    }
-                    self.at += 1;
-                }
-                let kind = crate::parser::parse_data_type(&self.tokens[from..self.at], &self.text)?;
-                let kind = crate::bind::data_type(self.context, &kind)?;
+                let (kind, _) = self.data_type(&[",", ")"])?;
                 self.declare(label, &name, kind);
-                if !self.take(&Token::Comma) {
+                if !self.take(",") {
                     break;
                 }
             }
-            self.expect(&Token::RParen)?;
+            self.expect(")")?;
             parameters = self.names.split_off(visible);
             self.shared_names = None;
         }
-        if !self.take_word("for") {
-            self.expect_word("is")?;
+        if !self.take("for") {
+            self.expect("is")?;
         }
         let query = self.closed_until(&[";"])?;
         let slot = self.declare(label, name, DataType::plain(oid::REFCURSOR));
         // The variable holds the name of what it opens.
-        let span = query[0].span;
-        let name = TokenWithSpan { token: Token::SingleQuotedString(name.to_owned()), span };
-        let value = self.expression(&[name])?;
+        let value = self.expression(ExprKind::Literal(Literal::String(name.to_owned())).into());
         self.code.push(Instruction::Assign { target: Target::Variable(slot), value });
         self.cursors.push(BoundCursor { slot, parameters, query });
-        self.expect(&Token::SemiColon)?;
+        self.expect(";")?;
         Ok(true)
     }
 
@@ -73,14 +63,14 @@ impl Compiler<'_> {
     fn bound_query(&mut self, cursor: usize) -> Result<Source> {
         let parameters = self.cursors[cursor].parameters.clone();
         if !parameters.is_empty() {
-            self.expect(&Token::LParen)?;
+            self.expect("(")?;
             for (place, parameter) in parameters.iter().enumerate() {
                 if place > 0 {
-                    self.expect(&Token::Comma)?;
+                    self.expect(",")?;
                 }
                 // `name := value` names it.
                 let mut slot = parameter.slot;
-                if *self.peek(1) == Token::Assignment {
+                if matches!(self.word(1), ":=" | "=>") {
                     let name = self.name()?;
                     self.at += 1;
                     let named = parameters.iter().find(|parameter| *parameter.name == *name);
@@ -89,13 +79,13 @@ impl Compiler<'_> {
                 let value = self.sql_until(&[",", ")"])?;
                 self.code.push(Instruction::Assign { target: Target::Variable(slot), value });
             }
-            self.expect(&Token::RParen)?;
+            self.expect(")")?;
         }
         let query = self.cursors[cursor].query.clone();
         let visible = self.names.len();
         self.names.extend(parameters);
         self.shared_names = None;
-        let query = self.statement(&query);
+        let query = self.statement(query);
         self.names.truncate(visible);
         self.shared_names = None;
         query.map(Source::Fixed)
@@ -109,8 +99,8 @@ impl Compiler<'_> {
     pub(super) fn open(&mut self) -> Result<()> {
         self.at += 1;
         let slot = self.cursor_variable()?;
-        let _ = self.take_words(&["no", "scroll"]) || self.take_word("scroll");
-        let source = match (self.take_word("for"), self.bound_cursor(slot)) {
+        let _ = self.take_words(&["no", "scroll"]) || self.take("scroll");
+        let source = match (self.take("for"), self.bound_cursor(slot)) {
             (true, _) => self.source(&[";"])?,
             (false, Some(cursor)) => self.bound_query(cursor)?,
             (false, None) => return Err(self.unexpected()),
@@ -135,7 +125,7 @@ impl Compiler<'_> {
         let into = match moves {
             true => None,
             false => {
-                self.expect_word("into")?;
+                self.expect("into")?;
                 Some(self.into()?)
             }
         };
@@ -151,7 +141,7 @@ impl Compiler<'_> {
             ("last", Step::Last),
         ];
         for (word, step) in plain {
-            if self.take_word(word) {
+            if self.take(word) {
                 self.skip_from();
                 return Ok(step);
             }
@@ -166,7 +156,7 @@ impl Compiler<'_> {
         if self.skip_from() {
             return Ok(Step::Relative(None, sign));
         }
-        if self.take_word("all") {
+        if self.take("all") {
             self.skip_from();
             return Ok(if sign > 0 { Step::Last } else { Step::First });
         }
@@ -179,23 +169,19 @@ impl Compiler<'_> {
     }
 
     fn skip_from(&mut self) -> bool {
-        self.take_word("from") || self.take_word("in")
+        self.take("from") || self.take("in")
     }
 
     /// `FOR row IN cursor`, which declares the row. `None` if no cursor follows.
     pub(super) fn cursor_rows(&mut self, label: &str) -> Result<Option<Destination>> {
         let start = self.at;
         let name = self.name()?;
-        let cursor = match (self.take_word("in"), self.peek(0), self.peek(1)) {
-            (true, Token::Word(word), next)
-                if *next == Token::LParen || super::is_word(next, "loop") =>
-            {
-                let word = word.value.to_lowercase();
-                let found = self.names.iter().rev().find(|known| *known.name == *word);
-                found.and_then(|found| self.bound_cursor(found.slot))
-            }
-            _ => None,
-        };
+        let names_cursor =
+            self.take("in") && self.is_name(0) && matches!(self.word(1), "(" | "loop");
+        let cursor = self.tokens.get(self.at).filter(|_| names_cursor).and_then(|token| {
+            let found = self.names.iter().rev().find(|known| *known.name == *token.text)?;
+            self.bound_cursor(found.slot)
+        });
         let Some(cursor) = cursor else {
             self.at = start;
             return Ok(None);

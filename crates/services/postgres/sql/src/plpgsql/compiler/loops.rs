@@ -1,8 +1,8 @@
 //! Loops.
 
+use sql_syntax::lexer::TokenKind;
 use sql_types::error::state;
 use sql_types::value::data_type::DataType;
-use sqlparser::tokenizer::Token;
 
 use super::{Around, Compiler};
 use crate::outcome::{Result, refuse};
@@ -17,12 +17,12 @@ impl Compiler<'_> {
         let visible = self.names.len();
         let outside = self.heights;
         let mut exits = Vec::new();
-        let next = if self.take_word("loop") {
+        let next = if self.take("loop") {
             self.code.len()
-        } else if self.take_word("while") {
+        } else if self.take("while") {
             let next = self.code.len();
             exits.push(self.unless(&["loop"])?);
-            self.expect_word("loop")?;
+            self.expect("loop")?;
             next
         } else {
             let is_array = self.is_next("foreach");
@@ -31,7 +31,7 @@ impl Compiler<'_> {
                 true => self.elements()?,
                 false => self.rows_or_range(label.as_deref().unwrap_or_default())?,
             };
-            self.expect_word("loop")?;
+            self.expect("loop")?;
             self.heights.loops += 1;
             let next = self.code.len();
             self.code.push(Instruction::Next { into, end: usize::MAX });
@@ -50,8 +50,8 @@ impl Compiler<'_> {
         });
         self.statements(&["end"])?;
         self.code.push(Instruction::Jump(next));
-        self.expect_word("end")?;
-        self.expect_word("loop")?;
+        self.expect("end")?;
+        self.expect("loop")?;
         self.end_label(label.as_ref())?;
         self.heights = outside;
         let around = self.around.pop().expect("it was pushed above");
@@ -65,15 +65,14 @@ impl Compiler<'_> {
     fn elements(&mut self) -> Result<Destination> {
         let target = self.variable()?;
         let mut slice = 0;
-        if self.take_word("slice") {
-            let Token::Number(digits, _) = self.peek(0).clone() else {
+        if self.take("slice") {
+            let Some(digits) = self.take_kind(TokenKind::Number) else {
                 return refuse(state::SYNTAX_ERROR, "SLICE takes a number of dimensions");
             };
-            self.at += 1;
             slice = digits.parse().unwrap_or(usize::MAX);
         }
-        self.expect_word("in")?;
-        self.expect_word("array")?;
+        self.expect("in")?;
+        self.expect("array")?;
         let array = self.sql_until(&["loop"])?;
         self.code.push(Instruction::Elements { array, slice });
         Ok(Destination { targets: vec![target], strict: false })
@@ -86,27 +85,27 @@ impl Compiler<'_> {
         }
         let start = self.at;
         self.until(&["in"]);
-        self.expect_word("in")?;
-        let reverse = self.take_word("reverse");
+        self.expect("in")?;
+        let reverse = self.take("reverse");
         let after_in = self.at;
         self.until(&["..", "loop"]);
-        let is_range = *self.peek(0) == Token::Period;
+        let is_range = self.is_next("..");
         self.at = after_in;
         if !is_range {
             self.at = start;
             let mut targets = vec![self.variable()?];
-            while self.take(&Token::Comma) {
+            while self.take(",") {
                 targets.push(self.variable()?);
             }
-            self.expect_word("in")?;
+            self.expect("in")?;
             let source = self.source(&["loop"])?;
             self.code.push(Instruction::Rows(source));
             return Ok(Destination { targets, strict: false });
         }
         let from = self.sql_until(&[".."])?;
-        self.at += 2;
+        self.expect("..")?;
         let to = self.sql_until(&["by", "loop"])?;
-        let step = match self.take_word("by") {
+        let step = match self.take("by") {
             true => Some(self.sql_until(&["loop"])?),
             false => None,
         };

@@ -1,7 +1,7 @@
 //! RAISE.
 
+use sql_syntax::lexer::TokenKind;
 use sql_types::error::{Error, state};
-use sqlparser::tokenizer::Token;
 
 use super::Compiler;
 use crate::outcome::{Result, refuse};
@@ -20,43 +20,33 @@ const LEVELS: [(&str, Level); 6] = [
 impl Compiler<'_> {
     pub(super) fn raise(&mut self) -> Result<()> {
         self.at += 1;
-        let mut raise = Raise { again: *self.peek(0) == Token::SemiColon, ..Raise::default() };
-        if let Some((_, level)) = LEVELS.iter().find(|(word, _)| self.take_word(word)) {
+        let mut raise = Raise { again: self.word(0) == ";", ..Raise::default() };
+        if let Some((_, level)) = LEVELS.iter().find(|(word, _)| self.take(word)) {
             raise.level = *level;
         }
-        let text = match self.peek(0).clone() {
-            Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => Some(text),
-            Token::DollarQuotedString(text) => Some(text.value),
-            _ => None,
-        };
-        if text.is_some() {
-            self.at += 1;
-            while self.take(&Token::Comma) {
+        if let Some(text) = self.take_kind(TokenKind::String) {
+            while self.take(",") {
                 raise.arguments.push(self.sql_until(&[",", "using", ";"])?);
             }
-            raise.format = text;
+            raise.format = Some(text);
             check_arguments(&raise)?;
-        } else if self.take_word("sqlstate") {
-            raise.code = Some(match self.peek(0).clone() {
-                Token::SingleQuotedString(code) if conditions::is_code(&code) => code,
-                _ => return refuse(state::SYNTAX_ERROR, "invalid SQLSTATE code"),
-            });
-            self.at += 1;
-        } else if matches!(self.peek(0), Token::Word(_)) && !self.is_next("using") {
+        } else if self.take("sqlstate") {
+            raise.code = Some(self.error_code()?);
+        } else if self.is_name(0) && !self.is_next("using") {
             let name = self.name()?;
             let message = format!("unrecognized exception condition \"{name}\"");
             let code = conditions::code_of(&name);
             let code = code.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?;
             (raise.code, raise.condition) = (Some(code.to_owned()), Some(name));
         }
-        if self.take_word("using") {
+        if self.take("using") {
             loop {
                 let option = self.name()?;
-                if !self.take(&Token::Eq) {
-                    self.expect(&Token::Assignment)?;
+                if !self.take("=") {
+                    self.expect(":=")?;
                 }
                 raise.options.push((option, self.sql_until(&[",", ";"])?));
-                if !self.take(&Token::Comma) {
+                if !self.take(",") {
                     break;
                 }
             }

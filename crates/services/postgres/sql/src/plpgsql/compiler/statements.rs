@@ -1,9 +1,11 @@
 //! Statements of a block, but for loops and RAISE.
 
+use sql_syntax::Parser;
+use sql_syntax::lexer::TokenKind;
+use sql_syntax::tree::ExprKind;
 use sql_types::error::state;
-use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use super::{Compiler, Returns, is_word};
+use super::{Compiler, Returns};
 use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plpgsql::code::{Destination, Heights, Instruction, Source, Target};
@@ -19,7 +21,7 @@ impl Compiler<'_> {
                 return Err(self.unexpected());
             }
             self.one()?;
-            self.expect(&Token::SemiColon)?;
+            self.expect(";")?;
         }
         Ok(())
     }
@@ -38,12 +40,7 @@ impl Compiler<'_> {
         if self.is_assignment() {
             return self.assignment();
         }
-        let word = match self.peek(0) {
-            Token::Word(word) if word.quote_style.is_none() => word.value.to_lowercase(),
-            Token::LParen => String::new(),
-            _ => return Err(self.unexpected()),
-        };
-        match word.as_str() {
+        match self.word(0) {
             "if" => self.a_branch(),
             "case" => self.a_case(),
             "exit" | "continue" => self.exit(),
@@ -58,14 +55,15 @@ impl Compiler<'_> {
                 Ok(())
             }
             "get" => self.diagnostics(),
-            "null" if *self.peek(1) == Token::SemiColon => {
+            "null" if self.word(1) == ";" => {
                 self.at += 1;
                 Ok(())
             }
             "open" => self.open(),
             "fetch" | "move" => self.fetch(),
             "close" => self.close(),
-            _ => self.sql(),
+            word if word == "(" || matches!(self.kind(0), TokenKind::Word(_)) => self.sql(),
+            _ => Err(self.unexpected()),
         }
     }
 
@@ -73,26 +71,26 @@ impl Compiler<'_> {
     fn is_assignment(&self) -> bool {
         let mut at = 0;
         loop {
-            if !matches!(self.peek(at), Token::Word(_) | Token::Placeholder(_)) {
+            if !self.is_name(at) && self.kind(at) != TokenKind::Parameter {
                 return false;
             }
             at += 1;
-            if *self.peek(at) != Token::Period {
+            if self.word(at) != "." {
                 break;
             }
             at += 1;
         }
         let mut depth = 0_usize;
-        while depth > 0 || *self.peek(at) == Token::LBracket {
-            match self.peek(at) {
-                Token::LBracket => depth += 1,
-                Token::RBracket => depth -= 1,
-                Token::EOF => return false,
+        while depth > 0 || self.word(at) == "[" {
+            match self.word(at) {
+                "[" => depth += 1,
+                "]" => depth -= 1,
+                _ if self.kind(at) == TokenKind::End => return false,
                 _ => {}
             }
             at += 1;
         }
-        matches!(self.peek(at), Token::Assignment | Token::Eq)
+        matches!(self.word(at), ":=" | "=")
     }
 
     fn assignment(&mut self) -> Result<()> {
@@ -126,57 +124,60 @@ impl Compiler<'_> {
         let mut ends = Vec::new();
         loop {
             let next = self.unless(&["then"])?;
-            self.expect_word("then")?;
+            self.expect("then")?;
             self.inner_statements(&["elsif", "elseif", "else", "end"])?;
             ends.push(self.jump());
             self.land(&[next]);
-            if !self.take_word("elsif") && !self.take_word("elseif") {
+            if !self.take("elsif") && !self.take("elseif") {
                 break;
             }
         }
-        if self.take_word("else") {
+        if self.take("else") {
             self.inner_statements(&["end"])?;
         }
         self.land(&ends);
-        self.expect_word("end")?;
-        self.expect_word("if")
+        self.expect("end")?;
+        self.expect("if")
     }
 
     fn a_case(&mut self) -> Result<()> {
         self.at += 1;
-        let operand = self.until(&["when"]);
+        let operand = Some(self.until(&["when"])).filter(|tokens| !tokens.is_empty());
+        let operand = operand.map(|tokens| self.parse(&self.tokens[tokens], Parser::expression));
+        let operand = operand.transpose()?.map(Box::new);
         let mut ends = Vec::new();
-        while self.take_word("when") {
-            let tokens = self.until(&["then"]);
-            let condition = match operand.is_empty() {
-                true => self.expression(&tokens)?,
-                false => self.expression(&is_in(&operand, &tokens))?,
+        while self.take("when") {
+            let condition = match operand.clone() {
+                None => self.sql_until(&["then"])?,
+                Some(value) => {
+                    let tokens = self.closed_until(&["then"])?;
+                    let list =
+                        self.parse(&self.tokens[tokens], |it| it.list(Parser::expression))?;
+                    self.expression(ExprKind::InList { value, list, negated: false }.into())
+                }
             };
-            self.expect_word("then")?;
+            self.expect("then")?;
             self.code.push(Instruction::JumpUnless { condition, to: usize::MAX });
             let next = self.code.len() - 1;
             self.inner_statements(&["when", "else", "end"])?;
             ends.push(self.jump());
             self.land(&[next]);
         }
-        match self.take_word("else") {
+        match self.take("else") {
             true => self.inner_statements(&["end"])?,
             false => self.code.push(Instruction::NoCase),
         }
         self.land(&ends);
-        self.expect_word("end")?;
-        self.expect_word("case")
+        self.expect("end")?;
+        self.expect("case")
     }
 
     /// EXIT and CONTINUE.
     fn exit(&mut self) -> Result<()> {
         let continues = self.is_next("continue");
         self.at += 1;
-        let label = match self.peek(0) {
-            Token::Word(_) if !self.is_next("when") => Some(self.name()?),
-            _ => None,
-        };
-        let condition = match self.take_word("when") {
+        let label = (self.is_name(0) && !self.is_next("when")).then(|| self.name()).transpose()?;
+        let condition = match self.take("when") {
             true => Some(self.unless(&[";"])?),
             false => None,
         };
@@ -213,23 +214,23 @@ impl Compiler<'_> {
 
     fn return_value(&mut self) -> Result<()> {
         self.at += 1;
-        if self.take_word("next") {
-            let value = match self.peek(0) {
-                Token::SemiColon => None,
+        if self.take("next") {
+            let value = match self.word(0) {
+                ";" => None,
                 _ => Some(self.sql_until(&[";"])?),
             };
             self.refuse_unless_set("RETURN NEXT")?;
             self.code.push(Instruction::ReturnNext(value));
             return Ok(());
         }
-        if self.take_word("query") {
+        if self.take("query") {
             self.refuse_unless_set("RETURN QUERY")?;
             let source = self.source(&[";"])?;
             self.code.push(Instruction::ReturnQuery(source));
             return Ok(());
         }
-        let value = match self.peek(0) {
-            Token::SemiColon => None,
+        let value = match self.word(0) {
+            ";" => None,
             _ => Some(self.sql_until(&[";"])?),
         };
         let message = match (self.returns, &value) {
@@ -260,16 +261,16 @@ impl Compiler<'_> {
 
     /// A query, or `EXECUTE text [USING …]`.
     pub(super) fn source(&mut self, ends: &[&str]) -> Result<Source> {
-        if !self.take_word("execute") {
+        if !self.take("execute") {
             let tokens = self.closed_until(ends)?;
-            return self.statement(&tokens).map(Source::Fixed);
+            return self.statement(tokens).map(Source::Fixed);
         }
         let text = self.sql_until(&[&["using"], ends].concat())?;
         let mut using = Vec::new();
-        if self.take_word("using") {
+        if self.take("using") {
             loop {
                 using.push(self.sql_until(&[&[","], ends].concat())?);
-                if !self.take(&Token::Comma) {
+                if !self.take(",") {
                     break;
                 }
             }
@@ -282,12 +283,12 @@ impl Compiler<'_> {
         let text = self.sql_until(&["into", "using", ";"])?;
         let (mut into, mut using) = (None, Vec::new());
         loop {
-            if self.take_word("into") {
+            if self.take("into") {
                 into = Some(self.into()?);
-            } else if self.take_word("using") {
+            } else if self.take("using") {
                 loop {
                     using.push(self.sql_until(&[",", "into", ";"])?);
-                    if !self.take(&Token::Comma) {
+                    if !self.take(",") {
                         break;
                     }
                 }
@@ -301,39 +302,38 @@ impl Compiler<'_> {
 
     /// A statement of SQL, out of which INTO is taken.
     fn sql(&mut self) -> Result<()> {
-        let mut tokens = self.closed_until(&[";"])?;
-        let end = self.at;
-        let start = end - tokens.len();
+        let written = self.closed_until(&[";"])?;
         let is_into = |place: &usize| {
-            let before = place.checked_sub(1).map(|before| &tokens[before].token);
-            let belongs = |word| before.is_some_and(|before| is_word(before, word));
-            is_word(&tokens[*place].token, "into") && !belongs("insert") && !belongs("merge")
+            let belongs = matches!(self.tokens[place - 1].word(), "insert" | "merge" | "." | "as");
+            self.tokens[*place].word() == "into" && !belongs
         };
         let mut into: Option<Destination> = None;
-        if let Some(place) = (0..tokens.len()).find(is_into) {
-            self.at = start + place + 1;
+        let mut tokens = self.tokens[written.clone()].to_vec();
+        if let Some(place) = written.clone().skip(1).find(is_into) {
+            self.at = place + 1;
             into = Some(self.into()?);
-            tokens.drain(place..self.at - start);
-            self.at = end;
+            tokens.drain(place - written.start..self.at - written.start);
+            self.at = written.end;
         }
-        let statement = self.statement(&tokens)?;
+        let statement = self.parse(&tokens, Parser::statement)?;
+        let statement = self.embedded(statement.into());
         self.code.push(Instruction::Run { source: Source::Fixed(statement), into });
         Ok(())
     }
 
     fn diagnostics(&mut self) -> Result<()> {
         self.at += 1;
-        let stacked = self.take_word("stacked");
-        let _ = self.take_word("current");
-        self.expect_word("diagnostics")?;
+        let stacked = self.take("stacked");
+        let _ = self.take("current");
+        self.expect("diagnostics")?;
         let mut items: Vec<(Target, String)> = Vec::new();
         loop {
             let target = self.variable()?;
-            if !self.take(&Token::Eq) {
-                self.expect(&Token::Assignment)?;
+            if !self.take("=") {
+                self.expect(":=")?;
             }
             items.push((target, self.name()?));
-            if !self.take(&Token::Comma) {
+            if !self.take(",") {
                 break;
             }
         }
@@ -344,23 +344,11 @@ impl Compiler<'_> {
     fn assert(&mut self) -> Result<()> {
         self.at += 1;
         let condition = self.sql_until(&[",", ";"])?;
-        let message = match self.take(&Token::Comma) {
+        let message = match self.take(",") {
             true => Some(self.sql_until(&[";"])?),
             false => None,
         };
         self.code.push(Instruction::Assert { condition, message });
         Ok(())
     }
-}
-
-/// `(operand) IN (values)`
-fn is_in(operand: &[TokenWithSpan], values: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
-    let span = operand[0].span;
-    let sign = |token| TokenWithSpan { token, span };
-    let mut all = vec![sign(Token::LParen)];
-    all.extend_from_slice(operand);
-    all.extend([Token::RParen, Token::make_keyword("IN"), Token::LParen].map(sign));
-    all.extend_from_slice(values);
-    all.push(sign(Token::RParen));
-    all
 }

@@ -4,15 +4,14 @@
 //! statement is. Not here: what the steps do (`ddl::index_build`).
 
 use sql_rows::limits::STAGES_LEVEL;
+use sql_syntax::definition::Definition;
 use sql_types::error::state;
-use sqlparser::ast::Statement;
 
 use crate::context::Isolation;
 use crate::ddl::{self, BuildStatement};
 use crate::execute::Running;
 use crate::limits::STATEMENT_ATTEMPTS;
 use crate::outcome::{Fail, Result};
-use crate::parser::{Command, Utility};
 use crate::session::Session;
 use crate::session::transaction_block::{End, serialization_failure};
 
@@ -26,25 +25,22 @@ pub(in crate::session) struct IndexBuild {
     unknown_outcomes: u32,
 }
 
-/// The command, if it builds indexes in steps where it can.
-fn build_statement(command: &Command) -> Option<BuildStatement<'_>> {
-    match command {
-        Command::Statement(statement) => match &**statement {
-            Statement::CreateIndex(create) if create.concurrently => {
-                Some(BuildStatement::Create(create))
-            }
-            _ => None,
-        },
-        Command::Utility(Utility::Reindex(reindex)) => Some(BuildStatement::Reindex(reindex)),
+/// The statement, if it builds indexes in steps where it can.
+fn build_statement(definition: &Definition) -> Option<BuildStatement<'_>> {
+    match definition {
+        Definition::CreateIndex(create) if create.concurrently => {
+            Some(BuildStatement::Create(create))
+        }
+        Definition::Reindex(reindex) => Some(BuildStatement::Reindex(reindex)),
         _ => None,
     }
 }
 
 impl Session {
-    /// Runs the next step of a build, or the first one. `None` if the command is to run within one
-    /// transaction.
-    pub(super) fn run_build_step(&mut self, command: &Command) -> Result<Option<Running>> {
-        let Some(statement) = build_statement(command) else { return Ok(None) };
+    /// Runs the next step of a build, or the first one. `None` if the statement is to run within
+    /// one transaction.
+    pub(super) fn run_build_step(&mut self, definition: &Definition) -> Result<Option<Running>> {
+        let Some(statement) = build_statement(definition) else { return Ok(None) };
         if self.index_build.is_none() && !self.may_build_in_steps()? {
             return Ok(None);
         }
@@ -53,21 +49,13 @@ impl Session {
         if let Some(build) = &mut self.index_build {
             build.steps.run_step(&mut self.context, statement)?;
         } else {
-            match command {
-                Command::Statement(create) => ddl::access::authorize(&mut self.context, create)?,
-                Command::Utility(one) => ddl::access::authorize_utility(&mut self.context, one)?,
-                Command::Empty => {}
-            }
+            ddl::access::authorize(&mut self.context, definition)?;
             let mut steps = ddl::IndexBuild::new(&mut self.context, statement)?;
             steps.run_step(&mut self.context, statement)?;
             let build = IndexBuild { steps, conflicts: 0, unknown_outcomes: 0 };
             self.index_build = Some(Box::new(build));
         }
-        let tag = match statement {
-            BuildStatement::Create(_) => "CREATE INDEX",
-            BuildStatement::Reindex(_) => "REINDEX",
-        };
-        Ok(Some(Running::Complete(tag.to_owned())))
+        Ok(Some(Running::Complete(definition.tag().to_owned())))
     }
 
     /// Its commits must not include other statements, and all members must know building indexes.

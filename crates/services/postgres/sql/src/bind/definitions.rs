@@ -1,0 +1,336 @@
+//! Stored definitions: the SQL of views, policies, defaults, checks, generated columns, indexes,
+//! domains, trigger conditions and partition keys.
+//!
+//! All take one path. The binder notes what each name, constant and `*` means (`notes`). The tree
+//! is rewritten to say that under a given catalog and search path (`rewrite`), and printed. So
+//! stored text names every schema, a rename prints it under the new catalog (`ddl::renames`), and a
+//! client sees the shortest names that work for it (`shown`).
+//!
+//! Invariant: stored text means the same under every search path, time zone and date style. Text of
+//! earlier releases may lack schemas, so all stored text is bound under [`home_path`].
+
+mod constants;
+mod notes;
+mod operators;
+mod previous_release;
+mod rewrite;
+mod shown;
+mod sources;
+mod views;
+
+use std::sync::Arc;
+
+use sql_syntax::tree::{self as ast, ExprKind};
+use sql_syntax::visit::{Node, NodeMut};
+use sql_syntax::{Parentheses, Printer};
+use sql_types::value::cast::Strictness;
+use sql_types::value::data_type::{DataType, oid};
+
+use self::notes::Named;
+pub(super) use self::notes::Notes;
+use self::rewrite::{Reader, Rewriter};
+pub(crate) use self::shown::Shown;
+pub(crate) use self::views::{relations_of_view, views_of, views_of_column};
+use super::scope::Scope;
+use super::{Binder, Typed};
+use crate::catalog::{Catalog, Relation, stored_text};
+use crate::context::Context;
+use crate::functions::domain::VALUE;
+use crate::outcome::{Fail, Result};
+use crate::plan::Expr;
+use crate::write::named_columns;
+
+/// Where a definition stands, which decides what it can name.
+#[derive(Clone, Copy)]
+pub(crate) enum Site<'a> {
+    /// The default of a column, domain or parameter of this type.
+    Default(DataType),
+    /// A check, generated column, index or partition key, and its type; `any` takes all.
+    Row(&'a Relation, DataType),
+    /// WHEN, over `old` and `new`.
+    Trigger(&'a Relation),
+    /// The check of a domain with this base type.
+    Domain(DataType),
+    Policy(&'a Relation),
+    View,
+}
+
+enum Tree {
+    Expression(ast::Expr),
+    Query(ast::Query),
+}
+
+/// A definition with the meaning of its parts.
+pub(crate) struct Definition<'a> {
+    site: Site<'a>,
+    tree: Tree,
+    /// `None` if a client has just written it.
+    stored: Option<String>,
+    notes: Notes,
+}
+
+/// The text to store for an expression that a client has written.
+pub(crate) fn stored_expression(
+    context: &mut Context,
+    site: Site<'_>,
+    expr: &ast::Expr,
+) -> Result<String> {
+    let catalog = context.catalog()?;
+    Definition::bind(context, site, Tree::Expression(expr.clone()))?.stored(context, &catalog)
+}
+
+/// The text to store for the query of a view.
+pub(crate) fn stored_query(context: &mut Context, query: &ast::Query) -> Result<String> {
+    let catalog = context.catalog()?;
+    Definition::bind(context, Site::View, Tree::Query(query.clone()))?.stored(context, &catalog)
+}
+
+/// A column's default for its new type. One whose value does not fit that type stays as it is.
+pub(crate) fn retyped_default(
+    context: &mut Context,
+    table: &Relation,
+    text: &str,
+    to: DataType,
+) -> Result<String> {
+    let value = match stored_text::expression(text)? {
+        ast::Expr { kind: ExprKind::Cast { value, .. }, .. } => *value,
+        value => value,
+    };
+    let store = |context: &mut Context| stored_expression(context, Site::Default(to), &value);
+    Ok(unless_wrong(at_home(context, table.schema, store))?.unwrap_or_else(|| text.to_owned()))
+}
+
+/// An index key or predicate in a form that is equal for all spellings of it.
+pub(crate) fn comparable(
+    context: &mut Context,
+    table: &Relation,
+    expr: &ast::Expr,
+) -> Result<String> {
+    let value = match &expr.kind {
+        ExprKind::Collate { value, .. } => value,
+        _ => expr,
+    };
+    let (catalog, site) = (context.catalog()?, Site::Row(table, DataType::plain(oid::ANY)));
+    let definition = Definition::bind(context, site, Tree::Expression(value.clone()))?;
+    Ok(definition.print(&definition.rewritten(&catalog, Reader::Catalog)))
+}
+
+/// The relations, types, functions and collations that a policy's condition names.
+pub(crate) fn objects_of_policy(
+    context: &mut Context,
+    table: &Relation,
+    text: &str,
+) -> Result<Vec<u32>> {
+    let catalog = context.catalog()?;
+    let definition = Definition::bind_text(context, Site::Policy(table), table.schema, text)?;
+    Ok(definition.objects(&catalog))
+}
+
+/// Binds a stored expression over the row of a table.
+pub(crate) fn bind_stored(
+    context: &mut Context,
+    table: &Relation,
+    text: &str,
+    data_type: DataType,
+) -> Result<Expr> {
+    let (expr, columns) = (stored_text::expression(text)?, named_columns(table));
+    at_home(context, table.schema, |it| super::bind_over(it, &expr, &columns, data_type))
+}
+
+/// As [`bind_stored`], with the type that the expression has.
+pub(crate) fn typed_stored(context: &mut Context, table: &Relation, text: &str) -> Result<Typed> {
+    let (expr, columns) = (stored_text::expression(text)?, named_columns(table));
+    at_home(context, table.schema, |context| super::typed_over(context, &expr, &columns))
+}
+
+/// Where stored text finds a name without a schema: beside its owner, in `public`, and then on the
+/// session's path.
+fn home_path(context: &Context, schema: u32) -> Arc<[String]> {
+    let first = ["pg_catalog", context.known_catalog.schema_name(schema), "public"];
+    let further = context.settings.search_path.iter().map(String::as_str);
+    first.into_iter().chain(further.filter(|name| !first.contains(name))).map(Into::into).collect()
+}
+
+/// Binds stored text of an object in this schema.
+pub(crate) fn at_home<T>(
+    context: &mut Context,
+    schema: u32,
+    bind: impl FnOnce(&mut Context) -> T,
+) -> T {
+    let home = home_path(context, schema);
+    let own = std::mem::replace(&mut context.settings.search_path, home);
+    let bound = bind(context);
+    context.settings.search_path = own;
+    bound
+}
+
+/// `None` for an error of the text. Those of the session's situation, such as a cancel, pass.
+fn unless_wrong<T>(result: Result<T>) -> Result<Option<T>> {
+    const PASSING: [&str; 3] = ["40", "53", "57"];
+    match result {
+        Err(Fail::Error(error)) if !PASSING.iter().any(|one| error.code.0.starts_with(one)) => {
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
+
+impl Binder<'_> {
+    /// As [`at_home`].
+    pub(crate) fn under_schema<T>(&mut self, schema: u32, bind: impl FnOnce(&mut Self) -> T) -> T {
+        let home = home_path(self.context, schema);
+        let own = std::mem::replace(&mut self.context.settings.search_path, home);
+        let bound = bind(self);
+        self.context.settings.search_path = own;
+        bound
+    }
+
+    /// Binds the stored default of a column, domain or parameter in this schema.
+    pub(crate) fn stored_value(&mut self, schema: u32, text: &str) -> Result<Typed> {
+        let expr = stored_text::expression(text)?;
+        // Its positions are those of another text.
+        let level = self.notes.level.take();
+        let is_kept = std::mem::replace(&mut self.is_kept, true);
+        let value =
+            self.under_schema(schema, |it| it.in_scope(Vec::new(), |it| it.expression(&expr)));
+        (self.notes.level, self.is_kept) = (level, is_kept);
+        value
+    }
+
+    fn definition(&mut self, site: Site<'_>, tree: &Tree) -> Result<()> {
+        // Queries and policies are bound as the outermost view.
+        self.notes.level = Some(usize::from(matches!(site, Site::View | Site::Policy(_))));
+        let expr = match tree {
+            Tree::Query(query) => return self.view_query(query).map(drop),
+            Tree::Expression(expr) => expr,
+        };
+        let (scope, data_type) = match site {
+            Site::Policy(table) => return self.policy_condition(table, expr).map(drop),
+            Site::View => (Scope::default(), DataType::plain(oid::ANY)),
+            Site::Default(data_type) => (Scope::default(), data_type),
+            Site::Row(table, kind) => (Scope::of_columns(None, &named_columns(table)), kind),
+            Site::Domain(base) => {
+                (Scope::of_columns(None, &[(VALUE.to_owned(), base)]), DataType::BOOL)
+            }
+            Site::Trigger(table) => {
+                let columns = named_columns(table);
+                let mut scope = Scope::of_columns(Some("old"), &columns);
+                scope.columns.extend(Scope::of_columns(Some("new"), &columns).columns);
+                (scope, DataType::BOOL)
+            }
+        };
+        self.scopes.push(scope);
+        let value = self.expression(expr)?;
+        self.note_row(&value.expr, data_type);
+        // Only a constant takes its type from the site.
+        if value.data_type.oid == oid::UNKNOWN && data_type.oid != oid::ANY {
+            self.coerce(value, data_type, Strictness::Assignment)?;
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Definition<'a> {
+    /// Binds stored text whose owner is in `schema`. `None` if that is no longer possible.
+    pub(crate) fn read(
+        context: &mut Context,
+        site: Site<'a>,
+        schema: u32,
+        text: &str,
+    ) -> Result<Option<Self>> {
+        unless_wrong(Self::bind_text(context, site, schema, text))
+    }
+
+    fn bind_text(context: &mut Context, site: Site<'a>, schema: u32, text: &str) -> Result<Self> {
+        let tree = match site {
+            Site::View => Tree::Query(stored_text::query(text)?),
+            _ => Tree::Expression(stored_text::expression(text)?),
+        };
+        let bind = |context: &mut Context| context.describing(|it| Self::bind(it, site, tree));
+        Ok(Self { stored: Some(text.to_owned()), ..at_home(context, schema, bind)? })
+    }
+
+    fn bind(context: &mut Context, site: Site<'a>, tree: Tree) -> Result<Self> {
+        let bind = |context: &mut Context| -> Result<Notes> {
+            let mut binder = Binder::of_kept(context);
+            binder.definition(site, &tree)?;
+            Ok(binder.notes)
+        };
+        // Privileges on what a query reads are checked when it runs.
+        let notes = match site {
+            Site::View | Site::Policy(_) => context.describing(bind)?,
+            _ => bind(context)?,
+        };
+        Ok(Self { site, tree, stored: None, notes })
+    }
+
+    /// The text to store, with the names that `catalog` has.
+    pub(crate) fn stored(&self, context: &mut Context, catalog: &Catalog) -> Result<String> {
+        let tree = self.rewritten(catalog, Reader::Catalog);
+        let text = self.print(&tree);
+        // The casts that were added count towards the limits of the parser, too.
+        match tree {
+            Tree::Expression(_) => drop(stored_text::expression(&text)?),
+            Tree::Query(_) => drop(stored_text::query(&text)?),
+        }
+        previous_release::require_readable(context, self.site, tree.node(), &text)?;
+        Ok(text)
+    }
+
+    fn rewritten(&self, catalog: &Catalog, reader: Reader<'_>) -> Tree {
+        let mut rewriter = Rewriter::new(self, catalog, reader);
+        match &self.tree {
+            Tree::Expression(expr) => {
+                let mut expr = expr.clone();
+                rewriter.root(&mut expr);
+                Tree::Expression(expr)
+            }
+            Tree::Query(query) => {
+                let mut query = query.clone();
+                rewriter.node(NodeMut::Query(&mut query));
+                Tree::Query(query)
+            }
+        }
+    }
+
+    fn print(&self, tree: &Tree) -> String {
+        let domain_value = matches!(self.site, Site::Domain(_));
+        let quoted_words = previous_release::QUOTED_WORDS;
+        let printer = |parentheses| Printer { parentheses, quoted_words, domain_value };
+        match tree {
+            Tree::Query(query) => printer(Parentheses::Few).query(query),
+            Tree::Expression(expr) => {
+                printer(stored_text::within_limits(Parentheses::Full, expr)).unenclosed(expr)
+            }
+        }
+    }
+
+    /// The relations, types, functions and collations that it names.
+    pub(crate) fn objects(&self, catalog: &Catalog) -> Vec<u32> {
+        let object = |named: &Named| match named {
+            Named::Source(source) => source.relation.filter(|_| !source.is_function),
+            Named::Type(oid) | Named::Constructor(oid) => {
+                catalog.securable_of_type(*oid).map(|found| found.oid)
+            }
+            Named::Routine { oid, .. } => Some(*oid),
+            Named::Collation(oid) => catalog.securable(*oid).map(|found| found.oid),
+            Named::Column(_) | Named::Field { .. } | Named::Star(_) | Named::Fields(..) => None,
+        };
+        self.notes.names.values().filter_map(object).collect()
+    }
+
+    /// The columns that a query or policy reads, as relations and positions.
+    pub(crate) fn columns(&self) -> impl Iterator<Item = (u32, usize)> {
+        let columns = self.notes.columns.iter();
+        columns.filter_map(|(oid, number)| Some((*oid, usize::try_from(number - 1).ok()?)))
+    }
+}
+
+impl Tree {
+    fn node(&self) -> Node<'_> {
+        match self {
+            Self::Expression(expr) => Node::Expr(expr),
+            Self::Query(query) => Node::Query(query),
+        }
+    }
+}
