@@ -2,7 +2,7 @@
 
 from values.literals import quoted
 
-LETTERS = "aaaabbbcAB12  _-.<{}[]\\&\néÉ山٣€\u00a0\u3000"
+LETTERS = "aaaabbbcAB12  _-.<{}[]\\&\néÉſ\u212a山٣€\u00a0\u3000"
 CLASSES = "alpha alnum digit upper lower space blank punct xdigit word cntrl graph print ascii"
 MEMBERS = r"a b a-c A-Z 0-9 é . [ && ~~ \] \\ \d \s \w \W \n [.-.] [=a=] +--"
 ESCAPES = r"\d \D \s \S \w \W \. \< \> \\ \\m \B \b \n \u00e9 \x2e \141 \cJ \{ \[ \_ \- { } ] {,2} #"

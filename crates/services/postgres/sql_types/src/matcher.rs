@@ -3,6 +3,7 @@
 //! Most run in linear time (`regex`). Those that look around or refer back need to try again and
 //! again (`fancy_regex`), and give up after many steps.
 
+mod cases;
 mod required_text;
 mod rust_dialect;
 mod translation;
@@ -88,12 +89,9 @@ impl Options {
         Some(self)
     }
 
+    /// Those about newlines.
     fn inline_flags(self) -> String {
-        let flags = [
-            (self.ignore_case, "(?i)"),
-            (self.multiline, "(?m)"),
-            (!self.stops_at_newline, "(?s)"),
-        ];
+        let flags = [(self.multiline, "(?m)"), (!self.stops_at_newline, "(?s)")];
         flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect()
     }
 }

@@ -81,8 +81,7 @@ pub(super) fn of_regex(pattern: &str, ignore_case: bool, format: Format) -> Clau
     // Whether all letters that match this one in any case have the same trigrams.
     let is_usable: fn(char) -> bool = match format {
         Format::Words => |letter| letter.to_lowercase().flat_map(char::to_uppercase).count() == 1,
-        // `s` also matches the long s.
-        Format::Hashes => |letter| letter.is_ascii() && !letter.eq_ignore_ascii_case(&'s'),
+        Format::Hashes => |letter| letter.is_ascii(),
     };
     of_required(&required_text(pattern, ignore_case, is_usable), format)
 }

@@ -14,3 +14,6 @@ select regexp_replace('abc', 'b*', '-', 'g') a, regexp_split_to_array('a b', ' *
 select regexp_count('aa', '^a', 2) a, regexp_instr('ab', '(?<=a)b', 2) b, regexp_count('a', '', 3) c, regexp_substr('ab', 'b', 1, 1, '', 1) d;
 -- A lookbehind may have any length.
 select regexp_replace('a:  b, c', '(?<=[:,]\s*)\w', '_', 'g') a, 'éé1' ~ '(?<=^é+)1' b, 'ab1' ~ '(?<!a\w?)1' c, substring('ké ok x', '(?<=\yk?é?\s+)\w+') d;
+-- Without case, a letter matches its small and its capital form, and no other.
+select t, t ~* 's' a, t ~* '[a-z]' b, t ~* '[^s]' c, t ~* 'ſ' d, t ~* 'σ' e, t ~* 'İ' f, t ~* '[à-ᾳ]' g, t ~* '***=K' h from unnest(array['s', 'S', 'ſ', U&'\212A', 'k', 'Σ', 'ς', 'i', 'İ', 'É', 'ᾼ'] collate "C.utf8") t;
+select 'aA' ~* '^(a)\1$' a, 'aA' ~ '^(a)\1$' b, 'A.' ~* '(?q)a.' c, 'Ab' ~* '(?q)a.' d;

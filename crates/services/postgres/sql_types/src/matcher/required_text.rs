@@ -22,7 +22,7 @@ pub fn required_text(pattern: &str, ignore_case: bool, is_usable: fn(char) -> bo
     let Some(translation) = translate(pattern, options, Bounds::Unrolled) else {
         return Required::All(Vec::new());
     };
-    let ignores_case = translation.pattern.starts_with("(?i)");
+    let ignores_case = translation.ignores_case;
     let usable = |piece| match piece {
         Piece::Letter(letter) if ignores_case && !is_usable(letter) => Piece::Other,
         piece => piece,

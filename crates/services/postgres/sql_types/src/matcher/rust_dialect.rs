@@ -10,8 +10,9 @@ pub(super) fn translate(pattern: &str, options: Options) -> Translation {
     let uses = Uses::of(pattern);
     let pattern = pattern.replace("\\m", "\\b").replace("\\M", "\\b").replace("\\Z", "\\z");
     let expanded = if options.expanded { "(?x)" } else { "" };
+    let any_case = if options.ignore_case { "(?i)" } else { "" };
     Translation {
-        pattern: options.inline_flags() + expanded + &pattern,
+        pattern: options.inline_flags() + any_case + expanded + &pattern,
         length: (uses.alternatives && !uses.lazy).then_some(Length::Longest),
         backtracks: uses.memory,
         ..Translation::default()

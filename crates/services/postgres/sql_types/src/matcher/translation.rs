@@ -6,7 +6,7 @@
 
 use mutants::{Bug, planted};
 
-use super::{Length, Options};
+use super::{Length, Options, cases};
 
 /// The greatest number in `{m,n}`, as in PostgreSQL.
 const MOST_REPETITIONS: u32 = 255;
@@ -38,6 +38,8 @@ pub(super) struct Translation {
     pub length: Option<Length>,
     /// It has lookaround or back references.
     pub backtracks: bool,
+    /// By an option, or by a flag in the pattern.
+    pub ignores_case: bool,
     /// How often it names a class, such as `\w` or `[:alpha:]`.
     pub classes: usize,
     /// Its outline, for `required_text`.
@@ -70,13 +72,16 @@ pub(super) enum Bounds {
 pub(super) fn translate(pattern: &str, options: Options, bounds: Bounds) -> Option<Translation> {
     let (rest, options) = embedded_options(pattern, options)?;
     let mut out = Translation { pattern: options.inline_flags(), ..Translation::default() };
-    if options.literal {
-        out.pattern.push_str(&regex::escape(rest));
-        return Some(out);
-    }
-    out.backtracks = bounds == Bounds::Counted;
+    out.ignores_case = options.ignore_case;
+    out.backtracks = bounds == Bounds::Counted && !options.literal;
     let open = vec![Group::default()];
-    Translator { rest, options, bounds, out, open, last_length: None, is_ambiguous: false }.run()
+    let mut translator =
+        Translator { rest, options, bounds, out, open, last_length: None, is_ambiguous: false };
+    if options.literal {
+        rest.chars().for_each(|letter| translator.put_alone(&Member::Letter(letter)));
+        return Some(translator.out);
+    }
+    translator.run()
 }
 
 /// Reads `***=`, `***:` and `(?ix)` at the start.
@@ -160,7 +165,7 @@ impl Translator<'_> {
             '\\' if self.at_back_reference() => self.back_reference()?,
             letter => {
                 let member = if letter == '\\' { self.escape()? } else { Member::Letter(letter) };
-                self.put(&member);
+                self.put_alone(&member);
                 if let Member::Letter(letter) = member {
                     piece = Piece::Letter(letter);
                 }
@@ -256,7 +261,8 @@ impl Translator<'_> {
         let number = self.number(10, 1..=9)? as usize;
         let forbids = |group: &Group| group.is_lookaround || group.number == Some(number);
         self.out.backtracks = true;
-        self.out.pattern.push_str(&format!(r"(?:\{number})"));
+        let any_case = if self.options.ignore_case { "i" } else { "" };
+        self.out.pattern.push_str(&format!(r"(?{any_case}:\{number})"));
         (number <= self.out.groups && !self.open.iter().any(forbids)).then_some(())
     }
 
@@ -271,18 +277,17 @@ impl Translator<'_> {
         // The first member may be `]` or `-`.
         loop {
             let first = self.member()?;
-            self.put(&first);
             if at_range(self.rest) {
                 self.eat("-");
-                let last = self.member()?;
-                let (Member::Letter(low), Member::Letter(high)) = (&first, &last) else {
+                let (Member::Letter(low), Member::Letter(high)) = (first, self.member()?) else {
                     return None;
                 };
                 if low > high || at_range(self.rest) {
                     return None;
                 }
-                self.out.pattern.push('-');
-                self.put(&last);
+                self.put_range(low, high);
+            } else {
+                self.put(&first);
             }
             if self.eat("]") {
                 self.out.pattern.push(']');
@@ -342,17 +347,43 @@ impl Translator<'_> {
         }))
     }
 
+    /// Writes a member outside brackets.
+    fn put_alone(&mut self, member: &Member) {
+        let has_cases = matches!(*member, Member::Letter(letter)
+            if self.options.ignore_case && cases::of_letter(letter) != [letter; 2]);
+        self.out.pattern.extend(has_cases.then_some('['));
+        self.put(member);
+        self.out.pattern.extend(has_cases.then_some(']'));
+    }
+
     fn put(&mut self, member: &Member) {
-        let out = &mut self.out.pattern;
-        match member {
-            Member::Class(class) => {
-                out.push_str(class);
+        match *member {
+            Member::Class(ref class) => {
+                self.out.pattern.push_str(class);
                 self.out.classes += 1;
             }
-            Member::Letter(letter) if letter.is_ascii_punctuation() => {
-                out.push_str(&format!(r"\x{:02x}", u32::from(*letter)));
+            Member::Letter(letter) if self.options.ignore_case => {
+                let [small, capital] = cases::of_letter(letter);
+                self.put_letter(small);
+                self.out.pattern.extend((capital != small).then_some(capital));
             }
-            Member::Letter(letter) => out.push(*letter),
+            Member::Letter(letter) => self.put_letter(letter),
+        }
+    }
+
+    fn put_range(&mut self, low: char, high: char) {
+        self.put_letter(low);
+        self.out.pattern.push('-');
+        self.put_letter(high);
+        if self.options.ignore_case {
+            self.out.pattern.extend(cases::of_range(low..=high));
+        }
+    }
+
+    fn put_letter(&mut self, letter: char) {
+        match letter.is_ascii_punctuation() {
+            true => self.out.pattern.push_str(&format!(r"\x{:02x}", u32::from(letter))),
+            false => self.out.pattern.push(letter),
         }
     }
 

@@ -218,13 +218,13 @@ fn documents_and_arrays_use_an_index() {
 #[test]
 fn patterns_and_similar_words_use_an_index_of_trigrams() {
     let mut client = table("text", "left(md5(g::text), 6)", "using gin (k gin_trgm_ops)");
-    client.measure("insert into t values (-1, 'Old Harbour-Street'), (-2, 'Meſſy ΟΔΟΣ')");
+    client.measure("insert into t values (-1, 'Old Harbour-Street'), (-2, 'MESSY ΟΔΟΣ')");
     check(
         &mut client,
         &[
             "k ~ 'Harbou?r'",
             "k ~* '^old.*(street|road)$'",
-            "k ~* 'messy' and k ~* 'οδοσ'",
+            "k ~* 'meſſy' and k ~* 'οδοσ'",
             "k similar to '%(Harbour|Meadow)%'",
             "k like 'Ol%'",
             "k ilike any (array['%HARB%', '%οδος', null])",
