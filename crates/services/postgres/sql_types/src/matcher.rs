@@ -24,6 +24,8 @@ use crate::value::datum::Datum;
 pub struct Matcher {
     engine: Engine,
     groups: usize,
+    /// PostgreSQL rejects the pattern.
+    is_rust_dialect: bool,
 }
 
 enum Engine {
@@ -103,7 +105,7 @@ enum Length {
     Shortest,
 }
 
-fn refused(reason: &str) -> Error {
+pub(crate) fn refused(reason: &str) -> Error {
     let reason = reason.lines().last().unwrap_or_default().trim();
     let message = format!("invalid regular expression: {reason}");
     Error::new(state::INVALID_REGULAR_EXPRESSION, message)
@@ -165,7 +167,8 @@ pub fn beginning_of_matches(pattern: &str) -> String {
 impl Matcher {
     fn new(pattern: &str, options: Options) -> Result<Self, Error> {
         let Some(unrolled) = translate(pattern, options, Bounds::Unrolled) else {
-            return Self::compile(rust_dialect::translate(pattern, options));
+            let matcher = Self::compile(rust_dialect::translate(pattern, options))?;
+            return Ok(Self { is_rust_dialect: true, ..matcher });
         };
         Self::compile(unrolled).or_else(|error| {
             match translate(pattern, options, Bounds::Counted) {
@@ -179,6 +182,7 @@ impl Matcher {
 
     fn compile(translation: Translation) -> Result<Self, Error> {
         let Translation { pattern, groups, length, backtracks, .. } = translation;
+        let with = |engine, groups| Ok(Self { engine, groups, is_rust_dialect: false });
         if backtracks {
             let built = fancy_regex::RegexBuilder::new(&pattern)
                 .delegate_size_limit(limits::REGEX_BYTES)
@@ -186,20 +190,24 @@ impl Matcher {
                 .build();
             let regex = built.map_err(|error| refused(&error.to_string()))?;
             let groups = regex.captures_len().max(groups + 1);
-            return Ok(Self { engine: Engine::Recalling(Box::new(regex)), groups });
+            return with(Engine::Recalling(Box::new(regex)), groups);
         }
         let regex = regex::RegexBuilder::new(&pattern)
             .size_limit(limits::REGEX_BYTES)
             .build()
             .map_err(|error| refused(&error.to_string()))?;
         let groups = regex.captures_len().max(groups + 1);
-        let Some(length) = length else { return Ok(Self { engine: Engine::Plain(regex), groups }) };
+        let Some(length) = length else { return with(Engine::Plain(regex), groups) };
         let chooser = pikevm::PikeVM::builder()
             .thompson(thompson::Config::new().nfa_size_limit(Some(limits::REGEX_BYTES)))
             .configure(pikevm::Config::new().match_kind(MatchKind::All))
             .build(&pattern)
             .map_err(|error| refused(&error.to_string()))?;
-        Ok(Self { engine: Engine::Choosing(regex, Box::new(chooser), length), groups })
+        with(Engine::Choosing(regex, Box::new(chooser), length), groups)
+    }
+
+    pub(crate) fn is_rust_dialect(&self) -> bool {
+        self.is_rust_dialect
     }
 
     pub fn is_match(&self, text: &str) -> Result<bool, Error> {

@@ -1,5 +1,7 @@
 //! Expressions: from the syntax tree to typed ones.
 
+mod similar_to;
+
 use std::sync::Arc;
 
 use mutants::{Bug, planted};
@@ -345,12 +347,11 @@ impl Binder<'_> {
             pattern = self.call("like_escape", vec![pattern, escape])?;
         }
         let value = self.expression(value)?;
-        let name = match kind {
-            LikeKind::Like => "~~",
-            LikeKind::ILike => "~~*",
-            LikeKind::SimilarTo => "similar_to",
-        };
-        self.call(name, vec![value, pattern])
+        match kind {
+            LikeKind::Like => self.call("~~", vec![value, pattern]),
+            LikeKind::ILike => self.call("~~*", vec![value, pattern]),
+            LikeKind::SimilarTo => self.similar_to(value, pattern),
+        }
     }
 
     fn case(

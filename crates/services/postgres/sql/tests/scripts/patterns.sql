@@ -43,3 +43,7 @@ select substring('foobar' from 'foo|foobar'), regexp_replace('12 days left', '(d
 select 'abab' ~ '(ab)\1', 'foobar' ~ 'foo(?!x)', regexp_replace('price 12', '\d+(?=$)', '<\&>'), 'a|b' ~ '[|]';
 select regexp_matches('one two', '(?<!o)n|t(?=w)', 'g');
 select regexp_replace('aaa', 'a|aa', 'b', 'g'), regexp_replace('$1 x', 'x', '$1'), regexp_split_to_array('a, b;c', ', |,|;');
+-- A wildcard takes no quantifier.
+select 'a' similar to '%%*%';
+select 'a' similar to p from (values ('%+%')) t (p);
+select 'a+' similar to '%\+' a, '+' similar to '[%+]' b, '%%' similar to '\%*' c;

@@ -76,3 +76,13 @@ fn a_function_names_its_domains_from_feature_level_6_on() {
     assert_eq!(client.query(result, ""), "t\npositive\n");
     fails(&client.query("select below()", ""), "23514");
 }
+
+/// Releases up to 0.6.0 stored such patterns, which a query may no longer have.
+#[test]
+fn a_stored_pattern_may_repeat_a_wildcard() {
+    let mut client = MemoryHost::default().connect();
+    let table = "create table t (a text check (a similar to 'x%*'))";
+    all(&mut client, &[table, "insert into t values ('xy')"]);
+    fails(&client.query("insert into t values ('y')", ""), "23514");
+    fails(&client.query("select a similar to 'x%*' from t", ""), "2201B");
+}

@@ -317,8 +317,8 @@ pub(super) fn matches(arguments: &[Datum], ignore_case: bool) -> Result<Datum> {
 }
 
 pub(super) fn is_similar(arguments: &[Datum]) -> Result<Datum> {
-    let pattern = Datum::text(super::pattern::similar_pattern(arguments[1].as_text(), Some('\\')));
-    matches(&[arguments[0].clone(), pattern], false)
+    let matcher = super::pattern::similar_matcher(arguments[1].as_text())?;
+    Ok(Datum::Bool(matcher.is_match(arguments[0].as_text())?))
 }
 
 /// `%` stands for any text, `_` for any character, and a backslash takes the next one as it is.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::error::{Error, state};
 use crate::functions::{CallContext, Function, function, refuse};
-use crate::matcher::{Found, Matcher, Options, matcher, matcher_with};
+use crate::matcher::{Found, Matcher, Options, matcher, matcher_with, refused};
 use crate::value::data_type::oid::*;
 use crate::value::datum::{Array, Datum};
 use crate::work::Result;
@@ -183,6 +183,15 @@ fn similar_expression(pattern: &str, escape: Option<char>, greedy: bool) -> Stri
 
 pub fn similar_pattern(pattern: &str, escape: Option<char>) -> String {
     format!("^(?:{})$", similar_expression(pattern, escape, true))
+}
+
+/// A quantifier behind `%` is an error. Rust's dialect accepts it, and `%*%` would match any text.
+pub fn similar_matcher(pattern: &str) -> Result<Rc<Matcher>> {
+    let found = matcher(&similar_pattern(pattern, Some('\\')), false)?;
+    if found.is_rust_dialect() && ["%*", "%+", "%{"].iter().any(|pair| pattern.contains(pair)) {
+        return Err(refused("quantifier operand invalid").into());
+    }
+    Ok(found)
 }
 
 /// `SUBSTRING(text SIMILAR pattern ESCAPE escape)`: the part between two escaped quotes.
