@@ -1,6 +1,8 @@
 """Families of random expressions. Each call of a family yields a few of them."""
 
 import pathlib
+import random
+from collections.abc import Iterator
 
 from values.literals import DOMAINS, ELEMENTS, RANGES, TYPES, literal, untyped
 
@@ -27,6 +29,7 @@ FUNCTIONS = [call for call in CALLS if call[0] in EVERYDAY.split()]
 UNORDERED = ["json", "jsonpath", "lquery", "ltxtquery", "point", "box", "circle"]
 ORDERED = [kind for kind in TYPES if kind not in UNORDERED]
 NUMBERS = ["int2", "int4", "int8", "numeric", "float4", "float8"]
+ROUNDED_NUMBERS = ["0.1 0.1 0.10000000000000000001 2", "16777216 16777217 4.45"]
 STRINGS = ["text", "varchar", "char(5)", "name", "citext"]
 MOMENTS = ["date", "timestamp", "timestamptz"]
 # Each source has a cast to each target.
@@ -143,6 +146,19 @@ def mixed_types(draw):
         f"{a} in (select {b})",
         f"coalesce({a}, {b})",
     ]
+
+
+def lists_of_numbers(draw: random.Random) -> Iterator[str]:
+    """Columns and constants of several types, with values that some of these types round."""
+    contents = draw.choice(ROUNDED_NUMBERS).split()
+
+    def number() -> str:
+        return f"{draw.choice(contents)}::{draw.choice(NUMBERS[1:])}"
+
+    members = ["y", "z", number(), number(), draw.choice(contents), "null"]
+    among = ", ".join(draw.sample(members, draw.randint(1, 4)))
+    row = ", ".join(number() for _ in range(3))
+    yield f"(select x in ({among}) from (values ({row})) t (x, y, z))"
 
 
 def sorting_and_grouping(draw):

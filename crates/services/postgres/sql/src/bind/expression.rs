@@ -1,5 +1,6 @@
 //! Expressions: from the syntax tree to typed ones.
 
+mod mixed_lists;
 mod similar_to;
 
 use std::sync::Arc;
@@ -258,8 +259,10 @@ impl Binder<'_> {
         let has = |kind| all.iter().any(|value| value.data_type.oid == kind);
         if has(oid::BPCHAR) && !has(oid::TEXT) {
             all = all.into_iter().map(super::operator::as_char).collect();
-        } else if has(oid::FLOAT4) && !has(oid::FLOAT8) {
-            all = self.beside_reals(all)?;
+        } else if mixed_lists::is_list_of_chars(&all) {
+            all = all.into_iter().map(mixed_lists::as_char).collect();
+        } else if (has(oid::FLOAT4) || has(oid::FLOAT8)) && all.iter().all(mixed_lists::is_number) {
+            return self.in_list_with_floats(all.remove(0), all);
         }
         let integer = is_integer(all[0].data_type.oid).then(|| all[0].expr.clone());
         let (mut all, common) = self.unify(all, "IN")?;
@@ -275,52 +278,7 @@ impl Binder<'_> {
             });
             return Ok(Typed::new(Expr::Or(equal.collect()), oid::BOOL));
         }
-        let array = match array_of(common.oid) {
-            Some(_) if all.iter_mut().all(|value| matches!(value, Expr::Constant(_))) => {
-                let constant =
-                    |value| if let Expr::Constant(value) = value { value } else { Datum::Null };
-                Expr::Constant(Datum::array(common.oid, all.into_iter().map(constant).collect()))
-            }
-            _ => Expr::Array { element: common.oid, values: all },
-        };
-        let quantified = Expr::Quantified {
-            comparison: Comparison::Equal,
-            quantifier: Quantifier::Any,
-            value,
-            array: Box::new(array),
-        };
-        Ok(Typed::new(quantified, oid::BOOL))
-    }
-
-    /// The value and the list of an IN with a `real`. PostgreSQL rounds a list of several constants
-    /// to that type, and compares all other numbers with it as `double precision`.
-    fn beside_reals(&mut self, all: Vec<Typed>) -> Result<Vec<Typed>> {
-        let is_real = |one: &Typed| one.data_type.oid == oid::FLOAT4;
-        let is_constant = |one: &Typed| one.expr.columns().is_empty();
-        let constants = || all[1..].iter().filter(|one| is_constant(one));
-        let rounds = constants().count() > 1 && constants().chain(&all[..1]).any(is_real);
-        let widens = |place: usize, one: &Typed| {
-            let is_exact = category(one.data_type.oid) == 'N' && !is_real(one);
-            is_exact && !(rounds && place > 0 && is_constant(one))
-        };
-        let is_number =
-            |one: &Typed| category(one.data_type.oid) == 'N' || one.data_type.oid == oid::UNKNOWN;
-        if !all.iter().all(is_number) || !all.iter().enumerate().any(|(at, one)| widens(at, one)) {
-            return Ok(all);
-        }
-        let first = all[0].data_type.oid;
-        let widened = |(place, mut one): (usize, Typed)| {
-            // A literal takes the type of the value, unless it is in a rounded list.
-            if one.data_type.oid == oid::UNKNOWN && !rounds && first != oid::UNKNOWN {
-                let expr = self.coerce(one, DataType::plain(first), Strictness::Implicit)?;
-                one = Typed::new(expr, first);
-            }
-            let kind = if widens(place, &one) { oid::FLOAT8 } else { oid::FLOAT4 };
-            // A real is held as a double, so its column needs no cast and keeps its index.
-            let expr = self.coerce(one, DataType::plain(kind), Strictness::Implicit)?;
-            Ok(Typed::new(expr, oid::FLOAT8))
-        };
-        all.into_iter().enumerate().map(widened).collect()
+        Ok(Typed::new(equals_any(*value, common.oid, all), oid::BOOL))
     }
 
     fn between(&mut self, value: &Ast, low: &Ast, high: &Ast) -> Result<Typed> {
@@ -557,6 +515,19 @@ pub(super) fn set_fields(expr: &Expr) -> Option<Arc<[(String, DataType)]>> {
 
 fn is_record(kind: u32) -> bool {
     kind == oid::RECORD || category(kind) == 'C'
+}
+
+fn equals_any(value: Expr, element: u32, values: Vec<Expr>) -> Expr {
+    let array = match array_of(element) {
+        Some(_) if values.iter().all(|value| matches!(value, Expr::Constant(_))) => {
+            let constant =
+                |value| if let Expr::Constant(value) = value { value } else { Datum::Null };
+            Expr::Constant(Datum::array(element, values.into_iter().map(constant).collect()))
+        }
+        _ => Expr::Array { element, values },
+    };
+    let (value, array) = (Box::new(value), Box::new(array));
+    Expr::Quantified { comparison: Comparison::Equal, quantifier: Quantifier::Any, value, array }
 }
 
 pub(super) fn negate(value: Typed) -> Typed {

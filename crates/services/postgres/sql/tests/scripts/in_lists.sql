@@ -19,3 +19,7 @@ insert into prices values (4.45, 16777217, 4.45), (2, 2, 2);
 select price in (4.45) a, price not in (4.45) b, price in (4.45, 1) c, price in ('4.45') d, price in (exact, 1) e, price in (exact, 4.45, null) f, price in (exact, '4.45') g from prices order by price;
 select cents in (16777216::real) a, cents in (16777216::real, 1) b, exact in (price) c, exact in (4.45::real, 1) d from prices order by price;
 select cents from prices where price in (2) or price in (4.45);
+-- The other members compare exactly.
+select n in (r, 0.10000000000000000001) a, n in (r, 0.10000000000000000001, 3) b, r in (d, 0.1, 3) c, n in (0.1::real, d) d, n in (0.1::real, 0.1) e, n in (0.1::real, '0.1') f from (values (0.1, 0.1::real, 2::float8)) t (n, r, d);
+-- Several constant texts take the type of a char(n).
+select c in ('a '::text, 'b'::text) a, c in ('a '::text) b, c in (t, 'b'::text) c from (values ('a'::char(3), 'a '::text)) v (c, t);
