@@ -42,3 +42,4 @@ select encode(encrypt_iv('secret', '0123456789abcdef', 'abcdefgh', 'aes-cbc'), '
 select encode(sha224('abc'), 'hex'), length(sha384('abc')), length(sha512('abc'));
 select '08:00:2b:01:02:03'::macaddr, '08002b-010203'::macaddr, '0800.2b01.0203'::macaddr8, '08:00:2b:01:02:03'::macaddr < '08:00:2b:01:02:04';
 select 'x'::macaddr;
+select translate('aBcb'::citext, 'bC', 'x') a, split_part('aXb'::citext, 'x', 2) b, split_part('aXb'::citext, 'x', 3) c;

@@ -5,6 +5,7 @@ use crate::value::data_type::oid::*;
 use crate::value::datum::Datum;
 
 use super::operator::{like, matches};
+use super::text::translated;
 
 pub static FUNCTIONS: &[Function] = &[
     function("~~", &[CITEXT, CITEXT], BOOL, |c, a, _| {
@@ -31,7 +32,12 @@ pub static FUNCTIONS: &[Function] = &[
             1.. => usize::try_from(number - 1).ok(),
             _ => usize::try_from(-number).ok().and_then(|back| parts.len().checked_sub(back)),
         };
-        Ok(Datum::text(place.and_then(|place| parts.get(place)).copied().unwrap_or_default()))
+        Ok(place.and_then(|place| parts.get(place)).map_or(Datum::Null, Datum::text))
+    }),
+    function("translate", &[CITEXT, CITEXT, TEXT], TEXT, |_, a, _| {
+        let [text, from, to] = [0, 1, 2].map(|at| a[at].as_text());
+        let small = translated(text, &from.to_lowercase(), to);
+        Ok(Datum::text(translated(&small, &from.to_uppercase(), to)))
     }),
 ];
 

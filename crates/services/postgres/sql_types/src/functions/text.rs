@@ -92,17 +92,7 @@ pub static FUNCTIONS: &[Function] = &[
         }
     }),
     function("translate", &[TEXT, TEXT, TEXT], TEXT, |_, a, _| {
-        let mut to = a[2].as_text().chars();
-        let mut known = BTreeMap::new();
-        for letter in a[1].as_text().chars() {
-            let other = to.next();
-            known.entry(letter).or_insert(other);
-        }
-        let translated = a[0].as_text().chars().filter_map(|letter| match known.get(&letter) {
-            Some(other) => *other,
-            None => Some(letter),
-        });
-        Ok(Datum::text(translated.collect::<String>()))
+        Ok(Datum::text(translated(a[0].as_text(), a[1].as_text(), a[2].as_text())))
     }),
     function("reverse", &[TEXT], TEXT, |_, a, _| {
         Ok(Datum::text(a[0].as_text().chars().rev().collect::<String>()))
@@ -288,6 +278,15 @@ fn padded(
     }
     let filling: String = filling.chars().cycle().take(length - count).collect();
     Ok(Datum::text(if left { filling + text } else { text.to_owned() + &filling }))
+}
+
+pub(super) fn translated(text: &str, from: &str, to: &str) -> String {
+    let (mut to, mut known) = (to.chars(), BTreeMap::new());
+    for letter in from.chars() {
+        let other = to.next();
+        known.entry(letter).or_insert(other);
+    }
+    text.chars().filter_map(|letter| known.get(&letter).copied().unwrap_or(Some(letter))).collect()
 }
 
 fn split_part(arguments: &[Datum]) -> Result<Datum> {
