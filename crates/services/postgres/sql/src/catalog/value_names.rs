@@ -6,7 +6,7 @@ use sql_types::error::{Error, state};
 use sql_types::search::dictionaries::{Configuration, Dictionary};
 use sql_types::search::{configuration_named, dictionary_named};
 use sql_types::value::cast::split_name;
-use sql_types::value::data_type::{DataType, display_name, oid};
+use sql_types::value::data_type::{DataType, display_name, oid, relation_of_rows};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::invalid_text;
 use sql_types::value::type_catalog::TypeCatalog;
@@ -20,6 +20,12 @@ impl TypeCatalog for Catalog {
 
     fn row_fields(&self, kind: u32) -> Option<Arc<[(String, DataType)]>> {
         Catalog::row_fields(self, kind)
+    }
+
+    fn field_domains(&self, kind: u32) -> Vec<Option<u32>> {
+        let relation = relation_of_rows(kind).and_then(|oid| self.relation(oid));
+        let columns = relation.into_iter().flat_map(|relation| relation.live_columns());
+        columns.map(|(_, column)| column.domain).collect()
     }
 
     fn shown_type(&self, data_type: DataType, search_path: &[String]) -> String {

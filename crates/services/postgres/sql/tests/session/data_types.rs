@@ -218,3 +218,13 @@ fn binary_arrays_keep_the_padding_of_their_elements() {
     let row = binary_row(&mut client(), "select array[$1::text]::char(3)[]", b"a").unwrap();
     assert!(row[0].ends_with(b"\x03a  "), "{row:?}");
 }
+
+#[test]
+fn a_binary_row_names_the_domains_of_its_fields() {
+    let mut client = client();
+    works(&mut client, "create domain code as text; create type coded as (a int2, b code)");
+    let query = "select (1, $1::text)::coded, 'code'::regtype::oid";
+    let row = binary_row(&mut client, query, b"x").unwrap();
+    let before = b"\0\0\0\x02\0\0\0\x15\0\0\0\x02\0\x01";
+    assert_eq!(row[0], [before, &row[1][..], b"\0\0\0\x01x"].concat());
+}

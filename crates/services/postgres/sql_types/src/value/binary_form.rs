@@ -76,8 +76,11 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
         }
         (Datum::Record(record), _) => {
             put_int(record.values.len(), out);
+            // Drivers compare each field's type with the one in `pg_attribute`.
+            let mut domains = forms.catalog.field_domains(data_type.oid).into_iter();
             for (value, (_, data_type)) in record.values.iter().zip(record.fields.iter()) {
-                out.extend_from_slice(&data_type.oid.to_be_bytes());
+                let declared = domains.next().flatten().unwrap_or(data_type.oid);
+                out.extend_from_slice(&declared.to_be_bytes());
                 write_sized(value, *data_type, forms, out);
             }
         }

@@ -13,6 +13,9 @@ pub trait TypeCatalog {
     /// The names and types of the fields, if the type is that of a relation's rows.
     fn row_fields(&self, kind: u32) -> Option<Arc<[(String, DataType)]>>;
 
+    /// The domain of each of these fields, if it has one.
+    fn field_domains(&self, kind: u32) -> Vec<Option<u32>>;
+
     /// As a message names the type.
     fn shown_type(&self, data_type: DataType, search_path: &[String]) -> String;
 
@@ -42,6 +45,10 @@ impl TypeCatalog for EmptyCatalog {
 
     fn row_fields(&self, _: u32) -> Option<Arc<[(String, DataType)]>> {
         None
+    }
+
+    fn field_domains(&self, _: u32) -> Vec<Option<u32>> {
+        Vec::new()
     }
 
     fn shown_type(&self, data_type: DataType, _: &[String]) -> String {
