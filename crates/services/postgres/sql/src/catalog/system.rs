@@ -206,7 +206,7 @@ impl Catalog {
         let of_enum = self.enums.get(&data_type.oid).map(|entry| (entry.schema, &entry.name));
         let of_domain = || self.domains.get(&data_type.oid).map(|one| (one.schema, &one.name));
         if let Some((schema, name)) = of_enum.or_else(of_domain) {
-            return match self.find_type(&[name], search_path) == Some(data_type.oid) {
+            return match self.is_type_visible(data_type.oid, search_path) {
                 true => quoted(name),
                 false => format!("{}.{}", quoted(self.schema_name(schema)), quoted(name)),
             };

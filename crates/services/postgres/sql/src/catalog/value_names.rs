@@ -6,12 +6,12 @@ use sql_types::error::{Error, state};
 use sql_types::search::dictionaries::{Configuration, Dictionary};
 use sql_types::search::{configuration_named, dictionary_named};
 use sql_types::value::cast::split_name;
-use sql_types::value::data_type::{DataType, display_name, oid, relation_of_rows};
+use sql_types::value::data_type::{DataType, display_name, element_of, oid, relation_of_rows};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::invalid_text;
 use sql_types::value::type_catalog::TypeCatalog;
 
-use super::{Catalog, Enum, procedures};
+use super::{Catalog, Enum, Routine, extensions, procedures};
 
 impl TypeCatalog for Catalog {
     fn is_enum(&self, kind: u32) -> bool {
@@ -38,6 +38,31 @@ impl TypeCatalog for Catalog {
 
     fn name_of(&self, value: i64, kind: u32, search_path: &[String]) -> Option<String> {
         oid_to_name(value, kind, self, search_path)
+    }
+}
+
+impl Catalog {
+    /// Whether the plain name finds the type. An array is as visible as its elements.
+    pub(crate) fn is_type_visible(&self, kind: u32, search_path: &[String]) -> bool {
+        let kind = element_of(kind).unwrap_or(kind);
+        if let Some(extension) = extensions::of_type(kind).and_then(|it| self.extension_named(it)) {
+            return search_path.iter().any(|name| name == self.schema_name(extension.schema));
+        }
+        let name = self.enums.get(&kind).map(|entry| &entry.name);
+        let name = name.or_else(|| self.domains.get(&kind).map(|entry| &entry.name));
+        let name = name.or_else(|| Some(&self.relation(relation_of_rows(kind)?)?.name));
+        name.is_none_or(|name| self.find_type(&[name], search_path) == Some(kind))
+    }
+
+    /// Whether the plain name finds it: a function with the same arguments may come earlier.
+    pub(crate) fn is_routine_visible(&self, routine: &Routine, search_path: &[String]) -> bool {
+        let place = |schema| search_path.iter().position(|name| name == self.schema_name(schema));
+        let Some(own) = place(routine.schema) else { return false };
+        !self.routines.values().any(|other| {
+            other.name == routine.name
+                && other.input_types() == routine.input_types()
+                && place(other.schema).is_some_and(|place| place < own)
+        })
     }
 }
 

@@ -56,8 +56,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_function_is_visible", &[OID], BOOL, |c, a, _| {
         let (catalog, path) = (c.catalog()?, c.settings.search_path.clone());
         let Some(routine) = routine(&catalog, &a[0]) else { return Ok(Datum::Bool(true)) };
-        let schema = catalog.schema_name(routine.schema);
-        Ok(Datum::Bool(path.iter().any(|name| name == schema)))
+        Ok(Datum::Bool(catalog.is_routine_visible(routine, &path)))
     })
     .stable(),
     function("pg_get_triggerdef", &[OID], TEXT, |c, a, _| trigger(c, a)).stable(),

@@ -63,12 +63,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     })
     .stable(),
     function("pg_type_is_visible", &[OID], BOOL, |c, a, _| {
-        let catalog = c.catalog()?;
-        let schema = catalog
-            .enums
-            .get(&number(&a[0]))
-            .map(|entry| catalog.schema_name(entry.schema).to_owned());
-        Ok(Datum::Bool(schema.is_none_or(|schema| c.settings.search_path.contains(&schema))))
+        Ok(Datum::Bool(c.catalog()?.is_type_visible(number(&a[0]), &c.settings.search_path)))
     })
     .stable(),
     function("pg_opclass_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),

@@ -20,3 +20,14 @@ reset search_path;
 select 'x'::char(2000000000);
 select 'x'::varchar(0);
 create table wide(a char(10485761));
+-- A type or function is visible if its plain name finds it.
+create domain one.size as int;
+create domain two.size as text;
+create type one.mood as enum ('calm');
+create type two.mood as (a int);
+create function one.twice(int) returns int language sql as 'select 2 * $1';
+create function two.twice(int) returns int language sql as 'select $1 + $1';
+select nspname, typname, pg_type_is_visible(t.oid), format_type(t.oid, null) from pg_type t join pg_namespace n on n.oid = typnamespace where typname in ('size', 'mood', '_mood', 'ticket') order by 2, 1;
+set search_path to two, one;
+select nspname, typname, pg_type_is_visible(t.oid), format_type(t.oid, null) from pg_type t join pg_namespace n on n.oid = typnamespace where typname in ('size', 'mood', '_mood', 'ticket') order by 2, 1;
+select nspname, pg_function_is_visible(p.oid) from pg_proc p join pg_namespace n on n.oid = pronamespace where proname = 'twice' order by 1;
