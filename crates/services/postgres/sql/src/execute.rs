@@ -6,6 +6,7 @@
 mod aggregate;
 mod aggregate_state;
 mod append;
+mod arbiters;
 mod combine;
 mod distinct;
 pub(crate) mod evaluate;
@@ -51,6 +52,7 @@ use crate::plan::{
 };
 use crate::planner::has_effects;
 
+pub(crate) use arbiters::no_arbiter;
 pub(crate) use lists::{Lists, SHORT_LIST};
 pub(crate) use locked_rows::Children;
 pub(crate) use lookup::Lookups;

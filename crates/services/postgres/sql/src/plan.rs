@@ -193,6 +193,8 @@ pub(crate) struct Insert {
 pub(crate) struct OnConflict {
     /// Unique indexes that may be hit; all if none was named.
     pub(crate) indexes: Vec<u32>,
+    /// The WHERE behind the keys, if it has parameters. It then rules out some of the indexes.
+    pub(crate) open_condition: Option<Expr>,
     /// `None` for DO NOTHING. Over the row that is there, then the new one.
     pub(crate) update: Option<ConflictUpdate>,
 }

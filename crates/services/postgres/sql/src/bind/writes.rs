@@ -18,7 +18,7 @@ use super::expression::bare_name;
 use super::from::table_columns;
 use super::place::Place;
 use super::query::is_bare;
-use super::scope::ScopeColumn;
+use super::scope::{Scope, ScopeColumn};
 use super::select::Item;
 use super::system_columns::was_there;
 use super::target::Target;
@@ -246,16 +246,20 @@ impl Binder<'_> {
         target: &Target,
         elements: &[ast::IndexElement],
         condition: Option<&Ast>,
-    ) -> Result<Vec<u32>> {
+    ) -> Result<(Vec<u32>, Option<Expr>)> {
         let table = &target.table;
         super::bind_indexes(self.context, table)?;
-        let mut conditions = Vec::new();
+        let (mut conditions, mut open) = (Vec::new(), None);
         if let Some(condition) = condition {
             let columns = named_columns(table);
             // An index has its times as they were written, or with their zone.
             let stored = stored_text::expression(&comparable(self.context, table, condition)?)?;
             for one in [condition, &stored] {
                 bind_over(self.context, one, &columns, DataType::BOOL)?.conjuncts(&mut conditions);
+            }
+            if conditions.iter().any(Expr::has_parameter) {
+                let columns = Scope::of_columns(None, &columns).columns;
+                open = Some(self.in_scope(columns, |binder| binder.row_condition(condition))?);
             }
         }
         let mut wanted = Vec::new();
@@ -282,17 +286,16 @@ impl Binder<'_> {
                 }
             }
             keys.sort_unstable();
-            if keys == wanted && (index.predicate.is_none() || index.has_all(table, &conditions)) {
+            let has_all = || index.predicate.is_none() || index.has_all(table, &conditions);
+            if keys == wanted && (open.is_some() || has_all()) {
                 found.push(index.oid);
             }
         }
         found.retain(|index| is_complete(&self.context.known_catalog, table, *index));
         if found.is_empty() {
-            let message = "there is no unique or exclusion constraint matching the ON CONFLICT \
-                           specification";
-            return refuse(state::INVALID_COLUMN_REFERENCE, message);
+            return Err(crate::execute::no_arbiter().into());
         }
-        Ok(found)
+        Ok((found, open))
     }
 
     fn on_conflict(
@@ -302,21 +305,21 @@ impl Binder<'_> {
         on: &ast::OnConflict,
     ) -> Result<OnConflict> {
         let table = &target.table;
-        let indexes = match &on.target {
-            None => Vec::new(),
+        let (indexes, open_condition) = match &on.target {
+            None => (Vec::new(), None),
             Some(ConflictTarget::Constraint(Ident { value: name, .. })) => {
                 let found =
                     table.indexes.iter().find(|index| index.name == *name && index.constraint);
                 let message =
                     format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
-                vec![found.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?.oid]
+                (vec![found.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?.oid], None)
             }
             Some(ConflictTarget::Index { elements, filter }) => {
                 self.inferred(target, elements, filter.as_ref())?
             }
         };
         let ConflictAction::Update { assignments, filter } = &on.action else {
-            return Ok(OnConflict { indexes, update: None });
+            return Ok(OnConflict { indexes, open_condition, update: None });
         };
         if on.target.is_none() {
             let message =
@@ -339,7 +342,11 @@ impl Binder<'_> {
             let condition = filter.as_ref().map(|condition| binder.row_condition(condition));
             Ok((assignments, condition.transpose()?))
         })?;
-        Ok(OnConflict { indexes, update: Some(ConflictUpdate { assignments, condition }) })
+        Ok(OnConflict {
+            indexes,
+            open_condition,
+            update: Some(ConflictUpdate { assignments, condition }),
+        })
     }
 
     pub(super) fn assignments(

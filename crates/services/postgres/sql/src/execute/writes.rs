@@ -12,7 +12,7 @@ use sql_types::error::state;
 use sql_types::value::datum::Datum;
 use sql_types::work::footprint;
 
-use super::{Row, RowSpool, evaluate, evaluate_all, is_true, merge, open as open_node};
+use super::{Row, RowSpool, arbiters, evaluate, evaluate_all, is_true, merge, open as open_node};
 use crate::catalog::TriggerEvent;
 use crate::context::{ChangedRows, Context};
 use crate::outcome::{Result, refuse};
@@ -139,7 +139,9 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
     if !context.statement.run.collects_first {
         source = Box::new(RowSpool::default().fill(source.as_mut(), context)?.into_rows());
     }
-    if insert.conflict.is_some() {
+    let mut of_run = None;
+    if let Some(conflict) = &insert.conflict {
+        of_run = arbiters::of_run(conflict, &insert.table, context)?;
         context.note_upsert();
     }
     context.statement.run.notes_written |=
@@ -150,7 +152,7 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
         let Some(row) = source.next(context)? else { break };
         context.burn(4)?;
         context.report(Phase::Writing, number);
-        let written = match &insert.conflict {
+        let written = match of_run.as_ref().or(insert.conflict.as_ref()) {
             Some(conflict) => upsert(insert, conflict, row, &mut changed, context)?,
             None => insert
                 .writer

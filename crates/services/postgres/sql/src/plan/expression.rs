@@ -371,6 +371,10 @@ impl Expr {
         })
     }
 
+    pub(crate) fn has_parameter(&self) -> bool {
+        self.contains(|expr, _| matches!(expr, Self::Parameter(_)))
+    }
+
     /// Whether it has one value for all rows at hand.
     pub(crate) fn is_fixed(&self) -> bool {
         self.columns().is_empty() && !self.is_volatile()

@@ -73,3 +73,13 @@ show statement_timeout;
 show nothing;
 discard all;
 select pg_backend_pid() > 0, pg_is_in_recovery(), has_table_privilege('t', 'select'), pg_table_is_visible('t'::regclass);
+-- Parameters choose the partial index of ON CONFLICT.
+create table offers (code text, state varchar(9), level int, hits int default 0);
+create unique index on offers (code) where state = 'open' and level = 1;
+create unique index on offers (code) where state = 'held';
+prepare offer (text, varchar, int2) as insert into offers values ('a', $1, 1) on conflict (code) where state = $2::varchar and level = $3::int do update set hits = offers.hits + 1 returning *;
+execute offer('open', 'open', 1);
+execute offer('open', 'open', 1);
+execute offer('held', 'held', 2);
+execute offer('held', 'open', 1);
+execute offer('open', 'open', 2);
