@@ -29,3 +29,7 @@ create index runs_ended on runs (coalesce(ended, '9999-12-31 23:59:59') desc, co
 insert into runs values (1, null, null), (2, '2020-01-01', 'two');
 select id from runs order by coalesce(ended, '9999-12-31 23:59:59');
 select indexdef from pg_indexes where indexname = 'runs_ended';
+-- Both sides of an operator show their casts to text.
+create table parties (code varchar(9), title varchar(9), note text);
+create index parties_titles on parties ((code || title), (note || title)) where code <> title;
+select pg_get_indexdef('parties_titles'::regclass);
