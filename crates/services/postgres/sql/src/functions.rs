@@ -45,7 +45,7 @@ use sql_types::value::range::{bound_type, multirange_of, range_of, range_over};
 use sql_types::{geometry, ltree, vector};
 
 pub(crate) use definition::extension_of;
-pub(crate) use sequence::NEXT_IDENTITY;
+pub(crate) use sequence::{NEXT_IDENTITY, newest_state};
 pub(crate) use sort_key::TextOrder;
 pub(crate) use sql_types::functions::aggregate::{Accumulator, Aggregate, find_aggregate};
 pub(crate) use trigram::trigrams as word_trigrams;

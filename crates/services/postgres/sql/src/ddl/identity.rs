@@ -32,9 +32,9 @@ pub(super) fn alter(
         return Err(Error::new(state::NOT_IN_PREREQUISITE_STATE, message).into());
     }
     match change {
-        IdentityChange::Sequence(change) => {
+        IdentityChange::Sequence(options) => {
             if let Some(sequence) = sequence_of(&*context.catalog()?, &table, place) {
-                change_sequence(context, &sequence, std::slice::from_ref(change))?;
+                change_sequence(context, &sequence, options)?;
             }
         }
         IdentityChange::Generated { always } => context.change_catalog(|_, catalog| {

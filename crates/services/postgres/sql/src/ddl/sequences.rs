@@ -12,6 +12,7 @@ use crate::bind::{column_of, data_type};
 use crate::catalog::stored_text::next_value;
 use crate::catalog::{Catalog, Relation, RelationKind, Sequence};
 use crate::context::Context;
+use crate::functions::newest_state;
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
 use crate::sequences::put_own;
@@ -78,27 +79,47 @@ impl Options {
 
     fn sequence(&self, kind: DataType) -> Result<Sequence> {
         let kind = self.data_type.unwrap_or(kind);
-        let (lowest, highest) = limits(kind.oid);
         let increment = self.increment.unwrap_or(1);
-        if increment == 0 {
-            return refuse(state::INVALID_PARAMETER_VALUE, "INCREMENT must not be zero");
-        }
-        let least = self.least.unwrap_or(if increment > 0 { 1 } else { lowest });
-        let greatest = self.greatest.unwrap_or(if increment > 0 { highest } else { -1 });
-        if least >= greatest {
-            let message = format!("MINVALUE ({least}) must be less than MAXVALUE ({greatest})");
-            return refuse(state::INVALID_PARAMETER_VALUE, message);
-        }
+        let (lowest, highest) = default_bounds(kind, increment);
+        let (least, greatest) = (self.least.unwrap_or(lowest), self.greatest.unwrap_or(highest));
         let start = self.start.unwrap_or(if increment > 0 { least } else { greatest });
-        if !(least..=greatest).contains(&start) {
-            let message =
-                format!("START value ({start}) cannot be outside of MINVALUE and MAXVALUE");
-            return refuse(state::INVALID_PARAMETER_VALUE, message);
-        }
         let (cycle, cache) = (self.cycle, self.cache.unwrap_or(1));
         let data_type = DataType::plain(kind.oid);
-        Ok(Sequence { data_type, start, increment, least, greatest, cycle, cache, owner: None })
+        let sequence =
+            Sequence { data_type, start, increment, least, greatest, cycle, cache, owner: None };
+        check(&sequence).map(|()| sequence)
     }
+}
+
+/// What NO MINVALUE and NO MAXVALUE stand for.
+fn default_bounds(kind: DataType, increment: i64) -> (i64, i64) {
+    let (lowest, highest) = limits(kind.oid);
+    if increment > 0 { (1, highest) } else { (lowest, -1) }
+}
+
+fn check(sequence: &Sequence) -> Result<()> {
+    let &Sequence { increment, least, greatest, start, .. } = sequence;
+    if increment == 0 {
+        return refuse(state::INVALID_PARAMETER_VALUE, "INCREMENT must not be zero");
+    }
+    if least >= greatest {
+        let message = format!("MINVALUE ({least}) must be less than MAXVALUE ({greatest})");
+        return refuse(state::INVALID_PARAMETER_VALUE, message);
+    }
+    check_within(sequence, "START", start)
+}
+
+fn check_within(
+    &Sequence { least, greatest, .. }: &Sequence,
+    name: &str,
+    value: i64,
+) -> Result<()> {
+    let bound = match value {
+        _ if value < least => format!("less than MINVALUE ({least})"),
+        _ if value > greatest => format!("greater than MAXVALUE ({greatest})"),
+        _ => return Ok(()),
+    };
+    refuse(state::INVALID_PARAMETER_VALUE, format!("{name} value ({value}) cannot be {bound}"))
 }
 
 fn integer(context: &Context, text: &str) -> Result<i64> {
@@ -202,25 +223,19 @@ pub(super) fn change_sequence(
     relation: &Relation,
     changes: &[SequenceOption],
 ) -> Result<()> {
-    let Some(mut sequence) = relation.sequence.clone() else {
+    let Some(before) = &relation.sequence else {
         let message = format!("\"{}\" is not a sequence", relation.name);
         return refuse(state::WRONG_OBJECT_TYPE, message);
     };
-    let mut restart = None;
+    let mut sequence = before.clone();
+    let (mut least, mut greatest, mut restart) = (None, None, None);
     for change in changes {
         match change {
             SequenceOption::Increment(text) => sequence.increment = integer(context, text)?,
-            SequenceOption::Least(text) => {
-                sequence.least = optional(context, text.as_deref())?.unwrap_or(1);
-            }
-            SequenceOption::Greatest(text) => {
-                let highest = limits(sequence.data_type.oid).1;
-                sequence.greatest = optional(context, text.as_deref())?.unwrap_or(highest);
-            }
+            SequenceOption::Least(text) => least = Some(optional(context, text.as_deref())?),
+            SequenceOption::Greatest(text) => greatest = Some(optional(context, text.as_deref())?),
             SequenceOption::Start(text) => sequence.start = integer(context, text)?,
-            SequenceOption::Restart(text) => {
-                restart = Some(optional(context, text.as_deref())?.unwrap_or(sequence.start));
-            }
+            SequenceOption::Restart(text) => restart = Some(optional(context, text.as_deref())?),
             SequenceOption::Cache(text) => sequence.cache = integer(context, text)?,
             SequenceOption::Cycle(cycle) => sequence.cycle = *cycle,
             SequenceOption::OwnedBy(owner) => {
@@ -236,13 +251,42 @@ pub(super) fn change_sequence(
             }
         }
     }
-    if let Some(last) = restart {
+    let (lowest, highest) = default_bounds(sequence.data_type, sequence.increment);
+    sequence.least = least.map_or(sequence.least, |given| given.unwrap_or(lowest));
+    sequence.greatest = greatest.map_or(sequence.greatest, |given| given.unwrap_or(highest));
+    let range = |one: &Sequence| (one.least, one.start, one.greatest);
+    // An earlier release may have stored a start outside the bounds.
+    if range(&sequence) != range(before) || sequence.increment != before.increment {
+        check(&sequence)?;
+    }
+    if let Some(given) = restart {
+        let last = given.unwrap_or(sequence.start);
+        check_within(&sequence, "RESTART", last)?;
         restart_at(context, relation.oid, last)?;
+    } else if range(&sequence) != range(before) {
+        keep_state(context, relation, before, &sequence)?;
     }
     context.change_catalog(|_, catalog| {
         catalog.put_relation(Relation { sequence: Some(sequence), ..relation.clone() });
         Ok(())
     })
+}
+
+/// The value that the sequence has reached must lie within its new bounds.
+fn keep_state(
+    context: &mut Context,
+    relation: &Relation,
+    old: &Sequence,
+    new: &Sequence,
+) -> Result<()> {
+    super::locked_tables::lock_rows(context, relation.oid)?;
+    let reached = newest_state(context, relation, old)?;
+    check_within(new, "RESTART", reached.last)?;
+    // An unused sequence has no row, and would go on from the new start.
+    if !reached.called && new.start != old.start {
+        restart_at(context, relation.oid, reached.last)?;
+    }
+    Ok(())
 }
 
 /// Makes `last` the next number, once the transaction commits.

@@ -154,7 +154,7 @@ fn state_of(context: &mut Context, value: &Datum) -> Result<SequenceState> {
     }
 }
 
-fn newest_state(
+pub(crate) fn newest_state(
     context: &mut Context,
     relation: &Relation,
     sequence: &Sequence,

@@ -270,7 +270,7 @@ pub enum ColumnChange {
 #[derive(Clone, Debug)]
 pub enum IdentityChange {
     Generated { always: bool },
-    Sequence(SequenceOption),
+    Sequence(Vec<SequenceOption>),
     Drop { if_exists: bool },
 }
 

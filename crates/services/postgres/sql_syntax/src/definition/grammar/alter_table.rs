@@ -258,15 +258,17 @@ fn identity_changes(parser: &mut Parser<'_>, column: &Ident) -> Result<Vec<Table
         parser.expect("identity")?;
         return Ok(vec![of_column(IdentityChange::Drop { if_exists: if_exists(parser) })]);
     }
-    let mut changes = Vec::new();
+    let (mut changes, mut options) = (Vec::new(), Vec::new());
     while parser.at("restart") || parser.take("set") {
-        changes.push(of_column(match parser.take("generated") {
-            true => IdentityChange::Generated { always: constraints::is_always(parser)? },
-            false => match sequences::option(parser)? {
-                Some(option) => IdentityChange::Sequence(option),
-                None => return Err(parser.unexpected()),
-            },
-        }));
+        if parser.take("generated") {
+            let always = constraints::is_always(parser)?;
+            changes.push(of_column(IdentityChange::Generated { always }));
+        } else {
+            options.push(sequences::option(parser)?.ok_or_else(|| parser.unexpected())?);
+        }
+    }
+    if !options.is_empty() {
+        changes.push(of_column(IdentityChange::Sequence(options)));
     }
     if changes.is_empty() { Err(parser.unexpected()) } else { Ok(changes) }
 }
