@@ -370,7 +370,8 @@ impl Bug {
     pub const OF_VALUES: [Bug; 2] = [Bug::InListOfArraysJoined, Bug::ClassesOnlyAscii];
 
     /// Those that generated queries catch, without a simulation.
-    pub const OF_PLANS: [Bug; 2] = [Bug::RangesNotReversed, Bug::LastRowUnchecked];
+    pub const OF_PLANS: [Bug; 3] =
+        [Bug::RangesNotReversed, Bug::LastRowUnchecked, Bug::BoundNotWidened];
 
     /// Those that generated schedules catch in running servers, beside PostgreSQL.
     pub const OF_SCHEDULES: [Bug; 3] =

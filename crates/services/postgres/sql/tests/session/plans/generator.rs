@@ -7,9 +7,11 @@
 pub(super) const NUMBER: char = '§';
 
 const TEXTS: [&str; 8] = ["''", "'a'", "'ab'", "'abc'", "'a%'", "'b'", "'Ba'", "'bb'"];
-/// Around the hour that the clocks of [`ZONE`] showed twice.
-const TIMES: [&str; 6] = ["00:00", "01:40", "02:10", "02:30", "02:50", "03:10"];
-const INSTANTS: [&str; 5] = ["00:00+02", "02:00+02", "02:30+02", "02:30+01", "03:10+01"];
+/// Days and times of 2024, around the hours that the clocks of [`ZONE`] left out or showed twice.
+const TIMES: [&str; 6] =
+    ["03-31 02:30", "03-31 02:30", "03-31 03:30", "10-27 00:00", "10-27 02:10", "10-27 02:30"];
+const INSTANTS: [&str; 5] =
+    ["03-31 03:10+02", "03-31 03:30+02", "03-31 03:30+02", "10-27 02:45+02", "10-27 02:30+01"];
 pub(super) const ZONE: &str = "Europe/Berlin";
 const COMPARISONS: [&str; 8] = ["=", "=", "=", "<", "<=", ">", ">=", "<>"];
 const ORDERS: [&str; 6] = ["", "", " desc", " desc", " nulls first", " desc nulls last"];
@@ -165,7 +167,7 @@ impl Generator {
         let f = self.pick(&["true", "false"]);
         let j = self.pick(&["'1'", "'1.0'", "'9'", "'10'", "'\"a\"'"]);
         let g = self.pick(&["'{}'", "'{1}'", "'{1,2}'", "'{2,3}'"]);
-        let e = format!("'2024-10-27 {}'", self.pick(&TIMES));
+        let e = format!("'2024-{}'", self.pick(&TIMES));
         let [a, c, d, f, j, g, e] =
             [&a, text, d, f, j, g, &e].map(|value| if self.one_in(5) { "null" } else { value });
         format!("({id}, {a}, {b}, {c}, {d}, {f}, {j}, {g}, {e})")
@@ -350,7 +352,7 @@ impl Generator {
             "j" => self.pick(&["'1'", "'9'", "'10'"]).to_owned(),
             "id" => self.below(25).to_string(),
             "e" if self.one_in(6) => "date '2024-10-27'".to_owned(),
-            "e" => format!("timestamptz '2024-10-27 {}'", self.pick(&INSTANTS)),
+            "e" => format!("timestamptz '2024-{}'", self.pick(&INSTANTS)),
             _ if self.one_in(8) => format!("{NUMBER}::bigint"),
             _ if self.one_in(12) => "2.0".to_owned(),
             _ => NUMBER.to_string(),
