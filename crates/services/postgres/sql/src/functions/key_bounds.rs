@@ -47,6 +47,17 @@ pub(crate) static DAYS: Function = function("days", ONE, oid::ANY, |c, a, _| {
     each(&a[0], oid::DATE, c, |time, _| vec![day(time, 0)])
 });
 
+/// Of an array, without its NULLs.
+pub(crate) static LEAST_ELEMENT: Function = function("least_element", ONE, oid::ANY, |_, a, _| {
+    Ok(elements(&a[0]).min().cloned().unwrap_or_default())
+});
+
+/// Of an array, without its NULLs.
+pub(crate) static GREATEST_ELEMENT: Function =
+    function("greatest_element", ONE, oid::ANY, |_, a, _| {
+        Ok(elements(&a[0]).max().cloned().unwrap_or_default())
+    });
+
 /// The least `inet` within a network.
 pub(crate) static FIRST_SUBNET: Function = function("first_subnet", ONE, oid::ANY, |_, a, _| {
     Ok(network(&a[0]).map(|all| all.network().to_datum()).unwrap_or_default())
@@ -110,6 +121,11 @@ fn each(
     };
     context.work.reserve(2 * size_of_val(values))?;
     Ok(Datum::array(element, values.iter().flat_map(|one| convert(one, context)).collect()))
+}
+
+fn elements(array: &Datum) -> impl Iterator<Item = &Datum> {
+    let values = if let Datum::Array(array) = array { &array.values[..] } else { &[] };
+    values.iter().filter(|value| !value.is_null())
 }
 
 fn network(value: &Datum) -> Option<Network> {

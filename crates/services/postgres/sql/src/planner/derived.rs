@@ -10,8 +10,8 @@
 use sql_types::value::data_type::{is_integer, oid};
 
 use crate::functions::key_bounds::{
-    DAY_ABOVE, DAY_BELOW, DAYS, EARLIEST_LOCAL, FIRST_SUBNET, LAST_SUBNET, LATEST_LOCAL,
-    LOCAL_TIMES, SUPERNETS, bound,
+    DAY_ABOVE, DAY_BELOW, DAYS, EARLIEST_LOCAL, FIRST_SUBNET, GREATEST_ELEMENT, LAST_SUBNET,
+    LATEST_LOCAL, LEAST_ELEMENT, LOCAL_TIMES, SUPERNETS, bound,
 };
 use crate::plan::{Call, Comparison, Expr, Quantifier};
 
@@ -35,6 +35,9 @@ fn one_step(condition: &Expr) -> Option<Vec<Expr>> {
             value,
             array,
         } => listed(value, array)?,
+        Expr::Quantified { comparison, quantifier: Quantifier::Any, value, array } => {
+            beyond_any(value, *comparison, array)?
+        }
         Expr::Call(call) if call.function.arguments == [oid::INET, oid::INET] => {
             return of_networks(call);
         }
@@ -106,6 +109,18 @@ fn listed(cast: &Expr, array: &Expr) -> Option<Expr> {
         Conversion::TimestampToInstant => bound(&LOCAL_TIMES, array),
     };
     Some(among(key, array))
+}
+
+/// A value is less than any element if it is less than the greatest one.
+fn beyond_any(key: &Expr, comparison: Comparison, array: &Expr) -> Option<Expr> {
+    let function = match comparison {
+        Comparison::Less | Comparison::LessOrEqual => &GREATEST_ELEMENT,
+        Comparison::Greater | Comparison::GreaterOrEqual => &LEAST_ELEMENT,
+        Comparison::Equal | Comparison::NotEqual => return None,
+    };
+    // The rows of a subquery may exceed the memory.
+    (!key.is_fixed() && array.is_fixed() && !matches!(array, Expr::Subquery(_)))
+        .then(|| compare(key.clone(), comparison, bound(function, array)))
 }
 
 /// The subnets of a network lie side by side. Its supernets are few, unless they have host bits.

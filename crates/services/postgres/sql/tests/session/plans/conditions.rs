@@ -49,6 +49,8 @@ fn numbers_of_other_types_use_an_index() {
         "id in (5::bigint, 77::bigint)",
         "not (k between 3 and 298)",
         "not (k > 3 or k is null)",
+        "k < any (array[3, null, 5])",
+        "k >= any ('{299,297}'::bigint[])",
     ];
     check(&mut table("smallint", "g", "(k)"), &integers);
     let fractions = ["k = 2", "k = 2.5", "k < 1.75", "k in (1, 2.5)", "k > 149::bigint"];
@@ -69,6 +71,7 @@ fn times_of_other_types_use_an_index() {
                 "'2024-01-05'::T >= k",
                 "k = '2024-03-31'::T",
                 "k in ('2024-03-31'::T, '2024-10-27'::T, null)",
+                "k > any (array['2024-10-24'::T, '2024-10-22'::T])",
                 "k between '2024-03-30'::T and '2024-04-01'::T",
                 "k < '2024-01-05'::T or k >= 'infinity'::T",
             ];
