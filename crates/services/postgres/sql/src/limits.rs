@@ -134,6 +134,9 @@ pub const PROBED_ENTRIES: usize = 1000;
 pub const MULTIPLIED_SPANS: usize = 10_000;
 pub const MULTIPLIED_SPAN_BYTES: usize = 4 << 20;
 
+/// Results that one correlated subquery keeps for values that may come again.
+pub const MEMO_BYTES: usize = 256 << 10;
+
 /// Tables whose order the planner chooses at once. The first ones of a longer list count as one.
 pub const ORDERED_TABLES: usize = 60;
 

@@ -10,6 +10,7 @@ use sql_types::value::datum::{Datum, Record, Row};
 use sql_types::work::units;
 
 use crate::context::Context;
+use crate::execute::lookup::memoized;
 use crate::execute::members::is_member;
 use crate::execute::{Demand, RowSpool, lists, open_for, spooled};
 use crate::limits;
@@ -167,7 +168,10 @@ fn evaluate_more(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Da
             }
             Datum::Null
         }
-        Expr::Subquery(subquery) => return evaluate_subquery(subquery, row, context),
+        Expr::Subquery(subquery) => {
+            let compute = |context: &mut Context| evaluate_subquery(subquery, row, context);
+            return memoized(subquery, row, context, compute);
+        }
         Expr::Array { element, values } => {
             context.burn(values.len() / 16)?;
             return array(*element, evaluate_all(values, row, context)?);

@@ -8,12 +8,16 @@
 //! Invariant: the moment of the switch follows from the plan and the snapshot alone. A query that
 //! begins again after a wait therefore gives its rows in the same order.
 
+mod memo;
+
 use std::sync::Arc;
 
 use sql_transactions::Savepoint;
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 
+use self::memo::Memos;
+pub(super) use self::memo::memoized;
 use super::evaluate::with_outer;
 use super::row_map::{Alternative, RowMap};
 use super::{Cursor, Demand, evaluate_all, open_for};
@@ -31,6 +35,7 @@ const DATA_ERRORS: &str = "22";
 #[derive(Clone, Default)]
 pub(crate) struct Lookups {
     shared: LazyMap<usize, Progress>,
+    memos: Memos,
     /// A map did not fit into the session's memory.
     was_refused: bool,
 }
@@ -38,6 +43,7 @@ pub(crate) struct Lookups {
 impl Lookups {
     pub(super) fn begin_again(&mut self) {
         self.shared.clear();
+        self.memos.clear();
     }
 
     pub(super) fn was_refused(&self) -> bool {

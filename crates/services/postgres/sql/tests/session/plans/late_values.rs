@@ -38,7 +38,7 @@ fn subqueries_of_a_select_list_run_for_the_rows_that_are_left() {
     for (query, runs) in [
         ("select * from counted order by note limit 3 offset 5", 3),
         ("select other, c.id from counted c, few f where c.id + f.id = 9 order by 2", 3),
-        ("select other from few f join counted c on c.id + f.id = 9 or f.id = -c.id order by 1", 3),
+        ("select other from few f join counted c on c.id + f.id = 9 or f.id = -c.id order by 1", 2),
         ("with c as (select * from counted) select other from c order by note limit 2", 2),
         ("select * from counted c where (select count(*) from few where id = c.id) > 0", 2),
         ("select other from counted c left join few using (id) order by note limit 1", 1),
@@ -49,6 +49,40 @@ fn subqueries_of_a_select_list_run_for_the_rows_that_are_left() {
         answer(&mut client, query);
         let query = query.replace("(select count(*) from few where id = c.id) > 0", "id + 0 < 3");
         assert_eq!(loops(&mut client, &query), runs, "{query}");
+    }
+}
+
+#[test]
+fn a_subquery_above_a_join_does_not_run_for_each_repetition_of_its_row() {
+    let mut client = client();
+    let query = "select t.id, other from t join counted c on c.id = t.id % 5 + 1 order by 1";
+    answer(&mut client, query);
+    // The first result is not kept.
+    assert_eq!(loops(&mut client, query), 6);
+}
+
+#[test]
+fn a_subquery_runs_again_for_all_that_it_can_tell_apart() {
+    let mut client = client();
+    for query in [
+        // Equal values that differ.
+        "select (select v::text from few limit 1) from (values (1.0), (1.0), (1.00)) x (v)",
+        // Rows further out.
+        "select (select sum((select count(*) from t where id < a.id + few.id)) from few) from t a
+         where id < 5",
+        // A table that is computed again.
+        "with recursive r (n) as (values (1) union all select (select n + x.kind from few limit 1)
+         from r, t x where x.id = 1 and n < 5) select * from r",
+        "select (with w as materialized (select a.id) select sum((select w.id + few.id from w))
+         from few) from t a where id < 5",
+        "select set_config('a.b', id::text, true), (select current_setting('a.b') || kind from few
+         limit 1) from t where id < 9",
+        "select count(distinct (select random() + kind)) from t",
+        // More than a memo holds, with hits and without.
+        "select sum(length((select repeat('x', 9000) || g / 2))) from generate_series(1, 99) g",
+        "select sum(length((select repeat('x', 9000) || g))) from generate_series(1, 99) g",
+    ] {
+        answer(&mut client, query);
     }
 }
 
