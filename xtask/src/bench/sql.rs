@@ -45,6 +45,7 @@ struct Size {
     rows: u32,
     /// In each of ten districts.
     customers: u32,
+    /// With fewer suppliers than at 0.01, the generator may repeat keys of `partsupp`.
     tpch_scale: &'static str,
     /// Of one load.
     time: Duration,
@@ -53,7 +54,7 @@ struct Size {
 const WHOLE: Size =
     Size { rows: 50_000, customers: 3_000, tpch_scale: "0.02", time: Duration::from_secs(4) };
 const QUICK: Size =
-    Size { rows: 500, customers: 30, tpch_scale: "0.001", time: Duration::from_secs(1) };
+    Size { rows: 500, customers: 30, tpch_scale: "0.01", time: Duration::from_secs(1) };
 
 struct Bench<'a> {
     server: &'a Server,
