@@ -132,6 +132,9 @@ impl Binder<'_> {
         if same || matches!(to.oid, oid::ANY | oid::UNKNOWN) {
             return Ok(typed.expr);
         }
+        // A whole row fits any type with such fields, as in releases up to 0.6.0.
+        let from =
+            if super::scope::is_row(&typed.expr) { DataType::plain(oid::RECORD) } else { from };
         let allowed = strictness(from.oid, to.oid).filter(|&allowed| allowed <= how);
         if allowed.is_none() && from.oid != oid::UNKNOWN {
             let (from, to) =
@@ -221,6 +224,10 @@ impl Binder<'_> {
                     common.modifier = -1;
                 }
                 continue;
+            }
+            // Rows of different types compare field by field.
+            if known.iter().all(|one| category(one.oid) == 'C') {
+                return Ok(DataType::plain(oid::RECORD));
             }
             // A row without a type takes the composite type beside it.
             if let [(oid::RECORD, _), (named, 'C')] | [(named, 'C'), (oid::RECORD, _)] =

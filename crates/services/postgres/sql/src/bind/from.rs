@@ -468,7 +468,7 @@ pub(super) fn table_columns(relation: &Relation, table: &str, with_key: bool) ->
             false => (Some(table), column.name.clone()),
         };
         let known = ScopeColumn::new(table, name, column.data_type, origin);
-        ScopeColumn { hidden: column.dropped, ..known }
+        ScopeColumn { hidden: column.dropped, is_direct: true, ..known }
     };
     let columns = relation.columns.iter().enumerate().map(column);
     let key = || system_column(table, relation.oid, ROW_KEY, oid::TID);
@@ -488,7 +488,7 @@ fn derived(bound: Bound, table: Option<String>) -> Source {
 /// Has clients told that the columns are those of a view or sequence, in their order.
 fn own(columns: &mut [ScopeColumn], relation: u32) {
     for (column, number) in columns.iter_mut().filter(|column| !column.hidden).zip(1..) {
-        column.origin = (relation, number);
+        (column.origin, column.is_direct) = ((relation, number), true);
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_syntax::tree::Ident;
 use sql_types::error::{Error, state};
-use sql_types::value::data_type::{DataType, oid};
+use sql_types::value::data_type::{DataType, oid, row_type};
 use sql_types::value::datum::Datum;
 
 use super::view_layers::ViewScope;
@@ -34,6 +34,8 @@ pub(crate) struct ScopeColumn {
     pub(crate) place_in_table: usize,
     /// The only result of a function in FROM, which the name of the table means as well.
     pub(crate) is_result: bool,
+    /// No subquery lies between it and its origin.
+    pub(crate) is_direct: bool,
 }
 
 #[derive(Clone, Default)]
@@ -73,6 +75,7 @@ impl ScopeColumn {
             place: 0,
             place_in_table: 0,
             is_result: false,
+            is_direct: false,
         }
     }
 }
@@ -97,6 +100,14 @@ impl Scope {
         };
         let columns = self.columns.iter().enumerate();
         columns.filter(|(_, column)| matches(column)).map(|(position, _)| position).collect()
+    }
+}
+
+/// Whether it builds a row from its fields, as the name of a table does.
+pub(super) fn is_row(expr: &Expr) -> bool {
+    match expr {
+        Expr::Case { otherwise, .. } => is_row(otherwise),
+        expr => matches!(expr, Expr::Record { .. }),
     }
 }
 
@@ -204,6 +215,7 @@ impl Binder<'_> {
                 (column.name.clone(), column.data_type)
             };
             let fields: Arc<[(String, DataType)]> = of_table.iter().map(named).collect();
+            let kind = self.type_of_row(depth, &of_table, &fields);
             let is_other =
                 |column: &ScopeColumn| column.table.as_deref().is_some_and(|other| other != table);
             let is_joined = self.scopes[depth].columns.iter().any(is_other);
@@ -213,15 +225,32 @@ impl Binder<'_> {
                 values.iter().map(|value| Expr::IsNull(Box::new(value.clone()))).collect();
             let record = Expr::Record { fields, values };
             if !is_joined {
-                return Ok(Some(Typed::new(record, oid::RECORD)));
+                return Ok(Some(Typed::new(record, kind)));
             }
             // A join that found no row has NULL here, and no record of them. No row of a table with
             // a primary key has only NULLs.
             let branches = vec![(Expr::And(nothing), Expr::Constant(Datum::Null))];
             let otherwise = Box::new(record);
-            return Ok(Some(Typed::new(Expr::Case { branches, otherwise }, oid::RECORD)));
+            return Ok(Some(Typed::new(Expr::Case { branches, otherwise }, kind)));
         }
         Ok(None)
+    }
+
+    /// The type of a relation's rows, if these are its columns. A `record` fits more types: a
+    /// parent's, and any that a definition of an earlier release has passed the row as.
+    fn type_of_row(&self, depth: usize, columns: &[usize], fields: &[(String, DataType)]) -> u32 {
+        let columns = columns.iter().map(|position| &self.scopes[depth].columns[*position]);
+        let mut origins = columns.map(|column| column.is_direct.then_some(column.origin.0));
+        let origin = origins.next().flatten().filter(|first| origins.all(|it| it == Some(*first)));
+        let relation = origin.and_then(|origin| self.context.known_catalog.relation(origin));
+        let Some(relation) = relation else { return oid::RECORD };
+        let names = relation.live_columns().map(|(_, column)| &column.name);
+        let is_whole = names.eq(fields.iter().map(|(name, _)| name));
+        let has_parent = relation.partition.is_some() || !relation.parents.is_empty();
+        match is_whole && !has_parent && !self.is_kept && self.views == 0 {
+            true => row_type(relation.oid),
+            false => oid::RECORD,
+        }
     }
 
     fn missing_column(&self, table: Option<&str>, name: &str) -> Error {
