@@ -8,6 +8,7 @@ use sql_syntax::definition::{
 };
 use sql_syntax::tree::{self as ast, TypeName};
 use sql_types::error::{Error, SqlState, state};
+use sql_types::value::data_type::oid::RECORD;
 use sql_types::value::data_type::{
     DataType, builtin, display_name, element_of, is_integer, relation_of_rows,
 };
@@ -155,6 +156,17 @@ pub(super) fn add_column<'a>(
     apply_options(context, catalog, relation, position, &definition.options, later)
 }
 
+/// For the columns of a query. A `record` would be read back without its fields.
+pub(super) fn refuse_unstorable_rows(context: &mut Context, columns: &[Column]) -> Result<()> {
+    for Column { name, data_type, .. } in columns {
+        let kind = element_of(data_type.oid).unwrap_or(data_type.oid);
+        if kind == RECORD || relation_of_rows(kind).is_some() {
+            refuse_unstorable(context, name, *data_type)?;
+        }
+    }
+    Ok(())
+}
+
 pub(super) fn refuse_unstorable(
     context: &mut Context,
     column: &str,
@@ -262,6 +274,7 @@ pub(super) fn create_as(context: &mut Context, create: &CreateTableAs) -> Result
             return Ok(None);
         };
         relation.columns = super::objects::columns_of_query(&create.columns, &bound.columns)?;
+        refuse_unstorable_rows(context, &relation.columns)?;
         let oid = relation.oid;
         catalog.put_relation(relation);
         Ok(Some(oid))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use sql_syntax::definition::{CreateTableAs, Refresh};
 use sql_types::error::{Error, state};
 
-use super::create_table::{empty, fill};
+use super::create_table::{empty, fill, refuse_unstorable_rows};
 use super::objects::columns_of_query;
 use super::rebuild;
 use crate::bind::Binder;
@@ -22,6 +22,7 @@ pub(super) fn create(context: &mut Context, create: &CreateTableAs) -> Result<Op
         let kind = RelationKind::MaterializedView;
         let Some(mut view) = empty(context, catalog, &create.table, kind)? else { return Ok(None) };
         view.columns = columns_of_query(&create.columns, &bound.columns)?;
+        refuse_unstorable_rows(context, &view.columns)?;
         (view.query, view.is_unpopulated) = (Some(query), !create.with_data);
         let oid = view.oid;
         catalog.put_relation(view);

@@ -56,3 +56,11 @@ create materialized view too_early as select * from unfilled;
 refresh materialized view unfilled;
 refresh materialized view sum_of_unfilled;
 select * from sum_of_unfilled;
+-- A row is stored only with a type that names its fields.
+create table pets (id int, name text);
+insert into pets values (1, 'Tom');
+create table loose as select row(1, 2) r;
+create materialized view loose as select array[row(1, 2)] r;
+create materialized view whole_pets as select pets::pets p from pets;
+refresh materialized view whole_pets;
+select p, (p).name from whole_pets;
