@@ -85,7 +85,22 @@ KNOWN = [
     Known(
         "A list of keys may be an array with several dimensions.",
         r"(?=.*::(jsonb|hstore|l)).*'\{\{",
-        are(VALUE, "error 2202E"),
+        are(VALUE + "|error 22023", "error 2202E"),
+    ),
+    Known(
+        "An array of paths must have one dimension even if it is compared with no query.",
+        r"(?=.*'\{\}'::lquery\[\]).*'\{\{",
+        are("error 2202E", "16:f"),
+    ),
+    Known(
+        "Of two invalid ranges in a statement, the servers name different ones.",
+        r"(214748364|922337203685477580)[78].*::int[48](multi)?range",
+        are("error 2200[03]", "error 2200[03]"),
+    ),
+    Known(
+        "A power of ten below 1e-300 may show one zero more or less.",
+        r"'1e-30'::numeric \^ ",
+        lambda got, wanted: got + "0" == wanted or wanted + "0" == got,
     ),
     Known(
         "Patterns in the dialect of Rust's `regex` are accepted: stored definitions may hold them.",
@@ -105,6 +120,11 @@ KNOWN = [
     Known(
         "PostgreSQL orders tsquery by checksums of its words.",
         ORDERING + ".*::tsquery",
+        VALUES,
+    ),
+    Known(
+        "Two tsvectors of one size sort by their bytes. Stored indexes have this order.",
+        ORDERING + ".*::tsvector",
         VALUES,
     ),
     Known(
@@ -162,7 +182,7 @@ KNOWN = [
     Known(
         "PostgreSQL overflows when it negates the least bigint.",
         "::inet - '-9223372036854775808'",
-        are(VALUE, "error 22003"),
+        are(VALUE, VALUE + "|error 22003"),
     ),
     Known(
         "The values of an hstore for an array of keys are a plain list, whatever that array's shape.",
@@ -175,18 +195,8 @@ KNOWN = [
         VALUES,
     ),
     Known(
-        "A missing part of a citext is empty, as of text.",
-        "^split_part.*::citext",
-        are("25:$", "25 null"),
-    ),
-    Known(
-        "`translate` does not ignore the case of citext.",
-        "^translate.*::citext",
-        VALUES,
-    ),
-    Known(
-        "Unknown encodings are unsupported.",
+        "Unknown encodings are unsupported. PostgreSQL takes a garbled name such as `ÉaBc` too.",
         "^length.*::name",
-        are("error 0A000", "error 22023"),
+        are("error 0A000", VALUE + "|error 22023"),
     ),
 ]
