@@ -3,7 +3,7 @@
 Usage: checks.py QUORATE DIRECTORY FIRST_PORT [PROGRAM…]
 
 The programs are unmodified packages, which are installed into DIRECTORY: schemas that they make by
-themselves, and some seconds of use.
+themselves, and some seconds of use. Their dumps must then load into Quorate and PostgreSQL.
 """
 
 import os
@@ -16,10 +16,14 @@ import threading
 import time
 
 import psycopg
+from dumps import load_everywhere
 from nodes import Cluster
 from report import run
 
 HERE = pathlib.Path(__file__).resolve().parent
+sys.path.append(str(HERE.parent / "postgres"))
+from stock_server import stock_server
+
 BINARY, DIRECTORY, FIRST_PORT = sys.argv[1], pathlib.Path(sys.argv[2]).resolve(), int(sys.argv[3])
 WANTED = sys.argv[4:]
 # An application that hangs fails.
@@ -146,8 +150,19 @@ def check(cluster, name):
     return works
 
 
+def check_dumps(cluster, name, socket):
+    def load():
+        host, port = cluster.nodes[0].at["postgres"].rsplit(":", 1)
+        own = {"host": host, "port": port, "user": "postgres"}
+        stock = {"host": socket, "port": "5432", "user": "postgres"}
+        load_everywhere(name.replace("-", "_"), own, [own, stock])
+    load.__name__ = f"the dumps of {name} load"
+    return load
+
+
 # A program that takes too long is asked to end, and ends its nodes.
 signal.signal(signal.SIGTERM, lambda *_: sys.exit("it took too long"))
 DIRECTORY.mkdir(parents=True, exist_ok=True)
-with Cluster(BINARY, DIRECTORY, FIRST_PORT, 3) as nodes:
-    run([check(nodes, name) for name in WANTED or PROGRAMS])
+with Cluster(BINARY, DIRECTORY, FIRST_PORT, 3) as nodes, stock_server() as stock_socket:
+    run([one for name in WANTED or PROGRAMS
+         for one in (check(nodes, name), check_dumps(nodes, name, stock_socket))])

@@ -28,11 +28,11 @@ def connect(node=0, **options):
 def groups_with_tables():
     """Two groups, each with a table that stays there."""
     with connect(autocommit=True) as connection:
-        for name in ("stays", "leaves"):
+        for name in ("stays", "left"):
             connection.execute(f"create table if not exists {name} (id bigint primary key, v int)")
-        connection.execute("alter table leaves move")
+        connection.execute("alter table left move")
         rows = connection.execute("select tablename, groupid from quorate_shards").fetchall()
-        return [dict(rows).get(name, 16) for name in ("stays", "leaves")]
+        return [dict(rows).get(name, 16) for name in ("stays", "left")]
 
 
 class Load:
@@ -85,18 +85,18 @@ def mover(table, groups):
 
 
 def an_update_that_an_open_transaction_has_not_seen_is_kept():
-    stays, leaves = groups_with_tables()
+    stays, left = groups_with_tables()
     for level in ("serializable", "repeatable read", "read committed"):
         with connect(autocommit=True) as admin, connect(1) as late, connect(2) as other:
             admin.execute("drop table if exists row")
             admin.execute("create table row (id int primary key, v int, pad text)")
             admin.execute(
                 "insert into row select n, 0, repeat('x', 100) from generate_series(1, 60000) n")
-            other.execute("insert into leaves values (%s, 1)", [time.time_ns()])
+            other.execute("insert into left values (%s, 1)", [time.time_ns()])
             late.execute(f"set transaction isolation level {level}")
             before = late.execute("select v from row where id = 1").fetchone()[0]
             admin.execute("update row set v = v + 1 where id = 1")
-            moving = threading.Thread(target=move_once, args=("row", leaves))
+            moving = threading.Thread(target=move_once, args=("row", left))
             moving.start()
             time.sleep(0.4)
             assert moving.is_alive(), "the move ended before the other table's commit"
@@ -133,7 +133,7 @@ def increments_of_a_table_that_moves_are_counted_once():
         return "incremented"
 
     def insert(connection):
-        table = random.choice(("stays", "leaves"))
+        table = random.choice(("stays", "left"))
         row = random.getrandbits(60)
         connection.execute(f"insert into {table} values (%s, 1)", [row])
         time.sleep(random.random() * 0.3)

@@ -7,6 +7,7 @@
 use std::process::Command;
 
 use super::Context;
+use super::client_suites::oracle::install_postgres;
 use super::client_suites::{python_program_within, told};
 use super::shell::{ensure_installed, output, packages};
 use super::tally::Tally;
@@ -28,6 +29,7 @@ fn run(context: &Context, tally: &mut Tally) -> Result<(), String> {
     ensure_installed("npm", "npm")?;
     ensure_installed("mvn", "maven")?;
     ensure_installed("go", "golang")?;
+    install_postgres()?;
     install_rails()?;
     let mut checks = python_program_within(context, "applications", "checks.py", TIMEOUT_SECONDS)?;
     let directory = context.scratch("applications")?;

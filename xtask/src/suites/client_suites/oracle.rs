@@ -99,6 +99,6 @@ fn schedule_checks(context: &Context, binary: &Path, count: &str) -> Result<Comm
     Ok(checks)
 }
 
-pub(super) fn install_postgres() -> Result<(), String> {
+pub(in crate::suites) fn install_postgres() -> Result<(), String> {
     ensure_installed("/usr/lib/postgresql/15/bin/initdb", "postgresql-15")
 }
