@@ -44,6 +44,7 @@ pub(super) const SQL_SEEDS: &[Step] = &[
     ("build", build),
     ("slow-relay", simulation_steps::slow_relay),
     ("overtaken-migration", simulation_steps::overtaken_migration),
+    ("spilled-check", simulation_steps::spilled_check),
     ("seeds", simulation_steps::sql),
 ];
 

@@ -102,6 +102,14 @@ pub(super) fn overtaken_migration(context: &Context, tally: &mut Tally) {
     tally.check("an overtaken migration gets a serialization failure", || run_to_end(&mut run));
 }
 
+/// In this seed, reads spill in the middle of a check, and a commit at READ COMMITTED follows.
+pub(super) fn spilled_check(context: &Context, tally: &mut Tally) {
+    let features = "Sql,Changefeeds,Sequences,SqlShards,RivalMigrations,StalledMigrations";
+    let mut run = Command::new(context.binary());
+    run.args(["sim", "--seed", "8", "--features", features]);
+    tally.check("a spill does not refuse a commit", || run_to_end(&mut run));
+}
+
 /// So many seeds with each list of features.
 fn many_with(context: &Context, tally: &mut Tally, worlds: &[(&str, u64)]) {
     let Some(mut base) = base_seed(context, tally) else { return };
