@@ -30,7 +30,6 @@ use sql_types::value::datum::Datum;
 use sql_types::value::derivation::Derivation;
 
 use self::code::Program;
-use self::compiler::Origin;
 use self::embedded::Planned;
 use self::frame::Frame;
 use crate::access::{Principal, Privileges};
@@ -224,7 +223,7 @@ impl Context {
         if let Some(known) = self.programs.compiled.get(&key) {
             return Ok(known.clone());
         }
-        let program = Arc::new(compile(self, routine, Origin::Catalog)?);
+        let program = Arc::new(compile(self, routine)?);
         self.programs.memory += program.memory;
         self.programs.compiled.insert(key, program.clone());
         Ok(program)
@@ -275,16 +274,16 @@ fn stack_place() -> usize {
     std::ptr::from_ref(&here).addr()
 }
 
-fn compile(context: &mut Context, routine: &Routine, origin: Origin) -> Result<Program> {
+fn compile(context: &mut Context, routine: &Routine) -> Result<Program> {
     match routine.language {
-        Language::PlPgSql => compiler::compile(context, Some(routine), &routine.body, origin),
-        Language::Sql => compiler::compile_sql(context, routine, origin),
+        Language::PlPgSql => compiler::compile(context, Some(routine), &routine.body),
+        Language::Sql => compiler::compile_sql(context, routine),
     }
 }
 
 /// Finds mistakes in a new function, as far as PostgreSQL does.
 pub(crate) fn check(context: &mut Context, routine: &Routine) -> Result<()> {
-    let program = compile(context, routine, Origin::Client)?;
+    let program = compile(context, routine)?;
     if routine.language == Language::Sql {
         if program.code.is_empty() && routine.result.oid != oid::VOID {
             let result =
@@ -304,7 +303,7 @@ pub(crate) fn check(context: &mut Context, routine: &Routine) -> Result<()> {
 /// Runs DO.
 pub(crate) fn run_block(context: &mut Context, body: &str) -> Result<()> {
     context.catalog()?;
-    let program = compiler::compile(context, None, body, Origin::Client)?;
+    let program = compiler::compile(context, None, body)?;
     Frame::new(Arc::new(program)).run(context).map(drop)
 }
 

@@ -26,10 +26,7 @@ pub fn parse(text: &str) -> Result<Vec<Statement>> {
     let mut statements = Vec::new();
     while !parser.is_done() {
         if !parser.take(";") {
-            statements.push(parser.statement()?);
-            if !parser.at_end() {
-                return Err(parser.unexpected());
-            }
+            statements.push(parser.strictly_or_leniently(Parser::statement, Parser::at_end)?);
         }
     }
     Ok(statements)
@@ -75,17 +72,29 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Also accepts what earlier releases stored and PostgreSQL rejects, such as reserved words as
-    /// names, `a = b = c` and `f(a)[1]`.
-    #[must_use]
-    pub fn lenient(self) -> Self {
-        Self { is_lenient: true, ..self }
-    }
-
     /// Applies a rule that must consume all tokens.
     pub fn whole<T>(mut self, rule: fn(&mut Self) -> Result<T>) -> Result<T> {
-        let found = rule(&mut self)?;
-        if self.is_done() { Ok(found) } else { Err(self.unexpected()) }
+        self.strictly_or_leniently(rule, Self::is_done)
+    }
+
+    /// After a syntax error, reads the tokens again with the forms that earlier releases accepted and
+    /// PostgreSQL rejects, such as reserved words as names, `a = b = c` and `f(a)[1]`. If that fails
+    /// too, the error is PostgreSQL's.
+    fn strictly_or_leniently<T>(
+        &mut self,
+        rule: fn(&mut Self) -> Result<T>,
+        is_end: fn(&Self) -> bool,
+    ) -> Result<T> {
+        let start = self.next;
+        let mut read = |is_lenient| {
+            (self.next, self.depth, self.height, self.is_lenient) = (start, 0, 0, is_lenient);
+            let found = rule(self)?;
+            if is_end(self) { Ok(found) } else { Err(self.unexpected()) }
+        };
+        match read(false) {
+            Err(error) if error.code == "42601" => read(true).map_err(|_| error),
+            other => other,
+        }
     }
 
     /// Reads one statement, without its semicolon.

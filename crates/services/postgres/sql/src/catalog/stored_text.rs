@@ -33,11 +33,8 @@ pub(crate) fn query(text: &str) -> Result<Query, Error> {
     Ok(query)
 }
 
-/// Earlier releases accepted some text that PostgreSQL rejects, such as reserved words as names.
 fn parsed<T>(text: &str, rule: fn(&mut Parser<'_>) -> sql_syntax::Result<T>) -> Result<T, Error> {
-    let tokens = tokenize(text)?;
-    let lenient = |error| Parser::new(text, &tokens).lenient().whole(rule).map_err(|_| error);
-    Ok(Parser::new(text, &tokens).whole(rule).or_else(lenient)?)
+    Ok(Parser::new(text, &tokenize(text)?).whole(rule)?)
 }
 
 /// The style, unless it would nest a long chain of operators too deeply to be read again.

@@ -59,15 +59,6 @@ pub(super) struct Compiler<'a> {
     cursors: Vec<cursors::BoundCursor>,
     /// Branches around the statement at hand.
     depth: usize,
-    origin: Origin,
-}
-
-/// Where the text of a program comes from.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Origin {
-    Client,
-    /// An earlier release may have stored syntax that PostgreSQL rejects.
-    Catalog,
 }
 
 /// What RETURN is followed by.
@@ -85,7 +76,6 @@ pub(super) fn compile(
     context: &mut Context,
     routine: Option<&Routine>,
     body: &str,
-    origin: Origin,
 ) -> Result<Program> {
     let has_outputs = routine.is_some_and(|routine| routine.outputs().next().is_some());
     let returns = match routine {
@@ -94,7 +84,7 @@ pub(super) fn compile(
         Some(routine) if !routine.is_procedure && routine.result.oid != oid::VOID => Returns::Value,
         _ => Returns::Nothing,
     };
-    let mut compiler = Compiler::new(context, body, returns, origin)?;
+    let mut compiler = Compiler::new(context, body, returns)?;
     compiler.options()?;
     let (arguments, outputs) = compiler.parameters(routine);
     compiler.block()?;
@@ -106,12 +96,8 @@ pub(super) fn compile(
 }
 
 /// Compiles the statements of a function in SQL, the last of which tells the result.
-pub(super) fn compile_sql(
-    context: &mut Context,
-    routine: &Routine,
-    origin: Origin,
-) -> Result<Program> {
-    let mut compiler = Compiler::new(context, &routine.body, Returns::Nothing, origin)?;
+pub(super) fn compile_sql(context: &mut Context, routine: &Routine) -> Result<Program> {
+    let mut compiler = Compiler::new(context, &routine.body, Returns::Nothing)?;
     compiler.preferred = Preferred::Column;
     let (arguments, _) = compiler.parameters(Some(routine));
     // Nothing else is a variable here.
@@ -135,12 +121,7 @@ pub(super) fn compile_sql(
 }
 
 impl<'a> Compiler<'a> {
-    fn new(
-        context: &'a mut Context,
-        body: &'a str,
-        returns: Returns,
-        origin: Origin,
-    ) -> Result<Self> {
+    fn new(context: &'a mut Context, body: &'a str, returns: Returns) -> Result<Self> {
         let mut compiler = Self {
             collation: Derivation::Default,
             context,
@@ -157,7 +138,6 @@ impl<'a> Compiler<'a> {
             returns,
             cursors: Vec::new(),
             depth: 0,
-            origin,
         };
         let own = [("found", oid::BOOL), ("sqlstate", oid::TEXT), ("sqlerrm", oid::TEXT)];
         for (name, kind) in own {
@@ -463,7 +443,7 @@ impl Compiler<'_> {
             let parts = parts.map(|token| token.text.to_string()).collect();
             return self.borrowed_type(parts, kind.word() == "rowtype");
         }
-        let name = self.parse(&self.tokens[written], Parser::type_name)?;
+        let name = self.parser(written).whole(Parser::type_name)?;
         if name.name.builtin() == Some("record") && !name.is_array {
             return Ok((DataType::plain(oid::RECORD), None));
         }
@@ -550,20 +530,12 @@ impl Compiler<'_> {
     /// An expression up to one of these words or signs.
     fn sql_until(&mut self, ends: &[&str]) -> Result<Sql> {
         let tokens = self.closed_until(ends)?;
-        let query = self.parse(&self.tokens[tokens], Parser::select_tail)?;
+        let query = self.parser(tokens).whole(Parser::select_tail)?;
         Ok(self.value_of(query))
     }
 
-    fn parse<'t, T>(
-        &'t self,
-        tokens: &'t [Token<'t>],
-        rule: fn(&mut Parser<'t>) -> sql_syntax::Result<T>,
-    ) -> Result<T> {
-        let parser = || Parser::new(&self.text, tokens);
-        Ok(parser().whole(rule).or_else(|error| match self.origin {
-            Origin::Client => Err(error),
-            Origin::Catalog => parser().lenient().whole(rule).map_err(|_| error),
-        })?)
+    fn parser(&self, tokens: Range<usize>) -> Parser<'_> {
+        Parser::new(&self.text, &self.tokens[tokens])
     }
 
     fn expression(&mut self, expr: ast::Expr) -> Sql {
@@ -578,7 +550,7 @@ impl Compiler<'_> {
     }
 
     fn statement(&mut self, tokens: Range<usize>) -> Result<Sql> {
-        let statement = self.parse(&self.tokens[tokens], Parser::statement)?;
+        let statement = self.parser(tokens).whole(Parser::statement)?;
         Ok(self.embedded(statement.into()))
     }
 

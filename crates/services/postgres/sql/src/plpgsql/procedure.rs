@@ -59,8 +59,7 @@ impl Procedure {
             return Ok(None);
         }
         context.catalog()?;
-        let program = compiler::compile(context, None, body, compiler::Origin::Client)?;
-        let frame = Frame::new(Arc::new(program));
+        let frame = Frame::new(Arc::new(compiler::compile(context, None, body)?));
         Ok(Some(Self { frame, at: 0, routine: None, columns: None, callee: None }))
     }
 

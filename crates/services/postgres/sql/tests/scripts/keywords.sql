@@ -1,13 +1,14 @@
--- Every keyword, in each place where a name can stand. The answers list the words that fail.
+-- Every keyword, in each place where its class allows it. The answers list the words that fail.
 create table t (a int);
 insert into t values (7);
-create function rejected(template text) returns text language plpgsql as $$
+create function rejected(template text, classes text default 'UCTR', is_bare bool default false) returns text language plpgsql as $$
 declare
     keyword text;
     answer int;
     words text[] := '{}';
 begin
-    for keyword in select word from pg_get_keywords() order by word collate "C" loop
+    for keyword in select word from pg_get_keywords()
+        where strpos(classes, catcode::text) > 0 and (barelabel or not is_bare) order by word collate "C" loop
         begin
             execute replace(template, '@', keyword) into answer;
         exception when others then
@@ -21,10 +22,10 @@ begin
 end $$;
 select count(*), md5(string_agg(word || catcode::text || barelabel, ' ')) from pg_get_keywords();
 select rejected('select x.@ from (select a as @ from t) x') as labels;
-select rejected('select x."@" from (select a @ from t) x') as bare_labels;
-select rejected('select @ from (select @, 1 from t x (@) where @ > 0 group by @ order by @) y') as columns;
-select rejected('select @.a from t @ join t as x using (a)') as table_aliases;
-select rejected('with @ (@) as (update t as x set a = a returning a) select max(@) from @') as queries;
+select rejected('select x."@" from (select a @ from t) x', is_bare => true) as bare_labels;
+select rejected('select @ from (select @, 1 from t x (@) where @ > 0 group by @ order by @) y', 'UC') as columns;
+select rejected('select @.a from t @ join t as x using (a)', 'UC') as table_aliases;
+select rejected('with @ (@) as (update t as x set a = a returning a) select max(@) from @', 'UC') as queries;
 do $$
 declare
     words text := (select string_agg(word, ', ') from pg_get_keywords() where catcode in ('U', 'C'));

@@ -173,13 +173,19 @@ fn what_earlier_releases_accepted_keeps_its_meaning() {
 }
 
 #[test]
-fn a_stored_function_may_have_syntax_that_only_earlier_releases_read() {
+fn syntax_that_only_earlier_releases_read_keeps_working() {
     let mut client = MemoryHost::default().connect();
     let create = "create function f() returns text language plpgsql
                   as 'begin return string_to_array(''a b'', '' '')[2]; end'";
-    fails(&client.query(create, ""), "42601");
-    works(&mut client, &format!("set check_function_bodies = off; {create}"));
+    works(&mut client, create);
     run(&mut client, "select f()", "f\nb");
+    works(
+        &mut client,
+        "create table left (end int(11), desc text); create index both on left (end)",
+    );
+    works(&mut client, "insert into left (end, desc) values (1, 'a'); update left set end = 2");
+    run(&mut client, "select desc from left where end = 2 = true order by end desc", "desc\na");
+    fails(&client.query("select desc, from left", ""), "42601");
 }
 
 /// Trap: drivers send a vector as a text or an array, and the query casts it.

@@ -19,7 +19,7 @@ fn rows_of_what_is_dropped_are_deleted() {
         let create = "create table t (id int primary key, a int, b int unique)";
         run(&mut client, create, "CREATE TABLE");
         run(&mut client, "create index on t (a)", "CREATE INDEX");
-        run(&mut client, "create index summed on t ((a + b))", "CREATE INDEX");
+        run(&mut client, "create index both on t ((a + b))", "CREATE INDEX");
         run(&mut client, "insert into t values (1, 2, 3)", "INSERT 0 1");
         run(&mut client, "create materialized view m as select a from t", "SELECT 1");
         run(&mut client, "create index on m (a)", "CREATE INDEX");

@@ -47,7 +47,8 @@ impl Parser<'_> {
         while self.word_at(after_name) == "." {
             after_name += 2;
         }
-        self.word_at(after_name) == "(" || (!self.at_ident() && self.peek().class().is_some())
+        let is_reserved = !self.at_ident() && self.peek().class().is_some();
+        self.word_at(after_name) == "(" || (is_reserved && !self.is_lenient)
     }
 
     /// A call that lacks its closing parenthesis.

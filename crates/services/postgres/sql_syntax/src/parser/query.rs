@@ -194,6 +194,10 @@ impl Parser<'_> {
                 let expr = Expr { kind: ExprKind::Star(None), span: parser.advance().span };
                 return Ok(SelectItem { expr, alias: None });
             }
+            // A comma before FROM is a common mistake, and FROM was never a name here.
+            if parser.at("from") {
+                return Err(parser.unexpected());
+            }
             let expr = parser.item_expression()?;
             let has_alias = parser.take("as") || parser.at_bare_label();
             Ok(SelectItem { expr, alias: if has_alias { Some(parser.label()?) } else { None } })

@@ -3,7 +3,7 @@
 use sql_syntax::lexer::{TokenKind, tokenize};
 use sql_syntax::tree::{ExprKind, Literal};
 use sql_syntax::visit::{Flow, Node, NodeMut};
-use sql_syntax::{Parser, parse_expression, parse_query};
+use sql_syntax::{parse_expression, parse_query};
 
 #[test]
 fn tokens_have_their_values() {
@@ -77,7 +77,7 @@ fn clauses_of_other_dialects_without_effect_leave_no_node() {
 }
 
 #[test]
-fn text_of_earlier_releases_is_read_only_on_request() {
+fn text_of_earlier_releases_keeps_its_meaning() {
     for (stored, meant) in [
         ("a = b = c", "(a = b) = c"),
         ("end > left", "\"end\" > \"left\""),
@@ -88,10 +88,7 @@ fn text_of_earlier_releases_is_read_only_on_request() {
         ("substr(a from 1)", "substring(a from 1)"),
         ("(select from a left join b)", "(select from a left join b on true)"),
     ] {
-        assert!(parse_expression(stored).is_err(), "{stored}");
-        let tokens = tokenize(stored).unwrap();
-        let found = Parser::new(stored, &tokens).lenient().whole(Parser::expression);
-        assert_eq!(found, parse_expression(meant));
+        assert_eq!(parse_expression(stored).expect(stored), parse_expression(meant).unwrap());
     }
 }
 

@@ -143,7 +143,7 @@ impl Compiler<'_> {
     fn a_case(&mut self) -> Result<()> {
         self.at += 1;
         let operand = Some(self.until(&["when"])).filter(|tokens| !tokens.is_empty());
-        let operand = operand.map(|tokens| self.parse(&self.tokens[tokens], Parser::expression));
+        let operand = operand.map(|tokens| self.parser(tokens).whole(Parser::expression));
         let operand = operand.transpose()?.map(Box::new);
         let mut ends = Vec::new();
         while self.take("when") {
@@ -151,8 +151,7 @@ impl Compiler<'_> {
                 None => self.sql_until(&["then"])?,
                 Some(value) => {
                     let tokens = self.closed_until(&["then"])?;
-                    let list =
-                        self.parse(&self.tokens[tokens], |it| it.list(Parser::expression))?;
+                    let list = self.parser(tokens).whole(|it| it.list(Parser::expression))?;
                     self.expression(ExprKind::InList { value, list, negated: false }.into())
                 }
             };
@@ -315,7 +314,7 @@ impl Compiler<'_> {
             tokens.drain(place - written.start..self.at - written.start);
             self.at = written.end;
         }
-        let statement = self.parse(&tokens, Parser::statement)?;
+        let statement = Parser::new(&self.text, &tokens).whole(Parser::statement)?;
         let statement = self.embedded(statement.into());
         self.code.push(Instruction::Run { source: Source::Fixed(statement), into });
         Ok(())
