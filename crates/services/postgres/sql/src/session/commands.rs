@@ -210,6 +210,8 @@ impl Session {
                 }
                 TransactionMode::ReadOnly => ("default_transaction_read_only", "on"),
                 TransactionMode::ReadWrite => ("default_transaction_read_only", "off"),
+                TransactionMode::Deferrable => ("default_transaction_deferrable", "on"),
+                TransactionMode::NotDeferrable => ("default_transaction_deferrable", "off"),
             };
             self.change_setting(name, Some(value.to_owned()), false)?;
         }

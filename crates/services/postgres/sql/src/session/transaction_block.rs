@@ -204,6 +204,11 @@ impl Session {
             match mode {
                 TransactionMode::ReadOnly => self.context.transaction.read_only = true,
                 TransactionMode::ReadWrite => self.context.transaction.read_only = false,
+                // A transaction that only reads is never refused, so this is only shown.
+                TransactionMode::Deferrable | TransactionMode::NotDeferrable => {
+                    let shown = if *mode == TransactionMode::Deferrable { "on" } else { "off" };
+                    self.change_setting("transaction_deferrable", Some(shown.to_owned()), true)?;
+                }
                 TransactionMode::Isolation(level) => {
                     if self.context.has_view() {
                         let message =

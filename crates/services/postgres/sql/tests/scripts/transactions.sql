@@ -153,3 +153,7 @@ select 1 from t, t;
 select id, id from t order by missing;
 delete from t where id = 'x';
 select 1 +;
+begin isolation level serializable read only deferrable;
+show transaction_deferrable;
+commit;
+show transaction_deferrable;

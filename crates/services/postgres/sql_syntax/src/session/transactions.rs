@@ -16,12 +16,13 @@ pub enum TransactionStatement {
     SetSnapshot(String),
 }
 
-/// DEFERRABLE has no effect, and is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionMode {
     Isolation(IsolationLevel),
     ReadOnly,
     ReadWrite,
+    Deferrable,
+    NotDeferrable,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,8 +113,10 @@ pub(super) fn modes(parser: &mut Parser<'_>) -> Result<Vec<TransactionMode>> {
             "isolation" => modes.push(TransactionMode::Isolation(isolation_level(parser)?)),
             "read" if parser.take("only") => modes.push(TransactionMode::ReadOnly),
             "read" => modes.push(parser.expect("write").map(|()| TransactionMode::ReadWrite)?),
-            "not" => parser.expect("deferrable")?,
-            _ => {}
+            "not" => {
+                modes.push(parser.expect("deferrable").map(|()| TransactionMode::NotDeferrable)?)
+            }
+            _ => modes.push(TransactionMode::Deferrable),
         }
         if !parser.take(",") && parser.at_end() {
             return Ok(modes);
