@@ -8,6 +8,7 @@ pub(crate) mod collations;
 pub(crate) mod databases;
 pub(crate) mod definition;
 mod descriptor;
+mod differences;
 pub(crate) mod extensions;
 pub(crate) mod footprint;
 pub(crate) mod index_methods;
@@ -36,6 +37,7 @@ pub(crate) use descriptor::{
     ForeignKey, Identity, Index, IndexKey, KeyRule, Label, OnCommit, ReferentialAction, Relation,
     RelationKind, Schema, Sequence, Structure,
 };
+pub(crate) use differences::{Difference, differences};
 pub(crate) use partition::{
     Bound, Edge, Partition, PartitionKey, Partitioning, StoredValue, Strategy,
 };

@@ -82,8 +82,8 @@ impl Catalog {
     /// Those that are new or have another descriptor.
     pub(crate) fn changed_securables(&self, before: &Self) -> Vec<u32> {
         fn changed<T>(before: &BTreeMap<u32, Arc<T>>, after: &BTreeMap<u32, Arc<T>>) -> Vec<u32> {
-            let is_same = |oid, new| before.get(oid).is_some_and(|old| Arc::ptr_eq(old, new));
-            after.iter().filter(|(oid, new)| !is_same(*oid, *new)).map(|(oid, _)| *oid).collect()
+            let all = crate::catalog::differences(before, after).into_iter();
+            all.filter(|one| one.new.is_some()).map(|one| one.oid).collect()
         }
         let schemas = self.schemas.values().filter(|one| before.schemas.get(&one.oid) != Some(one));
         [

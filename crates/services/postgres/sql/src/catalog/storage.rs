@@ -18,6 +18,7 @@ use super::collations::{Collation, keep_byte_order_in};
 use super::databases::{DEFAULT_DATABASE, TEMPLATE_DATABASE};
 use super::{
     Catalog, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine, Schema,
+    differences,
 };
 use crate::access::{Access, DefaultPrivileges};
 use crate::outcome::{Fail, Result, refuse};
@@ -412,40 +413,44 @@ pub(crate) fn next_temporary_root(catalog: &Catalog) -> Bytes {
 
 /// Descriptors that differ, by their numbers; `None` for those that are gone.
 fn changes(before: &Catalog, after: &Catalog) -> Vec<(u32, Option<Descriptor>)> {
-    fn differing<'a, T>(
-        before: &'a BTreeMap<u32, Arc<T>>,
-        after: &'a BTreeMap<u32, Arc<T>>,
-    ) -> impl Iterator<Item = (u32, &'a T)> {
-        let is_same = |oid: &u32, now: &Arc<T>| {
-            before.get(oid).is_some_and(|before| Arc::ptr_eq(before, now))
-        };
-        let changed = after.iter().filter(move |(oid, now)| !is_same(oid, now));
-        changed.map(|(oid, now)| (*oid, &**now))
+    fn add_shared<T>(
+        changes: &mut Vec<(u32, Option<Descriptor>)>,
+        [before, after]: [&BTreeMap<u32, Arc<T>>; 2],
+        descriptor: fn(&T) -> Descriptor,
+    ) {
+        let found = differences(before, after).into_iter();
+        changes.extend(found.map(|one| (one.oid, one.new.map(|new| descriptor(new)))));
     }
-    let kept: BTreeSet<u32> = numbers(after).copied().collect();
-    let gone = numbers(before).filter(|oid| !kept.contains(oid));
-    let mut changes: Vec<(u32, Option<Descriptor>)> = gone.map(|oid| (*oid, None)).collect();
+    let gone = [
+        Vec::from_iter(before.schemas.keys().filter(|oid| !after.schemas.contains_key(oid))),
+        Vec::from_iter(before.extensions.keys().filter(|oid| !after.extensions.contains_key(oid))),
+        Vec::from_iter(
+            before
+                .default_privileges
+                .keys()
+                .filter(|oid| !after.default_privileges.contains_key(oid)),
+        ),
+    ];
+    let mut changes = Vec::from_iter(gone.into_iter().flatten().map(|oid| (*oid, None)));
     for (oid, schema) in &after.schemas {
         if before.schemas.get(oid) != Some(schema) {
             changes.push((*oid, Some(Descriptor::Schema(schema.clone()))));
         }
     }
+    add_shared(&mut changes, [&before.relations, &after.relations], |relation| {
+        Descriptor::Relation(Box::new(relation.clone()))
+    });
+    add_shared(&mut changes, [&before.enums, &after.enums], |one| Descriptor::Enum(one.clone()));
+    add_shared(&mut changes, [&before.routines, &after.routines], |one| {
+        Descriptor::Routine(one.clone())
+    });
+    add_shared(&mut changes, [&before.domains, &after.domains], |one| {
+        Descriptor::Domain(one.clone())
+    });
+    add_shared(&mut changes, [&before.collations, &after.collations], |one| {
+        Descriptor::Collation(one.clone())
+    });
     let mut add = |oid, descriptor| changes.push((oid, Some(descriptor)));
-    for (oid, relation) in differing(&before.relations, &after.relations) {
-        add(oid, Descriptor::Relation(Box::new(relation.clone())));
-    }
-    for (oid, entry) in differing(&before.enums, &after.enums) {
-        add(oid, Descriptor::Enum(entry.clone()));
-    }
-    for (oid, routine) in differing(&before.routines, &after.routines) {
-        add(oid, Descriptor::Routine(routine.clone()));
-    }
-    for (oid, domain) in differing(&before.domains, &after.domains) {
-        add(oid, Descriptor::Domain(domain.clone()));
-    }
-    for (oid, collation) in differing(&before.collations, &after.collations) {
-        add(oid, Descriptor::Collation(collation.clone()));
-    }
     for (oid, defaults) in &after.default_privileges {
         if before.default_privileges.get(oid) != Some(defaults) {
             add(*oid, Descriptor::DefaultPrivileges(defaults.clone()));

@@ -122,7 +122,8 @@ impl Context {
         crate::ddl::check_changefeeds(&before, &after)?;
         self.refuse_tables_in_use(&before, &after)?;
         crate::ddl::lock_changed(self, &before, &after)?;
-        let created = after.relations.keys().filter(|oid| !before.relations.contains_key(oid));
+        let changed = catalog::differences(&before.relations, &after.relations).into_iter();
+        let created = changed.filter(|one| one.old.is_none()).map(|one| one.oid);
         self.transaction.table_locks.created.extend(created);
         self.transaction.catalog_is_changed = true;
         self.note_own_change(&before, &after)?;

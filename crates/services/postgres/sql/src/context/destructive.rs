@@ -4,7 +4,7 @@
 //! Descriptions name objects, never values.
 
 use super::Context;
-use crate::catalog::{Catalog, Relation, RelationKind};
+use crate::catalog::{Catalog, Difference, Relation, RelationKind, differences};
 use crate::limits::DESTRUCTIVE_OPERATIONS;
 use crate::temporary;
 
@@ -39,10 +39,11 @@ impl Context {
                 self.note_destructive(format!("DROP SCHEMA {name} in database {database}"));
             }
         }
-        for (oid, old) in &before.relations {
-            match (old.kind, after.relation(*oid)) {
+        for Difference { old, new, .. } in differences(&before.relations, &after.relations) {
+            let Some(old) = old else { continue };
+            match (old.kind, new) {
                 (RelationKind::Table, None) => self.note_loss("DROP TABLE", old, ""),
-                (RelationKind::Table, Some(new)) if !std::sync::Arc::ptr_eq(old, new) => {
+                (RelationKind::Table, Some(new)) => {
                     let columns = old.columns.iter().zip(&new.columns);
                     for (column, _) in columns.filter(|(old, new)| new.dropped && !old.dropped) {
                         let detail = format!(" DROP COLUMN {}", column.name);
