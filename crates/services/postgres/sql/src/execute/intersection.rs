@@ -6,11 +6,9 @@
 //!
 //! Invariant: a row is passed over only because of a read that the transaction relies on.
 
-use std::collections::VecDeque;
-
 use bytes::Bytes;
 use mutants::Threshold;
-use sql_rows::Span;
+use sql_rows::{PackedRows, Span};
 use sql_transactions::{Check, Direction};
 
 use super::scan::Reader;
@@ -45,7 +43,7 @@ pub(super) enum Method {
 pub(super) struct Intersection {
     clauses: Vec<Elements>,
     /// The least place that the next row can have.
-    from: Bytes,
+    from: Vec<u8>,
 }
 
 /// The elements of a clause that have entries left.
@@ -57,8 +55,9 @@ struct Elements {
 /// The places of the rows that have one element.
 struct Postings {
     span: Span,
-    /// They were read and not passed yet.
-    places: VecDeque<Bytes>,
+    /// The last chunk, and how many of its entries were passed.
+    entries: PackedRows,
+    passed: usize,
     /// Whether more entries may follow those.
     has_more: bool,
     chunk: usize,
@@ -96,7 +95,7 @@ pub(super) fn choose(
     // A clause is asked only about rows that those before it allow.
     clauses.sort_by_key(|clause| clause.lists.len());
     let has_all = clauses.len() == count;
-    Ok((Method::Intersection(Intersection { clauses, from: Bytes::new() }), has_all))
+    Ok((Method::Intersection(Intersection { clauses, from: Vec::new() }), has_all))
 }
 
 /// Entries whose number tells how many rows a search finds at most, or about so many.
@@ -155,8 +154,14 @@ fn elements_of(
             elements.push(element);
         }
     }
-    let postings =
-        |span| Postings { span, places: VecDeque::new(), has_more: true, chunk: 0, hits: 0 };
+    let postings = |span| Postings {
+        span,
+        entries: PackedRows::default(),
+        passed: 0,
+        has_more: true,
+        chunk: 0,
+        hits: 0,
+    };
     Ok(Some(elements.into_iter().map(postings).collect()))
 }
 
@@ -170,46 +175,62 @@ impl Intersection {
     pub(super) fn next(&mut self, reader: Reader, context: &mut Context) -> Result<Option<Bytes>> {
         let mut agreeing = 0;
         while let Some(clause) = self.clauses.get_mut(agreeing) {
-            let Some(place) = clause.seek(&self.from, reader, context)? else { return Ok(None) };
-            agreeing = if place == self.from || agreeing == 0 { agreeing + 1 } else { 0 };
-            self.from = place;
+            let Some(has_moved) = clause.seek(&mut self.from, reader, context)? else {
+                return Ok(None);
+            };
+            agreeing = if !has_moved || agreeing == 0 { agreeing + 1 } else { 0 };
         }
-        let behind = Span::key(&self.from).end;
-        Ok(Some(std::mem::replace(&mut self.from, behind)))
+        let place = Bytes::copy_from_slice(&self.from);
+        // The least key behind it.
+        self.from.push(0);
+        Ok(Some(place))
     }
 }
 
 impl Elements {
-    /// The first place from this one on that enough elements have.
+    /// Moves `from` to the first place that enough elements have. Returns whether that is another
+    /// one, and `None` if there is none.
     fn seek(
         &mut self,
-        from: &Bytes,
+        from: &mut Vec<u8>,
         reader: Reader,
         context: &mut Context,
-    ) -> Result<Option<Bytes>> {
-        let mut from = from.clone();
+    ) -> Result<Option<bool>> {
+        let mut has_moved = false;
         loop {
             context.burn(1 + self.lists.len() / 8)?;
-            self.lists.iter_mut().try_for_each(|list| list.seek(&from, reader, context))?;
-            self.lists.retain(|list| !list.places.is_empty());
-            self.lists.sort_by(|one, other| one.places[0].cmp(&other.places[0]));
+            self.lists.iter_mut().try_for_each(|list| list.seek(from, reader, context))?;
+            self.lists.retain(|list| list.first().is_some());
+            self.lists.sort_by(|one, other| one.first().cmp(&other.first()));
             // Too few elements have any place before this one.
-            let Some(deciding) = self.lists.get(self.needed - 1) else { return Ok(None) };
-            from = deciding.places[0].clone();
-            if self.lists[0].places[0] == from {
-                return Ok(Some(from));
+            let Some(deciding) = self.lists.get(self.needed - 1).and_then(Postings::first) else {
+                return Ok(None);
+            };
+            if deciding != from {
+                deciding.clone_into(from);
+                has_moved = true;
+            }
+            if self.needed == 1 || self.lists[0].first() == Some(from) {
+                return Ok(Some(has_moved));
             }
         }
     }
 }
 
 impl Postings {
+    /// The first place that was read and not passed.
+    fn first(&self) -> Option<&[u8]> {
+        self.entries.get(self.passed).map(|(key, _)| &key[self.span.start.len()..])
+    }
+
     /// Passes the places before `from`. None are left only at the end of the list.
-    fn seek(&mut self, from: &Bytes, reader: Reader, context: &mut Context) -> Result<()> {
-        let passed = self.places.partition_point(|place| place < from);
-        self.places.drain(..passed);
-        if !self.places.is_empty() || !self.has_more {
-            self.hits += usize::from(passed > 0);
+    fn seek(&mut self, from: &[u8], reader: Reader, context: &mut Context) -> Result<()> {
+        let before = self.passed;
+        while self.first().is_some_and(|place| place < from) {
+            self.passed += 1;
+        }
+        if self.first().is_some() || !self.has_more {
+            self.hits += usize::from(self.passed > before);
             return Ok(());
         }
         self.chunk = match self.hits {
@@ -220,10 +241,8 @@ impl Postings {
         self.chunk = self.chunk.clamp(SMALLEST_CHUNK, LARGEST_CHUNK);
         let (prefix, chunk) = (&self.span.start, Threshold::ScanChunk.of(self.chunk));
         let rest = Span { start: [&prefix[..], from].concat().into(), end: self.span.end.clone() };
-        let found = reader.scan(&rest, Direction::Ascending, chunk, context)?;
-        (self.has_more, self.hits) = (found.len() == chunk, 1);
-        self.places =
-            found.into_rows().into_iter().map(|(key, _)| key.slice(prefix.len()..)).collect();
+        self.entries = reader.scan(&rest, Direction::Ascending, chunk, context)?;
+        (self.has_more, self.hits, self.passed) = (self.entries.len() == chunk, 1, 0);
         Ok(())
     }
 }

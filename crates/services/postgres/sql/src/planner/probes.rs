@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use sql_rows::Span;
+use sql_rows::{PackedRows, Span};
 use sql_transactions::{Check, Direction, Row};
 use sql_types::error::{Error, state};
 use sql_types::value::datum::{self, Datum};
@@ -178,20 +178,23 @@ impl Planner<'_> {
     }
 
     fn entries_in(&mut self, span: &Span, limit: usize) -> Result<f64> {
-        let Some(mut found) = self.read(span, Direction::Ascending, FIRST_ENTRIES)? else {
+        let Some(first) = self.read_packed(span, Direction::Ascending, FIRST_ENTRIES)? else {
             return Ok(f64::INFINITY);
         };
-        let Some((last, _)) = found.get(FIRST_ENTRIES - 1) else { return Ok(found.len() as f64) };
-        let bytes: usize = found.iter().map(|(key, value)| key.len() + value.len()).sum();
-        let limit = limit.min(PROBED_BYTES * FIRST_ENTRIES / bytes).max(FIRST_ENTRIES);
-        let rest = Span { start: Span::key(last).end, end: span.end.clone() };
-        let more = self.read(&rest, Direction::Ascending, limit - FIRST_ENTRIES)?;
-        found.extend(more.into_iter().flatten());
-        if found.len() < limit {
-            return Ok(found.len() as f64);
+        let Some(last) = first.last_key().filter(|_| first.len() == FIRST_ENTRIES) else {
+            return Ok(first.len() as f64);
+        };
+        let limit = limit.min(PROBED_BYTES * FIRST_ENTRIES / first.bytes()).max(FIRST_ENTRIES);
+        let rest = Span { start: Span::key(&last).end, end: span.end.clone() };
+        let more = self.read_packed(&rest, Direction::Ascending, limit - FIRST_ENTRIES)?;
+        let more = more.unwrap_or_default();
+        if first.len() + more.len() < limit {
+            return Ok((first.len() + more.len()) as f64);
         }
-        let end = self.read(span, Direction::Descending, 1)?.and_then(|mut rows| rows.pop());
-        let share = end.map(|(end, _)| share_between(&found[0].0, &found[limit - 1].0, &end));
+        let last = more.last_key().unwrap_or(last);
+        let end = self.read_packed(span, Direction::Descending, 1)?.and_then(|end| end.last_key());
+        let share =
+            first.get(0).zip(end).map(|((first, _), end)| share_between(first, &last, &end));
         Ok(limit as f64 / share.unwrap_or(0.0))
     }
 
@@ -201,8 +204,18 @@ impl Planner<'_> {
         direction: Direction,
         limit: usize,
     ) -> Result<Option<Vec<Row>>> {
-        let rows = self.context.transaction()?.scan(span, direction, limit, Check::Never).ok();
-        self.context.burn(rows.as_ref().map_or(0, Vec::len))?;
+        Ok(self.read_packed(span, direction, limit)?.map(PackedRows::into_rows))
+    }
+
+    fn read_packed(
+        &mut self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+    ) -> Result<Option<PackedRows>> {
+        let transaction = self.context.transaction()?;
+        let rows = transaction.scan_packed(span, direction, limit, Check::Never).ok();
+        self.context.burn(rows.as_ref().map_or(0, PackedRows::len))?;
         Ok(rows)
     }
 
