@@ -335,7 +335,31 @@ pub(super) fn like(
 }
 
 /// `burn` is told of steps that go back in the text.
-fn is_like(text: &str, pattern: &str, mut burn: impl FnMut(usize) -> Result<()>) -> Result<bool> {
+fn is_like(text: &str, pattern: &str, burn: impl FnMut(usize) -> Result<()>) -> Result<bool> {
+    match pattern.bytes().any(|byte| matches!(byte, b'_' | b'\\')) {
+        true => matches_by_letters(text, pattern, burn),
+        false => Ok(has_parts(text, pattern)),
+    }
+}
+
+/// For a pattern whose only wildcard is `%`. The first place of each part leaves most for the next.
+fn has_parts(text: &str, pattern: &str) -> bool {
+    let Some((first, rest)) = pattern.split_once('%') else { return text == pattern };
+    let (middle, last) = rest.rsplit_once('%').unwrap_or(("", rest));
+    let Some(text) = text.strip_prefix(first).and_then(|text| text.strip_suffix(last)) else {
+        return false;
+    };
+    // `contains` is faster than a search for the place.
+    let Some((earlier, latest)) = middle.rsplit_once('%') else { return text.contains(middle) };
+    let behind = earlier.split('%').try_fold(text, |text, part| Some(text.split_once(part)?.1));
+    behind.is_some_and(|text| text.contains(latest))
+}
+
+fn matches_by_letters(
+    text: &str,
+    pattern: &str,
+    mut burn: impl FnMut(usize) -> Result<()>,
+) -> Result<bool> {
     let text: Vec<char> = text.chars().collect();
     let pattern: Vec<char> = pattern.chars().collect();
     let (mut at, mut place) = (0, 0);
@@ -566,5 +590,23 @@ mod tests {
         assert!(found("aXbXc", "%X_") && !found("aXb", "%X"));
         assert!(is_like("x", "\\", |_| Ok(())).is_err());
         assert!(!found(&"a".repeat(5000), &"%a".repeat(10).replace("%a", "%a%b")));
+    }
+
+    #[test]
+    fn parts_match_as_letters_do() {
+        let words = |letters: &'static [char], longest: u32| {
+            let base = letters.len();
+            let word = move |length: u32, number: usize| {
+                String::from_iter((0..length).map(|at| letters[number / base.pow(at) % base]))
+            };
+            (0..=longest)
+                .flat_map(move |length| (0..base.pow(length)).map(move |at| word(length, at)))
+        };
+        for pattern in words(&['a', 'é', '%'], 5) {
+            for text in words(&['a', 'é'], 4) {
+                let plain = matches_by_letters(&text, &pattern, |_| Ok(())).unwrap();
+                assert_eq!(has_parts(&text, &pattern), plain, "{text} like {pattern}");
+            }
+        }
     }
 }
