@@ -372,7 +372,10 @@ impl Accumulator {
                 self.value =
                     vectors::add_to_totals(Precision::of(self.result.oid), &self.value, value)?;
             }
-            Kind::Sum | Kind::Average => self.value = self.sum(value)?,
+            Kind::Sum | Kind::Average => match (&mut self.value, value) {
+                (Datum::Numeric(sum), Datum::Numeric(number)) => **sum = sum.add(number)?,
+                _ => self.value = self.sum(value)?,
+            },
             // Of equal values, such as 1 and 1.0, PostgreSQL keeps the last.
             Kind::Least if first || *value <= self.value => self.value = value.clone(),
             Kind::Greatest if first || *value >= self.value => self.value = value.clone(),

@@ -52,7 +52,7 @@ fn division_by_zero() -> Error {
 }
 
 fn power_of_ten(exponent: u32) -> Option<i128> {
-    10_i128.checked_pow(exponent)
+    10_i64.checked_pow(exponent).map(i128::from).or_else(|| 10_i128.checked_pow(exponent))
 }
 
 /// What is left of a result's scale once it is brought into the range that PostgreSQL shows.
@@ -317,7 +317,10 @@ impl Numeric {
 
     /// Of the first digit: 2 for 345.6, -3 for 0.001.
     fn leading_exponent(&self) -> i64 {
-        let length = i64::try_from(self.digit_text().len()).unwrap_or(i64::MAX);
+        let length = match self {
+            Self::Small { digits, .. } => i64::from(digits.unsigned_abs().max(1).ilog10()) + 1,
+            other => i64::try_from(other.digit_text().len()).unwrap_or(i64::MAX),
+        };
         length - 1 - i64::from(self.scale())
     }
 
@@ -385,7 +388,7 @@ impl Numeric {
         }
         let scale = self.scale() + other.scale();
         if let (Some((left, _)), Some((right, _))) = (self.small_parts(), other.small_parts())
-            && let Some(product) = Self::small(left.checked_mul(right), scale)
+            && let Some(product) = Self::small(product(left, right), scale)
         {
             return Ok(product);
         }
@@ -481,9 +484,20 @@ impl Numeric {
 }
 
 fn aligned(left: (i128, u32), right: (i128, u32)) -> Option<(i128, i128)> {
+    if left.1 == right.1 {
+        return Some((left.0, right.0));
+    }
     let scale = left.1.max(right.1);
-    let to_scale = |(digits, from): (i128, u32)| digits.checked_mul(power_of_ten(scale - from)?);
+    let to_scale = |(digits, from): (i128, u32)| product(digits, power_of_ten(scale - from)?);
     Some((to_scale(left)?, to_scale(right)?))
+}
+
+/// Factors of 64 bits need no check for overflow, which costs more than the product.
+fn product(left: i128, right: i128) -> Option<i128> {
+    match (i64::try_from(left), i64::try_from(right)) {
+        (Ok(left), Ok(right)) => Some(i128::from(left) * i128::from(right)),
+        _ => left.checked_mul(right),
+    }
 }
 
 /// `None` if an intermediate result does not fit.
