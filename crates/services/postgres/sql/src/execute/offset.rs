@@ -18,7 +18,6 @@ pub(super) fn read_and_drop(
 ) -> Result<u64> {
     let (mut row, mut skipped) = (Vec::new(), 0);
     while skipped < rows && cursor.next_into(&mut row, context)? {
-        row.clear();
         skipped += 1;
     }
     Ok(skipped)

@@ -16,7 +16,7 @@ use sql_transactions::{Check, Direction};
 use sql_types::error::{Error, state};
 use sql_types::value::datum::{Datum, Row};
 
-use self::decoding::{Decoder, meets_condition};
+use self::decoding::{Decoder, meets_condition, prepare};
 pub(crate) use self::decoding::{large_value, stored_columns, stored_row, whole_bytes, whole_row};
 use super::intersection::{self, Intersection, Method, is_element};
 use super::neighbours::Neighbours;
@@ -293,6 +293,7 @@ impl Cursor for TableScan {
     }
 
     fn next_into(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
+        prepare(row, scan_of(&self.node));
         loop {
             let Some((key, value)) = self.ready.get(self.position) else {
                 match self.fill(context)? {
@@ -308,9 +309,8 @@ impl Cursor for TableScan {
                 counts.read += 1;
                 counts.fetched += u64::from(searched != table.oid && covering.is_none());
             }
-            if let Some(covered) = covering.and_then(|one| one.row(key, value, table.columns.len()))
-            {
-                *row = covered;
+            row.truncate(table.columns.len());
+            if covering.and_then(|one| one.decode(key, value, row)).is_some() {
                 row.extend(with_key.then(|| Datum::Bytes(row_key(table, value)[..].into())));
                 match meets_condition(scan, row, context)? {
                     true => return Ok(true),

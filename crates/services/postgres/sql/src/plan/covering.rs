@@ -4,7 +4,7 @@
 //! Not here: how entries are made (`write::entries`).
 
 use sql_types::value::data_type::oid;
-use sql_types::value::datum::{Datum, Row};
+use sql_types::value::datum::Datum;
 use sql_types::value::key_decoding::KeyForm;
 
 use super::{Access, Comparison, Expr, Scan};
@@ -61,18 +61,16 @@ impl Covering {
         (!open.contains(&true)).then_some(Self { storage: None, keys, place, fixed })
     }
 
-    /// The row of an entry, with room for its key. `None` for an entry of another index.
-    pub(crate) fn row(&self, key: &[u8], place: &[u8], width: usize) -> Option<Row> {
+    /// Replaces the columns of `row` that an entry has. `None` for an entry of another index.
+    pub(crate) fn decode(&self, key: &[u8], place: &[u8], row: &mut [Datum]) -> Option<()> {
         let key = self.storage.map_or(Some(key), |own| key.strip_prefix(&own.to_be_bytes()))?;
-        let mut row = Row::with_capacity(width + 1);
-        row.resize(width, Datum::Null);
         for (columns, mut rest) in [(&self.keys, key), (&self.place, place)] {
             for KeyColumn { column, form, descending } in columns {
-                row[*column] = form.decode(&mut rest, *descending)?;
+                form.decode(&mut rest, *descending, &mut row[*column])?;
             }
         }
         self.fixed.iter().for_each(|(column, value)| row[*column] = value.clone());
-        Some(row)
+        Some(())
     }
 }
 

@@ -99,6 +99,15 @@ impl Datum {
         Self::Text(Arc::from(text.as_ref()))
     }
 
+    /// Becomes this text, without an allocation if it is already. `None` if that is no UTF-8.
+    #[inline]
+    pub(crate) fn set_text(&mut self, text: &[u8]) -> Option<()> {
+        if !matches!(self, Self::Text(known) if known.as_bytes() == text) {
+            *self = Self::text(str::from_utf8(text).ok()?);
+        }
+        Some(())
+    }
+
     pub fn numeric(value: Numeric) -> Self {
         Self::Numeric(Box::new(value))
     }

@@ -2,6 +2,8 @@
 //!
 //! The others lose something: a numeric its scale, a float the sign of zero, an interval its units.
 
+use std::borrow::Cow;
+
 use super::data_type::{category, is_integer, oid};
 use super::datum::Datum;
 use super::key_encoding::VALUE;
@@ -38,31 +40,37 @@ impl KeyForm {
         )
     }
 
-    /// Takes one column from the beginning of a key. `None` if the key is damaged.
-    pub fn decode(self, key: &mut &[u8], descending: bool) -> Option<Datum> {
-        if *key.split_off_first()? != VALUE {
-            return Some(Datum::Null);
-        }
+    /// Takes one column from the beginning of a key, and replaces `value` by it. `None` if the key
+    /// is damaged.
+    pub fn decode(self, key: &mut &[u8], descending: bool, value: &mut Datum) -> Option<()> {
         let mask = if descending { u8::MAX } else { 0 };
-        Some(match self {
+        *value = match self {
+            _ if *key.split_off_first()? != VALUE => Datum::Null,
             Self::Bool => Datum::Bool(key.split_off_first()? ^ mask != 0),
             Self::Int => {
                 let bytes: [u8; 8] = key.split_off(..8)?.try_into().ok()?;
                 let bits = u64::from_be_bytes(bytes.map(|byte| byte ^ mask));
                 Datum::Int((bits ^ (1 << 63)).cast_signed())
             }
-            Self::Text => Datum::text(str::from_utf8(&unescaped(key, mask)?).ok()?),
-            Self::Bytes => Datum::Bytes(unescaped(key, mask)?.into()),
-        })
+            Self::Text => return value.set_text(&unescaped(key, mask)?),
+            Self::Bytes => Datum::Bytes(unescaped(key, mask)?[..].into()),
+        };
+        Some(())
     }
 }
 
-fn unescaped(key: &mut &[u8], mask: u8) -> Option<Vec<u8>> {
+fn unescaped<'a>(key: &mut &'a [u8], mask: u8) -> Option<Cow<'a, [u8]>> {
+    if mask == 0
+        && let (plain, [0, 0, rest @ ..]) = key.split_at(key.iter().position(|byte| *byte == 0)?)
+    {
+        *key = rest;
+        return Some(Cow::Borrowed(plain));
+    }
     let mut bytes = Vec::with_capacity(key.len());
     loop {
         let byte = key.split_off_first()? ^ mask;
         if byte == 0 && key.split_off_first()? ^ mask == 0 {
-            return Some(bytes);
+            return Some(Cow::Owned(bytes));
         }
         bytes.push(byte);
     }
@@ -89,7 +97,11 @@ mod tests {
             let mut key = Vec::new();
             values.iter().for_each(|(_, value)| encode(value, descending, nulls_first, &mut key));
             let decoded = |mut rest: &[u8]| -> Option<Vec<Datum>> {
-                values.iter().map(|(form, _)| form.decode(&mut rest, descending)).collect()
+                let mut value = Datum::Null;
+                let next = |(form, _): &(KeyForm, _)| {
+                    form.decode(&mut rest, descending, &mut value).map(|()| value.clone())
+                };
+                values.iter().map(next).collect()
             };
             assert_eq!(decoded(&key), Some(values.iter().map(|(_, one)| one.clone()).collect()));
             assert!((0..key.len()).all(|end| decoded(&key[..end]).is_none()));

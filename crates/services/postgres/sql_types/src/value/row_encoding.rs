@@ -5,6 +5,7 @@
 
 mod exact;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -197,39 +198,100 @@ fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 
 /// For a row whose values all lie within it.
 pub fn decode_row(bytes: &[u8]) -> Result<Row, Error> {
-    let mut row = Row::with_capacity(8);
-    match decode_columns(bytes, None, &mut row)?.is_empty() {
-        true => Ok(row),
-        false => Err(damaged()),
+    let (mut reader, mut row) = (Reader { rest: bytes, failure: None }, Row::with_capacity(8));
+    while !reader.rest.is_empty() {
+        row.push(reader.value(0).ok_or_else(|| reader.error())?);
     }
+    Ok(row)
 }
 
-/// Replaces the values of `row` by the wanted columns; `None` wants all. Other columns are NULL,
-/// and the row ends with the last wanted one.
-///
-/// Returns the wanted columns whose values lie apart, with their references. They are NULL so far.
+/// What [`decode_columns`] leaves to its caller.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Decoded<'a> {
+    /// The stored row ends before these columns, of which some are wanted.
+    pub missing: Range<usize>,
+    /// The wanted columns whose values lie apart, with their references. They are NULL so far.
+    pub apart: Vec<(usize, &'a [u8])>,
+    /// A value is an array or a record.
+    pub has_nested: bool,
+}
+
+/// Replaces the wanted columns of `row`, and no others; `None` wants all. It reuses the memory of
+/// their values where it can.
 pub fn decode_columns<'a>(
     bytes: &'a [u8],
     wanted: Option<&[bool]>,
-    row: &mut Row,
-) -> Result<Vec<(usize, &'a [u8])>, Error> {
+    row: &mut [Datum],
+) -> Result<Decoded<'a>, Error> {
     let last = |wanted: &[bool]| wanted.iter().rposition(|is_wanted| *is_wanted);
     let width = wanted.map_or(usize::MAX, |wanted| last(wanted).map_or(0, |last| last + 1));
-    let (mut reader, mut apart) = (Reader { rest: bytes, failure: None }, Vec::new());
-    row.clear();
-    while let Some((&kind, rest)) = reader.rest.split_first().filter(|_| row.len() < width) {
-        let read = match wanted.is_none_or(|wanted| wanted[row.len()]) {
-            true if kind == APART => {
-                reader.rest = rest;
-                row.push(Datum::Null);
-                reader.bytes().map(|reference| apart.push((row.len() - 1, reference)))
-            }
-            true => reader.push_value(row),
-            false => reader.skip(0).map(|()| row.push(Datum::Null)),
+    let (width, mut rest, mut decoded) = (width.min(row.len()), bytes, Decoded::default());
+    for (column, place) in row[..width].iter_mut().enumerate() {
+        let is_wanted = wanted.is_none_or(|wanted| wanted[column]);
+        let behind = if is_wanted { read_common(rest, place) } else { pass_common(rest) };
+        if let Some(behind) = behind {
+            rest = behind;
+            continue;
+        }
+        let Some((&kind, behind)) = rest.split_first() else {
+            decoded.missing = column..width;
+            break;
         };
-        read.ok_or_else(|| reader.failure.take().unwrap_or_else(damaged))?;
+        let mut reader = Reader { rest, failure: None };
+        let read = match is_wanted {
+            true if kind == APART => {
+                (reader.rest, *place) = (behind, Datum::Null);
+                reader.bytes().map(|reference| decoded.apart.push((column, reference)))
+            }
+            true => {
+                // The value before may be large.
+                *place = Datum::Null;
+                decoded.has_nested |= matches!(kind, ARRAY | RECORD);
+                reader.value(0).map(|value| *place = value)
+            }
+            false => reader.skip(0),
+        };
+        read.ok_or_else(|| reader.error())?;
+        rest = reader.rest;
     }
-    Ok(apart)
+    Ok(decoded)
+}
+
+/// What follows the first value. `None` leaves a rare or damaged one to [`Reader::skip`].
+#[inline]
+fn pass_common(bytes: &[u8]) -> Option<&[u8]> {
+    match bytes {
+        [INT, rest @ ..] => rest.get(1 + rest.iter().position(|byte| *byte < 128)?..),
+        [TEXT, length @ ..128, rest @ ..] => rest.get(usize::from(*length)..),
+        [NUMERIC, ..128, rest @ ..] => rest.get(size_of::<i128>()..),
+        [NULL | FALSE | TRUE, rest @ ..] => Some(rest),
+        _ => None,
+    }
+}
+
+/// As [`pass_common`], and puts the value in its place. A text often equals the one before.
+#[inline]
+fn read_common<'a>(bytes: &'a [u8], place: &mut Datum) -> Option<&'a [u8]> {
+    match (bytes, place) {
+        ([INT, rest @ ..], place) => {
+            let mut reader = Reader { rest, failure: None };
+            match (reader.signed()?, place) {
+                (value, Datum::Int(known)) => *known = value,
+                (value, place) => *place = Datum::Int(value),
+            }
+            Some(reader.rest)
+        }
+        ([TEXT, length @ ..128, rest @ ..], place) => {
+            let (text, rest) = rest.split_at_checked(usize::from(*length))?;
+            place.set_text(text).map(|()| rest)
+        }
+        ([NUMERIC, scale @ ..128, rest @ ..], Datum::Numeric(known)) => {
+            let (digits, rest) = rest.split_first_chunk()?;
+            **known = Numeric::from_parts(i128::from_be_bytes(*digits), u32::from(*scale)).ok()?;
+            Some(rest)
+        }
+        _ => None,
+    }
 }
 
 fn damaged() -> Error {
@@ -243,6 +305,11 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    /// After a read that has failed.
+    fn error(&mut self) -> Error {
+        self.failure.take().unwrap_or_else(damaged)
+    }
+
     fn take(&mut self, length: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.rest.split_at_checked(length)?;
         self.rest = rest;
@@ -289,17 +356,6 @@ impl<'a> Reader<'a> {
             self.value(depth + 1)
         };
         (0..count).map(element).collect()
-    }
-
-    /// Integers are the most frequent values, and need no call of [`Self::value`].
-    fn push_value(&mut self, row: &mut Row) -> Option<()> {
-        if let [INT, rest @ ..] = self.rest {
-            self.rest = rest;
-            row.push(Datum::Int(self.signed()?));
-        } else {
-            row.push(self.value(0)?);
-        }
-        Some(())
     }
 
     /// Passes a value.
@@ -392,13 +448,18 @@ mod tests {
         assert_eq!(decode_row(&bytes).unwrap(), row);
         assert!(decode_row(&bytes[..bytes.len() - 1]).is_err());
         assert!(decode_row(&[200]).is_err());
-        let mut reused = row.clone();
-        for wanted in 0..row.len() {
-            let mut expected = vec![Datum::Null; wanted + 1];
+        for (wanted, before) in (0..row.len()).flat_map(|at| row.iter().map(move |one| (at, one))) {
+            let mut reused = vec![before.clone(); row.len()];
+            let mut expected = reused.clone();
             expected[wanted] = row[wanted].clone();
             let columns: Vec<bool> = (0..row.len()).map(|column| column == wanted).collect();
             decode_columns(&bytes, Some(&columns), &mut reused).unwrap();
-            assert_eq!(reused, expected);
+            assert_eq!(encode_row(&reused), encode_row(&expected));
+        }
+        for end in 0..bytes.len() {
+            let decoded = decode_columns(&bytes[..end], None, &mut row.clone()).ok();
+            let stored = decode_row(&bytes[..end]).ok();
+            assert_eq!(decoded.map(|one| one.missing), stored.map(|one| one.len()..row.len()));
         }
         let encoded: Vec<Bytes> = row.chunks(1).map(encode_row).collect();
         assert!(
@@ -408,9 +469,10 @@ mod tests {
 
     #[test]
     fn a_value_that_lies_apart_is_never_taken_for_null() {
-        let (bytes, mut row) = ([INT, 2, APART, 2, b'a', b'b', TRUE], Row::new());
-        assert_eq!(decode_columns(&bytes, None, &mut row).unwrap(), [(1, &b"ab"[..])]);
-        assert!(decode_columns(&bytes, Some(&[true, false, true]), &mut row).unwrap().is_empty());
+        let (bytes, mut row) = ([INT, 2, APART, 2, b'a', b'b', TRUE], vec![Datum::Int(7); 3]);
+        assert_eq!(decode_columns(&bytes, None, &mut row).unwrap().apart, [(1, &b"ab"[..])]);
+        let others = decode_columns(&bytes, Some(&[true, false, true]), &mut row);
+        assert_eq!(others.unwrap(), Decoded::default());
         assert_eq!(row, [Datum::Int(1), Datum::Null, Datum::Bool(true)]);
         assert_eq!(fields(&bytes).nth(1).unwrap().unwrap(), Field::Apart(b"ab"));
         assert!(decode_row(&bytes).is_err() && fields(&bytes[..5]).last().unwrap().is_err());

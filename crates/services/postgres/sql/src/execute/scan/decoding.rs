@@ -1,13 +1,15 @@
 //! Decoding: stored rows become values. A scan decodes the columns of its condition first, and the
 //! others only for rows that pass (late materialization). A value that lies apart is fetched only
 //! if its column is wanted.
+//!
+//! A scan writes over the row before, so a column that is not wanted costs almost nothing.
 
 use bytes::Bytes;
 use sql_transactions::{LargeValue, Pieces, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::value::composite::name_fields;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::row_encoding::{Field, decode_columns, decode_row, fields};
+use sql_types::value::row_encoding::{Decoded, Field, decode_columns, decode_row, fields};
 
 use crate::catalog::Relation;
 use crate::context::Context;
@@ -17,6 +19,8 @@ use crate::plan::Scan;
 
 /// Two passes over a row pay while at most so many rows pass for each rejected one.
 const PASSED_PER_REJECTED: u64 = 4;
+/// A text up to this length stays in a reused row, since the next row may have the same.
+const KEPT_TEXT_BYTES: usize = 128;
 
 /// Decodes and tests the rows of one scan.
 #[derive(Default)]
@@ -31,8 +35,6 @@ pub(super) struct Decoder {
 struct Split {
     tested: Vec<bool>,
     others: Vec<bool>,
-    /// Has the tested columns.
-    row: Row,
 }
 
 impl Split {
@@ -46,12 +48,37 @@ impl Split {
             !is_tested && scan.columns.as_ref().is_none_or(|used| used.get(column) == Some(&true))
         };
         let others: Vec<bool> = tested.iter().enumerate().map(is_other).collect();
-        others.contains(&true).then(|| Self { tested, others, row: Row::new() })
+        others.contains(&true).then(|| Self { tested, others })
     }
 }
 
+/// Gives any row the width of the table, and NULL in the columns that the scan does not use.
+pub(super) fn prepare(row: &mut Row, scan: &Scan) {
+    let width = scan.table.columns.len();
+    row.truncate(width);
+    let is_used =
+        |column: usize| scan.columns.as_ref().is_none_or(|used| used.get(column) == Some(&true));
+    for (column, value) in row.iter_mut().enumerate().filter(|(_, value)| !value.is_null()) {
+        let is_small = match &*value {
+            Datum::Text(text) => text.len() <= KEPT_TEXT_BYTES,
+            other => matches!(other, Datum::Int(_) | Datum::Numeric(_)),
+        };
+        if !is_small || !is_used(column) {
+            *value = Datum::Null;
+        }
+    }
+    widen(row, width);
+}
+
+fn widen(row: &mut Row, width: usize) {
+    // The key may follow the columns.
+    row.reserve_exact(width + 1 - row.len());
+    row.resize_with(width, Datum::default);
+}
+
 impl Decoder {
-    /// Returns whether the row meets the scan's condition. Only then `row` has its values.
+    /// Returns whether the row meets the scan's condition. Only then `row` has its values. It was
+    /// [prepared](prepare), and has no key.
     pub(super) fn read(
         &mut self,
         scan: &Scan,
@@ -62,28 +89,18 @@ impl Decoder {
     ) -> Result<bool> {
         let rejects_many = self.passed <= PASSED_PER_REJECTED * self.rejected;
         let key_column = || scan.with_key.then(|| Datum::Bytes(key.into()));
-        let passes = match self.split.as_mut().filter(|_| rejects_many) {
+        let passes = match self.split.as_ref().filter(|_| rejects_many) {
             Some(split) => {
-                stored_columns(
-                    &scan.table,
-                    key,
-                    stored,
-                    Some(&split.tested),
-                    &mut split.row,
-                    context,
-                )?;
-                let passes = meets_condition(scan, &split.row, context)?;
+                decode(&scan.table, key, stored, Some(&split.tested), row, context)?;
+                let passes = meets_condition(scan, row, context)?;
                 if passes {
-                    stored_columns(&scan.table, key, stored, Some(&split.others), row, context)?;
-                    let known = row.iter_mut().zip(&mut split.row).zip(&split.tested);
-                    let known = known.filter(|(_, is_tested)| **is_tested);
-                    known.for_each(|((value, tested), _)| std::mem::swap(value, tested));
+                    decode(&scan.table, key, stored, Some(&split.others), row, context)?;
                     row.extend(key_column());
                 }
                 passes
             }
             None => {
-                stored_columns(&scan.table, key, stored, scan.columns.as_deref(), row, context)?;
+                decode(&scan.table, key, stored, scan.columns.as_deref(), row, context)?;
                 row.extend(key_column());
                 meets_condition(scan, row, context)?
             }
@@ -128,10 +145,20 @@ pub(crate) fn stored_columns(
     row: &mut Row,
     context: &mut Context,
 ) -> Result<()> {
-    let is_used = |column: usize| columns.is_none_or(|used| used.get(column) == Some(&true));
     row.clear();
-    // The key may follow the columns.
-    row.reserve_exact(table.columns.len() + 1);
+    widen(row, table.columns.len());
+    decode(table, key, stored, columns, row, context)
+}
+
+/// Replaces some columns of a row that is as wide as the table.
+fn decode(
+    table: &Relation,
+    key: &[u8],
+    stored: &[u8],
+    columns: Option<&[bool]>,
+    row: &mut [Datum],
+    context: &mut Context,
+) -> Result<()> {
     let whole;
     let stored = match Pieces::of(key, stored) {
         Some(pieces) => {
@@ -142,8 +169,13 @@ pub(crate) fn stored_columns(
         None => stored,
     };
     context.burn(1 + stored.len() / 1024)?;
-    for (column, reference) in decode_columns(stored, columns, row)? {
-        if table.columns.get(column).is_some_and(|column| !column.dropped) {
+    let Decoded { missing, apart, has_nested } = decode_columns(stored, columns, row)?;
+    if missing.is_empty() && apart.is_empty() && !has_nested {
+        return Ok(());
+    }
+    let is_used = |column: &usize| columns.is_none_or(|used| used.get(*column) == Some(&true));
+    for (column, reference) in apart {
+        if !table.columns[column].dropped {
             let value = large_value(reference)?;
             context.work.reserve(value.bytes().saturating_mul(2))?;
             context.burn(1 + value.bytes() / 1024)?;
@@ -151,16 +183,14 @@ pub(crate) fn stored_columns(
             row[column] = decode_row(&encoded)?.pop().ok_or_else(damaged)?;
         }
     }
-    for column in &table.columns[row.len().min(table.columns.len())..] {
-        match column.missing.as_deref().filter(|_| is_used(row.len())) {
-            Some(missing) => row.push(decode_row(missing)?.pop().unwrap_or_default()),
-            None => row.push(Datum::Null),
-        }
+    for column in missing.filter(is_used) {
+        let stored = table.columns[column].missing.as_deref().map(decode_row).transpose()?;
+        row[column] = stored.and_then(|mut stored| stored.pop()).unwrap_or_default();
     }
-    for (value, column) in row.iter_mut().zip(&table.columns) {
-        if matches!(value, Datum::Record(_) | Datum::Array(_)) {
+    for (column, value) in row.iter_mut().enumerate() {
+        if matches!(value, Datum::Record(_) | Datum::Array(_)) && is_used(&column) {
             context.known_catalog.refuse_stale_rows(table)?;
-            name_fields(value, column.data_type.oid, &*context.known_catalog);
+            name_fields(value, table.columns[column].data_type.oid, &*context.known_catalog);
         }
     }
     Ok(())
