@@ -81,6 +81,9 @@ fn holds(
     row: &[Datum],
     context: &mut Context,
 ) -> Result<Option<bool>> {
+    if let (Some(left), Some(right)) = (at_hand(left, row), at_hand(right, row)) {
+        return Ok((!left.is_null() && !right.is_null()).then(|| comparison.holds(left.cmp(right))));
+    }
     let left = operand(left, row, context)?;
     if left.is_null() {
         return Ok(None);
@@ -120,11 +123,19 @@ pub(super) fn with_values<T>(
 /// The value of an expression, without a copy if the row or the plan has it.
 #[inline]
 fn operand<'a>(expr: &'a Expr, row: &'a [Datum], context: &mut Context) -> Result<Cow<'a, Datum>> {
-    Ok(match expr {
-        Expr::Constant(value) => Cow::Borrowed(value),
-        Expr::Column(column) => Cow::Borrowed(&row[*column]),
-        other => Cow::Owned(evaluate(other, row, context)?),
-    })
+    match at_hand(expr, row) {
+        Some(value) => Ok(Cow::Borrowed(value)),
+        None => evaluate(expr, row, context).map(Cow::Owned),
+    }
+}
+
+#[inline]
+fn at_hand<'a>(expr: &'a Expr, row: &'a [Datum]) -> Option<&'a Datum> {
+    match expr {
+        Expr::Constant(value) => Some(value),
+        Expr::Column(column) => Some(&row[*column]),
+        _ => None,
+    }
 }
 
 /// A call whose last argument is a list of arguments.
@@ -208,10 +219,24 @@ pub(super) fn evaluate_into(
 ) -> Result<()> {
     results.clear();
     results.reserve_exact(values.len());
-    for value in values {
-        results.push(evaluate(value, row, context)?);
+    results.resize_with(values.len(), Datum::default);
+    for (value, result) in values.iter().zip(results) {
+        match value {
+            // A column that is not in use.
+            Expr::Constant(Datum::Null) => {}
+            Expr::Column(column) => *result = row[*column].clone(),
+            value => *result = evaluate(value, row, context)?,
+        }
     }
     Ok(())
+}
+
+/// Replaces the values of `copy`. NULLs cost less than in a clone, and wide rows have many.
+pub(super) fn copy_row(row: &[Datum], copy: &mut Row) {
+    copy.truncate(row.len());
+    copy.resize_with(row.len(), Datum::default);
+    let pairs = row.iter().zip(copy).filter(|(value, old)| !value.is_null() || !old.is_null());
+    pairs.for_each(|(value, old)| *old = value.clone());
 }
 
 /// NULL ends an AND here, as false does: the operands behind it may fail for this row.
@@ -310,7 +335,9 @@ fn subquery_rows(
         return Ok(rows.clone());
     }
     let cost = context.statement.run.meter.cost;
-    let rows = with_outer(&mut row.to_vec(), context, |context| match subquery.kind {
+    let mut outer = Row::new();
+    copy_row(row, &mut outer);
+    let rows = with_outer(&mut outer, context, |context| match subquery.kind {
         SubqueryKind::Exists => {
             let is_plain = !subquery.correlated && subquery.plan.is_repeatable();
             let demand = if is_plain { Demand::AtMost(1) } else { Demand::About(1) };

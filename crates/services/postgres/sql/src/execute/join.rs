@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use sql_types::value::datum::{Datum, Row};
 
+use super::evaluate::copy_row;
 use super::lookup::Finder;
 use super::sorter::Sorted;
-use super::{Cursor, Demand, is_true, open_for};
+use super::{Cursor, Demand, is_true, next_owned, open_for};
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::{Join, JoinKind, Node};
@@ -18,8 +19,10 @@ struct JoinCursor {
     left: Box<dyn Cursor>,
     demand: Demand,
     finder: Finder,
-    /// The left row whose partners are being read, and whether it has had one.
-    current: Option<(Row, bool)>,
+    /// The left row whose partners are being read, and the last of them.
+    pair: Row,
+    /// Whether it has had one. `None` between two left rows.
+    has_partner: Option<bool>,
     /// A bit for each right row that has had a partner, if the others are returned too.
     matched: Vec<u64>,
     /// The right rows that follow the last left row, each behind a number.
@@ -36,7 +39,8 @@ pub(super) fn open(
         left: open_for(&join_of(node).left, demand, context)?,
         demand,
         finder: Finder::default(),
-        current: None,
+        pair: Row::new(),
+        has_partner: None,
         matched: Vec::new(),
         rest: None,
     }))
@@ -52,10 +56,10 @@ fn keeps_right(join: &Join) -> bool {
 }
 
 impl JoinCursor {
-    /// The next row that the current left row gives.
-    fn next_pair(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        let join = join_of(&self.node);
-        let Some((left, has_partner)) = &mut self.current else { return Ok(None) };
+    /// Returns whether the current left row gives another row.
+    fn next_pair(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
+        let (join, left) = (join_of(&self.node), &mut self.pair);
+        let Some(has_partner) = &mut self.has_partner else { return Ok(false) };
         loop {
             let place = self.finder.next_place();
             left.truncate(join.left_width);
@@ -70,18 +74,22 @@ impl JoinCursor {
                 }
                 if place.is_some() && self.finder.next_place().is_none() {
                     // The last partner takes the row with it.
-                    return Ok(self.current.take().map(|(pair, _)| pair));
+                    std::mem::swap(row, left);
+                    self.has_partner = None;
+                } else {
+                    copy_row(left, row);
                 }
-                return Ok(Some(left.clone()));
+                return Ok(true);
             }
             context.statement.run.meter.note_removed();
         }
         let keeps_left = matches!(join.kind, JoinKind::Left | JoinKind::Full);
-        let alone = self.current.take().filter(|(_, has_partner)| keeps_left && !has_partner);
-        Ok(alone.map(|(mut row, _)| {
-            row.resize(join.left_width + join.right_width, Datum::Null);
-            row
-        }))
+        let is_alone = self.has_partner.take() == Some(false) && keeps_left;
+        if is_alone {
+            left.resize_with(join.left_width + join.right_width, Datum::default);
+            std::mem::swap(row, left);
+        }
+        Ok(is_alone)
     }
 
     /// Right rows that no left row has matched.
@@ -100,27 +108,35 @@ impl JoinCursor {
 
 impl Cursor for JoinCursor {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
+        next_owned(self, context)
+    }
+
+    fn next_into(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
         loop {
             if let Some(rest) = &mut self.rest {
+                let Some(right) = rest.next(context)? else { return Ok(false) };
                 let nulls = std::iter::repeat_n(Datum::Null, join_of(&self.node).left_width);
-                let right = rest.next(context)?;
-                return Ok(right.map(|right| nulls.chain(right.into_iter().skip(1)).collect()));
+                *row = nulls.chain(right.into_iter().skip(1)).collect();
+                return Ok(true);
             }
-            if let Some(pair) = self.next_pair(context)? {
-                return Ok(Some(pair));
+            if self.next_pair(row, context)? {
+                return Ok(true);
             }
-            let Some(left) = self.left.next(context)? else {
+            let join = join_of(&self.node);
+            if self.pair.capacity() == 0 {
+                self.pair.reserve_exact(join.left_width + join.right_width);
+            }
+            if !self.left.next_into(&mut self.pair, context)? {
+                self.pair = Row::new();
                 self.rest = Some(self.unmatched(context)?);
                 continue;
-            };
-            let join = join_of(&self.node);
-            match join.lateral {
-                true => self.finder.run(&join.right, left.clone(), self.demand, context)?,
-                false => {
-                    self.finder.seek(&join.right, &join.lookup, &left, self.demand, context)?
-                }
             }
-            self.current = Some((left, false));
+            let (left, demand) = (&self.pair, self.demand);
+            match join.lateral {
+                true => self.finder.run(&join.right, left.clone(), demand, context)?,
+                false => self.finder.seek(&join.right, &join.lookup, left, demand, context)?,
+            }
+            self.has_partner = Some(false);
         }
     }
 }

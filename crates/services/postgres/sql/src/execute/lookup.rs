@@ -18,9 +18,9 @@ use sql_types::value::datum::{Datum, Row};
 
 use self::memo::Memos;
 pub(super) use self::memo::memoized;
-use super::evaluate::with_outer;
+use super::evaluate::{evaluate_into, with_outer};
 use super::row_map::{Alternative, RowMap};
-use super::{Cursor, Demand, evaluate_all, open_for};
+use super::{Cursor, Demand, open_for};
 use crate::context::{Context, LazyMap};
 use crate::outcome::{Fail, Result};
 use crate::plan::{Lookup, Node};
@@ -71,6 +71,8 @@ pub(super) struct Finder {
     progress: Progress,
     shared_as: Option<usize>,
     matches: Matches,
+    /// Room for the values of a search, and then for each match of a plan.
+    spare: Row,
 }
 
 #[derive(Default)]
@@ -98,14 +100,13 @@ impl Finder {
         context: &mut Context,
     ) -> Result<()> {
         (self.matches, self.shared_as) = (Matches::None, lookup.shared_as);
-        let values = evaluate_all(&lookup.values, row, context)?;
-        let key = &values[..lookup.keys.len()];
-        if key.iter().any(Datum::is_null) {
+        evaluate_into(&lookup.values, row, &mut self.spare, context)?;
+        if self.spare[..lookup.keys.len()].iter().any(Datum::is_null) {
             return Ok(());
         }
         match (self.map(input, lookup, context)?, &lookup.by_index) {
             (Some(map), _) => {
-                let next = map.first(key)?;
+                let next = map.first(&self.spare[..lookup.keys.len()])?;
                 self.matches = Matches::InMap { map, next };
                 Ok(())
             }
@@ -113,6 +114,7 @@ impl Finder {
                 let progress = self.progress(context);
                 progress.spent = progress.spent.saturating_sub(lookup.map_search_cost);
                 progress.searches += 1;
+                let values = self.spare.drain(..).collect();
                 self.run(by_index, values, demand, context)
             }
             (None, None) => unreachable!("a lookup without an index has a map"),
@@ -146,11 +148,15 @@ impl Finder {
             }
             Matches::OfPlan { cursor, values } => {
                 let before = context.statement.run.meter.cost;
-                let found = with_outer(values, context, |context| cursor.next(context))?;
+                let next = |context: &mut Context| cursor.next_into(&mut self.spare, context);
+                let is_found = with_outer(values, context, next)?;
                 let cost = context.statement.run.meter.cost - before;
                 self.progress(context).spent += cost;
                 context.burn(1)?;
-                Ok(found.map(|found| row.extend(found)).is_some())
+                if is_found {
+                    row.append(&mut self.spare);
+                }
+                Ok(is_found)
             }
             Matches::None => Ok(false),
         }

@@ -3,6 +3,8 @@
 //! Invariant: rows with equal keys are found in the input's order. Not here: when a map is built
 //! (`lookup`).
 
+use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -10,6 +12,7 @@ use mutants::Threshold;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::work::footprint;
 
+use super::evaluate::with_values;
 use super::sorted_rows::SortedRows;
 use super::sorter::{Keep, RowOrder, Sorted, Sorter};
 use super::{Cursor, evaluate_all, open};
@@ -32,10 +35,22 @@ pub(super) enum RowMap {
 /// Rows with equal keys form a chain.
 #[derive(Default)]
 pub(super) struct Chains {
-    rows: Vec<Row>,
+    rows: Vec<SparseRow>,
     next: Vec<Option<usize>>,
     /// The first and the last row of each chain.
-    ends: BTreeMap<Row, (usize, usize)>,
+    ends: BTreeMap<Key, (usize, usize)>,
+}
+
+/// A row without its NULLs. Most columns of a wide table are not in use, and so NULL.
+struct SparseRow {
+    values: Box<[(usize, Datum)]>,
+    width: usize,
+}
+
+/// A single value lies in the tree's node, so a search follows no pointer to it.
+enum Key {
+    One(Datum),
+    Several(Box<[Datum]>),
 }
 
 /// What a search can do without the map.
@@ -58,11 +73,12 @@ impl RowMap {
     ) -> Result<Option<Self>> {
         let (mut chains, mut bytes) = (Chains::default(), 0);
         let mut input = open(input, context)?;
-        while let Some(row) = input.next(context)? {
+        let mut row = Row::new();
+        while input.next_into(&mut row, context)? {
             context.burn(1)?;
-            let key = evaluate_all(keys, &row, context)?;
-            bytes += footprint(&row) + footprint(&key);
-            chains.push(key, row);
+            let key = with_values(keys, &row, context, |key, _| Ok(Key::of(key)))?;
+            bytes += SparseRow::footprint(&row) + footprint(key.values());
+            chains.push(key, SparseRow::take(&mut row));
             if Threshold::WorkMemory.crossed_if(bytes > context.work_memory()) {
                 return match alternative {
                     Alternative::CheapIndex => Ok(None),
@@ -94,13 +110,14 @@ impl RowMap {
         let (mut number, mut rows) = (rows.len(), Vec::from_iter(rows.into_iter().map(Some)));
         for (key, (first, _)) in ends {
             for place in std::iter::successors(Some(first), |place| next[*place]) {
-                push(&key, place, rows[place].take().unwrap_or_default(), context)?;
+                let row = rows[place].take().map(|row| row.to_row());
+                push(key.values(), place, row.unwrap_or_default(), context)?;
             }
         }
         // Rows with NULL in their key are in no chain.
         let nulls = vec![Datum::Null; key_width];
         for (place, row) in rows.into_iter().enumerate() {
-            row.map_or(Ok(()), |row| push(&nulls, place, row, context))?;
+            row.map_or(Ok(()), |row| push(&nulls, place, row.to_row(), context))?;
         }
         while let Some(row) = rest.next(context)? {
             push(&evaluate_all(keys, &row, context)?, number, row, context)?;
@@ -121,7 +138,7 @@ impl RowMap {
     pub(super) fn append(&self, place: usize, row: &mut Row) -> Result<Option<usize>> {
         match self {
             Self::InMemory(chains) => {
-                row.extend_from_slice(&chains.rows[place]);
+                chains.rows[place].append_to(row);
                 Ok(chains.next[place])
             }
             Self::InFile { rows, key_width } => {
@@ -147,7 +164,9 @@ impl RowMap {
             context.burn(1)?;
             let row = match self {
                 Self::InMemory(chains) => {
-                    [&[Datum::Int(place as i64)], &chains.rows[place][..]].concat()
+                    let mut row = vec![Datum::Int(place as i64)];
+                    chains.rows[place].append_to(&mut row);
+                    row
                 }
                 Self::InFile { rows, key_width } => rows.rows.get(place)?[*key_width..].to_vec(),
             };
@@ -158,9 +177,9 @@ impl RowMap {
 }
 
 impl Chains {
-    fn push(&mut self, key: Row, row: Row) {
+    fn push(&mut self, key: Key, row: SparseRow) {
         let place = self.rows.len();
-        if !key.iter().any(Datum::is_null) {
+        if !key.values().iter().any(Datum::is_null) {
             let (_, last) = self.ends.entry(key).or_insert((place, place));
             if let Some(next) = self.next.get_mut(std::mem::replace(last, place)) {
                 *next = Some(place);
@@ -170,3 +189,73 @@ impl Chains {
         self.next.push(None);
     }
 }
+
+impl SparseRow {
+    /// Leaves NULLs behind.
+    fn take(row: &mut [Datum]) -> Self {
+        let mut values = Vec::with_capacity(row.iter().filter(|value| !value.is_null()).count());
+        let known = row.iter_mut().enumerate().filter(|(_, value)| !value.is_null());
+        values.extend(known.map(|(column, value)| (column, std::mem::take(value))));
+        Self { values: values.into(), width: row.len() }
+    }
+
+    /// What a row takes in this form.
+    fn footprint(row: &[Datum]) -> usize {
+        let values = row.iter().filter(|value| !value.is_null()).count();
+        footprint(row) - size_of_val(row) + values * size_of::<(usize, Datum)>()
+    }
+
+    fn append_to(&self, row: &mut Row) {
+        let start = row.len();
+        row.resize_with(start + self.width, Datum::default);
+        self.values.iter().for_each(|(column, value)| row[start + column] = value.clone());
+    }
+
+    fn to_row(&self) -> Row {
+        let mut row = Row::new();
+        self.append_to(&mut row);
+        row
+    }
+}
+
+impl Key {
+    fn of(values: &[Datum]) -> Self {
+        match values {
+            [one] => Self::One(one.clone()),
+            several => Self::Several(several.into()),
+        }
+    }
+
+    fn values(&self) -> &[Datum] {
+        match self {
+            Self::One(one) => std::slice::from_ref(one),
+            Self::Several(several) => several,
+        }
+    }
+}
+
+impl Borrow<[Datum]> for Key {
+    fn borrow(&self) -> &[Datum] {
+        self.values()
+    }
+}
+
+impl Ord for Key {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.values().cmp(other.values())
+    }
+}
+
+impl PartialOrd for Key {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Key {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Key {}
