@@ -65,7 +65,7 @@ def a_row_is_locked_before_its_check_constraints(difference: Difference) -> bool
     is_rejected = difference.expected == "ERROR 23514" or (
         "withdraw" in difference.step.sql and difference.expected == "SELECT 1 (f)"
     )
-    return is_rejected and difference.found == "waits"
+    return is_rejected and difference.found in ("waits", "ERROR 40P01")
 
 
 def a_duplicate_waits_for_an_unchanged_row(difference: Difference) -> bool:
@@ -103,13 +103,21 @@ def a_row_that_no_longer_matches_is_not_locked(difference: Difference) -> bool:
     if difference.expected == "waits":
         return bool(difference.blockers() & sessions)
     never_waits = re.search("nowait|skip locked", difference.step.sql)
-    return bool(never_waits and sessions - {difference.step.session})
+    names_no_holder = never_waits or difference.expected == "ERROR 40P01"
+    return bool(names_no_holder and sessions - {difference.step.session})
 
 
 def a_deadlock_is_found_after_a_third_holder_ends(difference: Difference) -> bool:
     """A deletion waits for a row's writer first, and only then for those that refer to the row."""
     has_two = any(len(holders) > 1 for holders in difference.quorate[-1].waits.values())
     return has_two and difference.found == "waits" and difference.expected == "ERROR 40P01"
+
+
+def a_deadlock_over_an_advisory_lock_ends_its_waiter(difference: Difference) -> bool:
+    """The leader finds a cycle through a node's own locks. PostgreSQL ends the last to wait."""
+    responses = difference.quorate[-1].responses.items()
+    is_broken = any("advisory" in step.sql and found == "ERROR 40P01" for step, found in responses)
+    return is_broken and difference.expected == "ERROR 40P01"
 
 
 def a_holder_upgrades_an_advisory_lock_ahead_of_waiters(difference: Difference) -> bool:
@@ -125,6 +133,7 @@ KNOWN = [
     a_blocked_statement_holds_other_locks,
     a_row_that_no_longer_matches_is_not_locked,
     a_deadlock_is_found_after_a_third_holder_ends,
+    a_deadlock_over_an_advisory_lock_ends_its_waiter,
     a_holder_upgrades_an_advisory_lock_ahead_of_waiters,
 ]
 
