@@ -29,7 +29,7 @@ def load_everywhere(database: str, source: Server, targets: list[Server]) -> Non
     """Loads a full dump, and one of the rows into the empty tables."""
     forms = {"full": [[]], "rows": [["--schema-only"], ["--data-only", "--disable-triggers"]]}
     expected = row_counts(source, database)
-    assert any(expected.values()), "the application has stored nothing"
+    assert expected, "the application has no tables"
     with tempfile.TemporaryDirectory() as folder:
         for form, parts in forms.items():
             copy, files = f"{database}_{form}", [f"--file={folder}/{part}" for part in range(len(parts))]

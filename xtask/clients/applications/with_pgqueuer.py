@@ -37,6 +37,7 @@ async def main():
     worker.shutdown.set()
     await running
     await queries.uninstall()
+    await queries.install()
 
 
 asyncio.run(main())

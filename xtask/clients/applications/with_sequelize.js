@@ -56,6 +56,7 @@ async function main() {
   await changes.removeColumn('Users', 'email');
   await ada.destroy();
   await db.drop({});
+  await db.sync();
   await db.close();
 }
 
