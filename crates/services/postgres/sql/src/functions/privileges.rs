@@ -215,6 +215,11 @@ fn on_column(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
         Some(number) => usize::try_from(number.saturating_sub(1)).unwrap_or(usize::MAX),
         None => column_of(table, arguments[1].as_text())?,
     };
+    // System columns have negative numbers.
+    let is_system = arguments[1].as_int().is_some_and(|number| number < 0);
+    if !is_system && table.columns.get(at).is_none_or(|column| column.dropped) {
+        return Ok(Datum::Null);
+    }
     any_asked(arguments, Kind::Column, |one, option| match option {
         true => may_grant(&role, one, table.securable(), Some(at)),
         false => role.has_on_column(one, table, at),

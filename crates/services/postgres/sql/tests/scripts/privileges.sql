@@ -71,3 +71,7 @@ select tablename, tableowner from pg_tables where schemaname = 's' order by 1;
 drop owned by golden_owner, golden_staff, golden_ann;
 drop role golden_owner, golden_staff, golden_ann;
 select count(*) from pg_namespace where nspname = 's';
+-- A column that does not exist has no privileges to ask for.
+create table shrunk (a int, b int);
+alter table shrunk drop b;
+select has_column_privilege('shrunk', n::int2, 'select') from unnest('{-1,0,1,2,3}'::int[]) n;
