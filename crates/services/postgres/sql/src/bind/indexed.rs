@@ -1,10 +1,11 @@
 //! What indexes are over, for queries that could use them.
 
-use super::definitions::{bind_stored, typed_stored};
+use super::definitions::{bind_stored, typed_stored, unless_wrong};
 use super::scope::Scope;
 use super::{Binder, Dependence, Typed};
 use crate::catalog::{Index, Relation};
 use crate::context::Context;
+use crate::execute::evaluate::evaluate;
 use crate::outcome::Result;
 use crate::plan::Expr;
 use crate::plan::indexed::Indexed;
@@ -39,6 +40,19 @@ pub(super) fn report_unused(context: &Context, table: &Relation) {
     }
 }
 
+/// Computes the arrays and casts of constants that stored text has, and a query has not.
+pub(super) fn fold_constants(context: &mut Context, expr: &mut Expr) -> Result<()> {
+    expr.children_mut().into_iter().try_for_each(|child| fold_constants(context, child))?;
+    if matches!(expr, Expr::Array { .. } | Expr::Cast { .. })
+        && expr.children().iter().all(|child| matches!(child, Expr::Constant(_)))
+        && Dependence::of(context, [&*expr])? == Dependence::Nothing
+        && let Some(value) = unless_wrong(evaluate(expr, &[], context))?
+    {
+        *expr = Expr::Constant(value);
+    }
+    Ok(())
+}
+
 fn indexed(context: &mut Context, table: &Relation, index: &Index) -> Result<Indexed> {
     let mut keys = Vec::with_capacity(index.keys.len());
     for key in &index.keys {
@@ -56,7 +70,9 @@ fn indexed(context: &mut Context, table: &Relation, index: &Index) -> Result<Ind
     }
     let mut predicate = Vec::new();
     if let Some(text) = &index.predicate {
-        bind_stored(context, table, text, DataType::BOOL)?.conjuncts(&mut predicate);
+        let mut condition = bind_stored(context, table, text, DataType::BOOL)?;
+        fold_constants(context, &mut condition)?;
+        condition.conjuncts(&mut predicate);
     }
     let dependence = Dependence::of(context, keys.iter().map(|(key, _)| key).chain(&predicate))?;
     Ok(Indexed { keys, predicate, dependence })

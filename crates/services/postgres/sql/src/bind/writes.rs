@@ -255,7 +255,9 @@ impl Binder<'_> {
             // An index has its times as they were written, or with their zone.
             let stored = stored_text::expression(&comparable(self.context, table, condition)?)?;
             for one in [condition, &stored] {
-                bind_over(self.context, one, &columns, DataType::BOOL)?.conjuncts(&mut conditions);
+                let mut bound = bind_over(self.context, one, &columns, DataType::BOOL)?;
+                super::indexed::fold_constants(self.context, &mut bound)?;
+                bound.conjuncts(&mut conditions);
             }
             if conditions.iter().any(Expr::has_parameter) {
                 let columns = Scope::of_columns(None, &columns).columns;

@@ -69,6 +69,7 @@ pub(crate) fn shape(text: &str) -> Option<Shape> {
         out: String::new(),
         literals: Vec::new(),
         makes_table: false,
+        is_in_arbiter: false,
     };
     while scanner.at < trimmed.len() {
         scanner.step()?;
@@ -94,6 +95,8 @@ struct Scanner<'a> {
     literals: Vec<Literal>,
     /// SELECT … INTO.
     makes_table: bool,
+    /// Between ON CONFLICT and DO, literals choose an index.
+    is_in_arbiter: bool,
 }
 
 impl Scanner<'_> {
@@ -119,6 +122,8 @@ impl Scanner<'_> {
                     return None;
                 }
                 self.makes_table |= word.eq_ignore_ascii_case("into");
+                self.is_in_arbiter |= word.eq_ignore_ascii_case("conflict");
+                self.is_in_arbiter &= !word.eq_ignore_ascii_case("do");
                 self.copy(length);
                 Some(())
             }
@@ -139,6 +144,9 @@ impl Scanner<'_> {
     }
 
     fn literal(&mut self, literal: Literal, length: usize) {
+        if self.is_in_arbiter {
+            return self.copy(length);
+        }
         self.literals.push(literal);
         self.out.push_str(&format!("${}", self.literals.len()));
         self.at += length;

@@ -145,6 +145,19 @@ fn alike(expr: &Expr, of_index: &Expr, guards: &mut Vec<Guard>) -> bool {
                 && alike(left, other_left, guards)
                 && alike(right, other_right, guards)
         }
+        (
+            Expr::Quantified { comparison, quantifier, value, array },
+            Expr::Quantified {
+                comparison: other,
+                quantifier: other_quantifier,
+                value: other_value,
+                array: other_array,
+            },
+        ) => {
+            (comparison, quantifier) == (other, other_quantifier)
+                && alike(value, other_value, guards)
+                && are_lists_alike(array, other_array, guards)
+        }
         (Expr::And(one), Expr::And(other))
         | (Expr::Or(one), Expr::Or(other))
         | (Expr::Coalesce(one), Expr::Coalesce(other)) => all(one, other),
@@ -153,6 +166,16 @@ fn alike(expr: &Expr, of_index: &Expr, guards: &mut Vec<Guard>) -> bool {
         }
         (expr, of_index) => expr == of_index,
     }
+}
+
+/// The list of an IN may have parameters where the index has constants.
+fn are_lists_alike(list: &Expr, of_index: &Expr, guards: &mut Vec<Guard>) -> bool {
+    let (Expr::Array { values, .. }, Expr::Constant(Datum::Array(array))) = (list, of_index) else {
+        return alike(list, of_index, guards);
+    };
+    let mut pairs = values.iter().zip(&array.values);
+    values.len() == array.values.len()
+        && pairs.all(|(value, constant)| alike(value, &Expr::Constant(constant.clone()), guards))
 }
 
 /// Whether rows that meet the conditions meet a part of an index's predicate.

@@ -238,3 +238,18 @@ fn patterns_and_similar_words_use_an_index_of_trigrams() {
         ],
     );
 }
+
+#[test]
+fn a_list_in_a_partial_index_is_found_in_the_query() {
+    for (kind, value, predicate, narrower) in [
+        ("text", "'s' || g", "k in ('s5', 's7')", "k = 's7'"),
+        ("varchar(9)", "'s' || g", "k in ('s5', 's7')", "k = 's5'"),
+        ("int", "g", "k in (5, 7)", "k = 5"),
+        ("numeric", "g - 295", "k > 0", "k > 0 and k < 3"),
+    ] {
+        check(
+            &mut table(kind, value, &format!("(note) where {predicate}")),
+            &[predicate, narrower],
+        );
+    }
+}
