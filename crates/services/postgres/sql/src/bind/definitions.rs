@@ -10,6 +10,7 @@
 //! earlier releases may lack schemas, so all stored text is bound under [`home_path`].
 
 mod constants;
+mod namesakes;
 mod notes;
 mod operators;
 mod previous_release;
@@ -30,7 +31,7 @@ use self::notes::Named;
 pub(super) use self::notes::Notes;
 use self::rewrite::{Reader, Rewriter};
 pub(crate) use self::shown::Shown;
-pub(crate) use self::views::{relations_of_view, views_of, views_of_column};
+pub(crate) use self::views::{ViewUses, relations_of_view, views_of, views_of_column};
 use super::scope::Scope;
 use super::{Binder, Typed};
 use crate::catalog::{Catalog, Relation, stored_text};
@@ -93,11 +94,16 @@ pub(crate) fn retyped_default(
     to: DataType,
 ) -> Result<String> {
     let value = match stored_text::expression(text)? {
-        ast::Expr { kind: ExprKind::Cast { value, .. }, .. } => *value,
+        ast::Expr { kind: ExprKind::Cast { value, .. }, .. } if is_untyped(&value) => *value,
         value => value,
     };
     let store = |context: &mut Context| stored_expression(context, Site::Default(to), &value);
     Ok(unless_wrong(at_home(context, table.schema, store))?.unwrap_or_else(|| text.to_owned()))
+}
+
+/// Whether a constant has no type but that of its cast.
+fn is_untyped(value: &ast::Expr) -> bool {
+    matches!(value.kind, ExprKind::Literal(ast::Literal::String(_) | ast::Literal::Null))
 }
 
 /// An index key or predicate in a form that is equal for all spellings of it.
@@ -165,7 +171,7 @@ pub(crate) fn at_home<T>(
 }
 
 /// `None` for an error of the text. Those of the session's situation, such as a cancel, pass.
-fn unless_wrong<T>(result: Result<T>) -> Result<Option<T>> {
+pub(super) fn unless_wrong<T>(result: Result<T>) -> Result<Option<T>> {
     const PASSING: [&str; 3] = ["40", "53", "57"];
     match result {
         Err(Fail::Error(error)) if !PASSING.iter().any(|one| error.code.0.starts_with(one)) => {
@@ -281,9 +287,15 @@ impl<'a> Definition<'a> {
         let mut rewriter = Rewriter::new(self, catalog, reader);
         match &self.tree {
             Tree::Expression(expr) => {
-                let mut expr = expr.clone();
-                rewriter.root(&mut expr);
-                Tree::Expression(expr)
+                let mut new = expr.clone();
+                rewriter.root(&mut new);
+                if let Some(table) = rewriter.table().filter(|_| rewriter.namesakes.capture_row()) {
+                    let text = self.print(&Tree::Expression(new));
+                    rewriter.namesakes.alias = Some(sources::name_of_new(&table.name, Some(&text)));
+                    new = expr.clone();
+                    rewriter.root(&mut new);
+                }
+                Tree::Expression(new)
             }
             Tree::Query(query) => {
                 let mut query = query.clone();

@@ -387,6 +387,13 @@ impl Binder<'_> {
     /// `array[1]`, `array[1:2]` and `(record).field`.
     fn indirection(&mut self, base: &Ast, mut steps: &[Step]) -> Result<Typed> {
         let mut value = self.expression(base)?;
+        // A stored `(t).a` keeps the name that the column had, and FROM has that as an alias.
+        if let (ExprKind::Column(name), [Step::Field(field), rest @ ..]) = (&base.kind, steps)
+            && let ([table], oid::RECORD) = (&name.0[..], value.data_type.oid)
+            && let Some(column) = self.column_of_table(&table.value, &field.value)
+        {
+            (value, steps) = (column, rest);
+        }
         while let [step, rest @ ..] = steps {
             // All subscripts of an array belong together.
             let count = steps.iter().take_while(|step| is_subscript(step)).count();

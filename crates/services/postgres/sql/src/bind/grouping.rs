@@ -206,7 +206,7 @@ impl Binder<'_> {
         };
         let table = self.context.known_catalog.relation(found.origin.0).cloned();
         let key = table.as_ref().and_then(|table| table.declared_primary_key());
-        let depends = key.is_some_and(|key| {
+        let grouped_key = key.filter(|key| {
             key.keys.iter().all(|part| {
                 let attribute = part.column.and_then(|column| i16::try_from(column + 1).ok());
                 groups.values.iter().any(|value| match value {
@@ -219,7 +219,8 @@ impl Binder<'_> {
                 })
             })
         });
-        if depends {
+        if let Some(key) = grouped_key {
+            self.note_grouping_key(key);
             return Ok(groups.add(Expr::Column(column)));
         }
         let name = match &found.table {

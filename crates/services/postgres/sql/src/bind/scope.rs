@@ -180,12 +180,24 @@ impl Binder<'_> {
         Typed { expr: Expr::Outer { level, column }, data_type }
     }
 
+    /// A column of the innermost table with this name.
+    pub(super) fn column_of_table(&mut self, table: &str, name: &str) -> Option<Typed> {
+        let depth = self.depth_of_table(table)?;
+        let is_meant = |one: &ScopeColumn| one.table.as_deref() == Some(table) && one.name == name;
+        let position =
+            self.scopes[depth].columns.iter().position(|one| one.is_direct && is_meant(one))?;
+        Some(self.column_at(depth, position))
+    }
+
+    pub(super) fn depth_of_table(&self, table: &str) -> Option<usize> {
+        self.scopes.iter().rposition(|scope| self.is_table(scope, table))
+    }
+
     /// `SELECT t FROM t`: the row as one value.
     pub(super) fn table_row(&mut self, names: &[Ident]) -> Result<Option<Typed>> {
         let Some(Ident { value: table, .. }) = names.last() else { return Ok(None) };
         let Some(record) = self.whole_row(table)? else { return Ok(None) };
-        let depth = self.scopes.iter().rposition(|scope| self.is_table(scope, table));
-        self.note_column_name(names, depth.unwrap_or(0), None);
+        self.note_column_name(names, self.depth_of_table(table).unwrap_or(0), None);
         Ok(Some(record))
     }
 
@@ -212,7 +224,7 @@ impl Binder<'_> {
             }
             let named = |&position: &usize| {
                 let column = &self.scopes[depth].columns[position];
-                (column.name.clone(), column.data_type)
+                (self.field_name(column), column.data_type)
             };
             let fields: Arc<[(String, DataType)]> = of_table.iter().map(named).collect();
             let kind = self.type_of_row(depth, &of_table, &fields);
@@ -234,6 +246,15 @@ impl Binder<'_> {
             return Ok(Some(Typed::new(Expr::Case { branches, otherwise }, kind)));
         }
         Ok(None)
+    }
+
+    /// The row of a relation has its own names, whatever the query calls the columns.
+    fn field_name(&self, column: &ScopeColumn) -> String {
+        let (relation, number) = column.origin;
+        let relation = self.context.known_catalog.relation(relation).filter(|_| column.is_direct);
+        let own = relation.zip(usize::try_from(number - 1).ok());
+        let own = own.and_then(|(relation, position)| relation.columns.get(position));
+        own.map_or(&column.name, |own| &own.name).clone()
     }
 
     /// The type of a relation's rows, if these are its columns. A `record` fits more types: a

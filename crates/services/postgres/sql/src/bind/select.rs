@@ -224,7 +224,9 @@ impl Binder<'_> {
     ) -> Result<()> {
         let before = items.len();
         let mut names = Vec::new();
-        let scope = self.scopes.last().cloned().unwrap_or_default();
+        let innermost = self.scopes.len().saturating_sub(1);
+        let depth = table.and_then(|table| self.depth_of_table(table)).unwrap_or(innermost);
+        let scope = self.scopes.get(depth).cloned().unwrap_or_default();
         let mut columns: Vec<_> = scope.columns.iter().enumerate().collect();
         columns.sort_by_key(|(_, column)| match table {
             Some(_) => column.place_in_table,
@@ -239,8 +241,7 @@ impl Binder<'_> {
                 let mut column = OutputColumn::computed(&source.name, source.data_type);
                 (column.table, column.attribute) = source.origin;
                 column.fields.clone_from(&source.fields);
-                items.push(Item { value: Expr::Column(position), column });
-                self.note_column(source.origin, source.guard);
+                items.push(Item { value: self.column_at(depth, position).expr, column });
                 names.push((source.table.clone(), source.name.clone()));
             }
         }

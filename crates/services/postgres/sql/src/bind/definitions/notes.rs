@@ -13,6 +13,8 @@ use sql_types::value::text_form::input;
 
 use crate::bind::scope::ScopeColumn;
 use crate::bind::{Binder, Typed};
+use crate::catalog::Index;
+use crate::catalog::definition::constraint_oid;
 use crate::functions::Function;
 use crate::plan::{Expr, Node};
 
@@ -38,6 +40,8 @@ pub(in crate::bind) struct Notes {
     constants: BTreeMap<u64, Option<Constant>>,
     /// Relations and attributes of the columns that a query reads.
     pub(super) columns: BTreeSet<(u32, i16)>,
+    /// The primary keys by which it reads columns that it does not group by, as constraints.
+    pub(super) keys: BTreeSet<u32>,
 }
 
 pub(super) enum Named {
@@ -216,6 +220,12 @@ impl Binder<'_> {
         self.use_guard(guard);
         if self.takes_notes() {
             self.notes.columns.insert(origin);
+        }
+    }
+
+    pub(in crate::bind) fn note_grouping_key(&mut self, key: &Index) {
+        if self.takes_notes() {
+            self.notes.keys.insert(constraint_oid(key));
         }
     }
 

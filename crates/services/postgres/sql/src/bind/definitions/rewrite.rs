@@ -8,6 +8,7 @@ use sql_syntax::visit::NodeMut;
 use sql_types::value::data_type::{DataType, builtin, element_of, oid};
 use sql_types::value::text_form::Style;
 
+use super::namesakes::Namesakes;
 use super::notes::{Named, Notes, Role, is_concrete};
 use super::{Definition, Site};
 use crate::bind::is_own_function;
@@ -37,6 +38,7 @@ pub(super) struct Rewriter<'a> {
     pub(super) queries: usize,
     /// The names that WITH clauses have given so far.
     pub(super) common_tables: Vec<String>,
+    pub(super) namesakes: Namesakes,
 }
 
 impl<'a> Rewriter<'a> {
@@ -49,8 +51,8 @@ impl<'a> Rewriter<'a> {
             Reader::Catalog => &[],
             Reader::Session { search_path, .. } => search_path,
         };
-        let notes = &definition.notes;
-        Self { definition, notes, catalog, reader, path, queries: 0, common_tables: Vec::new() }
+        let (notes, (common_tables, namesakes)) = (&definition.notes, Default::default());
+        Self { definition, notes, catalog, reader, path, queries: 0, common_tables, namesakes }
     }
 
     pub(super) fn root(&mut self, expr: &mut Expr) {
@@ -65,7 +67,10 @@ impl<'a> Rewriter<'a> {
             NodeMut::Expr(expr) => self.expression(expr),
             NodeMut::Type(name) => self.type_name(name),
             NodeMut::Select(select) => self.select(select),
-            NodeMut::From(item) => self.source(item),
+            NodeMut::From(item) => {
+                self.source(item);
+                self.alias_namesake(item);
+            }
             NodeMut::Query(query) => {
                 let named = query.with.iter().flat_map(|with| &with.queries);
                 self.common_tables.extend(named.map(|one| one.name.value.clone()));
@@ -87,6 +92,7 @@ impl<'a> Rewriter<'a> {
             return;
         }
         self.children(NodeMut::Expr(expr));
+        self.follow_namesake(expr);
         let value = self.notes.value(expr);
         match &mut expr.kind {
             ExprKind::Column(name) | ExprKind::Star(Some(name)) => self.column(name),
@@ -159,7 +165,7 @@ impl<'a> Rewriter<'a> {
     }
 
     /// The table of the site, with the names that it has in the catalog.
-    fn table(&self) -> Option<&'a Relation> {
+    pub(super) fn table(&self) -> Option<&'a Relation> {
         let (Site::Row(table, _) | Site::Trigger(table) | Site::Policy(table)) =
             self.definition.site
         else {

@@ -27,7 +27,9 @@ impl Rewriter<'_> {
                 (Some(Named::Star(columns)), ExprKind::Star(_)) => {
                     select.items.extend(columns.iter().map(|(table, column)| {
                         let name = Name(table.iter().chain([column]).map(Ident::new).collect());
-                        SelectItem { expr: ExprKind::Column(name).into(), alias: None }
+                        let mut expr = ExprKind::Column(name).into();
+                        self.follow_namesake(&mut expr);
+                        SelectItem { expr, alias: None }
                     }));
                 }
                 (Some(Named::Fields(relation, fields)), ExprKind::Indirection { .. }) => {
@@ -105,7 +107,7 @@ impl Rewriter<'_> {
 }
 
 /// The table or function whose name the item has if it has no alias.
-fn first_name(item: &FromItem) -> Option<&Name> {
+pub(super) fn first_name(item: &FromItem) -> Option<&Name> {
     match item {
         FromItem::Table { relation, .. } => Some(&relation.name),
         FromItem::Functions { functions, .. } => match &functions.first()?.call.kind {
@@ -123,7 +125,7 @@ fn with_name(item: SelectItem, name: String) -> SelectItem {
 }
 
 /// What a query calls a column that is newer than itself: nothing in it may mean this column.
-fn name_of_new(name: &str, query: Option<&str>) -> String {
+pub(super) fn name_of_new(name: &str, query: Option<&str>) -> String {
     let tokens = tokenize(query.unwrap_or_default()).unwrap_or_default();
     let words = tokens.iter().filter(|token| token.class().is_some());
     let words: BTreeSet<&str> = words.map(|token| &*token.text).collect();

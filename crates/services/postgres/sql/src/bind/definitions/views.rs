@@ -14,13 +14,30 @@ pub(super) fn read(context: &mut Context, view: &Relation) -> Result<Option<Defi
     Definition::read(context, Site::View, view.schema, view.query.as_deref().unwrap_or_default())
 }
 
+/// What must exist before a view.
+#[derive(Default)]
+pub(crate) struct ViewUses {
+    pub(crate) relations: Vec<u32>,
+    /// Primary keys that its GROUP BY relies on.
+    pub(crate) constraints: Vec<u32>,
+}
+
+impl ViewUses {
+    pub(crate) fn of(context: &mut Context, view: &Relation) -> Result<Self> {
+        let relation = |named| match named {
+            Named::Source(Source { relation, is_function: false, .. }) => relation,
+            _ => None,
+        };
+        let Some(Definition { notes, .. }) = read(context, view)? else {
+            return Ok(Self::default());
+        };
+        let relations = notes.names.into_values().filter_map(relation).collect();
+        Ok(Self { relations, constraints: notes.keys.into_iter().collect() })
+    }
+}
+
 pub(crate) fn relations_of_view(context: &mut Context, view: &Relation) -> Result<Vec<u32>> {
-    let relation = |named| match named {
-        Named::Source(Source { relation, is_function: false, .. }) => relation,
-        _ => None,
-    };
-    let names = read(context, view)?.into_iter().flat_map(|it| it.notes.names.into_values());
-    Ok(names.filter_map(relation).collect())
+    Ok(ViewUses::of(context, view)?.relations)
 }
 
 /// Whether the text of a view has the name of a relation. That is much cheaper than binding it.

@@ -6,7 +6,7 @@ use sql_types::value::datum::Datum;
 use super::collations::PG_COLLATION;
 use super::relations::{PG_CLASS, default_oid};
 use super::{Table, int, letter, number};
-use crate::bind::definitions::relations_of_view;
+use crate::bind::definitions::ViewUses;
 use crate::catalog::definition::constraint_oid;
 use crate::catalog::stored_text::{Named, named_objects};
 use crate::catalog::{Catalog, ConstraintKind, Index, Relation, RelationKind};
@@ -213,11 +213,14 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
         if relation.is_view() {
             let object = (PG_REWRITE, rule_oid(relation));
             Dependency { object, on: relation.oid, column: 0, kind: 'i' }.add(table);
-            let read = match relation.query.as_deref().is_some_and(&may_be_named) {
-                true => relations_of_view(context, relation)?,
-                false => Vec::new(),
+            let uses = match relation.query.as_deref().is_some_and(&may_be_named) {
+                true => ViewUses::of(context, relation)?,
+                false => ViewUses::default(),
             };
-            for on in read.into_iter().chain([relation.oid]) {
+            for key in uses.constraints {
+                add_whole(table, object, (PG_CONSTRAINT, key), 'n');
+            }
+            for on in uses.relations.into_iter().chain([relation.oid]) {
                 Dependency { object, on, column: 0, kind: 'n' }.add(table);
             }
         }

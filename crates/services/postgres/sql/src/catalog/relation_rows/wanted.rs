@@ -106,7 +106,10 @@ impl Wanted {
         let numbers = self.values.iter().filter_map(|oid| u32::try_from(oid.as_int()?).ok());
         let name = |oid| {
             let of_type = || catalog.securable_of_type(oid).map(|found| found.name);
-            catalog.relation_name(oid).map(|(_, name)| name).or_else(of_type).map(str::to_owned)
+            // The number of a key follows that of its index.
+            let of_key = || Some(catalog.relation_or_indexed(oid.checked_sub(1)?)?.name.as_str());
+            let own = catalog.relation_name(oid).map(|(_, name)| name);
+            own.or_else(of_type).or_else(of_key).map(str::to_owned)
         };
         let names = numbers.filter_map(name);
         let (is_all, names) = (self.is_all(), names.collect::<Vec<_>>());
