@@ -48,7 +48,7 @@ impl Split {
             !is_tested && scan.columns.as_ref().is_none_or(|used| used.get(column) == Some(&true))
         };
         let others: Vec<bool> = tested.iter().enumerate().map(is_other).collect();
-        others.contains(&true).then(|| Self { tested, others })
+        others.contains(&true).then_some(Self { tested, others })
     }
 }
 
