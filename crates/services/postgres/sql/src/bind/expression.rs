@@ -172,20 +172,13 @@ impl Binder<'_> {
 
     fn cast(&mut self, ast: &Ast, data_type: &ast::TypeName) -> Result<Typed> {
         let (data_type, domain) = self.type_with_domain(data_type)?;
-        // An empty or untyped ARRAY[…] takes its type from the cast.
-        if let (ExprKind::Array(elements), Some(element)) = (&ast.kind, element_of(data_type.oid)) {
-            let element = DataType::new(element, data_type.modifier);
-            if !elements.iter().any(|value| matches!(value.kind, ExprKind::Array(_))) {
-                let values = self.expressions(elements)?;
-                let data_type = self.result_type(data_type, &values)?;
-                let values = values
-                    .into_iter()
-                    .map(|value| self.coerce(value, element, Strictness::Explicit));
-                let values = values.collect::<Result<_>>()?;
-                return Ok(Typed { expr: Expr::Array { element: element.oid, values }, data_type });
+        let is_array = |value: &Ast| matches!(value.kind, ExprKind::Array(_));
+        let value = match (&ast.kind, element_of(data_type.oid)) {
+            (ExprKind::Array(elements), Some(element)) if !elements.iter().any(is_array) => {
+                self.array_of_type(elements, data_type, element)?
             }
-        }
-        let value = self.expression(ast)?;
+            _ => self.expression(ast)?,
+        };
         let result = self.result_type(data_type, std::slice::from_ref(&value))?;
         let expr = self.coerce(value, data_type, Strictness::Explicit)?;
         let expr = match domain {
@@ -193,6 +186,17 @@ impl Binder<'_> {
             None => expr,
         };
         Ok(Typed { expr, data_type: result })
+    }
+
+    /// ARRAY[…] takes its type from a cast, so its elements may be untyped or missing.
+    fn array_of_type(&mut self, elements: &[Ast], array: DataType, element: u32) -> Result<Typed> {
+        let values = self.expressions(elements)?;
+        let data_type = self.result_type(array, &values)?;
+        let is_nested = values.iter().any(|value| element_of(value.data_type.oid).is_some());
+        let to = if is_nested { array } else { DataType::new(element, array.modifier) };
+        let values = values.into_iter().map(|value| self.coerce(value, to, Strictness::Explicit));
+        let values = values.collect::<Result<_>>()?;
+        Ok(Typed { expr: Expr::Array { element, values }, data_type })
     }
 
     fn is(&mut self, value: &Ast, test: Test, negated: bool) -> Result<Typed> {

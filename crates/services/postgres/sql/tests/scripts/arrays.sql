@@ -62,3 +62,8 @@ select trim_array(array[1, 2], 3);
 select 'ab' like any (array['x%', '%b']), 'ab' like any (array['x%', null]), 'ab' not like any (array['a%', 'b%']), 'AB' ilike any (array['a_']);
 select '[2147483647:2147483647]={1}'::int[];
 select '[5:6]={1,2}'::int[], generate_subscripts('[5:6]={1,2}'::int[], 1);
+-- A cast reaches the elements of ARRAY[…], also if they are arrays.
+select (array['{1,2}'::int2[], '{3,4}'::int2[]])::integer[][], array['{1,2}'::text[], '{3,4}']::int[];
+create domain short_list as int[] check (cardinality(value) < 2);
+select (array[1])::short_list;
+select (array[1, 2])::short_list;
