@@ -77,9 +77,9 @@ impl<'a> Parser<'a> {
         self.strictly_or_leniently(rule, Self::is_done)
     }
 
-    /// After a syntax error, reads the tokens again with the forms that earlier releases accepted and
-    /// PostgreSQL rejects, such as reserved words as names, `a = b = c` and `f(a)[1]`. If that fails
-    /// too, the error is PostgreSQL's.
+    /// After a syntax error, reads the tokens again with the forms that earlier releases accepted
+    /// and PostgreSQL rejects, such as reserved words as names, `a = b = c` and `f(a)[1]`. If that
+    /// fails too, the error is PostgreSQL's.
     fn strictly_or_leniently<T>(
         &mut self,
         rule: fn(&mut Self) -> Result<T>,
