@@ -31,6 +31,7 @@ public class Changes {
             check(names.containsAll(List.of("ages", "person", "pet")), "it finds " + names);
             liquibase.tag("first");
             liquibase.dropAll();
+            liquibase.update(new Contexts());
         }
     }
 
