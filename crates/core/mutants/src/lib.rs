@@ -363,6 +363,18 @@ pub enum Bug {
     SealOmitted,
     /// Retention deletes a base that a kept cut needs.
     NeededBaseExpired,
+    /// The acknowledgement of a non-voting copy counts towards the quorum.
+    CopyCountsForQuorum,
+    /// A non-voting copy answers a read before it has applied the index of the barrier.
+    CopyAnswersEarly,
+    /// A leader reads its group's clock for another node before the read barrier.
+    ClockBeforeBarrier,
+    /// A reader that opens on first use relies on routes from before a move.
+    LateOpenUsesOldRoutes,
+    /// A row that was fetched in a batch is used after its view has ended.
+    FetchedRowOutlivesView,
+    /// The read index in a grant of locks is taken before the locks are granted.
+    IndexBeforeGrant,
 }
 
 impl Bug {
@@ -378,7 +390,7 @@ impl Bug {
         [Bug::CommitNotRechecked, Bug::RowSetsNotLocked, Bug::OpenChangeIgnored];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 126] = [
+    pub const ALL: [Bug; 132] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -505,6 +517,12 @@ impl Bug {
         Bug::RefoundBeforeReplay,
         Bug::SealOmitted,
         Bug::NeededBaseExpired,
+        Bug::CopyCountsForQuorum,
+        Bug::CopyAnswersEarly,
+        Bug::ClockBeforeBarrier,
+        Bug::LateOpenUsesOldRoutes,
+        Bug::FetchedRowOutlivesView,
+        Bug::IndexBeforeGrant,
     ];
 }
 

@@ -158,6 +158,8 @@ thresholds! {
     ReservedRows,
     /// Numbers by which the logged mark of a sequence lies ahead.
     SequenceLookahead,
+    /// Keys that one batched read asks another node for.
+    BatchedReadKeys,
 }
 
 /// A shrunk value for some thresholds.

@@ -52,6 +52,7 @@ fn tiny_values(threshold: Threshold) -> RangeInclusive<usize> {
         | Threshold::DeletedKeys
         | Threshold::ChangesPerPart
         | Threshold::ChunksPerLook
+        | Threshold::BatchedReadKeys
         | Threshold::NamedFields
         | Threshold::NamedKeys
         | Threshold::RowsPerTurn
