@@ -202,7 +202,7 @@ async fn accept(listener: TcpListener, to: usize, target: String, rules: watch::
 /// Relays one connection until it ends.
 async fn relay(near: TcpStream, to: usize, target: String, mut rules: watch::Receiver<Rules>) {
     // A caller that cannot be identified is disconnected, and will connect again.
-    let Some(from) = caller(&near, &rules) else { return };
+    let Some(from) = caller(&near, &rules).await else { return };
     let began = rules.borrow().resets;
     // The sender outlives this task.
     let _ = rules.wait_for(|rules| !rules.of((from, to)).is_cut).await;
@@ -218,11 +218,13 @@ async fn relay(near: TcpStream, to: usize, target: String, mut rules: watch::Rec
     }
 }
 
-fn caller(stream: &TcpStream, rules: &watch::Receiver<Rules>) -> Option<usize> {
+/// Reading `/proc` can take seconds on a busy machine, so it must not delay other connections.
+async fn caller(stream: &TcpStream, rules: &watch::Receiver<Rules>) -> Option<usize> {
     let (caller, called) = (stream.peer_addr().ok()?, stream.local_addr().ok()?);
     let Rules { processes, admits_strangers, .. } = rules.borrow().clone();
     let stranger = admits_strangers.then_some(processes.len());
-    socket_owner::owner(caller, called, &processes).or(stranger)
+    let owner = move || socket_owner::owner(caller, called, &processes);
+    tokio::task::spawn_blocking(owner).await.ok()?.or(stranger)
 }
 
 /// Relays one direction: each chunk is written when its delay is over.
