@@ -1,7 +1,7 @@
 //! `cargo xtask bench etcd`: Quorate and etcd in turns on this machine, beside the null baseline.
 //! `cargo xtask bench raft`: the Raft core alone, beside raft-rs.
-//! `cargo xtask bench batch`, `instructions`, `kafka`, `postgres`, `redis`, `sql` and `workflows`:
-//! see their modules.
+//! `cargo xtask bench batch`, `instructions`, `kafka`, `postgres`, `redis`, `scale`, `sql` and
+//! `workflows`: see their modules.
 //!
 //! Invariant: every cell of the plan is in the report, with numbers or with why there are none.
 //! Not here: the load itself, which is `quorate bench` for both servers.
@@ -32,6 +32,7 @@ mod report;
 mod resident_memory;
 mod results;
 mod rows;
+mod scale;
 mod sql;
 mod statistics;
 mod targets;
@@ -90,6 +91,9 @@ pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str
     }
     if let ["redis", words @ ..] = words {
         return redis::TURNS.run(context, words);
+    }
+    if let ["scale", words @ ..] = words {
+        return scale::run(context, words);
     }
     if let ["sql", words @ ..] = words {
         return sql::TURNS.run(context, words);

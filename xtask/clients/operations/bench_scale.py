@@ -1,0 +1,188 @@
+"""CPU time of the busiest node for each request, on 3, 6 and 9 nodes.
+
+Usage: bench_scale.py BINARY DIRECTORY FIRST_PORT [SHARE], with xtask/clients/shared in PYTHONPATH.
+Writes figures.json and scale.svg into DIRECTORY. SHARE scales the number of requests. Needs psql, pgbench and
+redis-benchmark. With a machine for each node, the busiest one limits throughput, so its CPU time shows the capacity
+that a single machine hides. Clients are spread evenly over the nodes, and an idle cluster's time is subtracted.
+"""
+
+import json
+import random
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from confluent_kafka import KafkaError, Message, Producer
+from nodes import FACES, Cluster, Node, until
+from scale_chart import chart
+
+SHARE = float(sys.argv[4]) if len(sys.argv) > 4 else 1.0
+SIZES = (3, 6, 9)
+# Services with one Raft group get the same clients at each size. Sharded ones get clients in proportion to nodes.
+CLIENTS, CLIENTS_PER_NODE = 18, 6
+ROWS, PARTITIONS = 9000, 18
+QUIET_SECONDS = 4
+
+SCHEMA = f"""
+create table customers (id int primary key, name text);
+create table items (id int primary key, name text, price int);
+create table orders (id serial primary key, customer int references customers, item int references items, note text);
+create index on orders (customer);
+create table counters (id int primary key, n int not null);
+insert into customers select g, 'customer ' || g from generate_series(1, 2000) g;
+insert into items select g, 'item ' || g, g % 90 from generate_series(1, 2000) g;
+insert into orders (customer, item, note)
+  select g * 7919 % 2000 + 1, g * 1237 % 2000 + 1, repeat('x', 100) from generate_series(1, {ROWS}) g;
+insert into counters select g, 0 from generate_series(1, {ROWS}) g;
+analyze
+"""
+DRAW = f"\\set user random(1, 2000)\n\\set row random(100, {ROWS})\n"
+POINT_READ = "select * from customers where id = :user;"
+PAGE = f"""{POINT_READ}
+select i.name, c.name from orders o join customers c on c.id = o.customer join items i on i.id = o.item
+  where o.id < :row order by o.id desc limit 25;
+select * from items where id between :user and :user + 24;
+select count(*) from orders where customer = :user;"""
+INSERT = "insert into orders (customer, item, note) values (:user, :user, 'new');"
+UPDATE = "update counters set n = n + 1 where id = :row;"
+
+# A load runs its requests, and returns their number.
+Load = Callable[[], int]
+
+
+def run(*command: str, stdin: str = "") -> str:
+    return subprocess.check_output(command, input=stdin, text=True).strip()
+
+
+def scaled(requests: int) -> int:
+    return max(int(requests * SHARE), 1)
+
+
+def url(node: Node) -> str:
+    return f"postgres://postgres@{node.at['postgres']}/postgres"
+
+
+def at_each(nodes: list[Node], client: Callable[[Node], int]) -> Load:
+    def load() -> int:
+        with ThreadPoolExecutor(len(nodes)) as pool:
+            return sum(pool.map(client, nodes))
+
+    return load
+
+
+def sql(nodes: list[Node], script: str, each: int) -> Load:
+    clients, each = CLIENTS // len(nodes), scaled(each)
+
+    def client(node: Node) -> int:
+        run(*f"pgbench -n -M prepared -f - -c {clients} -t {each} {url(node)}".split(), stdin=DRAW + script)
+        return clients * each
+
+    return at_each(nodes, client)
+
+
+def redis_benchmark(address: str, test: str, clients: int, requests: int, *options: str) -> int:
+    host, port = address.split(":")
+    run(*f"redis-benchmark -h {host} -p {port} -c {clients} -n {requests} -r 10000 -d 100 -t {test} --csv".split(), *options)
+    return requests
+
+
+def redis(nodes: list[Node], test: str, each: int) -> Load:
+    clients = CLIENTS // len(nodes)
+    return at_each(nodes, lambda node: redis_benchmark(node.at["redis"], test, clients, clients * scaled(each)))
+
+
+def redis_cluster(nodes: list[Node], test: str, each: int) -> Load:
+    clients = CLIENTS_PER_NODE * len(nodes)
+    return lambda: redis_benchmark(nodes[0].at["redis-cluster"], test, clients, clients * scaled(each), "--cluster")
+
+
+def kafka(nodes: list[Node], each: int) -> Load:
+    """Each producer keeps a few records of 1 KB under way, and sends each in a request of its own."""
+    settings = {"bootstrap.servers": nodes[0].at["kafka"], "batch.num.messages": 1, "enable.metrics.push": False}
+    failures: list[KafkaError] = []
+
+    def delivered(error: KafkaError | None, _: Message) -> None:
+        failures.extend([error] if error else [])
+
+    def client(_: Node) -> int:
+        producer, records = Producer(settings), CLIENTS_PER_NODE * scaled(each)
+        for _number in range(records):
+            producer.produce("events", b"x" * 1000, partition=random.randrange(PARTITIONS), on_delivery=delivered)
+            while len(producer) >= CLIENTS_PER_NODE:
+                producer.poll(0.1)
+        if producer.flush(60) or failures:
+            sys.exit(f"records were not written: {failures[:1]}")
+        return records
+
+    return at_each(nodes, client)
+
+
+def settle(cluster: Cluster) -> None:
+    """Waits until the leaders and replicas of all groups have stayed the same for a while."""
+    def is_quiet() -> bool:
+        before = cluster.groups(cluster.nodes[0])
+        time.sleep(QUIET_SECONDS)
+        is_placed = all(len(voters) <= 3 for group, (_, voters) in before.items() if int(group) > 1)
+        return is_placed and cluster.groups(cluster.nodes[0]) == before
+
+    until(is_quiet, 300, "the groups still move")
+
+
+def loads(cluster: Cluster) -> Iterator[tuple[str, Load]]:
+    """Creates each service just before its loads."""
+    nodes = cluster.nodes
+    psql = ("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", url(nodes[0]))
+    run(*psql, stdin=SCHEMA)
+    redis_benchmark(nodes[0].at["redis"], "set", CLIENTS, 20_000)
+    settle(cluster)
+    yield "SQL point read", sql(nodes, POINT_READ, 4000)
+    yield "SQL page of four statements", sql(nodes, PAGE, 400)
+    yield "Redis GET", redis(nodes, "get", 6000)
+    yield "SQL insert", sql(nodes, INSERT, 500)
+    yield "SQL update", sql(nodes, UPDATE, 500)
+    yield "Redis SET", redis(nodes, "set", 2000)
+    for part in range(1, len(nodes)):
+        run(*psql, "-c", f"alter table counters split at values ({part * ROWS // len(nodes)})")
+    settle(cluster)
+    yield "SQL update, split table", sql(nodes, UPDATE, 300)
+    cluster.run("topics", "create", "events", "--partitions", str(PARTITIONS), "--endpoints", nodes[0].at["etcd"])
+    run("redis-cli", "-c", "-u", f"redis://{nodes[0].at['redis-cluster']}", "set", "first", "1")
+    settle(cluster)
+    yield "Redis Cluster SET", redis_cluster(nodes, "set", 1000)
+    yield "Kafka produce, 1 KB", kafka(nodes, 800)
+
+
+def cpu_seconds(nodes: list[Node], work: Callable[[], object]) -> tuple[list[float], float]:
+    """The CPU time of each node during the work, and how long it took."""
+    before, began = [node.processor_seconds() for node in nodes], time.monotonic()
+    work()
+    return [node.processor_seconds() - one for node, one in zip(nodes, before, strict=True)], time.monotonic() - began
+
+
+def busiest_microseconds(nodes: list[Node], load: Load) -> float:
+    idle, idle_seconds = cpu_seconds(nodes, lambda: time.sleep(2))
+    requests: list[int] = []
+    used, seconds = cpu_seconds(nodes, lambda: requests.append(load()))
+    return max(one - rest * seconds / idle_seconds for one, rest in zip(used, idle, strict=True)) / requests[0] * 1e6
+
+
+def main() -> None:
+    figures: dict[str, dict[int, float]] = {}
+    for size in SIZES:
+        with tempfile.TemporaryDirectory(dir=sys.argv[2]) as directory:
+            cluster = Cluster(sys.argv[1], directory, int(sys.argv[3]), size, "--spread-tables=false")
+            cluster.faces = (*FACES, "redis-cluster")
+            with cluster:
+                for name, load in loads(cluster):
+                    figures.setdefault(name, {})[size] = round(busiest_microseconds(cluster.nodes, load), 1)
+                    print(f"{size} nodes, {name}: {figures[name][size]} µs", flush=True)
+    (Path(sys.argv[2]) / "figures.json").write_text(json.dumps({"busiest_node_microseconds": figures}))
+    (Path(sys.argv[2]) / "scale.svg").write_text(chart(figures))
+
+
+if __name__ == "__main__":
+    main()
