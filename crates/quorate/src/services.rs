@@ -50,7 +50,8 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     let mut holds = HoldLimits::default();
     holds.longest = config.longest_snapshot.unwrap_or(holds.longest);
     let tables = PostgresFace::new(spread, holds).with_bcrypt_cost(login.bcrypt_cost);
-    services.extend(beside_keys(tables, workflows, available.clone()));
+    let topics = kafka::configured_service(config);
+    services.extend(beside_keys(topics, tables, workflows, available.clone()));
     services.push(s3::service(config));
     let long_polls = [
         etcd::LONG_POLLS,
@@ -72,18 +73,24 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
 /// The services for commands that read or restore a backup, and serve no client.
 pub(crate) fn for_backups() -> Vec<Service> {
     let tables = PostgresFace::new(None, HoldLimits::default());
-    let mut services = beside_keys(tables, InitialSetup::default(), AvailableDatabases::default());
+    let mut services = beside_keys(
+        kafka::service(),
+        tables,
+        InitialSetup::default(),
+        AvailableDatabases::default(),
+    );
     services.push(s3::without_face());
     services
 }
 
 fn beside_keys(
+    topics: Service,
     tables: PostgresFace,
     workflows: InitialSetup,
     available: AvailableDatabases,
 ) -> Vec<Service> {
     vec![
-        kafka::service(),
+        topics,
         postgres::service(tables),
         redis::service_with(available),
         redis::cluster_service(),

@@ -132,7 +132,7 @@ impl Command {
             kind if topic_table::KINDS.contains(&kind) => {
                 Command::Topics(TopicCommand::decode(kind, input)?)
             }
-            kind if partition_moves::KINDS.contains(&kind) => {
+            kind if partition_moves::is_command(kind) => {
                 Command::Moves(MoveCommand::decode(kind, input)?)
             }
             _ => return Err(DecodeError("its command is unknown")),
@@ -240,6 +240,7 @@ impl Proposable for Command {
                 | Command::PlaceGroup { .. }
                 | Command::SetReplicationFactor(_)
                 | Command::DrainMember { .. }
+                | Command::Moves(MoveCommand::Balanced { .. })
         )
     }
 
@@ -248,6 +249,9 @@ impl Proposable for Command {
             Command::RegisterMember(_) | Command::RaiseFeatureLevel { .. } => 1,
             Command::Membership(_) => 2,
             Command::FoundGroup { since, .. } => (*since).max(3),
+            Command::Moves(MoveCommand::Spread { .. } | MoveCommand::Balanced { .. }) => {
+                crate::SPREAD_LEVEL
+            }
             Command::RegisterAddresses { .. }
             | Command::PlaceGroup { .. }
             | Command::DrainMember { .. }

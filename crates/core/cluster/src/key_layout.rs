@@ -26,6 +26,10 @@ pub(crate) const PARTITION_MOVES: u8 = 18;
 pub(crate) const AVAILABLE_DATABASES: u8 = 19;
 /// Name → storage budget.
 pub(crate) const BUDGETS: u8 = 20;
+/// Topic id → the indexes of the partitions whose last move was automatic.
+pub(crate) const SPREAD_PARTITIONS: u8 = 21;
+/// The single record of the number of groups for which the topics were last balanced.
+pub(crate) const META_BALANCED: u8 = b'l';
 /// The single record that counts partitions.
 pub(crate) const META_TOPICS: u8 = b't';
 /// The single record of the write fence.
@@ -73,6 +77,10 @@ pub(crate) fn abandoned(layout: Layout, id: u64) -> Bytes {
 
 pub(crate) fn partition_move(layout: Layout, id: u64) -> Bytes {
     of_id(layout, PARTITION_MOVES, id)
+}
+
+pub(crate) fn spread_partitions(layout: Layout, topic: u128) -> Bytes {
+    layout.key(SPREAD_PARTITIONS, &topic.to_be_bytes())
 }
 
 pub(crate) fn available_database(layout: Layout, index: u8) -> Bytes {

@@ -5,6 +5,7 @@
 //! partition move) and reports here. The list of topics names the old place until the new group has
 //! everything. The old place stays on the list of moves until its records can be deleted.
 
+use crate::partition_spread::{self, Initiator};
 use crate::topic_table::{self, PartitionPlace, Topic, TopicRefusal};
 use crate::{group_table, key_layout};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -35,19 +36,29 @@ pub enum MoveCommand {
     End { partition: u64, copy: u64 },
     /// Ends the move, and begins it anew with another copy.
     Renew { partition: u64, copy: u64 },
+    /// Like `Begin`, for the balancer. It does nothing if the partition moves already, or if an
+    /// operator has placed it.
+    Spread { topic: u128, index: u32, to: GroupId },
+    /// The balancer has spread all topics over so many groups.
+    Balanced { groups: u32 },
 }
 
 const BEGIN: u8 = 55;
 const SWITCH: u8 = 56;
 const END: u8 = 57;
 const RENEW: u8 = 58;
-pub(crate) const KINDS: std::ops::RangeInclusive<u8> = BEGIN..=RENEW;
+const SPREAD: u8 = 64;
+const BALANCED: u8 = 65;
+
+pub(crate) fn is_command(kind: u8) -> bool {
+    matches!(kind, BEGIN..=RENEW | SPREAD | BALANCED)
+}
 
 impl MoveCommand {
     pub(crate) fn encode(&self, out: &mut BytesMut) {
         match self {
-            MoveCommand::Begin { topic, index, to } => {
-                out.put_u8(BEGIN);
+            MoveCommand::Begin { topic, index, to } | MoveCommand::Spread { topic, index, to } => {
+                out.put_u8(if matches!(self, MoveCommand::Begin { .. }) { BEGIN } else { SPREAD });
                 out.put_u128(*topic);
                 out.put_u32(*index);
                 out.put_u32(to.0);
@@ -63,6 +74,10 @@ impl MoveCommand {
                 out.put_u8(if is_end { END } else { RENEW });
                 out.put_u64(*partition);
                 out.put_u64(*copy);
+            }
+            MoveCommand::Balanced { groups } => {
+                out.put_u8(BALANCED);
+                out.put_u32(*groups);
             }
         }
     }
@@ -82,6 +97,12 @@ impl MoveCommand {
             },
             END => MoveCommand::End { partition: get_u64(input)?, copy: get_u64(input)? },
             RENEW => MoveCommand::Renew { partition: get_u64(input)?, copy: get_u64(input)? },
+            SPREAD => MoveCommand::Spread {
+                topic: get_u128(input)?,
+                index: get_u32(input)?,
+                to: GroupId(get_u32(input)?),
+            },
+            BALANCED => MoveCommand::Balanced { groups: get_u32(input)? },
             _ => return Err(DecodeError("its command is unknown")),
         })
     }
@@ -89,7 +110,16 @@ impl MoveCommand {
     /// Applies the change, and returns the topic of a partition that still moves.
     pub(crate) fn run(&self, batch: &mut Batch) -> Result<Option<Topic>, Stop> {
         match self {
-            MoveCommand::Begin { topic, index, to } => begin(batch, *topic, *index, *to).map(Some),
+            MoveCommand::Begin { topic, index, to } => {
+                let moving = begin(batch, *topic, *index, *to)?;
+                partition_spread::note_move(batch, *topic, *index, Initiator::Operator)?;
+                Ok(Some(moving))
+            }
+            MoveCommand::Spread { topic, index, to } => spread(batch, *topic, *index, *to),
+            MoveCommand::Balanced { groups } => {
+                partition_spread::set_balanced_groups(batch, *groups);
+                Ok(None)
+            }
             MoveCommand::Switch { partition, copy, epochs_before } => {
                 let Some(known) = read(batch, *partition, *copy)? else { return Ok(None) };
                 let mut topic = topic_table::existing(batch, known.topic)?;
@@ -142,11 +172,25 @@ fn begin(batch: &mut Batch, id: u128, index: u32, to: GroupId) -> Result<Topic, 
     }
 }
 
+fn spread(batch: &mut Batch, id: u128, index: u32, to: GroupId) -> Result<Option<Topic>, Stop> {
+    let topic = topic_table::existing(batch, id)?;
+    let is_moving =
+        |known: &PartitionMove| !known.is_done && (known.topic, known.index) == (id, index);
+    if all(&batch.overlay, batch.layout)?.iter().any(is_moving)
+        || partition_spread::placed_by_hand(&batch.overlay, batch.layout, &topic)?.contains(&index)
+    {
+        return Ok(None);
+    }
+    let moving = begin(batch, id, index, to)?;
+    partition_spread::note_move(batch, id, index, Initiator::Balancer)?;
+    Ok(Some(moving))
+}
+
 /// The topic is deleted, and with it the copies of its partitions.
 pub(crate) fn abandon_topic(batch: &mut Batch, topic: u128) -> Result<(), StoreFailure> {
     let all = all(&batch.overlay, batch.layout)?;
     all.into_iter().filter(|known| known.topic == topic).for_each(|known| end(batch, known));
-    Ok(())
+    partition_spread::forget_topic(batch, topic)
 }
 
 fn end(batch: &mut Batch, known: PartitionMove) {

@@ -6,6 +6,7 @@ use crate::consistent_core::members;
 use crate::group_table::{self, GroupTable};
 use crate::member_table::{self, ListedMember, MemberTable};
 use crate::partition_moves::{self, PartitionMove};
+use crate::partition_spread;
 use crate::replication_factor::{self, ReplicationFactor};
 use crate::slot_map::{self, SlotMap};
 use crate::topic_table::{self, PartitionPlace, Topic};
@@ -13,6 +14,7 @@ use crate::write_fence::{self, WriteFence};
 use crate::{FaceAddress, Member};
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, NodeId};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use store::{Engine, SessionId, StateView, StoreFailure};
 
@@ -193,6 +195,22 @@ impl Reader {
     /// If the engine fails.
     pub fn partition_moves(&self) -> Result<Vec<PartitionMove>, StoreFailure> {
         partition_moves::all(self.view.snapshot(), self.view.layout())
+    }
+
+    /// The indexes of a topic's partitions that an operator has placed.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn placed_by_hand(&self, topic: &Topic) -> Result<BTreeSet<u32>, StoreFailure> {
+        partition_spread::placed_by_hand(self.view.snapshot(), self.view.layout(), topic)
+    }
+
+    /// The number of groups for which the topics were last balanced; zero if they never were.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn balanced_groups(&self) -> Result<u32, StoreFailure> {
+        partition_spread::balanced_groups(self.view.snapshot(), self.view.layout())
     }
 
     /// The partitions of deleted topics whose records may still exist in their groups.

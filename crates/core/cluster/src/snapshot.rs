@@ -1,15 +1,15 @@
 //! The consistent core's records in snapshots.
 
 use crate::key_layout::{
-    ABANDONED, ADDRESSES, AVAILABLE_DATABASES, BUDGETS, DRAINED, GROUPS, MEMBERS, META_CLUSTER,
-    META_FENCE, META_REPLICATION, META_SLOTS, META_TOPICS, PARTITION_MOVES, REMOVED_MEMBERS,
-    TOPIC_NAMES, TOPICS,
+    ABANDONED, ADDRESSES, AVAILABLE_DATABASES, BUDGETS, DRAINED, GROUPS, MEMBERS, META_BALANCED,
+    META_CLUSTER, META_FENCE, META_REPLICATION, META_SLOTS, META_TOPICS, PARTITION_MOVES,
+    REMOVED_MEMBERS, SPREAD_PARTITIONS, TOPIC_NAMES, TOPICS,
 };
 use crate::member::{get_face_addresses, get_member};
 use crate::member_table::{ClusterRecord, parse_id};
 use crate::{
     FenceChange, ReplicationFactor, SlotMap, available_databases, budget_table, group_table,
-    partition_moves, topic_table,
+    partition_moves, partition_spread, topic_table,
 };
 use bytes::Bytes;
 use store::SnapshotPart::{Single, Space};
@@ -35,6 +35,8 @@ pub(crate) const RECORDS: SnapshotRecords = SnapshotRecords {
         Single(META_FENCE),
         Space { space: BUDGETS, tag: 28 },
         Single(META_REPLICATION),
+        Space { space: SPREAD_PARTITIONS, tag: 90 },
+        Single(META_BALANCED),
     ],
     // Older versions send only these.
     before_sessions: 3,
@@ -56,6 +58,7 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
         META if name[..] == [META_SLOTS] => SlotMap::decode(record).map(drop),
         META if name[..] == [META_REPLICATION] => ReplicationFactor::decode(&record).map(drop),
         META if name[..] == [META_FENCE] => FenceChange::decode(&mut record.clone()).map(drop),
+        META if name[..] == [META_BALANCED] => partition_spread::decode_groups(&record).map(drop),
         META => topic_table::check_counter(record),
         MEMBERS => {
             let named = id == Some(get_member(&mut record.clone())?.id);
@@ -72,6 +75,7 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
             Err(DecodeError("a record of the snapshot has no id"))
         }
         PARTITION_MOVES => partition_moves::decode(record).map(drop),
+        SPREAD_PARTITIONS => partition_spread::decode_indexes(record).map(drop),
         ADDRESSES => get_face_addresses(&mut record.clone()).map(drop),
         _ => topic_table::check_record(space, name, record),
     }

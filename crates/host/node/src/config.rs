@@ -102,9 +102,11 @@ pub struct Settings {
     pub temporal_ui: Option<String>,
     /// Move rows of tables by themselves to groups that have less to do.
     pub spread_tables: Option<bool>,
+    /// Spread the partitions of existing topics over the nodes after a join.
+    pub spread_partitions: Option<bool>,
     /// The size from which tables spread over the nodes.
     pub spread_mib: Option<NonZeroU32>,
-    /// How often the groups of tables are compared.
+    /// How often the groups of tables and of topics are compared.
     pub spread_seconds: Option<NonZeroU32>,
     /// How long a SQL transaction may keep replaced versions of rows.
     pub max_snapshot_hours: Option<u32>,
@@ -289,6 +291,8 @@ pub struct NodeConfig {
     pub is_clone: bool,
     /// When rows of tables move by themselves; `None`: never.
     pub spread: Option<SpreadConfig>,
+    /// The same for partitions of topics.
+    pub spread_partitions: Option<SpreadConfig>,
     /// How long this node holds a snapshot of tables; `None` for the default.
     pub longest_snapshot: Option<Duration>,
     /// Where to serve members; not empty.
@@ -429,7 +433,7 @@ impl Settings {
             name rack region data_dir etcd peer admin
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
             advertise_etcd spread_tables max_snapshot_hours web_skip_client_cert temporal_ui
-            spread_mib spread_seconds web_serves web_origins
+            spread_partitions spread_mib spread_seconds web_serves web_origins
             files_window_mib backup_files s3_domains
             archive archive_key archive_keep archive_endpoint archive_credentials
             standby_of standby_cluster standby_endpoint
@@ -479,6 +483,7 @@ impl Settings {
             requests: RequestLimits::of(&self)?,
             web: WebConfig::of(&self)?,
             spread: SpreadConfig::of(&self),
+            spread_partitions: SpreadConfig::of_partitions(&self),
             files: FileConfig::of(&self)?,
             archive: ArchiveConfig::of(&self)?,
             standby: StandbyConfig::of(&self)?,

@@ -117,6 +117,8 @@ marks! {
     RangeRepaired,
     /// A partition of a topic has moved to another group.
     PartitionMoved,
+    /// The balancer has begun to move a partition.
+    PartitionSpread,
     /// A mover of rows or of a partition died half-way.
     MoverDied,
     /// What a dead client or mover had left was finished.

@@ -160,3 +160,46 @@ fn every_replica_describes_the_producers_of_a_partition() {
     dev.signal("-INT");
     assert!(dev.wait().success());
 }
+
+#[test]
+#[ignore = "processes"]
+fn a_node_that_joins_leads_its_share_of_an_existing_topic() {
+    let scratch = Scratch::new("topics-spread");
+    let node = |number: u16, command: &str| {
+        let port = |which: u16| format!("127.0.0.1:{}", 27_500 + 10 * number + which);
+        let (etcd, peer, admin, kafka) = (port(0), port(1), port(2), port(3));
+        let line = format!(
+            "{command} --name n{number} --etcd {etcd} --peer {peer} --admin {admin} \
+             --kafka {kafka} --reserve-mib 0 --spread-seconds 1"
+        );
+        Running::start(&line.split(' ').collect::<Vec<_>>(), &scratch.0.join(number.to_string()))
+    };
+    let _first = node(1, "start");
+    let terminal = Terminal::at("127.0.0.1:27510");
+    terminal.eventually("topics list");
+    terminal.done("topics create orders --partitions 4");
+    let produce = |round: u32| {
+        for key in 0..8 {
+            terminal.done(&format!("topics produce orders --record-key {key} {key}-{round}"));
+        }
+    };
+    produce(0);
+    let _second = node(2, "join --from 127.0.0.1:27510");
+    let give_up = Instant::now() + PATIENCE;
+    loop {
+        let described = terminal.eventually("topics describe orders");
+        let leaders = described.lines().filter_map(|line| line.split_whitespace().nth(1));
+        if leaders.filter(|leader| *leader == "n2").count() == 2 {
+            break;
+        }
+        assert!(Instant::now() < give_up, "{described}");
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    produce(1);
+    let read = terminal.done("topics consume orders --from-start --count 16");
+    for key in 0..8 {
+        let own: Vec<&str> =
+            read.lines().filter(|line| line.starts_with(&format!("{key}-"))).collect();
+        assert_eq!(own, [format!("{key}-0"), format!("{key}-1")], "{read}");
+    }
+}

@@ -158,3 +158,38 @@ fn a_topic_that_is_deleted_during_a_move_leaves_neither_copy() {
     assert!(moves(&core).is_empty());
     assert_eq!(abandoned(&core), [known.from.id, known.to.id]);
 }
+
+#[test]
+fn the_balancer_leaves_a_partition_where_an_operator_has_moved_it() {
+    let mut core = founded(3);
+    let member = Member { id: NodeId(1), directory_id: 1, feature_level: 7, ..Member::default() };
+    core.enter(&Command::RegisterMember(member)).expect("it may");
+    core.enter(&Command::RaiseFeatureLevel { level: 7 }).expect("it may");
+    change(&mut core, create("orders", 7, 1)).expect("created");
+    let spread = |group| MoveCommand::Spread { topic: 7, index: 0, to: GroupId(group) };
+    let finish = |core: &mut Core| {
+        let [known] = moves(core)[..] else { panic!("one move") };
+        let (partition, copy) = (known.from.id, known.to.id);
+        shift(core, MoveCommand::Switch { partition, copy, epochs_before: 9 }).expect("it may");
+        shift(core, MoveCommand::End { partition, copy }).expect("it may");
+    };
+    let by_hand = |core: &Core| {
+        let topic = core.reader().topic(7).expect("it is read").expect("it exists");
+        core.reader().placed_by_hand(&topic).expect("it is read").len()
+    };
+    for group in [17, 18] {
+        shift(&mut core, spread(group)).expect("it may").expect("it moves");
+        assert_eq!(shift(&mut core, spread(16)), Ok(None), "it moves already");
+        finish(&mut core);
+    }
+    shift(&mut core, MoveCommand::Balanced { groups: 3 }).expect("it may");
+    let mut follower = Core::new();
+    follower.install(&core);
+    assert_eq!((by_hand(&follower), follower.reader().balanced_groups()), (0, Ok(3)));
+
+    shift(&mut core, MoveCommand::Begin { topic: 7, index: 0, to: GroupId(16) }).expect("it may");
+    finish(&mut core);
+    assert_eq!(by_hand(&core), 1);
+    assert_eq!(shift(&mut core, spread(17)), Ok(None));
+    assert!(moves(&core).is_empty());
+}

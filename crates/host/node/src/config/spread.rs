@@ -1,9 +1,9 @@
-//! When rows of tables move between groups by themselves.
+//! When rows of tables and partitions of topics move between groups by themselves.
 
 use super::Settings;
 use std::time::Duration;
 
-/// `None` stands for the default of the SQL service.
+/// `None` stands for the default of the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpreadConfig {
     /// The size from which tables spread over the nodes.
@@ -15,9 +15,18 @@ pub struct SpreadConfig {
 impl SpreadConfig {
     /// `None` if rows move only by hand.
     pub(super) fn of(settings: &Settings) -> Option<SpreadConfig> {
-        settings.spread_tables.unwrap_or(true).then(|| SpreadConfig {
+        settings.spread_tables.unwrap_or(true).then(|| SpreadConfig::limits(settings))
+    }
+
+    /// `None` if partitions move only by hand.
+    pub(super) fn of_partitions(settings: &Settings) -> Option<SpreadConfig> {
+        settings.spread_partitions.unwrap_or(true).then(|| SpreadConfig::limits(settings))
+    }
+
+    fn limits(settings: &Settings) -> SpreadConfig {
+        SpreadConfig {
             bytes: settings.spread_mib.map(|mib| u64::from(mib.get()) << 20),
             interval: settings.spread_seconds.map(|one| Duration::from_secs(one.get().into())),
-        })
+        }
     }
 }

@@ -46,6 +46,8 @@ impl Feature {
     pub const TRANSACTIONS: Feature = Feature::new(19, "Transactions", 20).busy();
     /// Partitions of topics move between groups.
     pub const PARTITION_MOVES: Feature = Feature::new(22, "PartitionMoves", 50);
+    /// The balancer gives each member a group, and spreads the partitions over them.
+    pub const PARTITION_SPREAD: Feature = Feature::new(190, "PartitionSpread", 50).late();
     /// The cluster is replaced by one that is restored from a backup, and producers run on.
     pub const RESTORES: Feature = Feature::new(28, "Restores", 10);
 }
@@ -88,7 +90,13 @@ pub(super) struct Topics;
 
 impl Workload for Topics {
     fn features(&self) -> &'static [Feature] {
-        &[Feature::TOPICS, Feature::TRANSACTIONS, Feature::PARTITION_MOVES, Feature::RESTORES]
+        &[
+            Feature::TOPICS,
+            Feature::TRANSACTIONS,
+            Feature::PARTITION_MOVES,
+            Feature::PARTITION_SPREAD,
+            Feature::RESTORES,
+        ]
     }
 
     fn kinds(&self, features: &BTreeSet<Feature>, _: Option<Mutant>) -> Vec<Kind> {
@@ -120,6 +128,9 @@ impl Workload for Topics {
         {
             if matches!(command, cluster::Command::Moves(cluster::MoveCommand::Switch { .. })) {
                 judges.marks.reach(Mark::PartitionMoved);
+            }
+            if matches!(command, cluster::Command::Moves(cluster::MoveCommand::Spread { .. })) {
+                judges.marks.reach(Mark::PartitionSpread);
             }
         }
         Ok(())

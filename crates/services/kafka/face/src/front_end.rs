@@ -22,6 +22,7 @@ use node::{
 };
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 use store::Caller;
 use tokio::sync::Semaphore;
 use topic_tasks::{Coordinator, MOVED_RECORDS_KEPT};
@@ -30,6 +31,8 @@ use topic_tasks::{Coordinator, MOVED_RECORDS_KEPT};
 #[derive(Clone)]
 pub(crate) struct KafkaFace {
     pub(crate) shared: Arc<Shared>,
+    /// How often the balancer looks for new members. `None`: partitions move only by hand.
+    pub(crate) balance_interval: Option<Duration>,
 }
 
 /// What the connections of a node have in common.
@@ -63,7 +66,7 @@ impl Default for KafkaFace {
             reads: Arc::default(),
             calls: Arc::new(CallMeters::new(FACE, api::NAMES.map(|(_, name)| name))),
         };
-        KafkaFace { shared: Arc::new(shared) }
+        KafkaFace { shared: Arc::new(shared), balance_interval: None }
     }
 }
 
@@ -83,14 +86,18 @@ impl Face for KafkaFace {
         let (upkeep, in_sync, settings) = (shared(), shared(), shared());
         let (host, coordinator) =
             (|| Arc::new(node.clone()), || Arc::clone(&self.shared.coordinator));
-        vec![
+        let mut tasks: Vec<Pending<()>> = vec![
             Box::pin(upkeep::run(upkeep.0, upkeep.1)),
             Box::pin(topic_tasks::move_partitions(host(), MOVED_RECORDS_KEPT)),
             Box::pin(in_sync::run(in_sync.0, in_sync.1)),
             Box::pin(topic_tasks::end_abandoned_transactions(host(), coordinator())),
             Box::pin(topic_tasks::coordinate_groups(host(), coordinator())),
             Box::pin(LatestSettings::run(settings.0, settings.1)),
-        ]
+        ];
+        if let Some(interval) = self.balance_interval {
+            tasks.push(Box::pin(topic_tasks::balance_partitions(host(), interval)));
+        }
+        tasks
     }
 
     fn report(

@@ -44,4 +44,4 @@ mod upkeep;
 mod wire;
 
 pub use long_polls::LONG_POLLS;
-pub use service::{PROTOCOLS, service};
+pub use service::{PROTOCOLS, configured_service, service};

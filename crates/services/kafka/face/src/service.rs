@@ -5,19 +5,31 @@ use crate::console::CONSOLE;
 use crate::front_end::KafkaFace;
 use crate::topic_metrics;
 use clocks::GroupId;
-use node::{Accounting, NodeHandle, Protocol, Service};
+use node::{Accounting, NodeConfig, NodeHandle, Protocol, Service};
 use std::sync::Arc;
 use store::{StoreFailure, Usage};
+use topic_tasks::BALANCE_INTERVAL;
 
 pub(crate) const NAME: &str = "topics";
 
 /// The protocols of its faces.
 pub const PROTOCOLS: &[Protocol] = &[Protocol { name: "kafka", usual_port: 9092 }];
 
-/// Topics, served through Kafka's protocol.
+/// Topics, served through Kafka's protocol. Their partitions move only by hand.
 #[must_use]
 pub fn service() -> Service {
-    let face = KafkaFace::default();
+    service_of(KafkaFace::default())
+}
+
+/// Like [`service`], with partitions that spread after a join unless the settings forbid it.
+#[must_use]
+pub fn configured_service(config: &NodeConfig) -> Service {
+    let balance_interval =
+        config.spread_partitions.map(|spread| spread.interval.unwrap_or(BALANCE_INTERVAL));
+    service_of(KafkaFace { balance_interval, ..KafkaFace::default() })
+}
+
+fn service_of(face: KafkaFace) -> Service {
     let reads = Arc::clone(&face.shared.reads);
     let lags = topic_metrics::LagCache::default();
     Service {

@@ -4,7 +4,7 @@ use clocks::GroupId;
 use cluster::{Command, Outcome, Topic, TopicCommand};
 use replica::RequestError;
 use std::collections::BTreeMap;
-use store::Proposable;
+use store::{Proposable, StoreFailure};
 use tasks::{GroupKind, Host, found_groups, known_groups};
 
 use crate::limits::{CREATION_TIMEOUT, GROUPS_PER_MEMBER};
@@ -52,6 +52,12 @@ pub async fn create_topic(host: &dyn Host, topic: NewTopic) -> Result<Topic, Req
         Outcome::Topic(Some(topic)) => Ok(topic),
         _ => Err(RequestError::OutcomeUnknown),
     }
+}
+
+/// The groups that hold partitions, oldest first.
+pub(crate) fn topic_groups(core: &cluster::Reader) -> Result<Vec<GroupId>, StoreFailure> {
+    let groups = core.groups()?.into_values();
+    Ok(groups.filter(|group| group.kind == topics::CODE).map(|group| group.id).collect())
 }
 
 /// Founds the groups that hold partitions in a cluster of so many voters.

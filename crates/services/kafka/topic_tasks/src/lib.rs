@@ -12,6 +12,7 @@ mod error;
 mod led;
 mod limits;
 mod named_locks;
+mod partition_balancer;
 mod partition_moves;
 pub mod reports;
 mod transactions;
@@ -20,6 +21,7 @@ pub use coordinator::{Coordinator, Leadership, coordinate_groups, read_offsets, 
 pub use creation::{NewTopic, check_topic_name, create_topic, found_topic_groups};
 pub use error::{CommitRefusal, CoordinatorError};
 pub use led::Led;
-pub use limits::MOVED_RECORDS_KEPT;
+pub use limits::{BALANCE_INTERVAL, MOVED_RECORDS_KEPT};
+pub use partition_balancer::balance_partitions;
 pub use partition_moves::{drop_abandoned, move_partitions};
 pub use transactions::{LockedTransaction, end_abandoned_transactions};

@@ -15,6 +15,8 @@ pub(crate) const MOVE_PAUSE: Duration = Duration::from_millis(50);
 /// How long the old records of a partition stay after its move. A backup, and a cluster that begins
 /// with the data of a single member, can know the new group from before it had all records.
 pub const MOVED_RECORDS_KEPT: Duration = Duration::from_secs(60);
+/// How often the balancer looks for new members, unless a setting says otherwise.
+pub const BALANCE_INTERVAL: Duration = Duration::from_secs(60);
 /// Partitions that one command deletes.
 pub(crate) const DROPPED_AT_ONCE: usize = 1000;
 /// Replication groups that hold partitions, for each member.

@@ -78,11 +78,16 @@ pub struct StartOptions {
     /// others [default: true].
     #[arg(long, value_name = "BOOL")]
     pub spread_tables: Option<bool>,
+    /// Rebalance topics: after a join, move partitions until each node leads its share
+    /// [default: true].
+    #[arg(long, value_name = "BOOL")]
+    pub spread_partitions: Option<bool>,
     /// The size from which tables and indexes are split over the nodes. Ranges below a quarter of
     /// it merge [default: 1024].
     #[arg(long, value_name = "MIB")]
     pub spread_mib: Option<NonZeroU32>,
-    /// How often the load and size of the Raft groups of tables are compared [default: 60].
+    /// How often the load and size of the Raft groups of tables and topics are compared
+    /// [default: 60].
     #[arg(long, value_name = "SECONDS")]
     pub spread_seconds: Option<NonZeroU32>,
     /// How long a SQL transaction at this node, such as a dump, may keep replaced versions of rows

@@ -203,6 +203,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         web_origins: options.web_origins,
         temporal_ui: options.temporal_ui,
         spread_tables: options.spread_tables,
+        spread_partitions: options.spread_partitions,
         spread_mib: options.spread_mib,
         spread_seconds: options.spread_seconds,
         max_snapshot_hours: options.max_snapshot_hours,

@@ -13,6 +13,7 @@ use topics::Reader;
 
 /// Old records are deleted much sooner than in production, so that clients meet that.
 const MOVED_RECORDS_KEPT: Duration = Duration::from_secs(1);
+const BALANCE_INTERVAL: Duration = Duration::from_secs(1);
 const DROP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Begins the tasks that the features of the seed need.
@@ -25,7 +26,12 @@ pub(crate) fn begin_tasks(world: &mut World, slot: Slot) {
         let abandoned = topic_tasks::end_abandoned_transactions(Arc::clone(&host), coordinator);
         world.begin_background(slot, Box::pin(abandoned));
     }
-    if world.swarm.features.contains(&Feature::PARTITION_MOVES) {
+    let spreads = world.swarm.features.contains(&Feature::PARTITION_SPREAD);
+    if spreads {
+        let balancer = topic_tasks::balance_partitions(Arc::clone(&host), BALANCE_INTERVAL);
+        world.begin_background(slot, Box::pin(balancer));
+    }
+    if spreads || world.swarm.features.contains(&Feature::PARTITION_MOVES) {
         let moves = topic_tasks::move_partitions(Arc::clone(&host), MOVED_RECORDS_KEPT);
         world.begin_background(slot, Box::pin(moves));
         world.begin_background(slot, Box::pin(drop_old_places(host)));
