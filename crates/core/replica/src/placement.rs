@@ -243,7 +243,7 @@ fn led_by(group: &FoundedGroup, leader: NodeId) -> (GroupId, Vec<NodeId>) {
     (group.id, [leader].into_iter().chain(rest).collect())
 }
 
-/// A member with two shares to lead may vote in no group with one that leads none. Then leaderships
+/// A member with two groups to lead may vote in no group with one that leads none. Then leaderships
 /// move along a chain of members between them (an augmenting path). This finds a shortest chain,
 /// and moves its last link, so the next chain is shorter.
 fn led_along_a_chain(
@@ -251,8 +251,7 @@ fn led_along_a_chain(
     groups: &GroupTable,
     fit: &BTreeSet<NodeId>,
 ) -> Option<(GroupId, Vec<NodeId>)> {
-    let shares = || movable.iter().filter(|group| group.duty == Duty::Share);
-    let kinds: BTreeSet<u8> = shares().map(|group| group.kind).collect();
+    let kinds: BTreeSet<u8> = movable.iter().map(|group| group.kind).collect();
     kinds.into_iter().find_map(|kind| {
         let led = loads(groups, fit, kind, |group| group.placement.get(..1).unwrap_or_default());
         let most = led.values().copied().max()?;
@@ -260,7 +259,8 @@ fn led_along_a_chain(
         let mut visited = 0;
         while let Some(giver) = reached.get(visited).copied() {
             visited += 1;
-            for group in shares().filter(|one| one.kind == kind && one.placement[0] == giver) {
+            for group in movable.iter().filter(|one| one.kind == kind && one.placement[0] == giver)
+            {
                 for taker in group.placement[1..].iter().filter(|member| fit.contains(member)) {
                     if led[taker] + 1 < most {
                         return Some(led_by(group, *taker));
