@@ -42,6 +42,12 @@ pub enum Command {
         /// See [`FoundedGroup::placement`].
         placement: Vec<NodeId>,
     },
+    /// Has members keep a non-voting copy of a group, or drop it. See [`FoundedGroup::copies`].
+    PlaceCopies {
+        id: GroupId,
+        members: Vec<NodeId>,
+        keeps: bool,
+    },
     /// Placements follow it, one group at a time.
     SetReplicationFactor(ReplicationFactor),
     /// Has a member lead no group, and vote in none that others can keep. Or lets it take its share
@@ -81,6 +87,7 @@ const RAISE_FEATURE_LEVEL: u8 = 7;
 const FOUND_GROUP: u8 = 46;
 const REGISTER_ADDRESSES: u8 = 47;
 const PLACE_GROUP: u8 = 53;
+const PLACE_COPIES: u8 = 66;
 const DRAIN_MEMBER: u8 = 54;
 const DECLARE_DATABASE: u8 = 59;
 const SET_BUDGET: u8 = 61;
@@ -108,6 +115,10 @@ impl Command {
             PLACE_GROUP => {
                 let id = GroupId(get_u32(input)?);
                 Command::PlaceGroup { id, placement: group_table::get_placement(input)? }
+            }
+            PLACE_COPIES => {
+                let (id, members) = (GroupId(get_u32(input)?), group_table::get_placement(input)?);
+                Command::PlaceCopies { id, members, keeps: get_flags(input, 1)? == 1 }
             }
             SET_REPLICATION_FACTOR => {
                 Command::SetReplicationFactor(ReplicationFactor::decode(&[get_u8(input)?])?)
@@ -174,6 +185,12 @@ impl Proposable for Command {
                 out.put_u32(id.0);
                 group_table::put_placement(out, placement);
             }
+            Command::PlaceCopies { id, members, keeps } => {
+                out.put_u8(PLACE_COPIES);
+                out.put_u32(id.0);
+                group_table::put_placement(out, members);
+                out.put_u8(u8::from(*keeps));
+            }
             Command::SetReplicationFactor(factor) => {
                 out.put_slice(&[SET_REPLICATION_FACTOR, *factor as u8])
             }
@@ -218,6 +235,7 @@ impl Proposable for Command {
                 }
                 Command::SetBudget { name, .. } => name.len(),
                 Command::PlaceGroup { placement, .. } => 8 * placement.len(),
+                Command::PlaceCopies { members, .. } => 8 * members.len(),
                 Command::RaiseFeatureLevel { .. }
                 | Command::FoundGroup { .. }
                 | Command::SetReplicationFactor(_)
@@ -238,6 +256,7 @@ impl Proposable for Command {
                 | Command::RaiseFeatureLevel { .. }
                 | Command::Membership(_)
                 | Command::PlaceGroup { .. }
+                | Command::PlaceCopies { .. }
                 | Command::SetReplicationFactor(_)
                 | Command::DrainMember { .. }
                 | Command::Moves(MoveCommand::Balanced { .. })
@@ -261,6 +280,7 @@ impl Proposable for Command {
             Command::DeclareDatabase { view: Some(view), .. } if view.needs_all() => 6,
             Command::DeclareDatabase { has_conditions: true, .. } => 5,
             Command::DeclareDatabase { .. } => 4,
+            Command::PlaceCopies { .. } => group_table::COPIES_LEVEL,
             Command::SetReplicationFactor(_) => REPLICATION_LEVEL,
             Command::Fence(_) => FENCE_LEVEL,
             Command::Slots(_) => SLOTS_LEVEL,

@@ -95,6 +95,9 @@ impl Machine for ConsistentCore {
             Command::PlaceGroup { id, placement } => {
                 Outcome::Groups(vec![group_table::place(batch, id, placement)?])
             }
+            Command::PlaceCopies { id, members, keeps } => {
+                Outcome::Groups(vec![group_table::place_copies(batch, id, &members, keeps)?])
+            }
             Command::SetReplicationFactor(factor) => {
                 replication_factor::set(batch, factor)?;
                 Outcome::Registered

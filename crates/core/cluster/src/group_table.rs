@@ -8,7 +8,8 @@
 //! `replica` adds the other members to the group later.
 //!
 //! A placement names the members that are to vote in a group (CockroachDB's range descriptors,
-//! TiKV's placement driver). The leader of the consistent core chooses it (`replica`).
+//! TiKV's placement driver). The leader of the consistent core chooses it (`replica`). Further
+//! members may keep a non-voting copy.
 //!
 //! Invariants: an id is never used again; kind and first voters of a group never change.
 
@@ -27,6 +28,8 @@ use store::{
 
 /// The first id of these groups. Lower ids are reserved for groups that every cluster has.
 pub(crate) const FIRST_ID: u32 = 16;
+/// The feature level from which groups have non-voting copies.
+pub const COPIES_LEVEL: u32 = 7;
 
 /// A group that was created while the cluster ran.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,10 +40,21 @@ pub struct FoundedGroup {
     pub kind: u8,
     /// The first voters. The group's own log contains the current ones.
     pub voters: BTreeSet<NodeId>,
-    /// The members that are to vote now, beginning with the one that is to lead. The others only
-    /// keep a copy. Empty: all voters of the cluster.
+    /// The members that are to vote now, beginning with the one that is to lead. Empty: all voters
+    /// of the cluster.
     pub placement: Vec<NodeId>,
+    /// The members that keep a copy while they are not in the placement, the earliest first.
+    pub copies: Vec<NodeId>,
     pub duty: Duty,
+}
+
+impl FoundedGroup {
+    /// Whether the group has a placement without this member. If the member has a copy all the
+    /// same, nothing depends on it.
+    #[must_use]
+    pub fn is_placed_without(&self, member: NodeId) -> bool {
+        !self.placement.is_empty() && !self.placement.contains(&member)
+    }
 }
 
 /// What the consistent core knows of the load of a group.
@@ -83,6 +97,7 @@ pub(crate) fn found(batch: &mut Batch, kind: u8, wanted: u32) -> Result<Vec<Foun
         kind,
         voters,
         placement: Vec::new(),
+        copies: Vec::new(),
         duty: Duty::Unknown,
     };
     put(batch, &group);
@@ -104,6 +119,24 @@ pub(crate) fn place(
         return Err(refuse(MembershipRefusal::MemberNotFound));
     }
     let group = FoundedGroup { placement, ..group };
+    put(batch, &group);
+    Ok(group)
+}
+
+/// Adds members to the non-voting copies of a group, or takes them out. Members that are no voters
+/// of the cluster are left out.
+pub(crate) fn place_copies(
+    batch: &mut Batch,
+    id: GroupId,
+    members: &[NodeId],
+    keeps: bool,
+) -> Result<FoundedGroup, Stop> {
+    let group = read(&batch.overlay, batch.layout)?.remove(&id);
+    let mut group = group.ok_or(ClusterError::Membership(MembershipRefusal::GroupNotFound))?;
+    let voters = Table::at(batch)?.voters()?;
+    let new = members.iter().copied().filter(|member| !group.copies.contains(member));
+    group.copies.extend(new.collect::<Vec<_>>());
+    group.copies.retain(|member| voters.contains(member) && (keeps || !members.contains(member)));
     put(batch, &group);
     Ok(group)
 }
@@ -140,8 +173,11 @@ fn encode(group: &FoundedGroup) -> Bytes {
     group.voters.iter().for_each(|voter| out.put_u64(voter.0));
     put_placement(&mut out, &group.placement);
     // Older members know no such byte, and no group that has one.
-    if group.duty != Duty::Unknown {
+    if group.duty != Duty::Unknown || !group.copies.is_empty() {
         out.put_u8(group.duty as u8);
+    }
+    if !group.copies.is_empty() {
+        put_placement(&mut out, &group.copies);
     }
     out.freeze()
 }
@@ -157,12 +193,18 @@ pub(crate) fn decode(name: &[u8], mut record: Bytes) -> Result<FoundedGroup, Dec
     let voters = voters.collect::<Result<_, DecodeError>>()?;
     let placement = get_placement(&mut record)?;
     let duty = match record[..] {
-        [] => Duty::Unknown,
-        [1] => Duty::Share,
-        [2] => Duty::Idle,
-        _ => return Err(DecodeError("bytes follow the end of a group's record")),
+        [] | [0, _, ..] => Duty::Unknown,
+        [1, ..] => Duty::Share,
+        [2, ..] => Duty::Idle,
+        _ => return Err(DecodeError("a group's duty is unknown")),
     };
-    Ok(FoundedGroup { id: GroupId(u32::from_be_bytes(id)), kind, voters, placement, duty })
+    let mut rest = record.split_off(record.len().min(1));
+    let copies = if rest.is_empty() { Vec::new() } else { get_placement(&mut rest)? };
+    if !rest.is_empty() {
+        return Err(DecodeError("bytes follow the end of a group's record"));
+    }
+    let id = GroupId(u32::from_be_bytes(id));
+    Ok(FoundedGroup { id, kind, voters, placement, copies, duty })
 }
 
 pub(crate) fn read(

@@ -29,7 +29,7 @@ pub use available_databases::{ALL_COPIES, AvailableDatabase, AvailableDatabases,
 pub use budget_table::{BUDGET_DOES_NOT_FIT, BUDGETS_LEVEL, BudgetTable};
 pub use command::{ClusterError, Command, Outcome};
 pub use consistent_core::kind;
-pub use group_table::{Duty, FoundedGroup, GroupTable};
+pub use group_table::{COPIES_LEVEL, Duty, FoundedGroup, GroupTable};
 pub use member::{FaceAddress, Member, RACK, REGION};
 pub use member_table::{ListedMember, MemberTable, MembershipCommand, MembershipRefusal};
 pub use partition_moves::{MoveCommand, PartitionMove};

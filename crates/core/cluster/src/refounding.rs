@@ -87,6 +87,7 @@ impl NewBeginning {
         let voters: BTreeSet<NodeId> = self.founders.iter().map(|founder| founder.id).collect();
         for mut group in group_table::read(&batch.overlay, batch.layout)?.into_values() {
             group.placement = self.placements.get(&group.id).cloned().unwrap_or_default();
+            group.copies.clear();
             group.voters = match group.placement.is_empty() {
                 true => voters.clone(),
                 false => group.placement.iter().copied().collect(),

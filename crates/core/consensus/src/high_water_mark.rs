@@ -105,7 +105,13 @@ impl Raft {
                 leader.peers.get(&voter).map_or(0, |peer| peer.vouched)
             }
         };
-        self.log.membership().quorum_value(durable).map(|index| index.min(leader.commit_limit))
+        let membership = self.log.membership();
+        let mut index = membership.quorum_value(durable);
+        if planted(Bug::CopyCountsForQuorum) {
+            let of_copies = membership.learners.iter().map(|copy| durable(*copy)).max();
+            index = index.max(of_copies.min(Some(self.log.durable())));
+        }
+        index.map(|index| index.min(leader.commit_limit))
     }
 
     /// Removes the proposals from the leader's budget that are committed and durable here.

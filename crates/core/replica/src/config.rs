@@ -18,6 +18,7 @@ pub struct CoreConfig {
     pub groups: Vec<(GroupId, Kind)>,
     /// The kinds of groups that can be created while the cluster runs.
     pub kinds: Vec<Kind>,
+    pub copies: CopySettings,
     /// The voters before any change of membership. Empty at a node that joins an existing cluster:
     /// it learns the members from the leader.
     pub initial_voters: Vec<NodeId>,
@@ -52,6 +53,15 @@ pub struct CoreConfig {
     /// Clients may know terms of that cluster that its state does not show, and ignore earlier
     /// ones. It may differ between members. Zero: they go on with the terms of that state.
     pub first_inherited_term: Term,
+}
+
+/// Which groups have non-voting copies. The default: none.
+#[derive(Clone, Debug, Default)]
+pub struct CopySettings {
+    /// The numbers of the kinds whose first group has them. Equal on every member.
+    pub kinds: Vec<u8>,
+    /// Whether this node keeps such copies.
+    pub keeps: bool,
 }
 
 /// The feature level that every released build supports.

@@ -3,12 +3,13 @@
 //! A node without a copy of a group still serves the group's clients. It sends writes to the leader
 //! and hears their outcomes from the voters. Its readers use the copy of another member.
 
+use crate::copy_lag::CopyLag;
 use crate::distant_answer::DistantAnswer;
 use clocks::{LogIndex, LogPosition, NodeId, Term};
 use consensus::{HardState, Membership};
 use std::collections::BTreeMap;
 
-/// The members of a group, as its leader told a node without a copy.
+/// The members of a group, as its leader told a node without a copy, or with a non-voting one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct GroupNews {
     /// The leader's high-water mark.
@@ -21,7 +22,7 @@ pub(crate) struct GroupNews {
 pub(crate) struct CopyState {
     /// Set while this node gives up its copy: what it keeps.
     pub(crate) leaving: Option<HardState>,
-    /// The last news. It counts while this node is no member.
+    /// The last news. It counts while this node is no member, or a non-voting copy that is behind.
     pub(crate) news: Option<GroupNews>,
     /// The members whose state readers use, as the host was told. `None`: this node's own.
     pub(crate) read_at: Option<Vec<NodeId>>,
@@ -31,6 +32,7 @@ pub(crate) struct CopyState {
     pub(crate) seen: LogIndex,
     /// The term in which that was noticed.
     pub(crate) seen_in: Term,
+    pub(crate) lag: CopyLag,
     /// Outcomes that came while this node still relied on its own copy.
     pub(crate) heard: BTreeMap<u64, DistantAnswer>,
     /// At a voter: the last outcomes that it sent to each node without a copy, by session and

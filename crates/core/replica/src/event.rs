@@ -40,6 +40,8 @@ pub enum LogEvent {
     ShortOfSpace(Shortage),
     /// Replaces the storage policies of all groups.
     StoragePolicies(BTreeMap<GroupId, StoragePolicy>),
+    /// The host has measured the disk. Before it first does, this node adds no non-voting copy.
+    CopyRoom(crate::CopyRoom),
     /// From the applier: entries were applied.
     Applied {
         group: GroupId,

@@ -1,7 +1,7 @@
 //! One group at this node: its consensus, the requests that wait for it, and how far it has come.
 
 use crate::admission::{Admission, ProgressReports};
-use crate::copy_state::CopyState;
+use crate::copy_state::{CopyState, GroupNews};
 use crate::divergence::StateHashes;
 use crate::follower_reads::FollowerReads;
 use crate::forwarded_writes::ForwardedWrites;
@@ -139,11 +139,20 @@ impl GroupLog {
         is_member(self.raft.membership(), self.raft.node())
     }
 
-    /// Whether readers can use this node's state. A member that copies the group only now is not
-    /// ready yet, and counts as damaged until it is.
+    /// Whether this node is a member with all of its log. One that copies the group only now counts
+    /// as damaged until it has caught up.
+    pub(crate) fn is_whole(&self) -> bool {
+        !self.is_leaving() && self.is_member() && !self.raft.is_damaged()
+    }
+
+    /// Whether readers can use this node's state.
     pub(crate) fn has_copy(&self) -> bool {
-        let is_whole = || !self.is_leaving() && self.is_member() && !self.raft.is_damaged();
-        !self.is_founded || is_whole() && self.applied >= self.copy.seen
+        !self.is_founded || self.is_whole() && self.applied >= self.copy.seen
+    }
+
+    /// Whether readers may soon return to a non-voting copy that has lagged.
+    pub(crate) fn awaits_return(&self) -> bool {
+        self.copy.read_at.is_some() && self.copy.lag.deadline().is_some()
     }
 
     /// The last committed membership that is not joint, as far as this node knows.
@@ -151,9 +160,22 @@ impl GroupLog {
         if self.is_leaving() || !self.is_member() {
             return self.copy.news.as_ref().map(|news| &news.membership);
         }
+        if let Some(news) = self.news_beyond_log() {
+            return Some(&news.membership);
+        }
         let membership = self.raft.membership();
         let is_settled = self.raft.membership_is_committed() && !membership.is_joint();
         Some(membership).filter(|_| is_settled)
+    }
+
+    /// At a non-voting copy: news that is ahead of its log. So no change of members waits until the
+    /// copy has caught up.
+    fn news_beyond_log(&self) -> Option<&GroupNews> {
+        self.copy.news.as_ref().filter(|news| {
+            news.committed > self.raft.committed()
+                && news.committed >= self.raft.membership_since().index
+                && news.membership.learners.contains(&self.raft.node())
+        })
     }
 
     /// The settled membership, or else the one in the log.
@@ -169,6 +191,7 @@ impl GroupLog {
     /// The high-water mark, as far as this node knows.
     pub(crate) fn known_committed(&self) -> LogIndex {
         let news = self.copy.news.as_ref().filter(|_| !self.is_member());
+        let news = news.or_else(|| self.news_beyond_log());
         news.map_or(0, |news| news.committed).max(self.raft.committed())
     }
 
@@ -179,13 +202,14 @@ impl GroupLog {
     }
 
     /// At the leader: the index after which some member still needs the log. Members that do not
-    /// answer count only if `waits_for_away`.
+    /// answer count only if `waits_for_away`, and those in `ignored` do not count.
     pub(crate) fn lacking_from(
         &mut self,
         now: Monotonic,
         silence_max: Duration,
         absent: &BTreeSet<NodeId>,
         waits_for_away: bool,
+        ignored: &BTreeSet<NodeId>,
     ) -> Option<LogIndex> {
         let start = self.raft.first_index() - 1;
         let term = self.leading()?;
@@ -196,6 +220,7 @@ impl GroupLog {
         let lacking = self.raft.progress().into_iter().filter_map(|peer| {
             let answers = !absent.contains(&peer.node) && is_active(&peer, now, silence_max);
             match peer.state {
+                _ if ignored.contains(&peer.node) => None,
                 ProgressState::Snapshot if answers => {
                     self.sending.get(&peer.node).map(|open| open.index)
                 }
@@ -369,7 +394,11 @@ impl GroupLog {
         let own = [raft, self.waiting.deadline(), self.reads.deadline(), self.cuts.deadline()];
         let leaders = self.leads().then(|| self.leader_side.deadline()).flatten();
         let flow_control = [self.admission.deadline(), self.reports.deadline()];
-        own.into_iter().chain(flow_control).chain([leaders]).flatten().min()
+        own.into_iter()
+            .chain(flow_control)
+            .chain([leaders, self.copy.lag.deadline()])
+            .flatten()
+            .min()
     }
 
     pub(crate) fn marks(&self) -> LogMarks {

@@ -17,6 +17,7 @@ extern crate mutants;
 mod admission;
 mod applier;
 mod config;
+mod copy_lag;
 mod copy_state;
 mod cut;
 mod distant_answer;
@@ -41,7 +42,7 @@ mod storage_policy;
 
 pub use admission::{AdmissionStatus, Bottleneck, ReplicaProgress, Stage, Throttle};
 pub use applier::{Applier, ApplierScope};
-pub use config::{AppliedState, CoreConfig, FIRST_FEATURE_LEVEL, ReplicationWindow};
+pub use config::{AppliedState, CopySettings, CoreConfig, FIRST_FEATURE_LEVEL, ReplicationWindow};
 pub use cut::{CutAsk, CutReply, StateAtCut};
 pub use distant_answer::{DistantAnswer, DistantAnswers, DistantOutcome};
 pub use event::{ApplierEffect, ApplierEvent, LogEffect, LogEvent};
@@ -53,4 +54,4 @@ pub use request::{
     Ask, FlowId, GroupRevival, GroupStatus, LogMarks, NodeStatus, Passage, Reply, Request,
     RequestError, RequestId,
 };
-pub use storage_policy::StoragePolicy;
+pub use storage_policy::{CopyRoom, StoragePolicy};

@@ -38,6 +38,11 @@ pub(crate) const PACING_LEVEL: u32 = 6;
 /// Each group may queue one of so many parts of `queued_bytes`, even if others have filled them.
 pub(crate) const QUEUE_SHARES: usize = 16;
 
+/// Non-voting copies fill a group up to so many members. Its leader sends each entry to all others.
+pub(crate) const COPIED_MEMBERS_MAX: usize = 9;
+/// A node adds a copy only if that takes less than one of so many parts of its free space.
+pub(crate) const COPY_SPACE_SHARE: u64 = 4;
+
 /// Holds and unanswered requests of backups in one group.
 pub(crate) const CUT_REQUESTS_MAX: usize = 256;
 /// No hold lasts longer, whatever its coordinator asks for.

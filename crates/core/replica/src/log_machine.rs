@@ -18,6 +18,7 @@ mod disk_space;
 mod last_copies;
 mod log_damage;
 mod membership;
+mod non_voting_copies;
 mod peers;
 mod placement;
 mod reads;
@@ -103,6 +104,7 @@ pub struct LogMachine {
     /// Members, this one included, that are short of disk space.
     shortages: BTreeMap<NodeId, Shortage>,
     storage_policies: BTreeMap<GroupId, crate::StoragePolicy>,
+    copy_space: non_voting_copies::CopySpace,
     next_condition: Monotonic,
     next_shortage_flush: Monotonic,
     /// Bytes of entries that this process has appended to the log, in all groups.
@@ -180,6 +182,7 @@ impl LogMachine {
             host_shortage: Shortage::None,
             storage_policies: BTreeMap::new(),
             shortages: BTreeMap::new(),
+            copy_space: non_voting_copies::CopySpace::default(),
             next_condition: now,
             next_shortage_flush: now,
             logged_bytes: 0,
@@ -271,6 +274,7 @@ impl LogMachine {
             LogEvent::Disk(completion) => self.on_disk(completion, now, disk),
             LogEvent::ShortOfSpace(shortage) => self.on_host_shortage(shortage, disk),
             LogEvent::StoragePolicies(policies) => self.storage_policies = policies,
+            LogEvent::CopyRoom(room) => self.copy_space.room = Some(room),
             LogEvent::Removed => self.on_removed(),
             LogEvent::RefusedAsRemoved => self.on_refused_as_removed(),
             LogEvent::MemberTable(table) => self.on_member_table(table),
@@ -303,10 +307,9 @@ impl LogMachine {
                 self.on_applied(group, index, weight, &answered, hashes);
             }
             LogEvent::SnapshotRead { group, peer, read } => {
-                if let Some(log) = self.groups.get_mut(&group) {
-                    log.sends_snapshot(peer, read.position.index, now);
-                    log.raft.handle_snapshot_read(now, peer, read);
-                }
+                let Some(log) = self.groups.get_mut(&group) else { return };
+                log.sends_snapshot(peer, read.position.index, now);
+                log.raft.handle_snapshot_read(now, peer, read);
             }
             LogEvent::SnapshotRefused { group, position, chunk } => {
                 if let Some(log) = self.groups.get_mut(&group) {
@@ -391,30 +394,6 @@ fn open_log(
 
 /// Peers.
 impl LogMachine {
-    fn on_connected(&mut self, peer: NodeId, now: Monotonic) {
-        self.absent.remove(&peer);
-        self.present.insert(peer);
-        self.tell_latest_start(peer);
-        for log in self.groups.values_mut() {
-            log.raft.handle_peer_connected(now, peer);
-            if log.raft.leader() == Some(peer) {
-                // Requests that were sent over the old connection may be lost.
-                log.waiting.resend_all();
-                log.reads.abandon_round();
-            }
-        }
-    }
-
-    fn on_disconnected(&mut self, peer: NodeId, now: Monotonic) {
-        for log in self.groups.values_mut() {
-            log.raft.handle_peer_disconnected(now, peer);
-        }
-        self.absent.insert(peer);
-        self.present.remove(&peer);
-        // A full disk at a member that is down must not block writes.
-        self.on_condition(peer, Shortage::None);
-    }
-
     fn tell_peers(&mut self, message: &PeerMessage) {
         for &to in &self.peers {
             self.effects.push_back(LogEffect::Send { to, message: message.clone() });
@@ -427,19 +406,15 @@ impl LogMachine {
         }
         match message {
             PeerMessage::Consensus(message) => {
-                let known = self.groups.get_mut(&message.group);
                 // A peer may send messages only in its own name.
-                if let Some(log) = known.filter(|log| message.from == from && !log.is_leaving()) {
-                    log.raft.handle_message(now, message);
+                if message.from == from {
+                    self.on_consensus_message(message, now);
                 }
             }
             PeerMessage::Heartbeats(heartbeats) => {
                 let honest = heartbeats.from == from && heartbeats.to == self.config.node;
                 for message in heartbeats.into_messages().filter(|_| honest) {
-                    let known = self.groups.get_mut(&message.group);
-                    if let Some(log) = known.filter(|log| !log.is_leaving()) {
-                        log.raft.handle_message(now, message);
-                    }
+                    self.on_consensus_message(message, now);
                 }
             }
             PeerMessage::GroupMembers { group, term, since, committed, membership } => {
@@ -476,6 +451,16 @@ impl LogMachine {
             PeerMessage::MemberCondition { shortage } => {
                 self.on_condition(from, shortage);
             }
+        }
+    }
+
+    fn on_consensus_message(&mut self, message: consensus::Message, now: Monotonic) {
+        let Some(log) = self.groups.get_mut(&message.group) else { return };
+        if non_voting_copies::is_from_before_revival(log, message.term) {
+            log.copy.news = None;
+            self.give_up_copy(message.group);
+        } else if !log.is_leaving() {
+            log.raft.handle_message(now, message);
         }
     }
 

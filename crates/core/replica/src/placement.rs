@@ -3,8 +3,9 @@
 //! Used by TiKV (its placement driver), CockroachDB (the allocator) and Kafka (replica assignment
 //! and preferred leaders). A cluster with many members commits no faster if all of them vote in
 //! every group, and has no more room if all of them keep every group. So each group is on three or
-//! five members, and the groups are spread. The others serve its clients, too (`copy_state`). Its
-//! voters are in different racks as far as the members have said where they are.
+//! five members, and the groups are spread. The others serve its clients, too (`copy_state`), some
+//! from a non-voting copy. Its voters are in different racks as far as the members have said where
+//! they are.
 //!
 //! Invariant: a placement changes only once its group has adopted the last one, so a group never
 //! loses more than the votes that one change moves.
@@ -12,6 +13,7 @@
 //! Not here: the record of a placement (`cluster`), how a group gets other voters
 //! (`membership_reconciler`), and when placements are looked at (`log_machine::placement`).
 
+use crate::limits::COPIED_MEMBERS_MAX;
 use clocks::{GroupId, NodeId};
 use cluster::{Duty, FoundedGroup, GroupTable, MemberTable};
 use mutants::{Bug, planted};
@@ -37,7 +39,15 @@ pub(crate) fn table_of(group: &FoundedGroup, table: &MemberTable) -> MemberTable
         // All were removed before others had taken their place.
         return table.clone();
     }
-    MemberTable { voters, learners: BTreeSet::new(), ..table.clone() }
+    let keeps = |member: &NodeId| may_copy(*member, table) && !voters.contains(member);
+    let places = COPIED_MEMBERS_MAX.saturating_sub(group.placement.len());
+    let learners = group.copies.iter().copied().filter(keeps).take(places).collect();
+    MemberTable { voters, learners, ..table.clone() }
+}
+
+/// Whether a member may have non-voting copies. The promotion of a learner would wait for them.
+pub(crate) fn may_copy(member: NodeId, table: &MemberTable) -> bool {
+    table.voters.contains(&member) && !table.drained.contains(&member)
 }
 
 /// The member that is to lead a group.
@@ -289,8 +299,8 @@ mod tests {
     fn groups(kinds: &[u8]) -> GroupTable {
         let group = |(number, kind): (usize, &u8)| {
             let id = GroupId(16 + number as u32);
-            let (voters, placement) = (BTreeSet::new(), Vec::new());
-            (id, FoundedGroup { id, kind: *kind, voters, placement, duty: Duty::Unknown })
+            let (voters, placement, copies) = (BTreeSet::new(), Vec::new(), Vec::new());
+            (id, FoundedGroup { id, kind: *kind, voters, placement, copies, duty: Duty::Unknown })
         };
         kinds.iter().enumerate().map(group).collect()
     }
@@ -335,6 +345,16 @@ mod tests {
         assert_eq!(spread(&groups, &table, 4, true), [1, 1]);
         let wanted = table_of(&groups[&GroupId(16)], &table);
         assert_eq!((wanted.voters.len(), wanted.learners.len()), (3, 0));
+    }
+
+    #[test]
+    fn the_earliest_copies_fill_a_group_up_to_nine_members() {
+        let (mut table, mut groups) = (table(1..=12), groups(&[4]));
+        settle(&table, &mut groups, |_| true);
+        table.drained.insert(NodeId(11));
+        let mut group = groups[&GroupId(16)].clone();
+        group.copies = [13, 1, 12, 11, 4, 5, 6, 7, 8, 9, 10].map(NodeId).into();
+        assert_eq!(table_of(&group, &table).learners, [12, 4, 5, 6, 7, 8].map(NodeId).into());
     }
 
     #[test]

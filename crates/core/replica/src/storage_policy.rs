@@ -1,5 +1,7 @@
 //! Storage Policy: when a group must stop growing, as the host derives it from sizes and budgets.
 
+use clocks::GroupId;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::{GroupBudget, Shortage};
 
@@ -12,4 +14,13 @@ pub struct StoragePolicy {
     pub is_full: bool,
     /// For the group's decider.
     pub budgets: Arc<[GroupBudget]>,
+}
+
+/// What decides whether non-voting copies fit on this node's disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CopyRoom {
+    /// What copies may still take. At zero, the node drops those that it has.
+    pub free_bytes: u64,
+    /// The size of one replica, for the groups whose size is known.
+    pub group_bytes: BTreeMap<GroupId, u64>,
 }

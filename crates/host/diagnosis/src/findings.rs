@@ -139,7 +139,7 @@ fn behind(member: &Member, groups: &[GroupState]) -> Option<Finding> {
     let mut services = Vec::new();
     for group in groups.iter().filter(|group| group.is_served == Some(true)) {
         let own = group.members.iter().find(|lag| lag.id == member.id);
-        let is_behind = own.is_some_and(|lag| lag.caught_up == Some(false));
+        let is_behind = own.is_some_and(|lag| lag.caught_up == Some(false) && !lag.copy);
         let is_behind = is_behind && !member.has_parked(group.group);
         if is_behind && !services.contains(&group.service_title()) {
             services.push(group.service_title());

@@ -36,6 +36,9 @@ pub struct Lag {
     pub id: String,
     pub name: String,
     pub voter: bool,
+    /// Whether it is a non-voting copy, which may lag without harm.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub copy: bool,
     /// Committed entries that it has not synced and applied, or changes of available databases that
     /// it lacks. `None` if that is not known.
     pub lag: Option<u64>,
@@ -91,6 +94,7 @@ fn replicated(members: &[Member], group: u32) -> Option<GroupState> {
             id: id.clone(),
             name: name_of(members, id),
             voter: best.voters.contains(id),
+            copy: best.copies.contains(id),
             lag: committed.zip(has).map(|(committed, has)| committed.saturating_sub(has)),
             caught_up: has_reported.then_some(is_caught_up),
         }
@@ -135,6 +139,7 @@ fn available(members: &[Member]) -> Option<GroupState> {
             id: member.id.clone(),
             name: member.name.clone(),
             voter: member.is_voter,
+            copy: false,
             lag: has_reported.then(|| lacks.fold(0, u64::saturating_add)),
             caught_up: has_reported.then(|| copy.is_some_and(|copy| copy.is_caught_up)),
         }

@@ -64,6 +64,9 @@ pub struct GroupReport {
     pub voters: BTreeSet<String>,
     /// Members that keep a copy and do not vote.
     pub learners: BTreeSet<String>,
+    /// The learners that are not about to vote. Nothing depends on their progress.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub copies: BTreeSet<String>,
     /// Whether the voters are changing.
     pub is_changing: bool,
     pub committed: u64,

@@ -229,6 +229,14 @@ impl NodeHandle {
         groups.map(|(group, usage)| (*group, usage.bytes)).collect()
     }
 
+    /// The same as last measured, without the groups that are still being counted.
+    pub(crate) fn counted_group_bytes(&self) -> BTreeMap<GroupId, u64> {
+        let ledger = self.shared.budgets.ledger();
+        let groups = ledger.services.iter().flat_map(|service| &service.groups);
+        let counted = groups.filter(|(_, usage)| !usage.is_counting);
+        counted.map(|(group, usage)| (*group, usage.bytes)).collect()
+    }
+
     /// Waits for a measurement that begins after the call, and until the log machine is told of it.
     pub(crate) async fn refresh_usage(&self, timeout: Duration) {
         let budgets = &self.shared.budgets;

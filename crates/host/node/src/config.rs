@@ -100,6 +100,8 @@ pub struct Settings {
     pub web_origins: Option<String>,
     /// The URL of Temporal's own web UI, to which the console links.
     pub temporal_ui: Option<String>,
+    /// Keep non-voting copies of the groups that are not sharded.
+    pub non_voting_copies: Option<bool>,
     /// Move rows of tables by themselves to groups that have less to do.
     pub spread_tables: Option<bool>,
     /// Spread the partitions of existing topics over the nodes after a join.
@@ -349,6 +351,8 @@ pub struct NodeConfig {
     pub feature_level: u32,
     /// Whether this member registers that level without `quorate upgrade finalize`.
     pub auto_finalize: bool,
+    /// Whether this node keeps copies of the groups that are not sharded, where it has no vote.
+    pub non_voting_copies: bool,
     /// Limits on client requests.
     pub requests: RequestLimits,
     /// Logging and tracing of requests.
@@ -434,7 +438,7 @@ impl Settings {
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
             advertise_etcd spread_tables max_snapshot_hours web_skip_client_cert temporal_ui
             spread_partitions spread_mib spread_seconds web_serves web_origins
-            files_window_mib backup_files s3_domains
+            files_window_mib backup_files s3_domains non_voting_copies
             archive archive_key archive_keep archive_endpoint archive_credentials
             standby_of standby_cluster standby_endpoint
             auth_token auth_token_ttl bcrypt_cost
@@ -529,6 +533,7 @@ impl Settings {
             enable_faults: self.enable_faults.unwrap_or(false),
             feature_level: self.test_feature_level.unwrap_or(FEATURE_LEVEL).min(FEATURE_LEVEL),
             auto_finalize: self.auto_finalize.unwrap_or(false),
+            non_voting_copies: self.non_voting_copies.unwrap_or(true),
             log_level: self.log_level.as_deref().map(log_level).transpose()?,
             notes: [self.notes, listeners.notes].concat(),
         };

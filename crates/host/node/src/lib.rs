@@ -20,6 +20,7 @@ mod freeze;
 mod handle;
 mod leaderless_state;
 mod metrics;
+mod non_voting_copies;
 mod peers;
 mod runtime;
 mod service;

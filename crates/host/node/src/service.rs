@@ -29,6 +29,8 @@ pub struct Service {
     pub holds: &'static str,
     /// The kinds of its groups, which are founded while a cluster runs.
     pub kinds: Vec<Kind>,
+    /// The number of the kind whose first group has a non-voting copy on every node.
+    pub copied_kind: Option<u8>,
     pub faces: Vec<Arc<dyn Face>>,
     /// When its groups agree for a backup, and what a restore changes in them.
     pub backup: Option<Box<dyn BackupRules>>,

@@ -83,10 +83,9 @@ impl Replicas {
         let total: u64 = self.groups.keys().filter_map(|group| bytes.get(group)).sum();
         let share = total / up as u64 * wanted as u64;
         for voter in &self.voters {
-            let own = self
-                .groups
-                .values()
-                .filter(|group| group.placement.is_empty() || group.placement.contains(&voter.id));
+            let own = self.groups.values().filter(|group| {
+                !group.is_placed_without(voter.id) || group.copies.contains(&voter.id)
+            });
             let more = share.saturating_sub(own.filter_map(|group| bytes.get(&group.id)).sum());
             if let Some(room) = rooms.get(&voter.id).filter(|room| **room < more) {
                 let (name, more, room) = (shown_name(voter), more.div_ceil(1 << 20), room >> 20);
@@ -106,7 +105,8 @@ mod tests {
     fn refusal(feature_level: u32, rooms_mib: &[u64]) -> Option<String> {
         let member = |id| Member { id: NodeId(id), name: format!("n{id}"), ..Member::default() };
         let (id, placement) = (GroupId(16), [1, 2, 3].map(NodeId).into());
-        let group = FoundedGroup { id, kind: 4, voters: [].into(), placement, duty: Duty::Unknown };
+        let (voters, copies) = ([].into(), Vec::new());
+        let group = FoundedGroup { id, kind: 4, voters, placement, copies, duty: Duty::Unknown };
         let (voters, groups) = ((1..=5).map(member).collect(), [(id, group)].into());
         let before = Replicas { feature_level, factor: ReplicationFactor::Three, voters, groups };
         let rooms = (1..).map(NodeId).zip(rooms_mib.iter().map(|mib| mib << 20)).collect();

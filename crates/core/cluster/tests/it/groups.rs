@@ -53,6 +53,7 @@ fn a_group_begins_with_the_members_of_its_time_and_not_with_the_founders() {
             kind: 9,
             voters,
             placement: Vec::new(),
+            copies: Vec::new(),
             duty: cluster::Duty::Unknown
         }]
     );
@@ -98,6 +99,26 @@ fn voters_of_the_cluster_are_placed_and_drained_and_that_travels_with_the_state(
         assert_eq!(table.drained, [NodeId(5)].into());
         assert_eq!(core.reader().groups().expect("memory does not fail")[&id], placed[0]);
     }
+}
+
+#[test]
+fn copies_are_listed_once_in_their_order_and_travel_with_the_state() {
+    let mut core = renewed();
+    let id = found(&mut core, 9, 1)[0].id;
+    let place = |core: &mut Core, members: &[u64], keeps| {
+        let members = members.iter().copied().map(NodeId).collect();
+        core.enter(&Command::PlaceCopies { id, members, keeps }).expect("the group exists");
+        let groups = core.reader().groups().expect("memory does not fail");
+        groups[&id].copies.iter().map(|member| member.0).collect::<Vec<_>>()
+    };
+    assert_eq!(place(&mut core, &[5, 1], true), [5], "1 was removed");
+    assert_eq!(place(&mut core, &[3, 5, 4], true), [5, 3, 4]);
+    let mut follower = Core::new();
+    follower.install(&core);
+    assert_eq!(follower.reader().groups(), core.reader().groups());
+    change(&mut core, MembershipCommand::Remove { id: NodeId(3) });
+    assert_eq!(place(&mut core, &[5], false), [4]);
+    assert_eq!(place(&mut core, &[4, 5], false), [0_u64; 0]);
 }
 
 #[test]

@@ -13,11 +13,11 @@ use clocks::{GroupId, Monotonic, NodeId};
 use std::time::Duration;
 
 impl LogMachine {
-    /// Whether the host must pass on at once what appliers have applied, since writes wait for
+    /// Whether the host must pass on at once what appliers have applied, since requests wait for
     /// that or are timed by it.
     #[must_use]
     pub fn awaits_appliers(&self) -> bool {
-        self.groups.values().any(|log| log.admission.is_busy())
+        self.groups.values().any(|log| log.admission.is_busy() || log.awaits_return())
     }
 
     /// Admits, queues or rejects a write that has passed `check_write`.

@@ -51,7 +51,10 @@ impl LogMachine {
         let Some(term) = log.leading().filter(|_| log.is_founded) else { return };
         let Some(membership) = log.settled_membership().cloned() else { return };
         let (since, committed) = (log.raft.membership_since(), log.raft.committed());
-        for &to in self.peers.iter().filter(|peer| !is_member(&membership, **peer)) {
+        // A non-voting copy may be far behind in its log.
+        let is_told = |peer| !is_member(&membership, peer) || self.is_non_voting(group, peer);
+        let told: Vec<NodeId> = self.peers.iter().copied().filter(|peer| is_told(*peer)).collect();
+        for to in told {
             let membership = membership.clone();
             let message = PeerMessage::GroupMembers { group, term, since, committed, membership };
             self.effects.push_back(LogEffect::Send { to, message });
@@ -111,11 +114,12 @@ impl LogMachine {
         let Some(log) = self.groups.get_mut(&group).filter(|log| log.is_founded) else { return };
         let raft = &log.raft;
         let is_current = raft.leader() == Some(from) && raft.term() == term;
-        if !is_current || is_member(&membership, us) || membership.voters.is_empty() {
+        if !is_current || membership.is_voter(us) || membership.voters.is_empty() {
             return;
         }
+        let stays = membership.learners.contains(&us);
         // The leader may have added this node again since.
-        let is_late = raft.position_at(since.index) == Some(since) && log.is_member();
+        let is_late = raft.position_at(since.index) == Some(since) && log.is_member() && !stays;
         // A leader that knows of fewer entries has just been elected, or goes on with an old copy.
         let is_behind = committed < raft.committed();
         if is_late || is_behind {
@@ -123,10 +127,11 @@ impl LogMachine {
         }
         let is_new = log.settled_membership() != Some(&membership);
         log.copy.news = Some(GroupNews { committed, membership });
+        log.copy.lag.on_committed(committed);
         // A founder without any entry takes itself for a member, too. And a damaged log is marked
         // until no group needs the mark.
         let has_rest = log.raft.last_position().index > 0 || log.applied > 0;
-        if log.is_member() || has_rest || self.damaged.contains(&group) {
+        if !stays && (log.is_member() || has_rest || self.damaged.contains(&group)) {
             self.give_up_copy(group);
         }
         if is_new {
@@ -134,7 +139,7 @@ impl LogMachine {
         }
     }
 
-    fn give_up_copy(&mut self, group: GroupId) {
+    pub(super) fn give_up_copy(&mut self, group: GroupId) {
         let log = self.log(group);
         if log.is_leaving() {
             return;
@@ -212,6 +217,7 @@ impl LogMachine {
         chunk: u64,
         now: Monotonic,
     ) {
+        self.on_short_of_copy_space(now);
         let (us, present, was_damaged) =
             (self.config.node, &self.present, self.damaged.contains(&group));
         let Some(log) = self.groups.get_mut(&group).filter(|log| !log.is_leaving()) else { return };
@@ -275,7 +281,6 @@ impl LogMachine {
     fn on_without_copy(&mut self, group: GroupId) {
         let log = self.log(group);
         let reads = log.reads.take_confirmed();
-        let heard = std::mem::take(&mut log.copy.heard);
         log.waiting.open_again();
         for (index, reads) in reads {
             for WaitingRead { reader, .. } in reads {
@@ -286,7 +291,16 @@ impl LogMachine {
                 self.reply(request, Ok(Reply::ReadReady));
             }
         }
-        heard.into_values().for_each(|answer| self.on_answer(group, answer));
+        self.answer_heard(group);
+    }
+
+    /// Answers the writes whose outcomes other members have told.
+    pub(super) fn answer_heard(&mut self, group: GroupId) {
+        for answer in std::mem::take(&mut self.log(group).copy.heard).into_values() {
+            if answer.incarnation == self.log(group).waiting.session().incarnation {
+                self.on_answer(group, answer);
+            }
+        }
     }
 
     /// Later readers of the group must see this index.
@@ -320,7 +334,8 @@ impl LogMachine {
             if answer.incarnation != log.waiting.session().incarnation {
                 continue;
             }
-            if log.copy.read_at.is_some() {
+            log.copy.lag.on_committed(answer.index);
+            if log.copy.read_at.is_some() && !log.copy.lag.is_holding() {
                 self.on_answer(group, answer);
             } else if log.waiting.find(answer.sequence).is_some() {
                 // The own applier comes to the entry, or this node is about to give up its copy.

@@ -125,9 +125,13 @@ impl LogMachine {
     }
 
     /// The greatest shortage of any member of a group. While they change, all members count.
+    /// Non-voting copies never do: they are dropped.
     pub(super) fn worst_shortage(&self, group: GroupId) -> Shortage {
         let members = self.groups.get(&group).and_then(GroupLog::settled_membership);
-        let counts = |member| members.is_none_or(|members| is_member(members, member));
+        let counts = |member| {
+            members.is_none_or(|members| is_member(members, member))
+                && !self.is_non_voting(group, member)
+        };
         let of_members = self.shortages.iter().filter(|(member, _)| counts(**member));
         of_members.map(|(_, shortage)| *shortage).max().unwrap_or_default()
     }
@@ -171,9 +175,10 @@ impl LogMachine {
         let waits = self.wal.disk_bytes() <= self.config.limits.away_log_bytes;
         let keeps_unarchived = self.wal.live_bytes() < self.config.limits.archive_log_bytes
             && !planted(Bug::UnarchivedLogReleased);
+        let ignored = self.copies_without_log(group, now);
         let log = self.groups.get_mut(&group).expect("the group is one of ours");
         let keeps_lacking = has_room && !planted(Bug::LackingDropped);
-        let lacking = log.lacking_from(now, silence_max, absent, waits);
+        let lacking = log.lacking_from(now, silence_max, absent, waits, &ignored);
         let archived = keeps_unarchived.then_some(log.cuts.archived);
         let lacking = lacking.into_iter().chain(archived).min().filter(|_| keeps_lacking);
         log.flushed.push_back((position, log.written_at));

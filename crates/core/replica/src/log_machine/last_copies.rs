@@ -38,9 +38,12 @@ impl LogMachine {
         let last = log.raft.last_position().index;
         let fence = log.kind.revival_fence(self.feature_level).map(of_leader);
         let is_fenced = fence.is_some();
-        match self.log(group).raft.begin_anew_with(now, fence) {
-            true => GroupRevival::Begun { last, is_fenced },
-            false => GroupRevival::Busy,
+        let log = self.log(group);
+        if !log.raft.begin_anew_with(now, fence) {
+            return GroupRevival::Busy;
         }
+        // A non-voting copy may have heard of entries that are lost now.
+        log.copy.news = None;
+        GroupRevival::Begun { last, is_fenced }
     }
 }

@@ -7,11 +7,36 @@ use super::LogMachine;
 use crate::group_log::GroupLog;
 use crate::membership_reconciler::{OwnRead, RemovalRead};
 use crate::{LogEffect, PeerMessage};
-use clocks::{GroupId, NodeId};
+use clocks::{GroupId, Monotonic, NodeId};
 use consensus::Membership;
 use std::collections::BTreeSet;
+use store::Shortage;
 
 impl LogMachine {
+    pub(super) fn on_connected(&mut self, peer: NodeId, now: Monotonic) {
+        self.absent.remove(&peer);
+        self.present.insert(peer);
+        self.tell_latest_start(peer);
+        for log in self.groups.values_mut() {
+            log.raft.handle_peer_connected(now, peer);
+            if log.raft.leader() == Some(peer) {
+                // Requests that were sent over the old connection may be lost.
+                log.waiting.resend_all();
+                log.reads.abandon_round();
+            }
+        }
+    }
+
+    pub(super) fn on_disconnected(&mut self, peer: NodeId, now: Monotonic) {
+        for log in self.groups.values_mut() {
+            log.raft.handle_peer_disconnected(now, peer);
+        }
+        self.absent.insert(peer);
+        self.present.remove(&peer);
+        // A full disk at a member that is down must not block writes.
+        self.on_condition(peer, Shortage::None);
+    }
+
     /// Tells the host which peers to connect to: the members of every group. While a membership is
     /// not committed, the earlier peers stay, since the group may fall back to them.
     pub(super) fn connect_peers(&mut self) {

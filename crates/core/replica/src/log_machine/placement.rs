@@ -21,6 +21,7 @@ impl LogMachine {
         if self.feature_level >= PLACEMENT_LEVEL {
             self.note_lost_groups(now);
             self.choose_placement(now);
+            self.place_own_copies(now);
             self.give_way(now);
         }
     }
@@ -83,10 +84,10 @@ impl LogMachine {
             next_placement(table, groups, health, |group| is_of_kind(group) && is_steady(group))
         });
         if let Some((id, placement)) = next {
-            let command = Command::PlaceGroup { id, placement }.into();
             // It must not come later, when others are up. If the list is full, the next call tries.
             let deadline = now.after(limits.condition_interval);
-            let _ = self.write_to_core(command, deadline);
+            self.keep_leavers(id, &placement, now);
+            let _ = self.write_to_core(Command::PlaceGroup { id, placement }.into(), deadline);
         }
     }
 

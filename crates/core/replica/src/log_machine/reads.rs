@@ -13,6 +13,9 @@ impl LogMachine {
     pub(super) fn send_reads(&mut self, group: GroupId, now: Monotonic) {
         let us = self.config.node;
         let log = self.log(group);
+        if log.copy.lag.is_holding() {
+            return log.reads.abandon_round();
+        }
         let Some(to) = log.leadership() else { return log.reads.abandon_round() };
         if to.leader == us {
             log.reads.abandon_round();
@@ -78,7 +81,10 @@ impl LogMachine {
             }
             return requests.into_iter().for_each(|id| self.reply(id, Ok(Reply::ReadReady)));
         }
-        if index <= log.applied {
+        log.copy.lag.on_committed(index);
+        let is_early = planted(Bug::CopyAnswersEarly)
+            && log.raft.membership().learners.contains(&log.raft.node());
+        if index <= log.applied || is_early {
             // The index is already applied, so the reads need not wait for the applier.
             return requests.into_iter().for_each(|id| self.reply(id, Ok(Reply::ReadReady)));
         }

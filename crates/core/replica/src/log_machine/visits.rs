@@ -13,6 +13,7 @@ pub(super) fn concerns_all_groups(event: &LogEvent) -> bool {
     match event {
         LogEvent::Request(_)
         | LogEvent::Disk(_)
+        | LogEvent::CopyRoom(_)
         | LogEvent::Decided { .. }
         | LogEvent::Inspected { .. }
         | LogEvent::Applied { .. }
@@ -53,6 +54,7 @@ impl LogMachine {
         self.expire_cuts(group, now);
         self.admit_queued(group, now);
         self.report_progress(group, now);
+        self.watch_lag(group, now);
         if self.log(group).is_leaving() {
             self.send_writes(group, now, wall);
             self.send_reads(group, now);

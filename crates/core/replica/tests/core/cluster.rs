@@ -8,8 +8,8 @@ use consensus::Membership;
 use keyspace::command::{Command, Put};
 use keyspace::range::{KeyRange, Range};
 use replica::{
-    Applier, ApplierEffect, ApplierEvent, ApplierScope, Ask, CoreConfig, FlowId, LogEffect,
-    LogEvent, LogMachine, PeerMessage, ReplicaLimits, ReplicationWindow, Reply, Request,
+    Applier, ApplierEffect, ApplierEvent, ApplierScope, Ask, CopySettings, CoreConfig, FlowId,
+    LogEffect, LogEvent, LogMachine, PeerMessage, ReplicaLimits, ReplicationWindow, Reply, Request,
     RequestError, RequestId,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -88,6 +88,8 @@ pub(crate) struct Cluster {
     pub(crate) cut: Vec<(NodeId, NodeId)>,
     /// Members to which nothing of a group arrives.
     pub(crate) deaf: Vec<(NodeId, GroupId)>,
+    /// Members that get no entries of a group, but all else.
+    pub(crate) unreplicated: Vec<(NodeId, GroupId)>,
     /// What was sent since it was last taken: sender, receiver, kind.
     pub(crate) sent: Vec<(NodeId, NodeId, String)>,
     pub(crate) now: Monotonic,
@@ -123,6 +125,7 @@ pub(crate) fn config(node: NodeId, size: u64, limits: ReplicaLimits) -> CoreConf
             (GroupId::KEYSPACE, keyspace::kind()),
         ],
         kinds: vec![crate::answering_kind::kind()],
+        copies: CopySettings { kinds: vec![keyspace::kind().code()], keeps: true },
         initial_voters: (1..=size).map(NodeId).collect(),
         founders: (1..=size).map(|id| founder(NodeId(id))).collect(),
         contacts: Vec::new(),
@@ -218,6 +221,7 @@ impl Cluster {
             network,
             cut,
             deaf,
+            unreplicated: Vec::new(),
             sent,
             now,
             answered,
@@ -280,7 +284,9 @@ impl Cluster {
     fn heard(&self, to: NodeId, mut message: PeerMessage) -> Option<PeerMessage> {
         let hears = |group: GroupId| !self.deaf.contains(&(to, group));
         match &mut message {
-            PeerMessage::Consensus(message) => hears(message.group),
+            PeerMessage::Consensus(message) => {
+                hears(message.group) && !self.unreplicated.contains(&(to, message.group))
+            }
             PeerMessage::ReadIndexReply { group, .. } => hears(*group),
             PeerMessage::Heartbeats(heartbeats) => {
                 heartbeats.beats.retain(|beat| hears(beat.group));

@@ -12,7 +12,7 @@ use store::Shortage;
 const CORE: GroupId = GroupId::CONSISTENT_CORE;
 pub(crate) const GROUP: GroupId = GroupId(16);
 
-fn tell_core(cluster: &mut Cluster, command: Command) {
+pub(crate) fn tell_core(cluster: &mut Cluster, command: Command) {
     let groups = cluster.nodes.values().flat_map(|node| node.log.status().groups);
     let mut leaders = groups.filter(|group| group.group == CORE).filter_map(|group| group.leader);
     let leader = leaders.next().expect("there is a leader");

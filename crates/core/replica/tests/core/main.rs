@@ -16,6 +16,7 @@ mod incoming_snapshot;
 mod large_commands;
 mod log_chunks;
 mod membership;
+mod non_voting_copies;
 mod rated_cluster;
 mod read_deadlines;
 mod setbacks;

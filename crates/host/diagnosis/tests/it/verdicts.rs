@@ -60,6 +60,18 @@ fn members_that_are_behind() {
 }
 
 #[test]
+fn a_non_voting_copy_may_lag() {
+    let with_learner = |is_copy: bool| {
+        Cluster::of(4).progress(4, TOPICS, Behind).group(2, TOPICS, |group| {
+            group.learners.insert(id(4));
+            group.copies.extend(is_copy.then(|| id(4)));
+        })
+    };
+    check(with_learner(true), "yyyy", "healthy: 4 of 4, leader n2");
+    check_but(with_learner(false), "yyyy", "n4 is behind in topics; restart no other member now");
+}
+
+#[test]
 fn available_databases_need_their_copies() {
     check(three().available(2), "yyy", "healthy: 3 of 3, leader n2");
     check(three().available(3), "nnn", "healthy: 3 of 3, leader n2");

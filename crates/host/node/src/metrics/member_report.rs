@@ -49,6 +49,7 @@ impl NodeHandle {
         let report = self.report_without_links().await.map_err(|error| error.to_string())?;
         let is_behind = |group: &&GroupReport| {
             matches!(group.progress, Progress::Behind | Progress::Unconfirmed)
+                && !group.copies.contains(&report.id)
         };
         let behind = report.groups.iter().filter(is_behind).map(|group| group.service.as_str());
         let mut behind: BTreeSet<&str> = behind.collect();
@@ -106,8 +107,9 @@ impl NodeHandle {
             };
             // All members take their positions at about one moment: when they are asked.
             let then = before.groups.iter().find(|then| then.group == group.group);
-            let service = self.service_of(group.group, founded.get(&group.group));
-            group_report(then.unwrap_or(group), service, progress)
+            let record = founded.get(&group.group);
+            let service = self.service_of(group.group, record);
+            group_report(then.unwrap_or(group), record, service, progress)
         });
         let throttles = status.groups.iter().filter_map(|group| {
             throttle_of(group, self.service_of(group.group, founded.get(&group.group)))
@@ -208,7 +210,13 @@ fn throttle_of(group: &GroupStatus, service: &str) -> Option<GroupThrottle> {
     })
 }
 
-fn group_report(group: &GroupStatus, service: &str, progress: Progress) -> GroupReport {
+fn group_report(
+    group: &GroupStatus,
+    record: Option<&cluster::FoundedGroup>,
+    service: &str,
+    progress: Progress,
+) -> GroupReport {
+    let is_copy = |member: &&NodeId| record.is_some_and(|it| it.is_placed_without(**member));
     let ids = |members: &BTreeSet<NodeId>| members.iter().map(ToString::to_string).collect();
     GroupReport {
         group: group.group.0,
@@ -217,6 +225,7 @@ fn group_report(group: &GroupStatus, service: &str, progress: Progress) -> Group
         leader: group.leader.map(|leader| leader.to_string()),
         voters: ids(&group.membership.voters),
         learners: ids(&group.membership.learners),
+        copies: group.membership.learners.iter().filter(is_copy).map(ToString::to_string).collect(),
         is_changing: !group.membership_settled,
         committed: group.committed,
         applied: group.applied,

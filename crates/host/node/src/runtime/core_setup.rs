@@ -125,6 +125,10 @@ fn core_config(
         node: identity.node,
         groups: fixed_groups(),
         kinds: founded_kinds(services),
+        copies: replica::CopySettings {
+            kinds: services.iter().filter_map(|service| service.copied_kind).collect(),
+            keeps: config.non_voting_copies,
+        },
         initial_voters: identity.founders.iter().map(|(id, _)| *id).collect(),
         founders: identity.founders.iter().map(|(id, address)| founder(*id, address)).collect(),
         contacts: recorded.known.iter().map(|member| member.id).collect(),

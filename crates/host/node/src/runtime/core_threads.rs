@@ -357,6 +357,7 @@ impl LogTask {
                 let applied = self.shared.progress_of(group).applied.load(Ordering::Acquire);
                 self.shared.copies.read_from(group, applied);
                 self.shared.copies.read_at(group, members);
+                self.shared.progress_of(group).news.notify_waiters();
             }
             LogEffect::ReadFrom { group, index } => self.shared.copies.read_from(group, index),
             LogEffect::ReadAnew { group } => self.shared.copies.read_anew(group),

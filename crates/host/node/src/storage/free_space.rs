@@ -102,6 +102,7 @@ impl FreeSpace {
             match self.left_after_merges(engine) {
                 Ok(free) => {
                     quota.note_room(free.saturating_sub(self.reserve_bytes));
+                    node.tell_copy_room(free, self.reserve_bytes);
                     let now = Shortage::of(free, self.reserve_bytes, shortage);
                     let mib = free >> 20;
                     if now != shortage {

@@ -19,6 +19,7 @@ pub fn service(face: PostgresFace) -> Service {
     let [shared, holder, repaired] = [(); 3].map(|()| Arc::clone(&face.shared));
     Service {
         kinds: vec![sql_rows::kind()],
+        copied_kind: Some(sql_rows::CODE),
         faces: vec![Arc::new(face)],
         backup: Some(Box::new(TableRules)),
         metrics: Some(Box::new(move |node, text| table_metrics::render(node, &shared, text))),

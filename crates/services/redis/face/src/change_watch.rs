@@ -63,7 +63,7 @@ async fn watch(node: NodeHandle, shared: Arc<Shared>, group: GroupId) {
             tracing::warn!("clients that wait for keys or messages were told nothing: {error}");
         }
         tokio::select! {
-            () = node.applied_beyond(group, seen), if is_here => {}
+            () = node.applied_here_beyond(group, seen), if is_here => {}
             () = sleep(DISTANT_INTERVAL), if !is_here => {}
             () = shared.look_again.notified() => {}
             () = node.stopping() => {}

@@ -37,6 +37,7 @@ pub fn service_with(AvailableDatabases(available): AvailableDatabases) -> Servic
     Service {
         holds: "structures",
         kinds: vec![structures::kind(decider)],
+        copied_kind: Some(structures::CODE),
         faces: vec![Arc::new(face), Arc::new(sentinel)],
         backup: Some(Box::new(DatabaseRules)),
         leaderless: Some(Arc::clone(&available) as _),

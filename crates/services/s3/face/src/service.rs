@@ -44,6 +44,7 @@ pub fn without_face() -> Service {
             s3_files::kind_with(|| s3_files::decider(Some(processor_time))),
             s3_chunks::kind(),
         ],
+        copied_kind: Some(s3_files::CODE),
         is_outside_quota: true,
         accounting: Some(Accounting::rejecting(Some("bucket:"), || Box::new(usage))),
         ..Service::named(NAME)

@@ -35,7 +35,7 @@ pub(crate) async fn follow(node: NodeHandle, shared: Arc<Shared>) {
             continue;
         }
         tokio::select! {
-            () = node.applied_beyond(group, seen), if is_here => {}
+            () = node.applied_here_beyond(group, seen), if is_here => {}
             () = sleep(DISTANT_INTERVAL), if !is_here => {}
             () = node.stopping() => {}
         }

@@ -24,6 +24,7 @@ pub fn service(initial_setup: InitialSetup) -> Service {
     let latest = face.shared.censuses.latest.subscribe();
     Service {
         kinds: vec![workflows::kind_with(|| workflows::decider_with_clock(processor_time))],
+        copied_kind: Some(workflows::CODE),
         faces: vec![Arc::new(face)],
         metrics: Some(Box::new(move |_, text| workflow_metrics::render(&latest.borrow(), text))),
         console: CONSOLE,

@@ -74,6 +74,10 @@ pub struct StartOptions {
     /// URL of Temporal's own web UI. The console links workflows to it [default: none].
     #[arg(long, value_name = "URL")]
     pub temporal_ui: Option<String>,
+    /// Keep non-voting copies of tables, Redis keys, workflows and S3 object keys on this node
+    /// while they fit, so that reads need no other node's data [default: true].
+    #[arg(long, value_name = "BOOL")]
+    pub non_voting_copies: Option<bool>,
     /// Rebalance tables: move rows out of a Raft group that has much more load or data than the
     /// others [default: true].
     #[arg(long, value_name = "BOOL")]

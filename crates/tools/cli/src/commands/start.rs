@@ -202,6 +202,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         web_serves: options.web_serves,
         web_origins: options.web_origins,
         temporal_ui: options.temporal_ui,
+        non_voting_copies: options.non_voting_copies,
         spread_tables: options.spread_tables,
         spread_partitions: options.spread_partitions,
         spread_mib: options.spread_mib,

@@ -212,12 +212,15 @@ impl Healer {
     async fn has_all_copies(&self) -> bool {
         let node = &self.node;
         let Ok(status) = node.status(COPY_TIMEOUT).await else { return false };
+        let Ok(founded) = node.cluster().and_then(|core| core.groups()) else { return false };
+        let us = node.member_id();
         let is_done = |group: &GroupStatus| {
-            let is_member = group.membership.members().contains(&node.member_id());
-            group.membership_settled && (!is_member || !group.is_recovering && group.has_copy)
+            let is_left_out = founded.get(&group.group).is_some_and(|it| it.is_placed_without(us));
+            let is_needed = group.membership.is_voter(us)
+                || group.membership.learners.contains(&us) && !is_left_out;
+            group.membership_settled && (!is_needed || !group.is_recovering && group.has_copy)
         };
         // A group is opened only once the consistent core has flushed its founding.
-        let Ok(founded) = node.cluster().and_then(|core| core.groups()) else { return false };
         let is_open = |id: &GroupId| status.groups.iter().any(|group| group.group == *id);
         founded.keys().all(is_open)
             && status.groups.iter().all(is_done)
