@@ -31,7 +31,8 @@ import { bytes, count, duration, percent, plural, quoted, rate, sentence } from 
  * @property {number | null} up_ms
  * @property {Load | null} load
  *
- * @typedef {{name: string, voter: boolean, lag: number | null, caught_up: boolean | null}} Copy
+ * @typedef {{name: string, voter: boolean, copy?: boolean, lag: number | null,
+ *   caught_up: boolean | null}} Copy
  * @typedef {{group: number | null, service: string, leader: string | null, members: Copy[]}} Group
  * @typedef {{problem: string, members: string[], cause: string, remedy: string}} Finding
  * @typedef {{may_restart: "yes" | "no" | "unknown", reason: string}} Restart
@@ -240,8 +241,8 @@ function nodeTable() {
 }
 
 /** @param {Copy} copy */
-function copyState({ name, voter, lag, caught_up }) {
-  const title = voter ? name : `${name} (learner)`;
+function copyState({ name, voter, copy, lag, caught_up }) {
+  const title = voter ? name : `${name} (${copy ? "non-voting copy" : "learner"})`;
   if (caught_up === null) return state("idle", `${title} unknown`);
   if (caught_up) return state("well", title);
   return state("warn", `${title} ${lag ? `lags ${plural(lag, "entry", "entries")}` : "waiting"}`);

@@ -28,16 +28,24 @@ pub(crate) fn groups(out: &mut impl Write, groups: &[GroupState]) -> fmt::Result
         Some(lag) => format!("{}={lag}", member.name),
         None => format!("{}=?", member.name),
     };
+    let lags = |group: &GroupState, of_copies: bool| {
+        let members = group.members.iter().filter(|member| member.copy == of_copies);
+        members.map(lag).collect::<Vec<_>>().join(" ")
+    };
     let mut rows = vec![["GROUP", "SERVICE", "LEADER", "LAG"].map(str::to_owned)];
     rows.extend(groups.iter().map(|group| {
         [
             or_dash(group.group.map(|group| group.to_string())),
             group.service.clone(),
             or_dash(group.leader.clone()),
-            group.members.iter().map(lag).collect::<Vec<_>>().join(" "),
+            lags(group, false),
         ]
     }));
-    table(out, &rows)
+    table(out, &rows)?;
+    for group in groups.iter().filter(|group| group.members.iter().any(|member| member.copy)) {
+        writeln!(out, "non-voting copies of {}: {}", group.service, lags(group, true))?;
+    }
+    Ok(())
 }
 
 /// Leaves out what the complaints of members have said.
