@@ -11,6 +11,7 @@ pub(crate) mod distant_copies;
 pub(crate) mod front_end;
 pub(crate) mod judges;
 pub(crate) mod network;
+pub(crate) mod non_voting_copies;
 pub(crate) mod phases;
 pub(crate) mod process;
 pub(crate) mod promises;

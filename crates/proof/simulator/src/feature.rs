@@ -47,6 +47,10 @@ impl Feature {
     pub const TIGHT_DISKS: Feature = Feature::new(27, "TightDisks", 30);
     /// Writes go straight to the decider while the log machine of their leader sleeps.
     pub const DIRECT_WRITES: Feature = Feature::new(151, "DirectWrites", 80).late();
+    /// Members keep non-voting copies of the groups that are not sharded.
+    pub const COPIES: Feature = Feature::new(191, "Copies", 65).late();
+    /// The last of the first members has turned its copies off.
+    pub const MIXED_COPIES: Feature = Feature::new(192, "MixedCopies", 25).late();
 }
 
 const OF_THE_CLUSTER: &[Feature] = &[
@@ -58,6 +62,8 @@ const OF_THE_CLUSTER: &[Feature] = &[
     Feature::AMBUSHES,
     Feature::TIGHT_DISKS,
     Feature::DIRECT_WRITES,
+    Feature::COPIES,
+    Feature::MIXED_COPIES,
 ];
 
 impl Feature {

@@ -388,6 +388,10 @@ marks! {
     ClusterRestored,
     /// A member gave up its copy of a group.
     CopyGivenUp,
+    /// Readers began to use a non-voting copy.
+    CopyUsed,
+    /// Readers left a non-voting copy that lagged.
+    CopyLagged,
     /// A client read a group at a member without a copy.
     ReadElsewhere,
     /// No member could show the state of a group.

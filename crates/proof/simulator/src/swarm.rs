@@ -7,6 +7,7 @@
 
 use crate::cluster::disk::{DirectoryEntries, DiskProfile, SyncPromise};
 use crate::cluster::network::{NetworkKind, NetworkProfile, Slot};
+use crate::cluster::non_voting_copies;
 use crate::faults::ambush::AmbushProfile;
 use crate::faults::coup::Plot;
 use crate::faults::fault_kind::FaultKind;
@@ -281,6 +282,7 @@ impl Swarm {
             node,
             groups: [core].into_iter().chain(keyspaces).collect(),
             kinds: workloads::kinds(&self.features, None),
+            copies: non_voting_copies::settings(self, slot),
             initial_voters: (1..=self.nodes as u64).map(NodeId).collect(),
             founders: (0..self.nodes).map(founder).collect(),
             contacts: Vec::new(),

@@ -19,6 +19,8 @@ mod tallies;
 mod topics;
 mod workflows;
 
+pub(crate) use tallies::CODE as TALLY_KIND;
+
 use crate::cluster::front_end::Origin;
 use crate::cluster::judges::Judges;
 use crate::cluster::network::{Packet, Slot};

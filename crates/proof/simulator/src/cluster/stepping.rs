@@ -259,6 +259,7 @@ impl World {
                 }
             }
             LogEffect::ReadAt { group, members } => {
+                self.mark_copy(slot, group, members.is_none());
                 self.process(slot).copies.read_at(group, members);
             }
             LogEffect::ReadFrom { group, index } => {

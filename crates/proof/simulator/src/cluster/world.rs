@@ -432,6 +432,7 @@ impl World {
                 }
                 self.wake(slot, Machine::Log);
                 self.wake(slot, Machine::Applier);
+                self.tell_copy_room(slot);
                 if self.nodes[slot].disk.is_full() {
                     self.tell(slot, replica::LogEvent::ShortOfSpace(Shortage::Keys));
                 }

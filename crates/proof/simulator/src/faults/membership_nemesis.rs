@@ -27,7 +27,7 @@ use std::time::Duration;
 use store::MemEngine;
 
 /// Groups below are there from the beginning.
-const FIRST_FOUNDED: GroupId = GroupId(16);
+pub(crate) const FIRST_FOUNDED: GroupId = GroupId(16);
 
 /// Nanoseconds between two looks.
 const PACE: u64 = 150 * MILLISECOND;
@@ -347,19 +347,20 @@ impl World {
             return self.votes_are_spread();
         }
         let ids: BTreeSet<NodeId> = self.nodes.iter().map(|node| node.id).collect();
-        let as_decided = |group: &GroupStatus, factor: usize| {
+        let as_decided = |process: &Process, group: &GroupStatus, factor: usize| {
             let Membership { voters, learners, .. } = &group.membership;
             let has_voters = match is_founded(group.group) && ids.len() > factor {
                 true => voters.len() == factor && voters.is_subset(&ids),
                 false => *voters == ids,
             };
-            group.membership_settled && learners.is_empty() && has_voters
+            group.membership_settled && has_voters && *learners == self.copies_due(process, group)
         };
         self.nemesis.stage == Stage::Idle
             && self.nodes.iter().all(|node| {
                 let Some(process) = &node.process else { return false };
                 let factor = process.core().replication_factor().expect("memory does not fail");
-                process.log.status().groups.iter().all(|group| as_decided(group, factor.voters()))
+                let groups = process.log.status().groups;
+                groups.iter().all(|group| as_decided(process, group, factor.voters()))
             })
     }
 

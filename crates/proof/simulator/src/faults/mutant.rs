@@ -66,6 +66,7 @@ pub enum Mutant {
 
 /// The features with which transactions use the outbox.
 const OUTBOX: &[Feature] = &[Feature::TABLES, Feature::EFFECTS];
+const COPIES: &[Feature] = &[Feature::TABLES, Feature::COPIES];
 const NEW_GROUPS: &[Feature] = &[Feature::MEMBERSHIP, Feature::FOUNDING];
 const MOVED_TOPICS: &[Feature] = &[Feature::TOPICS, Feature::PARTITION_MOVES];
 const RESTORED_TOPICS: &[Feature] = &[Feature::TOPICS, Feature::RESTORES];
@@ -83,6 +84,7 @@ impl Mutant {
             Mutant::TableForgotten | Mutant::Core(Bug::LackingDropped) => &[Feature::MEMBERSHIP],
             Mutant::Core(Bug::CopyTooLarge) => &[Feature::TIGHT_DISKS, Feature::TOPICS],
             Mutant::Core(Bug::FoundersVote | Bug::VotesGivenUp | Bug::LeaverVotes) => NEW_GROUPS,
+            Mutant::Core(Bug::CopyCountsForQuorum | Bug::CopyAnswersEarly) => COPIES,
             Mutant::Core(Bug::PlacementNotGrown) => &[Feature::FOUNDING, Feature::FIVE_REPLICAS],
             Mutant::GateIgnored => &[Feature::ROLLING_UPGRADE, Feature::LEASES],
             Mutant::LeaseClockFromOwn | Mutant::LeaseClockFromZero => &[Feature::LEASES],

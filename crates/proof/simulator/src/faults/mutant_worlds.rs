@@ -234,6 +234,7 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
             swarm.faults.clear();
             often(swarm, &[(FaultKind::Pause, 600), (FaultKind::Tangle, 600)]);
         }
+        Bug::CopyCountsForQuorum | Bug::CopyAnswersEarly => copies(bug, swarm),
         Bug::AbortForgotten => {
             // A transaction reaches the deciding group after others have given it up.
             swarm.nodes = 5;
@@ -266,6 +267,18 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
         _ => {
             swarm.faults.insert(FaultKind::Kill, 5 * SECOND);
         }
+    }
+}
+
+/// Two of five members have non-voting copies. They lag behind, or are cut off with the leader.
+fn copies(bug: Bug, swarm: &mut Swarm) {
+    swarm.nodes = 5;
+    swarm.faults.clear();
+    if bug == Bug::CopyAnswersEarly {
+        swarm.scheduling.stall = Chance::percent(1);
+        swarm.scheduling.mean_stall = 50 * MILLISECOND;
+    } else {
+        often(swarm, &[(FaultKind::Partition, 1_500)]);
     }
 }
 

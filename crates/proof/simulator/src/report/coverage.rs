@@ -145,6 +145,7 @@ fn of_core_command(command: &::cluster::Command) -> Option<Mark> {
         | ::cluster::Command::Moves(_)
         | ::cluster::Command::SetBudget { .. }
         | ::cluster::Command::Fence(_)
+        | ::cluster::Command::PlaceCopies { .. }
         | ::cluster::Command::DeclareDatabase { .. } => return None,
     })
 }

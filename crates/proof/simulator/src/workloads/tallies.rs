@@ -11,7 +11,7 @@ use crate::feature::Feature;
 use crate::mark::Mark;
 use crate::workloads::roster::{Roster, Round};
 use crate::workloads::tallies::founding_client::FoundingClient;
-use crate::workloads::tallies::tally_machine::CODE;
+pub(crate) use crate::workloads::tallies::tally_machine::CODE;
 use crate::workloads::{Committed, Workload};
 use checkers::tally::{self, Tally};
 use clocks::GroupId;
