@@ -209,8 +209,10 @@ fn condition(nodes: &[NodeView], id: u32) -> Condition {
     let replicas = nodes.iter().enumerate().filter_map(|(place, node)| {
         Some((place, node.groups.iter().find(|one| one.id == id && one.last_entry > 0)?))
     });
-    let newest = replicas
-        .max_by_key(|(place, one)| (one.last_term, one.last_entry, nodes[*place].member.id));
+    let newest = replicas.max_by_key(|(place, one)| {
+        let member = nodes[*place].member.id;
+        (one.last_term, one.last_entry, !one.copies.contains(&member), member)
+    });
     let Some((place, replica)) = newest else { return Condition::Lost };
     match has_majority(nodes, &replica.voters) && has_majority(nodes, &replica.outgoing) {
         true => Condition::Healthy,
