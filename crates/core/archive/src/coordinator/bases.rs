@@ -132,7 +132,14 @@ impl Coordinator<'_> {
         members.retain(|member| !self.is_unreachable(*member));
         let first = group as usize % members.len().max(1);
         members.rotate_left(first);
-        members.sort_by_key(|member| Some(*member) == leader);
+        // A non-voting copy may be slow without anyone waiting for it, so it comes last.
+        let founded = self.host.cluster()?.groups()?.remove(&GroupId(group));
+        let is_copy = |member: &NodeId| {
+            founded
+                .as_ref()
+                .is_some_and(|it| it.copies.contains(member) && it.is_placed_without(*member))
+        };
+        members.sort_by_key(|member| (is_copy(member), Some(*member) == leader));
         Ok(members)
     }
 }
