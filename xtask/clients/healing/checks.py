@@ -314,7 +314,7 @@ def remove(node, member):
 
 
 def a_table_goes_on_with_its_last_copy():
-    with start(5) as cluster:
+    with start(5, "--non-voting-copies=false") as cluster:
         with connect(cluster.nodes[0]) as connection:
             connection.execute("create table t (id int primary key)")
             connection.execute("insert into t select generate_series(1, 1000)")

@@ -1,7 +1,7 @@
 """Groups lose their majority while a replica is behind, and `quorate revive` repairs the tables.
 
 Usage: revive.py CHECK QUORATE DIRECTORY FIRST_PORT [ROWS]. CHECK is rollback, first-group, rebuild,
-sequences, lost-table or two-survivors. Prints `ok <name>` or `FAIL <name>: <why>`.
+sequences, lost-table, two-survivors or copy. Prints `ok <name>` or `FAIL <name>: <why>`.
 """
 
 import contextlib
@@ -89,9 +89,10 @@ def settle(cluster: Cluster, node: Node, factor: int) -> dict[str, list[str]]:
 
 
 @contextlib.contextmanager
-def shop(which: str = "max", factor: int = 3) -> Iterator[tuple[Cluster, str, list[Node]]]:
+def shop(which: str = "max", factor: int = 3,
+         copies: str = "false") -> Iterator[tuple[Cluster, str, list[Node]]]:
     """A cluster, the first (`min`) or second (`max`) group of the accounts, and its voters."""
-    with Cluster(*PLACE, factor + 2) as cluster:
+    with Cluster(*PLACE, factor + 2, f"--non-voting-copies={copies}") as cluster:
         node = cluster.nodes[0]
         if factor != 3:
             until(lambda: attempt(node, "replicas", str(factor))[0] == 0, PATIENCE, "no new factor")
@@ -277,6 +278,24 @@ def the_more_current_of_two_survivors_wins() -> None:
         check_recovered(cluster, lost, expected)
 
 
+def a_non_voting_copy_has_what_the_last_voter_lacks() -> None:
+    with shop("min", copies="true") as (cluster, group, _):
+        late, lost, _ = sparing(cluster, group, "accounts")
+        fall_behind(late, lost[0])
+        write(lost[0])
+        expected = contents(lost[0])
+        for node in cluster.nodes:
+            if node is not late:
+                equal(contents(node), expected)
+        lose(lost, late)
+        said = revive(late)
+        assert f"group {group} goes on with the copy of" in said, said
+        assert f"group {group} goes on with the copy of {late.name}" not in said, said
+        for node in cluster.nodes:
+            if node not in lost:
+                equal(contents(node), expected)
+
+
 CHECKS = {
     "rollback": an_interrupted_revive_rolls_torn_transactions_back,
     "first-group": the_first_group_is_revived_by_its_number,
@@ -284,6 +303,7 @@ CHECKS = {
     "sequences": commits_stay_if_none_is_torn_and_sequences_pass_their_rows,
     "lost-table": rows_of_a_lost_table_do_not_appear_in_the_next_one,
     "two-survivors": the_more_current_of_two_survivors_wins,
+    "copy": a_non_voting_copy_has_what_the_last_voter_lacks,
 }
 
 # A program that takes too long is asked to end, and ends its nodes.

@@ -79,9 +79,9 @@ def total_bytes() -> int:
 
 
 def largest_share() -> float:
-    """The part of the database on the node that has most of it."""
+    """The part of the database on the node that has most of it, without non-voting copies."""
     lines = cluster.run("shards", "--endpoints", cluster.all("etcd")).splitlines()
-    holders = {line.split()[0]: set(re.findall(r"\bn\d\b", line)) for line in lines if " tables " in line}
+    holders = {line.split()[0]: line.split()[3].split(",") for line in lines if " tables " in line}
     sizes = query("select groupid, sum(bytes) from quorate_shard_sizes group by 1")
     nodes: Counter[str] = Counter()
     for group, size in sizes:

@@ -203,6 +203,7 @@ pub(super) const GROWTH: &[Step] = &[
     ("replicas", |context, tally| client_suites::archive::run(context, tally, "replicas", "2100")),
     ("revive", healing_steps::revive),
     ("spreading", healing_steps::spreading),
+    ("copies", shop_steps::growth),
     ("standby", |context, tally| client_suites::archive::run(context, tally, "standby", "1900")),
 ];
 

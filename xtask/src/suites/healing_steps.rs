@@ -39,8 +39,9 @@ pub(super) fn last_copy(context: &Context, tally: &mut Tally) {
 
 /// Groups of tables lose their majority amid transactions.
 pub(super) fn revive(context: &Context, tally: &mut Tally) {
-    for check in ["rollback", "first-group", "rebuild", "sequences", "lost-table", "two-survivors"]
-    {
+    let checks =
+        ["rollback", "first-group", "rebuild", "sequences", "lost-table", "two-survivors", "copy"];
+    for check in checks {
         if let Err(why) = run_program(context, tally, "revive.py", check, check.as_ref()) {
             tally.fail(&format!("healing: {check} runs to its end"), &why);
         }

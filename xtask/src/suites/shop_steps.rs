@@ -64,16 +64,25 @@ pub(super) fn region(context: &Context, tally: &mut Tally) {
 }
 
 pub(super) fn lost_coordinator(context: &Context, tally: &mut Tally) {
+    run_checks(context, tally, "checks.py", "shop-coordinator");
+}
+
+/// The cluster grows to six nodes and shrinks again, while non-voting copies pause and fill up.
+pub(super) fn growth(context: &Context, tally: &mut Tally) {
+    run_checks(context, tally, "growth.py", "shop-growth");
+}
+
+fn run_checks(context: &Context, tally: &mut Tally, program: &str, scratch: &str) {
     let result = python(context).and_then(|python| {
         let modules = std::env::join_paths([shared_modules(context), context.root.join(FOLDER)]);
         let mut checks = bounded(&python);
         checks.env("PYTHONPATH", modules.map_err(|error| error.to_string())?).arg("-B");
-        checks.arg(context.root.join("xtask/clients/shop/checks.py"));
-        checks.arg(context.binary()).arg(context.scratch("shop-coordinator")?).arg(FIRST_PORT);
+        checks.arg(context.root.join("xtask/clients/shop").join(program));
+        checks.arg(context.binary()).arg(context.scratch(scratch)?).arg(FIRST_PORT);
         told(tally, "shop", &mut checks)
     });
     if let Err(why) = result {
-        tally.fail("shop: the check of a lost coordinator runs to its end", &why);
+        tally.fail(&format!("shop: {program} runs to its end"), &why);
     }
 }
 
