@@ -14,7 +14,10 @@
 mod consensus_codec;
 mod cursor;
 mod discovery;
+mod distant_copy;
 mod distant_reads;
+mod distant_server;
+mod fetched_ranges;
 mod fragments;
 mod frame;
 mod handshake;
@@ -24,7 +27,9 @@ mod replica_codec;
 
 pub use cursor::DecodeError;
 pub use discovery::{Answer, DiscoveredMember, Question};
-pub use distant_reads::{Found, Read, ReadAnswer, ReadRequest};
+pub use distant_copy::{Awaited, DistantCopy, Holders};
+pub use distant_reads::{BATCHES_LEVEL, Found, FoundRange, Read, ReadAnswer, ReadRequest};
+pub use distant_server::answer_read;
 pub use fragments::{FRAGMENTS_LEVEL, Fragments, encode_fragment};
 pub use frame::{FRAME_HEADER_BYTES, Frame, FrameError, decode_frame};
 pub use handshake::{

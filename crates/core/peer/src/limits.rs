@@ -24,6 +24,30 @@ pub const ANSWERS_MAX: usize = 1 << 16;
 /// Most pairs in the answer to a distant read.
 pub const PAIRS_MAX: usize = 1 << 16;
 
+/// Most records and ranges that one batch of distant reads asks for …
+pub const WANTED_MAX: usize = 1 << 10;
+/// … and the bytes of their names at which it ends.
+pub(crate) const WANTED_BYTES: usize = 1 << 20;
+
+/// Pairs in the first answer to a scan of unknown length. Many scans end early.
+pub(crate) const FIRST_PAIRS: u32 = 64;
+/// Each further answer has so many times the pairs of the last one, up to the second number.
+pub(crate) const PAIRS_FACTOR: usize = 4;
+pub(crate) const SCANNED_PAIRS_MAX: usize = 1 << 14;
+
+/// Bytes in the answer to a distant read of [`FIRST_PAIRS`] or fewer, and in any other. A single
+/// pair may be longer.
+pub(crate) const SHORT_ANSWER_BYTES: usize = 256 << 10;
+pub(crate) const ANSWER_BYTES: usize = 1 << 20;
+
+/// Answers that a distant view keeps, and their bytes. The last one stays in any case.
+pub(crate) const KEPT_ANSWERS: usize = 64;
+pub(crate) const KEPT_BYTES: usize = 2 << 20;
+
+/// Batches that a distant view has not read yet, and how many of them may be on their way.
+pub(crate) const UNREAD_BATCHES: usize = 256;
+pub(crate) const SENT_BATCHES: usize = 4;
+
 /// Most state hashes in one message.
 pub const HASHES_MAX: usize = 1 << 10;
 
@@ -37,6 +61,8 @@ pub const ADDRESS_BYTES_MAX: usize = 256;
 pub const NAME_BYTES_MAX: usize = 256;
 
 const _: () = assert!(FRAME_BYTES_MAX < u32::MAX as usize);
+const _: () = assert!(2 * WANTED_BYTES + 2 * ANSWER_BYTES < FRAME_BYTES_MAX);
+const _: () = assert!(SCANNED_PAIRS_MAX <= PAIRS_MAX);
 const _: () = assert!(REFUSAL_TEXT_BYTES_MAX < FRAME_BYTES_MAX);
 // The largest command fits into a frame, together with its envelope and message.
 const _: () = assert!(replica::COMMAND_BYTES + (32 << 10) < FRAME_BYTES_MAX);

@@ -3,7 +3,7 @@
 
 use crate::Shortage;
 use bytes::Bytes;
-use clocks::GroupId;
+use clocks::{GroupId, LogIndex};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -34,6 +34,20 @@ impl WriteBatch {
     pub fn delete(&mut self, key: Bytes) {
         self.changes.push((key, None));
     }
+}
+
+/// Records of a group that a reader is about to read. A name is a key from its space on, so it is
+/// the same at every member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Wanted {
+    Record(Bytes),
+    /// The first records from one name up to another, or the last ones with `is_back`.
+    Range {
+        from: Bytes,
+        to: Bytes,
+        is_back: bool,
+        pairs_max: u32,
+    },
 }
 
 /// A view of the engine that later writes do not change. Callers may keep returned values for long,
@@ -67,6 +81,16 @@ pub trait EngineSnapshot: Send + Sync {
     ) -> Result<(), EngineError> {
         visit_scanned(self, from, to, first, visitor)
     }
+
+    /// Whether it reads the group at another member.
+    fn is_distant(&self, _group: GroupId) -> bool {
+        false
+    }
+
+    /// Asks that member for many records at once, and returns before the answer. It changes no
+    /// result: reads find the records here, or wait for them. If the group was not read yet, the
+    /// member first applies the entry `index`.
+    fn prefetch(&self, _group: GroupId, _index: LogIndex, _wanted: Vec<Wanted>) {}
 }
 
 /// [`EngineSnapshot::visit`] through the snapshot's iterators.

@@ -41,7 +41,7 @@ pub use counting_engine::{CountingEngine, Looks};
 pub use decider::Decider;
 pub use engine::{
     Checkpoint, Checkpoints, Defragmented, Engine, EngineError, EngineMemory, EngineSnapshot,
-    Flushed, KEY_BYTES_MAX, Pair, Visitor, WriteBatch,
+    Flushed, KEY_BYTES_MAX, Pair, Visitor, Wanted, WriteBatch,
 };
 pub use envelope::{Caller, Envelope, FrameCommand, SessionId};
 pub use failure::{Stop, StoreFailure};

@@ -7,10 +7,10 @@
 
 use crate::{
     Checkpoint, Defragmented, Engine, EngineError, EngineMemory, EngineSnapshot, Flushed, Pair,
-    Shortage, Visitor, WriteBatch,
+    Shortage, Visitor, Wanted, WriteBatch,
 };
 use bytes::Bytes;
-use clocks::GroupId;
+use clocks::{GroupId, LogIndex};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -165,6 +165,14 @@ impl EngineSnapshot for RoutedSnapshot {
         visitor: Visitor<'_>,
     ) -> Result<(), EngineError> {
         self.of_range(from).visit(from, to, first, visitor)
+    }
+
+    fn is_distant(&self, group: GroupId) -> bool {
+        self.copies.contains_key(&group)
+    }
+
+    fn prefetch(&self, group: GroupId, index: LogIndex, wanted: Vec<Wanted>) {
+        self.of(&group.0.to_be_bytes()).prefetch(group, index, wanted);
     }
 }
 

@@ -28,7 +28,17 @@ impl StateView {
     /// # Errors
     /// If the engine fails or this version cannot read the state.
     pub fn open(engine: &Arc<dyn Engine>, group: GroupId) -> Result<StateView, StoreFailure> {
-        let snapshot: Arc<dyn EngineSnapshot> = engine.snapshot().into();
+        StateView::within(engine.snapshot().into(), group)
+    }
+
+    /// The group's state in a snapshot.
+    ///
+    /// # Errors
+    /// As for [`StateView::open`].
+    pub fn within(
+        snapshot: Arc<dyn EngineSnapshot>,
+        group: GroupId,
+    ) -> Result<StateView, StoreFailure> {
         let (layout, record) = match live_layout(&*snapshot, group)? {
             Some(layout) => (layout, read_record(&*snapshot, layout)?),
             None => (Layout { group, generation: 1 }, StateRecord::default()),
@@ -92,6 +102,15 @@ impl StateView {
         let mut records = self.snapshot.scan(from, to).collect::<Result<Vec<_>, _>>()?;
         records.extend(self.snapshot.get(&live)?.map(|record| (live, record)));
         Ok(records)
+    }
+
+    /// The layout and the last applied entry that [`StateView::first_records`] tell.
+    #[must_use]
+    pub fn describe(first: &[Pair], group: GroupId) -> Option<(Layout, LogPosition)> {
+        let find = |key: Bytes| Some(first.iter().find(|pair| pair.0 == key)?.1.clone());
+        let generation = GenerationRecord::decode(find(GenerationRecord::key(group))?).ok()?.live;
+        let layout = Layout { group, generation };
+        Some((layout, StateRecord::decode(find(layout.meta(META_STATE))?).ok()?.applied))
     }
 
     /// The sessions that are open.

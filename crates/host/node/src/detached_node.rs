@@ -47,7 +47,7 @@ impl DetachedNode {
         timings: Timings,
         engine: Arc<dyn Engine>,
     ) -> DetachedNode {
-        let (copies, _) = DistantCopies::new(Arc::clone(&engine));
+        let (copies, _) = DistantCopies::new(identity.node, Arc::clone(&engine));
         let shared = Shared {
             supported_level: crate::config::FEATURE_LEVEL,
             identity,

@@ -81,7 +81,7 @@ use tokio::task::JoinSet;
 /// Threads of each runtime for blocking work. More such work waits.
 pub const BLOCKING_THREADS: usize = 24;
 
-const FRONT_END: &str = "front-end";
+pub(crate) const FRONT_END: &str = "front-end";
 
 /// What clients send may nest: a chain of 3,000 conditions is a syntax tree of as many levels. Only
 /// what is used takes memory.

@@ -9,7 +9,7 @@ use replica::{Ask, Reply, RequestError};
 use ring::rand::{SecureRandom, SystemRandom};
 use std::sync::Arc;
 use std::time::Duration;
-use store::Engine;
+use store::{Engine, EngineError, StoreFailure};
 use tasks::{Asked, DirectHost, Host, Job, Pending, SharedHost};
 
 /// An idle task runs at least this often, in case a failed read has hidden its work.
@@ -58,6 +58,22 @@ impl NodeHandle {
         if let Some(work) = self.shared.last_work.get() {
             let _ = tokio::time::timeout(timeout, work(Arc::new(self.clone()))).await;
         }
+    }
+
+    /// Reads a group: at once, or on another thread if that has to wait for another member.
+    ///
+    /// # Errors
+    /// That of the read, or the node stops.
+    pub async fn read_group<T: Send + 'static>(
+        &self,
+        group: GroupId,
+        read: impl FnOnce() -> Result<T, StoreFailure> + Send + 'static,
+    ) -> Result<T, StoreFailure> {
+        if NodeHandle::engine(self).holds(group) {
+            return read();
+        }
+        let found = tokio::task::spawn_blocking(read).await;
+        found.unwrap_or_else(|error| Err(EngineError(error.to_string()).into()))
     }
 
     /// Begins to answer a call.

@@ -40,6 +40,7 @@ impl NodeHandle {
         self.render_groups(&status, &mut text);
         self.render_admission(&status, &mut text);
         self.render_reachable(&mut text);
+        self.shared.copies.render(&mut text);
         self.render_archive(&mut text);
         self.render_space(&status, &mut text);
         self.render_budgets(&mut text);

@@ -47,7 +47,7 @@ pub(super) fn shared(
         [] => vec![client_url(addresses.etcd, config.etcd[0].transport, &peer_address)],
         urls => urls.to_vec(),
     };
-    let (copies, asked) = DistantCopies::new(Arc::clone(engine));
+    let (copies, asked) = DistantCopies::new(identity.node, Arc::clone(engine));
     let shared = Shared {
         identity: Identity {
             node: identity.node,

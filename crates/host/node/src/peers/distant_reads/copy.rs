@@ -1,32 +1,24 @@
-//! Copies at other members, in the form of an engine.
+//! The groups that this node reads at other members, and what their readers have to see.
 
 use super::line::{Asked, DistantReads};
-use super::read_ahead::ReadAhead;
+use super::replica_choice::ReplicaChoice;
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, NodeId};
-use peer::Read;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::Bound;
+use peer::{Awaited, DistantCopy, Holders, Read};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use store::{
-    Checkpoint, Engine, EngineError, EngineSnapshot, Pair, RoutedEngine, StateView, WriteBatch,
-};
+use store::{Engine, RoutedEngine, StateView};
 use tasks::Pending;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedReceiver;
-
-/// Pairs in the first answer to a scan. Many scans end early; each further answer has more.
-const FIRST_PAIRS: u32 = 64;
-const PAIRS_FACTOR: u32 = 8;
-const MOST_PAIRS: u32 = 1 << 14;
 
 /// The groups that this node reads elsewhere.
 pub(crate) struct DistantCopies {
     reads: DistantReads,
     routed: Arc<RoutedEngine>,
-    /// What readers of each group have to see.
-    from: Mutex<BTreeMap<GroupId, Arc<AtomicU64>>>,
+    choice: Arc<ReplicaChoice>,
+    seen: Mutex<BTreeMap<GroupId, Arc<Seen>>>,
     groups: Mutex<BTreeSet<GroupId>>,
     /// The runtime for answers to calls that may read these groups.
     calls: OnceLock<Handle>,
@@ -34,11 +26,20 @@ pub(crate) struct DistantCopies {
 
 impl DistantCopies {
     /// Without any. Also returns the requests that `distant_reads::run` carries out.
-    pub(crate) fn new(own: Arc<dyn Engine>) -> (DistantCopies, UnboundedReceiver<Asked>) {
+    pub(crate) fn new(
+        member: NodeId,
+        own: Arc<dyn Engine>,
+    ) -> (DistantCopies, UnboundedReceiver<Asked>) {
         let (reads, asked) = DistantReads::new();
+        let choice = Arc::new(ReplicaChoice::new(member, Arc::clone(&own)));
         let routed = Arc::new(RoutedEngine::new(own));
-        let (from, groups, calls) = Default::default();
-        (DistantCopies { reads, routed, from, groups, calls }, asked)
+        let (seen, groups, calls) = Default::default();
+        (DistantCopies { reads, routed, choice, seen, groups, calls }, asked)
+    }
+
+    /// Appends the counters of distant reads as Prometheus text.
+    pub(crate) fn render(&self, text: &mut String) {
+        self.reads.render(text);
     }
 
     /// The engine for readers of all groups.
@@ -77,19 +78,19 @@ impl DistantCopies {
             Some(_) => groups.insert(group),
             None => groups.remove(&group),
         };
-        let copy = members.map(|members| {
-            let (reads, from) = (self.reads.clone(), self.from(group));
-            Arc::new(Copy { group, members, reads, from }) as Arc<dyn Engine>
-        });
+        let copy = members.map(|members| self.copy(group, members, self.seen(group)));
         self.routed.route(group, copy);
+    }
+
+    fn copy(&self, group: GroupId, members: Vec<NodeId>, seen: Arc<Seen>) -> Arc<dyn Engine> {
+        let (reads, choice) = (self.reads.clone(), Arc::clone(&self.choice));
+        Arc::new(DistantCopy::new(group, Arc::new(Replicas { members, reads, choice, seen })))
     }
 
     /// The value that a member has for a key of this member's engine. Blocks the thread.
     pub(crate) fn value_at(&self, member: NodeId, key: &[u8]) -> Option<Bytes> {
         let group = GroupId(u32::from_be_bytes(*key.first_chunk()?));
-        let (members, reads) = (vec![member], self.reads.clone());
-        let copy: Arc<dyn Engine> = Arc::new(Copy { group, members, reads, from: Arc::default() });
-        let view = StateView::open(&copy, group).ok()?;
+        let view = StateView::open(&self.copy(group, vec![member], Arc::default()), group).ok()?;
         // Each member counts the generations of a group by itself.
         let (space, name) = key.get(store::PREFIX_LENGTH - 1..)?.split_first()?;
         view.snapshot().get(&view.layout().key(*space, name)).ok()?
@@ -97,183 +98,80 @@ impl DistantCopies {
 
     /// See `LogEffect::ReadFrom`.
     pub(crate) fn read_from(&self, group: GroupId, index: LogIndex) {
-        self.from(group).fetch_max(index, Ordering::AcqRel);
+        self.seen(group).told.fetch_max(index, Ordering::AcqRel);
     }
 
     /// See `LogEffect::ReadAnew`.
     pub(crate) fn read_anew(&self, group: GroupId) {
-        self.from(group).store(0, Ordering::Release);
+        let seen = self.seen(group);
+        seen.told.store(0, Ordering::Release);
+        seen.opened.store(0, Ordering::Release);
     }
 
     pub(crate) fn told_index(&self, group: GroupId) -> LogIndex {
-        self.from(group).load(Ordering::Acquire)
+        self.seen(group).told.load(Ordering::Acquire)
     }
 
-    fn from(&self, group: GroupId) -> Arc<AtomicU64> {
-        let mut from = self.from.lock().unwrap_or_else(PoisonError::into_inner);
-        Arc::clone(from.entry(group).or_default())
+    fn seen(&self, group: GroupId) -> Arc<Seen> {
+        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(seen.entry(group).or_default())
     }
 }
 
-/// A group's state at other members.
-struct Copy {
-    group: GroupId,
-    /// In the order in which they are asked.
+/// The entries of a group that its next view has to see.
+#[derive(Default)]
+struct Seen {
+    /// What this node has told its clients.
+    told: AtomicU64,
+    /// What an earlier view has shown, so that a task never goes back with another replica.
+    opened: AtomicU64,
+}
+
+/// The members that have a group's state.
+struct Replicas {
+    /// The leader first.
     members: Vec<NodeId>,
     reads: DistantReads,
-    from: Arc<AtomicU64>,
+    choice: Arc<ReplicaChoice>,
+    seen: Arc<Seen>,
 }
 
-fn cannot<T>(what: &str) -> Result<T, EngineError> {
-    Err(EngineError(format!("a copy at another member {what}")))
-}
-
-impl Engine for Copy {
-    fn write(&self, _: WriteBatch) -> Result<(), EngineError> {
-        cannot("takes no writes")
+impl Holders for Replicas {
+    fn members(&self) -> Vec<NodeId> {
+        self.choice.order(&self.members)
     }
 
-    /// Asks the members one after the other. If none answers, every read fails.
-    fn snapshot(&self) -> Box<dyn EngineSnapshot> {
-        let (group, index) = (self.group, self.from.load(Ordering::Acquire));
-        let mut failure = EngineError(format!("no member is known to keep group {group}"));
-        for &member in &self.members {
-            let id = self.reads.new_number();
-            match self.reads.ask(member, id, Read::Open { group, index }) {
-                Ok((first, _)) => {
-                    let (reads, first) = (self.reads.clone(), first.into_iter().collect());
-                    let ahead = Mutex::default();
-                    return Box::new(View { reads, member, id, first, ahead });
-                }
-                Err(error) => failure = error,
-            }
-            // It may have been opened after all.
-            self.reads.close(member, id);
+    fn least_index(&self) -> LogIndex {
+        self.seen.told.load(Ordering::Acquire).max(self.seen.opened.load(Ordering::Acquire))
+    }
+
+    fn take_batches(&self) -> bool {
+        self.choice.take_batches()
+    }
+
+    fn new_view(&self) -> u64 {
+        self.reads.new_number()
+    }
+
+    fn send(&self, member: NodeId, view: u64, read: Read) -> Awaited {
+        let opens = read.opens().is_some();
+        let answer = self.reads.ask(member, view, read);
+        if !opens {
+            return answer;
         }
-        Box::new(Unopened(failure))
+        let choice = Arc::clone(&self.choice);
+        Box::new(move || choice.watch(member, answer))
     }
 
-    fn flush(&self) -> Result<(), EngineError> {
-        cannot("is flushed there")
+    fn close(&self, member: NodeId, view: u64) {
+        self.reads.close(member, view);
     }
 
-    fn checkpoint_by(&self, _: GroupId, _: Checkpoint) {}
-
-    fn holds(&self, _: GroupId) -> bool {
-        false
-    }
-
-    fn disk_bytes(&self) -> u64 {
-        0
-    }
-}
-
-/// A view that no member has opened.
-struct Unopened(EngineError);
-
-type Scanned<'a> = Box<dyn Iterator<Item = Result<Pair, EngineError>> + 'a>;
-
-impl EngineSnapshot for Unopened {
-    fn get(&self, _: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        Err(self.0.clone())
-    }
-
-    fn scan<'a>(&'a self, _: Bound<&[u8]>, _: Bound<&[u8]>) -> Scanned<'a> {
-        Box::new(std::iter::once(Err(self.0.clone())))
-    }
-
-    fn scan_back<'a>(&'a self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Scanned<'a> {
-        self.scan(from, to)
-    }
-}
-
-/// A view at one member.
-struct View {
-    reads: DistantReads,
-    member: NodeId,
-    id: u64,
-    /// Records that came with the first answer.
-    first: BTreeMap<Bytes, Bytes>,
-    ahead: Mutex<ReadAhead>,
-}
-
-impl Drop for View {
-    fn drop(&mut self) {
-        self.reads.close(self.member, self.id);
-    }
-}
-
-impl EngineSnapshot for View {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        if let Some(value) = self.first.get(key) {
-            return Ok(Some(value.clone()));
+    fn on_opened(&self, applied: Option<LogIndex>) {
+        match applied {
+            Some(applied) => _ = self.seen.opened.fetch_max(applied, Ordering::AcqRel),
+            // The group may have gone on with an older copy.
+            None => self.seen.opened.store(0, Ordering::Release),
         }
-        let get = || {
-            let read = Read::Get { key: Bytes::copy_from_slice(key) };
-            let (pairs, _) = self.reads.ask(self.member, self.id, read)?;
-            Ok(pairs.into_iter().next().map(|(_, value)| value))
-        };
-        let scan = |from, pairs_max| {
-            let (from, to) = (Bound::Included(from), Bound::Unbounded);
-            let read = Read::Scan { from, to, is_back: false, pairs_max };
-            self.reads.ask(self.member, self.id, read)
-        };
-        self.ahead.lock().unwrap_or_else(PoisonError::into_inner).get(key, get, scan)
-    }
-
-    fn scan<'a>(&'a self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Scanned<'a> {
-        Box::new(Scan::new(self, from, to, false))
-    }
-
-    fn scan_back<'a>(&'a self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Scanned<'a> {
-        Box::new(Scan::new(self, from, to, true))
-    }
-}
-
-struct Scan<'a> {
-    view: &'a View,
-    from: Bound<Bytes>,
-    to: Bound<Bytes>,
-    is_back: bool,
-    /// Pairs that came and were not taken yet.
-    here: VecDeque<Pair>,
-    has_more: bool,
-    pairs_max: u32,
-}
-
-impl<'a> Scan<'a> {
-    fn new(view: &'a View, from: Bound<&[u8]>, to: Bound<&[u8]>, is_back: bool) -> Scan<'a> {
-        let [from, to] = [from, to].map(|bound| bound.map(Bytes::copy_from_slice));
-        let (here, has_more, pairs_max) = (VecDeque::new(), true, FIRST_PAIRS);
-        Scan { view, from, to, is_back, here, has_more, pairs_max }
-    }
-
-    fn read_on(&mut self) -> Result<(), EngineError> {
-        let (from, to) = (self.from.clone(), self.to.clone());
-        let read = Read::Scan { from, to, is_back: self.is_back, pairs_max: self.pairs_max };
-        let (pairs, has_more) = self.view.reads.ask(self.view.member, self.view.id, read)?;
-        self.pairs_max = (self.pairs_max * PAIRS_FACTOR).min(MOST_PAIRS);
-        self.has_more = has_more && !pairs.is_empty();
-        if let Some((last, _)) = pairs.last() {
-            let next = Bound::Excluded(last.clone());
-            *(if self.is_back { &mut self.to } else { &mut self.from }) = next;
-        }
-        self.here = pairs.into();
-        Ok(())
-    }
-}
-
-impl Iterator for Scan<'_> {
-    type Item = Result<Pair, EngineError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.here.is_empty()
-            && self.has_more
-            && let Err(error) = self.read_on()
-        {
-            self.has_more = false;
-            return Some(Err(error));
-        }
-        self.here.pop_front().map(Ok)
     }
 }

@@ -3,16 +3,19 @@
 use super::{ANSWERED_WITHIN, OPENED_WITHIN};
 use crate::clients::tls::SecureStream;
 use crate::peers::PeerNetwork;
+use crate::runtime::FRONT_END;
 use crate::runtime::boot_clock::real_monotonic_now;
 use crate::runtime::injected_faults::injected;
 use bytes::{Bytes, BytesMut};
 use clocks::NodeId;
-use peer::{Found, Read, ReadAnswer, ReadRequest, decode_frame};
+use peer::{Awaited, Found, Read, ReadAnswer, ReadRequest, decode_frame};
+use std::backtrace::Backtrace;
 use std::collections::BTreeMap;
+use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex, PoisonError};
-use store::{EngineError, Pair};
+use store::EngineError;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
@@ -32,13 +35,21 @@ type OnAnswer = Box<dyn FnOnce(Found) + Send>;
 pub(crate) struct DistantReads {
     asks: UnboundedSender<Asked>,
     next: Arc<AtomicU64>,
+    counts: Arc<Counts>,
+}
+
+#[derive(Default)]
+struct Counts {
+    reads: AtomicU64,
+    bytes: AtomicU64,
+    on_front_ends: AtomicU64,
 }
 
 impl DistantReads {
     /// Also returns what `run` needs.
     pub(crate) fn new() -> (DistantReads, UnboundedReceiver<Asked>) {
         let (asks, asked) = unbounded_channel();
-        (DistantReads { asks, next: Arc::default() }, asked)
+        (DistantReads { asks, next: Arc::default(), counts: Arc::default() }, asked)
     }
 
     /// A number that no other request or view of this node has.
@@ -46,29 +57,49 @@ impl DistantReads {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Waits for the answer. Returns the pairs, and whether there are more.
-    pub(super) fn ask(
-        &self,
-        member: NodeId,
-        snapshot: u64,
-        read: Read,
-    ) -> Result<(Vec<Pair>, bool), EngineError> {
-        let patience = match read {
-            Read::Open { .. } => OPENED_WITHIN,
-            _ => ANSWERED_WITHIN,
-        };
+    /// Sends a request for a view. The result waits for the answer.
+    pub(super) fn ask(&self, member: NodeId, snapshot: u64, read: Read) -> Awaited {
+        let patience = if read.opens().is_some() { OPENED_WITHIN } else { ANSWERED_WITHIN };
         let (answer, answered) = sync_channel(1);
-        // The asker may have stopped waiting.
-        let answer = Box::new(move |found| drop(answer.try_send(found)));
+        let (counts, received) = (Arc::clone(&self.counts), Arc::clone(&self.counts));
+        counts.reads.fetch_add(1, Ordering::Relaxed);
+        let answer = Box::new(move |found: Found| {
+            received.bytes.fetch_add(found.bytes() as u64, Ordering::Relaxed);
+            // The asker may have stopped waiting.
+            drop(answer.try_send(found));
+        });
         self.send(member, snapshot, read, Some(answer));
-        match answered.recv_timeout(patience) {
-            Ok(Found::Pairs { pairs, has_more }) => {
-                memory::adopt(pairs.iter().map(|(key, value)| key.len() + value.len()).sum());
-                Ok((pairs, has_more))
+        Box::new(move || {
+            if std::thread::current().name() == Some(FRONT_END) {
+                // A group can lose its copy here just after the reader has chosen its thread.
+                counts.on_front_ends.fetch_add(1, Ordering::Relaxed);
+                tracing::debug!("a front end waits for a member: {}", Backtrace::force_capture());
             }
-            Ok(Found::Refused(why)) => Err(EngineError(format!("member {member}: {why}"))),
-            Ok(Found::Returned(_)) => Err(EngineError(format!("member {member} misunderstood"))),
-            Err(_) => Err(EngineError(format!("member {member} does not answer"))),
+            match answered.recv_timeout(patience) {
+                Ok(Found::Refused(why)) => Err(EngineError(format!("member {member}: {why}"))),
+                Ok(found) => {
+                    memory::adopt(found.bytes());
+                    Ok(found)
+                }
+                Err(_) => Err(EngineError(format!("member {member} does not answer"))),
+            }
+        })
+    }
+
+    /// Appends the counters as Prometheus text.
+    pub(super) fn render(&self, text: &mut String) {
+        let Counts { reads, bytes, on_front_ends } = &*self.counts;
+        for (name, help, count) in [
+            ("quorate_distant_reads_total", "Requests to read another member's state.", reads),
+            ("quorate_distant_read_bytes_total", "Keys and values in their answers.", bytes),
+            (
+                "quorate_distant_reads_blocking_total",
+                "Those that have kept a front end from its other clients.",
+                on_front_ends,
+            ),
+        ] {
+            let count = count.load(Ordering::Relaxed);
+            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {count}");
         }
     }
 

@@ -5,24 +5,23 @@ use crate::NodeHandle;
 use crate::clients::tls::SecureStream;
 use crate::runtime::boot_clock::real_monotonic_now;
 use crate::runtime::injected_faults::injected;
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use clocks::{GroupId, LogIndex, NodeId};
-use peer::limits::PAIRS_MAX;
-use peer::{Found, Read, ReadAnswer, ReadRequest, decode_frame};
+use peer::{Found, Read, ReadAnswer, ReadRequest, answer_read, decode_frame};
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::{Arc, Mutex, PoisonError};
-use store::{EngineError, Pair, StateView};
+use store::StateView;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// Answers that wait to be sent. With more, requests are not read.
+/// Answers that are being read or wait to be sent. With more, requests are not read.
 const ANSWERS_WAITING: usize = 64;
 /// Open views of one member. Each keeps deleted data on disk.
 const VIEWS_MAX: usize = 4096;
-/// An answer ends after the pair that exceeds this.
-const ANSWER_BYTES: usize = 256 << 10;
+/// Answers that are ready leave together, up to so many bytes.
+const WRITE_BYTES: usize = 256 << 10;
 
 /// `None`: the view is being opened.
 type Views = Arc<Mutex<BTreeMap<u64, Option<StateView>>>>;
@@ -58,8 +57,7 @@ async fn send(
         let passed = |answer: ReadAnswer| if drops { cut_off(answer.id) } else { answer };
         let mut bytes = BytesMut::new();
         passed(answer).encode(&mut bytes);
-        // Small answers that are ready leave together.
-        while bytes.len() < ANSWER_BYTES
+        while bytes.len() < WRITE_BYTES
             && let Ok(answer) = answers.try_recv()
         {
             passed(answer).encode(&mut bytes);
@@ -117,18 +115,23 @@ async fn answer(
 ) {
     let lock = || views.lock().unwrap_or_else(PoisonError::into_inner);
     let view = lock().get(&snapshot).cloned();
-    let found = match (read, view) {
-        (Read::Open { .. }, None) if lock().len() >= VIEWS_MAX => {
-            Err(EngineError(format!("{VIEWS_MAX} views are open")))
-        }
-        (Read::Open { group, index }, None) => {
+    let opens = read.opens();
+    let refusal = match (read, view) {
+        (_, Some(_)) if opens.is_some() => "it is open already".to_owned(),
+        _ if opens.is_some() && lock().len() >= VIEWS_MAX => format!("{VIEWS_MAX} views are open"),
+        (read, _) if opens.is_some() => {
+            let Some((group, index)) = opens else { return };
             lock().insert(snapshot, None);
             let (node, views, answers) = (node.clone(), Arc::clone(views), answers.clone());
             // It may have to wait, and the others need not.
             tokio::spawn(async move {
-                let opened = open(&node, group, index).await;
-                let found = keep(&views, snapshot, opened).unwrap_or_else(Found::Refused);
-                let _ = answers.send(ReadAnswer { id, found }).await;
+                let opened = keep(&views, snapshot, open(&node, group, index).await);
+                let Ok(room) = answers.reserve().await else { return };
+                let found = match opened {
+                    Ok(view) => read_apart(view, read).await,
+                    Err(why) => Found::Refused(why),
+                };
+                room.send(ReadAnswer { id, found });
             });
             return;
         }
@@ -157,42 +160,32 @@ async fn answer(
             });
             return;
         }
-        (Read::Get { key }, Some(Some(view))) => get(&view, key),
-        (Read::Scan { from, to, is_back, pairs_max }, Some(Some(view))) => {
-            scan(&view, (&from, &to), is_back, pairs_max as usize)
+        (read, Some(Some(view))) => {
+            // If the connection has ended, nobody waits.
+            let Ok(room) = answers.clone().reserve_owned().await else { return };
+            tokio::spawn(async move {
+                room.send(ReadAnswer { id, found: read_apart(view, read).await });
+            });
+            return;
         }
-        (Read::Open { .. }, Some(_)) => Err(EngineError("it is open already".to_owned())),
-        _ => Err(EngineError("it has restarted or reconnected during the read".to_owned())),
+        _ => "it has restarted or reconnected during the read".to_owned(),
     };
-    let found = found.unwrap_or_else(|error| Found::Refused(error.0));
-    // If the connection has ended, nobody waits.
-    let _ = answers.send(ReadAnswer { id, found }).await;
+    let _ = answers.send(ReadAnswer { id, found: Found::Refused(refusal) }).await;
 }
 
 /// Keeps a view that was opened, unless its reader has closed it meanwhile.
 fn keep(
     views: &Views,
     snapshot: u64,
-    opened: Result<(StateView, Vec<Pair>), String>,
-) -> Result<Found, String> {
+    opened: Result<StateView, String>,
+) -> Result<StateView, String> {
     let mut views = views.lock().unwrap_or_else(PoisonError::into_inner);
-    let (view, pairs) = match opened {
-        Ok(opened) => opened,
-        Err(why) => {
-            views.remove(&snapshot);
-            return Err(why);
-        }
-    };
-    let slot = views.get_mut(&snapshot).ok_or("this view was closed")?;
-    *slot = Some(view);
-    Ok(Found::Pairs { pairs, has_more: false })
+    let view = opened.inspect_err(|_| _ = views.remove(&snapshot))?;
+    *views.get_mut(&snapshot).ok_or("this view was closed")? = Some(view.clone());
+    Ok(view)
 }
 
-async fn open(
-    node: &NodeHandle,
-    group: GroupId,
-    index: LogIndex,
-) -> Result<(StateView, Vec<Pair>), String> {
+async fn open(node: &NodeHandle, group: GroupId, index: LogIndex) -> Result<StateView, String> {
     let has_copy = || node.engine().holds(group);
     let no_copy = || format!("it has no copy of group {group}");
     if !has_copy() {
@@ -209,61 +202,14 @@ async fn open(
     if !has_copy() || view.applied().index < index {
         return Err(no_copy());
     }
-    let pairs = view.first_records().map_err(|error| error.to_string())?;
-    Ok((view, pairs))
+    Ok(view)
 }
 
-/// Whether a key belongs to the group of the view.
-fn is_of_group(view: &StateView, key: &[u8]) -> bool {
-    key.starts_with(&view.layout().group.0.to_be_bytes())
-}
-
-fn foreign() -> EngineError {
-    EngineError("the key belongs to another group".to_owned())
-}
-
-fn get(view: &StateView, key: Bytes) -> Result<Found, EngineError> {
-    if !is_of_group(view, &key) {
-        return Err(foreign());
+/// Reads on another thread, so that many members and many of their readers are served at once.
+async fn read_apart(view: StateView, read: Read) -> Found {
+    match spawn_blocking(move || answer_read(&view, read)).await {
+        Ok(Ok(found)) => found,
+        Ok(Err(error)) => Found::Refused(error.0),
+        Err(error) => Found::Refused(error.to_string()),
     }
-    let value = view.snapshot().get(&key)?;
-    let pairs = value.map(|value| (key, value)).into_iter().collect();
-    Ok(Found::Pairs { pairs, has_more: false })
-}
-
-fn scan(
-    view: &StateView,
-    (from, to): (&Bound<Bytes>, &Bound<Bytes>),
-    is_back: bool,
-    pairs_max: usize,
-) -> Result<Found, EngineError> {
-    let is_sound = |bound: &Bound<Bytes>| match bound {
-        Bound::Included(key) | Bound::Excluded(key) => is_of_group(view, key),
-        Bound::Unbounded => false,
-    };
-    // A scan may go on to the first key after the group, but not begin there.
-    if !is_sound(from) || is_back && !is_sound(to) {
-        return Err(foreign());
-    }
-    let (from, to) = (from.as_ref().map(|key| &key[..]), to.as_ref().map(|key| &key[..]));
-    let snapshot = view.snapshot();
-    let found = if is_back { snapshot.scan_back(from, to) } else { snapshot.scan(from, to) };
-    let (mut pairs, mut bytes): (Vec<Pair>, usize) = (Vec::new(), 0);
-    for pair in found {
-        let (key, value) = pair?;
-        if !is_of_group(view, &key) {
-            break;
-        }
-        let more = key.len() + value.len() + 8;
-        // A long value may fill an answer alone.
-        if !pairs.is_empty() && bytes + more > ANSWER_BYTES {
-            return Ok(Found::Pairs { pairs, has_more: true });
-        }
-        bytes += more;
-        pairs.push((key, value));
-        if pairs.len() >= pairs_max.clamp(1, PAIRS_MAX) {
-            return Ok(Found::Pairs { pairs, has_more: true });
-        }
-    }
-    Ok(Found::Pairs { pairs, has_more: false })
 }
