@@ -2,7 +2,9 @@
 //!
 //! A node stores the rows of all groups that are placed on it. While one is *overfull*, rows take
 //! the way between two groups that most reduces the sum of the squares of the nodes' sizes. Whole
-//! families go first. Otherwise the largest storages are split.
+//! families go first. Otherwise the largest storages are split. A family below one unit stays in
+//! the first group, with the sequences and the locks: elsewhere, its statements would take round
+//! trips.
 //!
 //! A split *detaches* the first rows of a range, and the rest stays. So growing keys are still
 //! written in their family's group, and merges lead back there. The end of a detached range is a
@@ -146,10 +148,13 @@ impl SizeBalance {
     pub fn next_step(&self, families: &[BTreeSet<u32>]) -> Option<SizeStep> {
         let nodes = self.node_sizes();
         let ways = self.ways(&nodes);
-        let whole = |way: &Way| self.whole_families(*way, families, self.least_step(&nodes));
+        let small = self.small_storages(families);
+        let least = self.least_step(&nodes);
+        let whole = |way: &Way| self.whole_families(*way, families, &small, least);
+        let split = |way: &Way| self.split(*way, &small);
         let mut good = ways.iter().take_while(|way| 2 * way.gain > ways[0].gain);
         good.find_map(whole)
-            .or_else(|| ways.iter().find_map(|way| whole(way).or_else(|| self.split(*way))))
+            .or_else(|| ways.iter().find_map(|way| whole(way).or_else(|| split(way))))
             .or_else(|| self.merge(&nodes))
     }
 
@@ -214,12 +219,32 @@ impl SizeBalance {
         self.groups[&way.from].room.min(self.groups[&way.to].room)
     }
 
+    /// The storages of the families that are too small to leave the first group.
+    fn small_storages(&self, families: &[BTreeSet<u32>]) -> BTreeSet<u32> {
+        let bytes =
+            |one: &u32| self.groups.keys().map(|group| self.bytes(*group, *one)).sum::<u64>();
+        let is_small = |family: &&BTreeSet<u32>| family.iter().map(bytes).sum::<u64>() < self.unit;
+        families.iter().filter(is_small).flatten().copied().collect()
+    }
+
+    /// The first group was founded first.
+    fn stays(&self, storage: u32, from: GroupId, small: &BTreeSet<u32>) -> bool {
+        self.groups.keys().next() == Some(&from) && small.contains(&storage)
+    }
+
     /// The largest undivided families that together have about the bytes of the way.
-    fn whole_families(&self, way: Way, families: &[BTreeSet<u32>], least: u64) -> Option<SizeStep> {
+    fn whole_families(
+        &self,
+        way: Way,
+        families: &[BTreeSet<u32>],
+        small: &BTreeSet<u32>,
+        least: u64,
+    ) -> Option<SizeStep> {
         let Way { from, to, .. } = way;
         let is_here = |storage: &u32| {
             let ranges = self.ranges.get(storage);
             ranges.is_some_and(|ranges| ranges.iter().all(|range| range.group == from))
+                && !self.stays(*storage, from, small)
         };
         let size = |family: &BTreeSet<u32>| family.iter().map(|one| self.bytes(from, *one)).sum();
         let movable = families.iter().filter(|one| !is_anchored(one) && one.iter().all(is_here));
@@ -240,13 +265,14 @@ impl SizeBalance {
 
     /// Takes from the largest storage. Those with borders of an operator come last, unless the
     /// others are too small to matter.
-    fn split(&self, way: Way) -> Option<SizeStep> {
+    fn split(&self, way: Way, small: &BTreeSet<u32>) -> Option<SizeStep> {
         let Way { from, to, .. } = way;
         let candidates = self.ranges.iter().filter_map(|(storage, ranges)| {
             let bytes = self.bytes(from, *storage);
             let mut here = (0..ranges.len()).filter(|at| ranges[*at].group == from);
-            let may_go =
-                bytes > self.unit / NEGLIGIBLE && here.all(|at| keeps_border(ranges, at, to));
+            let may_go = bytes > self.unit / NEGLIGIBLE
+                && !self.stays(*storage, from, small)
+                && here.all(|at| keeps_border(ranges, at, to));
             let is_preferred = bytes >= way.bytes / 2 && !ranges.iter().any(begins_at_kept_border);
             may_go.then_some((is_preferred, bytes, *storage))
         });

@@ -145,6 +145,17 @@ fn families_stay_whole_while_that_levels_the_nodes() {
 }
 
 #[test]
+fn small_families_stay_in_the_first_group() {
+    let mut model = Model::new(6, 3, 3, &[&[20, 21], &[30], &[40]]);
+    [20, 21, 30].into_iter().for_each(|storage| model.append(storage, 30));
+    model.append(40, 400);
+    assert!(!model.settle().is_empty());
+    for row in model.rows.iter().filter(|row| **row < key(40, 0)) {
+        assert_eq!(model.group_of(row), FIRST);
+    }
+}
+
+#[test]
 fn the_largest_storage_goes_to_the_group_on_other_nodes() {
     let mut model = Model::new(6, 3, 1, &[&[20, 21]]);
     model.append(20, 50);
