@@ -82,6 +82,15 @@ impl FairQueue {
     }
 }
 
+impl Place {
+    /// A thread of another queue for the same user, if one is free now.
+    pub(crate) fn beside(&self, queue: &Arc<FairQueue>) -> Option<Place> {
+        let (called, mut call) = oneshot::channel();
+        let place = queue.join(&self.user, called);
+        call.try_recv().is_ok().then_some(place)
+    }
+}
+
 impl Drop for Place {
     fn drop(&mut self) {
         let mut line = self.queue.line();

@@ -239,6 +239,15 @@ impl sql::Outside for OutsideTables {
         Rights { node: &self.node, caller: self.caller().as_ref() }.start(start)
     }
 
+    fn is_start_distant(&self, start: &WorkflowStart<'_>) -> bool {
+        let has_distant = || {
+            let groups = self.node.cluster().and_then(|core| core.groups()).unwrap_or_default();
+            let mut of_workflows = groups.values().filter(|group| group.kind == workflows::CODE);
+            of_workflows.any(|group| !self.node.engine().holds(group.id))
+        };
+        start.namespace != sql_starts::DEFAULT_NAMESPACE && has_distant()
+    }
+
     fn check_new_topic(&self, name: &str) -> Result<(), Error> {
         Rights { node: &self.node, caller: self.caller().as_ref() }.check_new_topic(name)
     }

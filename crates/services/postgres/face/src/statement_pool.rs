@@ -2,17 +2,29 @@
 //!
 //! They have a lower priority than the front ends, and the operating system divides the time among
 //! them. Statements beyond their number wait (`fair_queue`).
+//!
+//! Statements that wait for other members take little CPU time, so they count apart. Short ones have
+//! a pool of their own, and a long one gives its place to the next when it begins to wait.
 
 use crate::fair_queue::{FairQueue, Place};
 use rustix::process::setpriority_process;
+use std::cell::Cell;
 use std::io;
+use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use table_tasks::noticing_waits;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 
 /// Long statements that run at once.
 pub(crate) const THREADS: usize = 64;
+
+/// Short statements that wait for other members at once.
+const DISTANT_THREADS: usize = 256;
+
+/// Such a statement counts as long after so many rows, comparisons and calls.
+pub(crate) const DISTANT_TURN: usize = 16 * sql::limits::SHORT_TURN;
 
 /// The part of the threads that only users without a long statement get.
 const RESERVED_PART: usize = 4;
@@ -29,14 +41,23 @@ const LESS_URGENT: i32 = 10;
 pub(crate) struct StatementPool {
     threads: usize,
     queue: Arc<FairQueue>,
+    /// As many places again, for long statements that have waited for another member. `None` in
+    /// the pool of short ones.
+    waiting: Option<Arc<FairQueue>>,
     /// Only its threads for blocking work are used. It begins with the first long statement.
     runtime: OnceLock<Runtime>,
 }
 
 impl StatementPool {
     pub(crate) fn new(threads: usize) -> StatementPool {
-        let queue = Arc::new(FairQueue::new(threads, threads / RESERVED_PART));
-        StatementPool { threads, queue, runtime: OnceLock::new() }
+        let (queue, waiting) = (new_queue(threads), Some(new_queue(threads)));
+        StatementPool { threads: 2 * threads, queue, waiting, runtime: OnceLock::new() }
+    }
+
+    /// For short statements that wait for other members. They keep the priority of front ends.
+    pub(crate) fn for_distant_reads() -> StatementPool {
+        let queue = new_queue(DISTANT_THREADS);
+        StatementPool { threads: DISTANT_THREADS, queue, waiting: None, runtime: OnceLock::new() }
     }
 
     /// Returns once a thread is free for the user.
@@ -53,28 +74,39 @@ impl StatementPool {
         let runtime = match self.runtime.get() {
             Some(runtime) => runtime,
             None => {
-                let new = new_runtime(self.threads)?;
+                let new = self.new_runtime()?;
                 if let Err(second) = self.runtime.set(new) {
                     second.shutdown_background();
                 }
                 self.runtime.get().expect("it was just set")
             }
         };
+        let waiting = self.waiting.clone();
         Ok(runtime.spawn_blocking(move || {
-            let _place = place;
-            work()
+            let place = Rc::new(Cell::new(Some(place)));
+            let held = Rc::clone(&place);
+            let change_places = move || {
+                let old = held.take();
+                let new = old.as_ref().zip(waiting).and_then(|(old, queue)| old.beside(&queue));
+                held.set(new.or(old));
+            };
+            noticing_waits(Box::new(change_places), work)
         }))
+    }
+
+    fn new_runtime(&self) -> io::Result<Runtime> {
+        let mut builder = Builder::new_current_thread();
+        match self.waiting {
+            Some(_) => builder.thread_name("statement").on_thread_start(be_less_urgent),
+            None => builder.thread_name("distant-statement"),
+        };
+        builder.max_blocking_threads(self.threads).thread_stack_size(STACK);
+        builder.thread_keep_alive(IDLE).build()
     }
 }
 
-fn new_runtime(threads: usize) -> io::Result<Runtime> {
-    Builder::new_current_thread()
-        .thread_name("statement")
-        .max_blocking_threads(threads)
-        .thread_stack_size(STACK)
-        .thread_keep_alive(IDLE)
-        .on_thread_start(be_less_urgent)
-        .build()
+fn new_queue(threads: usize) -> Arc<FairQueue> {
+    Arc::new(FairQueue::new(threads, threads / RESERVED_PART))
 }
 
 /// On Linux, a thread that names no process changes itself alone. Without the right to, all threads

@@ -57,6 +57,7 @@ mod span;
 mod staged_key;
 mod stages;
 mod version;
+pub mod wanted;
 
 pub use command::{Command, Outcome};
 pub use commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write, is_shared};

@@ -93,6 +93,10 @@ impl Reader {
         !self.main.stages.is_empty()
     }
 
+    pub(crate) fn has_held(&self) -> bool {
+        self.main.held > 0
+    }
+
     pub(crate) fn heads(&self) -> Result<&Stages, StoreFailure> {
         if let Some(stages) = self.stages.get() {
             return Ok(stages);

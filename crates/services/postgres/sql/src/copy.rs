@@ -259,6 +259,7 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
         lines,
         binary: BinaryRows::default(),
         waiting: VecDeque::new(),
+        announced: 0,
         count: 0,
         read: 0,
     })))
@@ -287,6 +288,8 @@ pub(crate) struct CopyIn {
     binary: BinaryRows,
     /// Rows that were read and not written yet.
     waiting: VecDeque<Result<Vec<Field>, Error>>,
+    /// How many of them have their checks announced.
+    announced: usize,
     /// Rows that were written.
     count: u64,
     /// Rows that were read, those included that WHERE or triggers have left out.
@@ -323,6 +326,7 @@ impl CopyIn {
             self.binary.read_header()?;
         }
         while self.read_ahead(1) {
+            self.prefetch(context);
             let (mark, random) = (context.mark(), context.random_mark());
             let reliance = context.reliance_mark();
             let written = context.assuming(|context| {
@@ -335,6 +339,7 @@ impl CopyIn {
             if let Err(fail) = written {
                 let notices = matches!(fail, Fail::Error(_)).then(|| context.notices.clone());
                 context.go_back_to(&mark);
+                self.announced = 0;
                 if let Some(notices) = notices {
                     context.notices = notices;
                 } else {
@@ -347,10 +352,37 @@ impl CopyIn {
             context.statement.timeline.keep();
             context.temp_space.progress.add_rows(1);
             self.waiting.pop_front();
+            self.announced = self.announced.saturating_sub(1);
             self.read += 1;
             self.count += u64::from(written?);
         }
         Ok(())
+    }
+
+    /// Announces the checks of the next rows, if some keys are at other members.
+    fn prefetch(&mut self, context: &Context) {
+        if self.announced > 0 || context.distant().is_none() {
+            return;
+        }
+        self.read_ahead(limits::PREFETCHED_KEYS);
+        self.announced = self.waiting.len().min(limits::PREFETCHED_KEYS);
+        let (forms, columns) = (context.forms(), self.columns.iter().copied().enumerate());
+        let keys: Vec<_> = columns.filter(|(_, one)| self.writer.is_prefetched(*one)).collect();
+        let row = |fields: &Vec<Field>| {
+            let mut row = vec![Datum::Null; self.table.columns.len()];
+            for &(position, column) in &keys {
+                let data_type = self.table.columns[column].data_type;
+                row[column] = match fields.get(position)? {
+                    Field::Null => Datum::Null,
+                    Field::Text(text) => input(text, data_type, &forms).ok()?,
+                    Field::Binary(bytes) => binary_form::read(bytes, data_type, &forms).ok()?,
+                };
+            }
+            Some(row)
+        };
+        let rows: Vec<Row> =
+            self.waiting.iter().take(self.announced).flatten().filter_map(row).collect();
+        self.writer.prefetch_new(&rows, context);
     }
 
     /// Returns whether so many rows wait. A line that cannot be read is the last one.

@@ -85,6 +85,11 @@ pub trait Outside: Send + Sync {
         Err(Error::unsupported("A workflow here"))
     }
 
+    /// Whether [`Outside::start`] would wait for another member.
+    fn is_start_distant(&self, _start: &WorkflowStart<'_>) -> bool {
+        false
+    }
+
     /// Reads a request of [`Outside::start`].
     fn read_start(&self, _request: &Bytes) -> Option<StoredStart> {
         None

@@ -23,6 +23,7 @@ mod meter;
 mod neighbours;
 mod offset;
 mod paged_rows;
+mod prefetch;
 mod proven;
 mod recursion;
 mod restart;

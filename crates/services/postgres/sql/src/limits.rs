@@ -11,6 +11,11 @@ pub const PIECE_BYTES: usize = 255 << 10;
 
 /// Rows that one read fetches have about so many bytes, as far as those before them tell.
 pub const CHUNK_BYTES: usize = 8 << 20;
+/// Rows that are looked up at other members together, and the memory of the rows that wait for it.
+pub(crate) const PREFETCHED_KEYS: usize = 256;
+pub(crate) const PREFETCHING_BYTES: usize = 1 << 20;
+/// Rows that a scan without a LIMIT asks another member for at first.
+pub(crate) const PREFETCHED_ROWS: usize = 2048;
 
 /// How much more memory a row takes as the client gets it: bytes have two letters each, and the
 /// connection copies them.

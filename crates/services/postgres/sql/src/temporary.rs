@@ -241,6 +241,23 @@ impl RowView for SessionView {
         }
     }
 
+    fn is_distant(&self, span: Option<&Span>) -> bool {
+        !span.is_some_and(|span| is_key(&span.start)) && self.shared.is_distant(span)
+    }
+
+    fn check_thread(&self, key: Option<&[u8]>) -> Result<(), Unready> {
+        self.shared.check_thread(key)
+    }
+
+    fn prefetch(&self, spans: &[Span], direction: Direction, limit: usize) {
+        let shared: Vec<Span> = spans.iter().filter(|span| !is_key(&span.start)).cloned().collect();
+        self.shared.prefetch(&shared, direction, limit);
+    }
+
+    fn estimate(&self, storage: u32) -> Result<RowCount, Unready> {
+        if is_number(storage) { self.count(storage) } else { self.shared.estimate(storage) }
+    }
+
     fn count_in(&self, group: u32, storage: u32) -> Result<RowCount, Unready> {
         if is_number(storage) { self.count(storage) } else { self.shared.count_in(group, storage) }
     }

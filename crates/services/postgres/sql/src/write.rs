@@ -14,6 +14,7 @@ mod key_checks;
 mod keys;
 mod new_entries;
 mod partitions;
+mod prefetch;
 mod queue;
 mod stored_rows;
 mod triggers;
@@ -34,6 +35,7 @@ pub(crate) use deferred::{Deferred, DeferredMark, check_deferred, check_immediat
 pub(crate) use foreign_keys::{DeferredCheck, end_statement};
 pub(crate) use key_checks::Comparison;
 pub(crate) use keys::witness_key;
+pub(crate) use prefetch::{Window, prefetch_rows};
 pub(crate) use queue::{Queue, Queued};
 pub(crate) use triggers::fire_for_truncate;
 pub(crate) use updates::{Change, in_turn};

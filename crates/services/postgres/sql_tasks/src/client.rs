@@ -61,6 +61,17 @@ pub trait Client: Send {
         now: i64,
     ) -> impl Future<Output = Result<(Box<Session>, Option<Turn>), Self::Ended>> + Send;
 
+    /// The same for a statement that is short so far, but waits for other members. It may give way
+    /// as on a front end, and should not have to wait for long statements.
+    fn take_distant_turn(
+        &mut self,
+        session: Box<Session>,
+        ends_at: Option<Monotonic>,
+        now: i64,
+    ) -> impl Future<Output = Result<(Box<Session>, Option<Turn>), Self::Ended>> + Send {
+        self.take_turn_apart(session, ends_at, now)
+    }
+
     /// Adds what is held back of the answer to its hash, and then the error. Returns the hash.
     fn hash_answer(&mut self, error: Option<&Error>) -> u64;
 

@@ -27,7 +27,7 @@ use sql_rows::Timestamp;
 use sql_transactions::RowView;
 use std::sync::{Arc, PoisonError, Weak};
 use table_tasks::limits::SNAPSHOT_LIFE;
-use table_tasks::{MetObstacle, SnapshotUse, SnapshotView, Tables};
+use table_tasks::{MetObstacle, SnapshotUse, SnapshotView, Tables, without_waiting};
 use tasks::SharedHost;
 use tasks::join::first_of;
 pub use waits::passed;
@@ -70,6 +70,10 @@ struct Running {
     waiting_since: Option<Monotonic>,
     /// It takes long, and works on a thread of its own.
     is_apart: bool,
+    /// It reads rows at other members, which the caller's thread must not wait for.
+    is_distant: bool,
+    /// Its last short turn has met such rows.
+    has_met_distant: bool,
     /// The client has a part of the answer.
     is_sent: bool,
     /// Why it may not read. The client is told this in the place of the session's error.
@@ -344,9 +348,19 @@ impl SessionRunner {
                 }
                 return Ok((session, turn));
             }
+        } else if self.running.is_distant {
+            let distant = Box::pin(client.take_distant_turn(session, self.running.ends_at, now));
+            let (after, turn) = distant.await?;
+            session = after;
+            if let Some(turn) = turn {
+                session.take_overtaken();
+                return Ok((session, turn));
+            }
         }
         session.begin_turn(Some(SHORT_TURN));
-        let turn = client.take_turn(&mut session, now);
+        let turn;
+        (turn, self.running.has_met_distant) =
+            without_waiting(|| client.take_turn(&mut session, now));
         session.end_turn();
         // A short statement soon finds a moment between two changes.
         session.take_overtaken();
@@ -360,7 +374,10 @@ impl SessionRunner {
         need: Need,
     ) -> Result<(), C::Ended> {
         match need {
-            Need::Thread => self.running.is_apart = true,
+            Need::Thread => match std::mem::take(&mut self.running.has_met_distant) {
+                true => self.running.is_distant = true,
+                false => self.running.is_apart = true,
+            },
             Need::RestartTimer(Timeout::Statement) => self.running.ends_at = self.deadline(session),
             Need::RestartTimer(_) => self.running.waiting_since = None,
             Need::View => {

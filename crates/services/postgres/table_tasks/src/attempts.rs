@@ -8,6 +8,7 @@
 use crate::commit::ask;
 use crate::limits::{RESERVED_MAX, RESERVING_PATIENCE, SIGN_INTERVAL, SIGN_PATIENCE};
 use crate::settlement::Obstacle;
+use crate::waiting::look;
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
@@ -145,14 +146,15 @@ impl Tables {
         self.hold(host, attempts);
         let answers = ask(&**host, commands).await;
         // Without an answer, it tries its luck.
-        let mut outcomes = answers.into_iter().filter_map(|(_, answer)| answer.ok());
-        let met = outcomes.find_map(|outcome| match outcome {
-            Outcome::Reserved(other) if is_full(&**host, attempts, other) => None,
-            Outcome::Reserved(other) => Some(Obstacle::Reserved(other)),
-            Outcome::Elsewhere => Some(Obstacle::Moving(routes.groups()[0])),
-            _ => None,
-        });
-        met.or(moving.map(Obstacle::Moving))
+        for outcome in answers.into_iter().filter_map(|(_, answer)| answer.ok()) {
+            match outcome {
+                Outcome::Reserved(other) if is_full(&**host, attempts, other).await => {}
+                Outcome::Reserved(other) => return Some(Obstacle::Reserved(other)),
+                Outcome::Elsewhere => return Some(Obstacle::Moving(routes.groups()[0])),
+                _ => {}
+            }
+        }
+        moving.map(Obstacle::Moving)
     }
 
     /// Ends the reservations of a statement that is about to wait for others, since they may wait
@@ -234,9 +236,7 @@ impl Tables {
         let patience = if is_dead { 2 * SIGN_INTERVAL } else { SIGN_PATIENCE };
         let (mut last, mut since) = (None, host.now());
         loop {
-            let reader = Reader::open(&host.engine(), group).map_err(|error| error.to_string())?;
-            let renewed = reader.reservation(transaction).map_err(|error| error.to_string())?;
-            drop(reader);
+            let renewed = look(host, group, move |reader| reader.reservation(transaction)).await?;
             let Some(renewed) = renewed else { return Ok(()) };
             if last.replace(renewed) != Some(renewed) {
                 since = host.now();
@@ -255,8 +255,7 @@ impl Tables {
 
 /// Whether a group has named this reservation because it has room for no further one. Waiting for
 /// it would not help: its holder may keep a table locked for minutes.
-fn is_full(host: &dyn Host, attempts: &Attempts, other: Reservation) -> bool {
-    let reader = Reader::open(&host.engine(), other.group);
-    let rows = reader.and_then(|reader| reader.reserved_rows(other.transaction));
+async fn is_full(host: &dyn Host, attempts: &Attempts, other: Reservation) -> bool {
+    let rows = look(host, other.group, move |reader| reader.reserved_rows(other.transaction)).await;
     matches!(rows, Ok(Some(rows)) if !lock(&attempts.reserved).rows.wants_any(&rows))
 }

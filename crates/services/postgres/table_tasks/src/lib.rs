@@ -5,10 +5,12 @@
 //! cluster, others when rows are moved to them.
 #![forbid(unsafe_code)]
 
+mod advances;
 mod attempts;
 mod balancer;
 mod changefeeds;
 mod commit;
+mod group_heads;
 mod holds;
 mod idle;
 mod latch;
@@ -30,10 +32,12 @@ mod shard_moves;
 mod silent_groups;
 mod size_balancer;
 mod snapshot_view;
+mod snapshots;
 mod stage_care;
 mod staging;
 mod table_reservations;
 mod undelivered;
+mod waiting;
 mod workflow_starts;
 
 pub use attempts::Attempts;
@@ -51,18 +55,20 @@ pub use snapshot_view::SnapshotView;
 pub use staging::{Staging, Unstaged};
 pub use topic_tasks::check_topic_name;
 pub use undelivered::{Undelivered, UndeliveredCounts};
+pub use waiting::{WaitNotice, noticing_waits, without_waiting};
 
-use crate::limits::{CLUSTER_TIMEOUT, COPY_TIMEOUT, OPENING_INTERVAL, PART_BYTES};
+use crate::limits::{CLUSTER_TIMEOUT, PART_BYTES};
 use clocks::{GroupId, NodeId};
 use commit::Finished;
 use newest_readers::NewestReaders;
 use outbox::Lane;
 use replica::RequestError;
-use sql_rows::{Command, Commit, DeletedRuns, Reader, Timestamp, is_shared};
+use snapshots::{Own, RouteCache, Snapshots};
+use sql_rows::{Command, Commit, DeletedRuns, Reader, RowCount, Timestamp, is_shared};
 use sql_transactions::{Route, Routes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use store::{Engine, Proposable, StoreFailure};
+use store::{Proposable, StoreFailure};
 use tasks::{GroupKind, Host, Pending, SharedHost};
 
 /// What the tasks of one member share; lost with its process.
@@ -70,7 +76,11 @@ pub struct Tables {
     /// Larger transactions are logged in parts of about this size.
     part_bytes: usize,
     first: OnceLock<GroupId>,
-    routes: Mutex<Option<KnownRoutes>>,
+    routes: Arc<RouteCache>,
+    head_calls: Mutex<group_heads::HeadCalls>,
+    advances: Mutex<advances::Advances>,
+    /// For the planner: what distant groups have counted of each storage, and their clocks then.
+    estimates: Mutex<BTreeMap<(GroupId, u32), (RowCount, Timestamp)>>,
     newest: NewestReaders,
     /// Spans that this member's scans hop over.
     deleted: DeletedRuns,
@@ -93,19 +103,6 @@ pub struct Tables {
     sequence_calls: Mutex<sequences::Calls>,
     undelivered: Undelivered,
     holds: holds::Holds,
-}
-
-/// The routes, with what their tables of shards had counted then.
-struct KnownRoutes {
-    places: Vec<(GroupId, u32)>,
-    routes: Arc<Routes>,
-}
-
-/// The rows of all groups, as this member had them at about one moment.
-pub(crate) struct Snapshots {
-    /// The first group is the first one.
-    pub(crate) readers: Vec<(GroupId, Arc<Reader>)>,
-    pub(crate) routes: Arc<Routes>,
 }
 
 /// A member that has all transactions that were acknowledged before it asked.
@@ -171,7 +168,10 @@ impl Tables {
         Tables {
             part_bytes,
             first: OnceLock::new(),
-            routes: Mutex::default(),
+            routes: Arc::default(),
+            head_calls: Mutex::default(),
+            advances: Mutex::default(),
+            estimates: Mutex::default(),
             newest: NewestReaders::default(),
             deleted: DeletedRuns::default(),
             silent: Mutex::default(),
@@ -203,7 +203,7 @@ impl Tables {
     /// Which group has which rows, as far as this member knew last.
     #[must_use]
     pub fn routes(&self) -> Option<Arc<Routes>> {
-        lock(&self.routes).as_ref().map(|known| Arc::clone(&known.routes))
+        self.routes.known().map(|known| Arc::clone(&known.routes))
     }
 
     /// A snapshot that holds every transaction that was acknowledged before the call.
@@ -216,13 +216,26 @@ impl Tables {
         host: &SharedHost,
         obstacle: &MetObstacle,
     ) -> Result<SnapshotView, String> {
+        if self.has_distant(&*host.engine())
+            && let Some(view) = Box::pin(self.read_by_heads(host, obstacle)).await?
+        {
+            return Ok(view);
+        }
+        self.read_opened(host, obstacle).await
+    }
+
+    /// The same with all groups open.
+    async fn read_opened(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        obstacle: &MetObstacle,
+    ) -> Result<SnapshotView, String> {
         let CaughtUp { missing, first } = self.catch_up(&**host).await?;
         let open = async || {
             let snapshots = self.open_soon(&**host, &missing).await;
             snapshots.map_err(|error| error.to_string())
         };
-        let newest = |group| self.newest.own_or_new(&**host, group);
-        let mut snapshots = match self.open_others(first, &*host.engine(), &missing, newest) {
+        let mut snapshots = match self.open_beside(&**host, first, &missing, Own::Shared).await {
             Ok(snapshots) => snapshots,
             Err(_) => open().await?,
         };
@@ -253,7 +266,7 @@ impl Tables {
         at: Timestamp,
         obstacle: &MetObstacle,
     ) -> Result<Option<SnapshotView>, String> {
-        let view = self.read(host, obstacle).await?;
+        let view = self.read_opened(host, obstacle).await?;
         view.back_to(at).map_err(|error| error.to_string())
     }
 
@@ -264,8 +277,8 @@ impl Tables {
         let known = routes.as_ref().map_or(&[][..], |routes| &routes.groups()[1..]);
         let mut missing = self.hear_from(host, first, known.iter().copied()).await?;
         let open = async || {
-            let reader = self.patiently(host, || self.newest.own_or_new(host, first)).await;
-            reader.map_err(|error| error.to_string())
+            let opened = self.patiently(host, || self.open_first(host, Own::Shared)).await;
+            opened.map(|(_, reader)| reader).map_err(|error| error.to_string())
         };
         let mut reader = open().await?;
         // Groups that rows have moved to since this member looked last.
@@ -278,103 +291,14 @@ impl Tables {
         Ok(CaughtUp { missing, first: (first, reader) })
     }
 
-    /// Opens the groups for reading. If a member is lost meanwhile whose copy is used, another one
-    /// is.
-    pub(crate) async fn open_soon(
-        &self,
-        host: &dyn Host,
-        missing: &BTreeSet<GroupId>,
-    ) -> Result<Snapshots, StoreFailure> {
-        self.patiently(host, || self.open(&host.engine(), missing)).await
-    }
-
-    async fn patiently<T>(
-        &self,
-        host: &dyn Host,
-        read: impl Fn() -> Result<T, StoreFailure>,
-    ) -> Result<T, StoreFailure> {
-        let mut give_up = None;
-        loop {
-            let found = read();
-            if found.is_ok()
-                || host.now() > *give_up.get_or_insert_with(|| host.now().after(COPY_TIMEOUT))
-                || !self.has_distant(&*host.engine())
-            {
-                return found;
-            }
-            host.pause(OPENING_INTERVAL).await;
-        }
-    }
-
-    /// Whether this member has no copy of a group.
-    pub(crate) fn has_distant(&self, engine: &dyn Engine) -> bool {
-        let known = self.routes().map_or_else(Vec::new, |routes| routes.groups().to_vec());
-        known.iter().chain(self.first.get()).any(|group| !engine.holds(*group))
-    }
-
-    /// Opens all groups for reading, the first one first. Missing ones are there only if this
-    /// member has a copy.
-    pub(crate) fn open(
-        &self,
-        engine: &Arc<dyn Engine>,
-        missing: &BTreeSet<GroupId>,
-    ) -> Result<Snapshots, StoreFailure> {
-        let first = self.first().expect("it was founded before the first read");
-        let open = |group| Reader::open(engine, group).map(Arc::new);
-        self.open_others((first, open(first)?), &**engine, missing, open)
-    }
-
-    /// The same, once the first group is open.
-    fn open_others(
-        &self,
-        first: (GroupId, Arc<Reader>),
-        engine: &dyn Engine,
-        missing: &BTreeSet<GroupId>,
-        open: impl Fn(GroupId) -> Result<Arc<Reader>, StoreFailure>,
-    ) -> Result<Snapshots, StoreFailure> {
-        let others = first.1.groups().to_vec();
-        let mut readers = vec![first];
-        for group in others.iter().copied() {
-            if !missing.contains(&group) || engine.holds(group) {
-                readers.push((group, open(group)?));
-            }
-        }
-        let routes = self.routes_of(&readers, &others)?;
-        Ok(Snapshots { readers, routes })
-    }
-
-    fn routes_of(
-        &self,
-        readers: &[(GroupId, Arc<Reader>)],
-        others: &[GroupId],
-    ) -> Result<Arc<Routes>, StoreFailure> {
-        let mut known = lock(&self.routes);
-        let is_current = |known: &KnownRoutes| {
-            let places = readers.iter().map(|(group, reader)| (*group, reader.places()));
-            places.eq(known.places.iter().copied())
-        };
-        if let Some(known) = known.as_ref().filter(|known| is_current(known)) {
-            return Ok(Arc::clone(&known.routes));
-        }
-        let tables = readers.iter().map(|(group, reader)| Ok((*group, reader.shards()?)));
-        let mut tables = tables.collect::<Result<Vec<_>, StoreFailure>>()?;
-        // Rows of a group that cannot be read count as on their way there.
-        let unread = others.iter().filter(|other| readers.iter().all(|(group, _)| group != *other));
-        tables.extend(unread.map(|group| (*group, sql_rows::ShardTable::default())));
-        let routes = Arc::new(Routes::new(&tables));
-        let places = readers.iter().map(|(group, reader)| (*group, reader.places())).collect();
-        *known = Some(KnownRoutes { places, routes: Arc::clone(&routes) });
-        Ok(routes)
-    }
-
     /// The routes of a cluster with several groups, whether clients came to this member or not.
-    pub(crate) fn known(&self, host: &dyn Host) -> Result<Option<Arc<Routes>>, StoreFailure> {
+    pub(crate) async fn known(&self, host: &dyn Host) -> Result<Option<Arc<Routes>>, StoreFailure> {
         if self.find_first(host)?.is_none() {
             return Ok(None);
         }
         // This is asked again and again, and need not wait for a member that does not answer.
-        let Snapshots { routes, .. } =
-            self.open(&host.engine(), &lock(&self.silent).keys().copied().collect())?;
+        let silent = lock(&self.silent).keys().copied().collect();
+        let Snapshots { routes, .. } = self.open_all(host, &silent).await?;
         Ok(Some(routes).filter(|routes| routes.groups().len() > 1))
     }
 
@@ -390,16 +314,19 @@ impl Tables {
     }
 
     /// Whether a row was changed after a timestamp, or is about to be, as far as this member knows.
+    /// It may wait for another member: see `RowView::check_thread`.
     pub fn is_written_after(&self, host: &dyn Host, key: &[u8], seen: Timestamp) -> bool {
         let Some(Route::In(group)) = self.routes().map(|routes| routes.of(key)) else {
             return false;
         };
-        let is_written = self.newest.of(host, group).and_then(|reader| {
+        let is_written = |reader: Arc<Reader>| {
             // Mostly the group's main record is enough to know. Prepared parts move its clock too.
             let may_be =
                 reader.clock() > seen && (!is_shared(key) || reader.shared_since()? > seen);
             Ok(may_be && reader.changed_at(key)? > seen)
-        });
+        };
+        // What the reader keeps is shared by all sessions.
+        let is_written = memory::uncounted(|| self.newest.of(host, group).and_then(is_written));
         // Another member may not answer. Then the row counts as changed.
         is_written.unwrap_or(seen < Timestamp(u64::MAX))
     }

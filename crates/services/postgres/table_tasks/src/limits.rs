@@ -37,6 +37,18 @@ pub(crate) const CARE_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) const COPY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before a member without a copy looks again whether a transaction has ended.
 pub(crate) const DISTANT_INTERVAL: Duration = Duration::from_millis(5);
+/// The feature level from which members ask leaders for the clocks of their groups …
+pub(crate) const HEADS_LEVEL: u32 = 7;
+/// … and how long they wait for the answer, before they make a read barrier themselves.
+pub(crate) const HEAD_CALL: Duration = Duration::from_secs(1);
+/// A scan that announces so many rows also asks the groups of the ranges that follow …
+pub(crate) const LONG_SCAN_ROWS: usize = 256;
+/// … up to so many ranges.
+pub(crate) const PREFETCHED_RANGES: usize = 8;
+/// Announcements that a view keeps, to repeat them in its next snapshots.
+pub(crate) const KEPT_ANNOUNCEMENTS: usize = 4;
+/// The planner uses an old count of a distant storage with so many rows, though its group went on.
+pub(crate) const STEADY_ROWS: u64 = 1_000;
 /// How long a transaction reads from one snapshot of the engine. A longer one opens another.
 pub const SNAPSHOT_LIFE: Duration = Duration::from_secs(1);
 /// After so many rows, what a view's reads leave in the engine's caches does not count as memory of

@@ -12,6 +12,8 @@ use crate::limits::{
 };
 use crate::lock_recalls::Recalls;
 use crate::locks::call_member;
+use crate::snapshots::Own;
+use crate::waiting::distant_changes;
 use crate::{CaughtUp, Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic, NodeId, Term};
@@ -463,8 +465,13 @@ impl Tables {
         }
         host.within(LOCK_CALL, self.catch_up_with_routes(host)).await?.ok()?;
         let routes = self.routes()?;
+        let distant =
+            distant_changes(host, &routes, keys.iter().filter_map(|key| row_of(key))).await;
         let mut readers = BTreeMap::new();
         let mut changed = |key: &[u8]| {
+            if let Some(changed) = distant.get(key) {
+                return *changed;
+            }
             let Route::In(group) = routes.of(key) else { return Timestamp::default() };
             let reader = readers.entry(group).or_insert_with(|| self.newest.of(host, group).ok());
             let changed = reader.as_ref().and_then(|reader| reader.changed_at(key).ok());
@@ -476,8 +483,11 @@ impl Tables {
     /// As `look_again`, with the readers that all tasks share.
     async fn catch_up_with_routes(&self, host: &dyn Host) -> Result<(), String> {
         let CaughtUp { missing, first } = self.catch_up(host).await?;
-        let newest = |group| self.newest.own_or_new(host, group);
-        match self.open_others(first, &*host.engine(), &missing, newest) {
+        if self.routes().is_some() && self.has_distant(&*host.engine()) {
+            // Old routes cost a conflict at most, and opening distant groups a round trip.
+            return Ok(());
+        }
+        match self.open_beside(host, first, &missing, Own::Shared).await {
             Ok(_) => Ok(()),
             Err(_) => Box::pin(self.look_again(host)).await,
         }

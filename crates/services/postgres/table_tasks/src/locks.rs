@@ -473,6 +473,9 @@ impl Tables {
         if content.first() == Some(&sql_transactions::SequenceCall::KIND) {
             return self.on_sequence_call(host, content);
         }
+        if content.first() == Some(&crate::group_heads::KIND) {
+            return self.on_head_call(host, &content);
+        }
         let answer = match LockCall::decode(content) {
             Ok(LockCall::Ask(ask)) => return self.on_ask(host, ask),
             Ok(LockCall::Free(freed)) => self.on_free(&host, &freed),

@@ -1,5 +1,6 @@
 //! Numbers that no other node of the cluster gets, such as those that process ids begin with.
 
+use crate::without_waiting;
 use crate::{Attempts, Ending, MetObstacle, Tables};
 use bytes::Bytes;
 use sql_rows::{Commit, Read, Span, Write};
@@ -19,8 +20,13 @@ impl Tables {
     pub async fn next_number(self: &Arc<Tables>, host: &SharedHost) -> Result<u64, String> {
         let (obstacle, attempts) = (MetObstacle::default(), Attempts::new(host.random()));
         loop {
-            let view = self.read(host, &obstacle).await?;
-            let last = match view.get(&LAST_NUMBER) {
+            let view = Arc::new(self.read(host, &obstacle).await?);
+            let mut last = without_waiting(|| view.get(&LAST_NUMBER)).0;
+            if last == Err(Unready::Distant) {
+                let view = Arc::clone(&view);
+                last = host.read(move |_| view.get(&LAST_NUMBER)).await.ok_or("the node stops")?;
+            }
+            let last = match last {
                 Ok(last) => last,
                 Err(Unready::Failed(why)) => return Err(why),
                 Err(_) => {

@@ -72,8 +72,9 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
     loop {
         host.pause(CARE_INTERVAL).await;
         tables.newest.close();
-        let known = tables.known(&*host);
-        stages.look(&host, &tables);
+        lock(&tables.estimates).clear();
+        let known = tables.known(&*host).await;
+        stages.look(&host, &tables).await;
         // Only a cluster with several groups has the others, and each member knows them.
         let Ok(Some(routes)) = known else { continue };
         let groups = routes.groups().to_vec();

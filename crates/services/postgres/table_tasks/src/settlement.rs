@@ -4,9 +4,10 @@
 //! moment. Then it has the deciding group abort the other transaction, if that is not committed.
 
 use crate::limits::{DISTANT_INTERVAL, PATIENCE, SHARD_INTERVAL};
+use crate::waiting::look;
 use crate::{Tables, lock, unread};
 use clocks::GroupId;
-use sql_rows::{Command, Holder, Outcome, Reader, Reservation, StageHolder, Timestamp};
+use sql_rows::{Command, Holder, Outcome, Reservation, StageHolder, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -41,10 +42,7 @@ impl Tables {
     /// One sentence: why waiting does not help.
     pub async fn settle(&self, host: &dyn Host, obstacle: Obstacle) -> Result<(), String> {
         match obstacle {
-            Obstacle::Behind(group, at) => {
-                let advanced = host.write(group, Command::Advance(at)).await;
-                advanced.map(drop).map_err(|error| error.to_string())
-            }
+            Obstacle::Behind(group, at) => self.advance(host, group, at).await,
             Obstacle::Held(group, holder) => self.outlast(host, group, holder).await,
             Obstacle::Reserved(reservation) => self.outwait(host, reservation).await,
             Obstacle::Staged(stage) => self.outwait_stage(host, stage).await,
@@ -73,8 +71,7 @@ impl Tables {
         loop {
             let seen = host.visible(group);
             let engine = host.engine();
-            let held = Reader::open(&engine, group).and_then(|reader| reader.held());
-            let held = held.map_err(|error| error.to_string())?;
+            let held = look(host, group, |reader| reader.held()).await?;
             if !held.iter().any(|(one, _)| one.transaction == holder.transaction) {
                 return Ok(());
             }

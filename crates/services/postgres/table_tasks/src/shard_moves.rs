@@ -1,6 +1,7 @@
 //! Shard Moves: has rows moved to another group (`sql_transactions`, shard mover).
 
 use crate::limits::{CLUSTER_TIMEOUT, OPENING_INTERVAL, RETRY_INTERVAL};
+use crate::waiting;
 use crate::{Tables, found_groups, unread};
 use clocks::GroupId;
 use sql_rows::limits::MOVES_LEVEL;
@@ -203,11 +204,9 @@ async fn follows_rules(host: &dyn Host, group: GroupId) -> Result<(), String> {
     // This member may just be opening it.
     host.barrier(group).await.map_err(|error| unread(&error))?;
     loop {
-        let reader = Reader::open(&host.engine(), group).map_err(|error| error.to_string())?;
-        if reader.feature_level() >= MOVES_LEVEL {
+        if waiting::look(host, group, |reader| Ok(reader.feature_level())).await? >= MOVES_LEVEL {
             return Ok(());
         }
-        drop(reader);
         let older = older_members(host)?;
         if !older.is_empty() {
             let names = older.join(", ");

@@ -81,6 +81,15 @@ impl Tables {
         Ok(missing)
     }
 
+    /// Has this member catch up with a group other than the first. If not, it counts as silent.
+    pub(crate) async fn hears(&self, host: &dyn Host, group: GroupId) -> bool {
+        let is_heard = hear(host, group).await.is_ok();
+        if !is_heard {
+            lock(&self.silent).entry(group).or_default();
+        }
+        is_heard
+    }
+
     /// Waits for a group that has been silent.
     pub(crate) async fn await_answer(&self, host: &dyn Host, group: GroupId) -> Result<(), String> {
         host.barrier(group).await.map_err(|error| unread(&error))?;

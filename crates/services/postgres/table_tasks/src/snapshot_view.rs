@@ -7,17 +7,24 @@
 //!
 //! A group that did not answer when the view was opened may have committed something since that
 //! has to be seen. So the view never reads from it.
+//!
+//! A group without a copy here is opened by its first read (`snapshots`), and announced reads go to
+//! it in batches (`prefetch`).
+
+mod prefetch;
 
 use crate::limits::{COUNTED_ROWS, SNAPSHOT_LIFE};
 use crate::settlement::{MetObstacle, Obstacle};
-use crate::{Snapshots, Tables, lock};
+use crate::snapshots::{Moment, Snapshots};
+use crate::waiting::may_wait;
+use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
-use mutants::{Bug, planted};
-use sql_rows::{PackedRows, ReadError, Reader, RowCount, Span, Timestamp, is_shared};
+use prefetch::{Announced, Count};
+use sql_rows::{PackedRows, ReadError, Reader, RowCount, Span, Timestamp, is_shared, wanted};
 use sql_transactions::{Direction, Route, Row, RowView, Unready};
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use store::StoreFailure;
 use tasks::SharedHost;
@@ -28,13 +35,7 @@ const DAMAGED: &str = "damaged data: ";
 pub struct SnapshotView {
     host: SharedHost,
     tables: Arc<Tables>,
-    timestamp: Timestamp,
-    /// Shared rows have not changed between this timestamp, which the first group has reached, and
-    /// that of the view.
-    shared_at: Timestamp,
-    /// See [`RowView::shared_since`].
-    shared_since: Option<Timestamp>,
-    feature_level: u32,
+    moment: Moment,
     /// Groups that did not answer.
     missing: BTreeSet<GroupId>,
     /// Groups that have held a transaction which a missing one decides. Others may have been told
@@ -45,39 +46,11 @@ pub struct SnapshotView {
     obstacle: MetObstacle,
     /// How many rows it has given, until there are [`COUNTED_ROWS`].
     rows_read: AtomicUsize,
-}
-
-impl Snapshots {
-    /// The last commit of the group that is ahead, so that no acknowledged transaction is missing.
-    pub(crate) fn clock(&self) -> Timestamp {
-        let known = if planted(Bug::FirstClockRead) { 1 } else { self.readers.len() };
-        let clocks = self.readers[..known].iter().map(|(_, reader)| reader.clock());
-        clocks.max().unwrap_or_default()
-    }
-
-    /// A timestamp at which the first group has the same shared rows as at `timestamp`. All groups
-    /// know of changes to them, so the group that is ahead can tell.
-    fn shared_at(&self, timestamp: Timestamp) -> Result<Timestamp, StoreFailure> {
-        let (_, first) = &self.readers[0];
-        if first.clock() >= timestamp {
-            return Ok(timestamp);
-        }
-        let knows =
-            |reader: &Reader| reader.clock() == timestamp && reader.horizon() > Timestamp(0);
-        let ahead = self.readers.iter().find(|(_, reader)| knows(reader));
-        let since = ahead.map_or(Ok(timestamp), |(_, reader)| reader.shared_since())?;
-        Ok(if since <= first.clock() { first.clock() } else { timestamp })
-    }
-
-    fn reader(&self, route: Route) -> Result<(GroupId, &Reader), Obstacle> {
-        match route {
-            Route::In(id) => {
-                let reader = self.readers.iter().find(|(group, _)| *group == id);
-                reader.map(|(_, reader)| (id, &**reader)).ok_or(Obstacle::Moving(id))
-            }
-            Route::MovingTo(group) => Err(Obstacle::Moving(group)),
-        }
-    }
+    /// Some group has no copy here.
+    has_distant: AtomicBool,
+    /// The routes may be old, so the next snapshots open all groups.
+    needs_routes: AtomicBool,
+    announced: Mutex<Announced>,
 }
 
 impl SnapshotView {
@@ -88,49 +61,52 @@ impl SnapshotView {
         (snapshots, missing): (Snapshots, BTreeSet<GroupId>),
         obstacle: &MetObstacle,
     ) -> Result<SnapshotView, StoreFailure> {
-        let timestamp = snapshots.clock();
-        let shared_at = snapshots.shared_at(timestamp)?;
-        let (_, first) = &snapshots.readers[0];
-        let shared_since =
-            (shared_at <= first.clock()).then(|| first.shared_since().ok()).flatten();
-        // The rules of a group change once all members know the new ones.
-        let feature_level = first.feature_level();
-        let open = Mutex::new(Some((host.now(), Arc::new(snapshots))));
-        let (host, tables) = (Arc::clone(host), Arc::clone(tables));
-        let obstacle = Arc::clone(obstacle);
-        let doubtful = Mutex::default();
-        Ok(SnapshotView {
-            host,
-            tables,
-            timestamp,
-            shared_at,
-            shared_since,
-            feature_level,
-            missing,
-            doubtful,
-            open,
-            obstacle,
-            rows_read: AtomicUsize::new(0),
-        })
+        let moment = Moment::newest(snapshots.clocks())?;
+        Ok(SnapshotView::at(host, tables, moment, (snapshots, missing), obstacle))
     }
 
-    /// The same view at an earlier timestamp, if that can still be read. It has not read yet.
+    pub(crate) fn at(
+        host: &SharedHost,
+        tables: &Arc<Tables>,
+        moment: Moment,
+        (snapshots, missing): (Snapshots, BTreeSet<GroupId>),
+        obstacle: &MetObstacle,
+    ) -> SnapshotView {
+        let has_distant = snapshots.groups().any(|group| snapshots.is_distant(&**host, group));
+        SnapshotView {
+            host: Arc::clone(host),
+            tables: Arc::clone(tables),
+            moment,
+            missing,
+            doubtful: Mutex::default(),
+            open: Mutex::new(Some((host.now(), Arc::new(snapshots)))),
+            obstacle: Arc::clone(obstacle),
+            rows_read: AtomicUsize::new(0),
+            has_distant: AtomicBool::new(has_distant),
+            needs_routes: AtomicBool::new(false),
+            announced: Mutex::default(),
+        }
+    }
+
+    /// The same view at an earlier timestamp, if that can still be read. It has not read yet, and
+    /// all its groups are open.
     pub(crate) fn back_to(mut self, at: Timestamp) -> Result<Option<SnapshotView>, StoreFailure> {
         let (_, snapshots) = lock(&self.open).clone().expect("a new view has its snapshots");
-        if at > self.timestamp || at < snapshots.readers[0].1.horizon() {
+        if at > self.moment.timestamp || at < snapshots.readers[0].1.horizon() {
             return Ok(None);
         }
-        (self.timestamp, self.shared_at) = (at, snapshots.shared_at(at)?);
-        self.shared_since = self.shared_since.filter(|since| *since <= self.shared_at);
+        self.moment = self.moment.back_to(&snapshots, at)?;
         Ok(Some(self))
     }
 
     /// The timestamp at which a row is read. A hold keeps only the view's own one.
     fn moment_of(&self, key: &[u8], reader: &Reader) -> Timestamp {
-        match is_shared(key) {
-            true => self.shared_at.max(reader.horizon()).min(self.timestamp),
-            false => self.timestamp,
-        }
+        self.least_moment(key).max(reader.horizon()).min(self.moment.timestamp)
+    }
+
+    /// The clock that the group of a row must have reached.
+    fn least_moment(&self, key: &[u8]) -> Timestamp {
+        if is_shared(key) { self.moment.shared_at } else { self.moment.timestamp }
     }
 
     /// Whether it can be read in all groups. If not, others may have committed at a later timestamp
@@ -154,10 +130,19 @@ impl SnapshotView {
             return Ok(Arc::clone(snapshots));
         }
         let engine = self.host.engine();
-        match self.tables.open(&engine, &self.missing) {
+        let has_distant = self.tables.has_distant(&*engine);
+        self.has_distant.fetch_or(has_distant, Relaxed);
+        let is_late = has_distant && !self.needs_routes.load(Relaxed);
+        let opened = match is_late.then(|| self.tables.open_late()).flatten() {
+            Some(late) => Ok(late),
+            None if has_distant && !may_wait() => return Err(Unready::Distant),
+            None => self.tables.open(&engine, &self.missing),
+        };
+        match opened {
             Ok(snapshots) => {
                 let snapshots = Arc::new(snapshots);
                 *open = Some((now, Arc::clone(&snapshots)));
+                self.needs_routes.store(false, Relaxed);
                 Ok(snapshots)
             }
             Err(_) if self.tables.has_distant(&*engine) => {
@@ -168,11 +153,36 @@ impl SnapshotView {
         }
     }
 
-    /// Reads from the group that has the rows.
+    /// The reader of a group. A late one is opened, together with what `announce` asks of it.
+    fn reader<'a>(
+        &self,
+        snapshots: &'a Snapshots,
+        group: GroupId,
+        announce: impl FnOnce(),
+    ) -> Result<&'a Reader, Unready> {
+        if self.has_distant.load(Relaxed) && snapshots.is_distant(&*self.host, group) {
+            if !may_wait() {
+                return Err(Unready::Distant);
+            }
+            announce();
+        }
+        let reader = match snapshots.late(group).map(|late| late.open(&*self.host)) {
+            None => snapshots.opened(group),
+            Some(Ok(reader)) => reader,
+            Some(Err(_)) if snapshots.is_distant(&*self.host, group) => {
+                return Err(self.met(Obstacle::OutOfReach));
+            }
+            Some(Err(failure)) => return Err(Unready::Failed(failure.to_string())),
+        };
+        reader.ok_or_else(|| self.met(Obstacle::Moving(group)))
+    }
+
+    /// Reads from the group that has the rows. `rows` is what a distant group is asked for first.
     fn read<T>(
         &self,
         snapshots: &Snapshots,
         route: Route,
+        rows: Option<Rows<'_>>,
         read: impl FnOnce(&Reader) -> Result<T, ReadError>,
     ) -> Result<T, Unready> {
         let (Route::In(group) | Route::MovingTo(group)) = route;
@@ -182,31 +192,37 @@ impl SnapshotView {
                 false => Unready::Missed,
             });
         }
-        let obstacle = match snapshots.reader(route) {
-            Ok((_, reader)) if reader.fence().is_some() => {
-                return Err(Unready::Failed(crate::repair::CLOSED.to_owned()));
-            }
-            Ok((group, reader)) => match read(reader) {
-                Ok(_) if self.is_outdated(group, reader) => return Err(Unready::Missed),
-                Ok(found) => return Ok(found),
-                Err(ReadError::TooOld) => return Err(Unready::TooOld),
-                Err(ReadError::Failed(failure)) => self.lost(group, &failure)?,
-                Err(ReadError::Behind) => Obstacle::Behind(group, self.timestamp),
-                Err(ReadError::Held(holder)) => {
-                    if self.missing.contains(&holder.decided_in) {
-                        lock(&self.doubtful).insert(group);
-                    }
-                    Obstacle::Held(group, holder)
+        if route != Route::In(group) {
+            return Err(self.met(Obstacle::Moving(group)));
+        }
+        let behind = Obstacle::Behind(group, self.moment.timestamp);
+        if rows.is_some_and(|rows| self.lags(snapshots, group, rows.first_key())) {
+            return Err(self.met(behind));
+        }
+        let announce = || rows.into_iter().for_each(|rows| self.announce(snapshots, group, rows));
+        let reader = self.reader(snapshots, group, announce)?;
+        if reader.fence().is_some() {
+            return Err(Unready::Failed(crate::repair::CLOSED.to_owned()));
+        }
+        let obstacle = match read(reader) {
+            Ok(_) if self.is_outdated(group, reader) => return Err(Unready::Missed),
+            Ok(found) => return Ok(found),
+            Err(ReadError::TooOld) => return Err(Unready::TooOld),
+            Err(ReadError::Failed(failure)) => self.lost(group, &failure)?,
+            Err(ReadError::Behind) => behind,
+            Err(ReadError::Held(holder)) => {
+                if self.missing.contains(&holder.decided_in) {
+                    lock(&self.doubtful).insert(group);
                 }
-            },
-            Err(obstacle) => obstacle,
+                Obstacle::Held(group, holder)
+            }
         };
         Err(self.met(obstacle))
     }
 
     /// Whether the group may have learnt since of a commit that the view lacks.
     fn is_outdated(&self, group: GroupId, reader: &Reader) -> bool {
-        reader.clock() > self.timestamp && lock(&self.doubtful).contains(&group)
+        reader.clock() > self.moment.timestamp && lock(&self.doubtful).contains(&group)
     }
 
     /// The member that was read from is gone, and another one has the rows, too. By now that can be
@@ -222,23 +238,60 @@ impl SnapshotView {
         }
     }
 
-    /// The next attempt needs newer snapshots.
+    /// The next attempt needs newer snapshots. Distant groups that have no part in it stay open.
     fn met(&self, obstacle: Obstacle) -> Unready {
-        self.rest();
+        match obstacle {
+            Obstacle::Behind(group, _) | Obstacle::Held(group, _)
+                if self.has_distant.load(Relaxed) =>
+            {
+                let mut closed = self.wish_advances();
+                closed.insert(group);
+                if let Some((_, snapshots)) = &mut *lock(&self.open) {
+                    *snapshots = Arc::new(snapshots.without(&closed));
+                }
+            }
+            _ => {
+                self.needs_routes.store(true, Relaxed);
+                self.rest();
+            }
+        }
         *lock(&self.obstacle) = Some(obstacle);
         Unready::Unsettled
     }
 }
 
+/// What a get or a scan reads.
+#[derive(Clone, Copy)]
+enum Rows<'a> {
+    One(&'a [u8]),
+    First(&'a Span, Direction, usize),
+}
+
+impl<'a> Rows<'a> {
+    fn first_key(self) -> &'a [u8] {
+        match self {
+            Rows::One(key) => key,
+            Rows::First(span, ..) => &span.start,
+        }
+    }
+
+    fn wanted(self) -> store::Wanted {
+        match self {
+            Rows::One(key) => wanted::row(key),
+            Rows::First(span, direction, limit) => wanted::rows(span, direction, limit),
+        }
+    }
+}
+
 impl SnapshotView {
-    /// Reads so that the session's memory grows by the rows alone.
+    /// Reads so that the session's memory grows by the rows alone. A distant reader keeps more.
     fn own<T>(
         &self,
         read: impl FnOnce() -> Result<T, Unready>,
         rows: impl FnOnce(&T) -> usize,
         copy: impl FnOnce(&T) -> T,
     ) -> Result<T, Unready> {
-        if self.rows_read.load(Relaxed) < COUNTED_ROWS {
+        if self.rows_read.load(Relaxed) < COUNTED_ROWS && !self.has_distant.load(Relaxed) {
             return read().inspect(|found| _ = self.rows_read.fetch_add(rows(found), Relaxed));
         }
         let found = memory::uncounted(read)?;
@@ -250,7 +303,8 @@ impl SnapshotView {
     fn find(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         let snapshots = self.snapshots()?;
         let route = snapshots.routes.of(key);
-        self.read(&snapshots, route, |reader| reader.get(key, self.moment_of(key, reader)))
+        let get = |reader: &Reader| reader.get(key, self.moment_of(key, reader));
+        self.read(&snapshots, route, Some(Rows::One(key)), get)
     }
 
     fn find_all(
@@ -274,7 +328,8 @@ impl SnapshotView {
                 let at = self.moment_of(&piece.start, reader);
                 self.tables.deleted.scan(reader, &piece, direction, left, at)
             };
-            rows.append(self.read(&snapshots, route, scan)?);
+            let first = Rows::First(&piece, direction, left);
+            rows.append(self.read(&snapshots, route, Some(first), scan)?);
         }
         Ok(rows)
     }
@@ -282,15 +337,15 @@ impl SnapshotView {
 
 impl RowView for SnapshotView {
     fn timestamp(&self) -> Timestamp {
-        self.timestamp
+        self.moment.timestamp
     }
 
     fn feature_level(&self) -> u32 {
-        self.feature_level
+        self.moment.feature_level
     }
 
     fn shared_since(&self) -> Option<Timestamp> {
-        self.shared_since
+        self.moment.shared_since
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
@@ -317,7 +372,7 @@ impl RowView for SnapshotView {
             let list = |reader: &Reader| {
                 reader.piece_keys(&part, left, self.moment_of(&part.start, reader))
             };
-            keys.extend(self.read(&snapshots, route, list)?);
+            keys.extend(self.read(&snapshots, route, None, list)?);
         }
         Ok(keys)
     }
@@ -331,22 +386,35 @@ impl RowView for SnapshotView {
             .collect())
     }
 
-    fn count(&self, storage: u32) -> Result<RowCount, Unready> {
-        let snapshots = self.snapshots()?;
-        let mut all = RowCount::default();
-        for (group, reader) in &snapshots.readers {
-            let count = match reader.count(storage) {
-                Ok(count) => count,
-                Err(failure) => return Err(self.met(self.lost(*group, &failure)?)),
-            };
-            all.rows += count.rows;
-            all.bytes += count.bytes;
+    fn is_distant(&self, span: Option<&Span>) -> bool {
+        self.has_distant.load(Relaxed) && span.is_none_or(|span| self.has_distant_rows(span))
+    }
+
+    fn check_thread(&self, key: Option<&[u8]>) -> Result<(), Unready> {
+        match key {
+            _ if !self.has_distant.load(Relaxed) => Ok(()),
+            Some(key) => memory::uncounted(|| self.announce_to_newest(key)),
+            None => may_wait().then_some(()).ok_or(Unready::Distant),
         }
-        Ok(all)
+    }
+
+    fn prefetch(&self, spans: &[Span], direction: Direction, limit: usize) {
+        if self.has_distant.load(Relaxed) {
+            memory::uncounted(|| self.announce_many(spans, direction, limit));
+        }
+    }
+
+    fn count(&self, storage: u32) -> Result<RowCount, Unready> {
+        self.count_as(storage, Count::Exact)
+    }
+
+    fn estimate(&self, storage: u32) -> Result<RowCount, Unready> {
+        self.count_as(storage, Count::Recent)
     }
 
     fn count_in(&self, group: u32, storage: u32) -> Result<RowCount, Unready> {
         let route = Route::In(GroupId(group));
-        self.read(&*self.snapshots()?, route, |reader| Ok(reader.count(storage)?))
+        let count = || self.read(&*self.snapshots()?, route, None, |one| Ok(one.count(storage)?));
+        memory::uncounted(count)
     }
 }

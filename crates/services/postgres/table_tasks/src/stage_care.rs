@@ -6,6 +6,7 @@
 
 use crate::commit::ask;
 use crate::limits::{CARE_INTERVAL, REST_MAX, SIGN_INTERVAL, STAGE_PATIENCE};
+use crate::waiting::look;
 use crate::{Tables, lock};
 use clocks::{GroupId, LogIndex, Monotonic};
 use mutants::Threshold;
@@ -103,7 +104,7 @@ impl Tables {
         transaction: u128,
     ) -> Result<(), String> {
         let is_committed = |stage: &StageStatus| matches!(stage.state, StageState::Committed(_));
-        while !find(host, group, transaction)?.as_ref().is_some_and(is_committed) {
+        while !find(host, group, transaction).await?.as_ref().is_some_and(is_committed) {
             let discard = Command::Stage(StageCommand::Discard { transaction, renewed: None });
             match host.write(group, discard).await.map_err(|error| error.to_string())? {
                 Outcome::Held(holder) => self.outlast(host, group, holder).await?,
@@ -131,7 +132,7 @@ impl Tables {
         StageHolder { transaction, group, .. }: StageHolder,
     ) -> Result<(), String> {
         let (mut last, mut since) = (None, host.now());
-        while let Some(stage) = find(host, group, transaction)? {
+        while let Some(stage) = find(host, group, transaction).await? {
             match stage.state {
                 StageState::Open => {}
                 StageState::Prepared(holder, _) => return self.outlast(host, group, holder).await,
@@ -148,13 +149,16 @@ impl Tables {
     }
 }
 
-fn stages_of(host: &dyn Host, group: GroupId) -> Result<Vec<StageStatus>, String> {
-    let stages = Reader::open(&host.engine(), group).and_then(|reader| reader.stages());
-    stages.map_err(|error| error.to_string())
+async fn stages_of(host: &dyn Host, group: GroupId) -> Result<Vec<StageStatus>, String> {
+    look(host, group, |reader| reader.stages()).await
 }
 
-fn find(host: &dyn Host, group: GroupId, transaction: u128) -> Result<Option<StageStatus>, String> {
-    Ok(stages_of(host, group)?.into_iter().find(|stage| stage.transaction == transaction))
+async fn find(
+    host: &dyn Host,
+    group: GroupId,
+    transaction: u128,
+) -> Result<Option<StageStatus>, String> {
+    Ok(stages_of(host, group).await?.into_iter().find(|stage| stage.transaction == transaction))
 }
 
 fn is_decided(stage: &StageStatus) -> bool {
@@ -176,9 +180,9 @@ async fn discard_if_silent(
 pub(crate) async fn fold_all(host: &dyn Host, group: GroupId) -> Result<(), String> {
     let mut has_folded = true;
     while std::mem::take(&mut has_folded) {
-        let decided: Vec<_> = stages_of(host, group)?.into_iter().filter(is_decided).collect();
-        let horizon = Reader::open(&host.engine(), group).map(|reader| reader.horizon());
-        let horizon = horizon.map_err(|error| error.to_string())?;
+        let decided: Vec<_> =
+            stages_of(host, group).await?.into_iter().filter(is_decided).collect();
+        let horizon = look(host, group, |reader| Ok(reader.horizon())).await?;
         for StageStatus { transaction, folds, state, .. } in decided {
             Threshold::FoldedKeys.crossed_if(folds > 0);
             let (keys, bytes) = (Threshold::FoldedKeys.of(STAGED_KEYS) as u32, STAGED_BYTES as u32);
@@ -202,11 +206,11 @@ pub(crate) struct OrphanedStages(BTreeMap<(GroupId, u128), (StageStatus, u32)>);
 
 impl OrphanedStages {
     /// Discards or folds the stages that make no progress. Call it each [`CARE_INTERVAL`].
-    pub(crate) fn look(&mut self, host: &SharedHost, tables: &Arc<Tables>) {
+    pub(crate) async fn look(&mut self, host: &SharedHost, tables: &Arc<Tables>) {
         let before = std::mem::take(&mut self.0);
         let Some(routes) = tables.routes() else { return };
         for group in routes.groups().iter().copied().filter(|group| host.leads(*group).is_some()) {
-            for stage in stages_of(&**host, group).unwrap_or_default() {
+            for stage in stages_of(&**host, group).await.unwrap_or_default() {
                 let name = (group, stage.transaction);
                 let known = before.get(&name).filter(|(known, _)| *known == stage);
                 let times = known.map_or(0, |(_, times)| times + 1);

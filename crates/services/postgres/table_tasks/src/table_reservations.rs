@@ -7,6 +7,7 @@
 
 use crate::attempts::Attempts;
 use crate::limits::CLUSTER_TIMEOUT;
+use crate::waiting::look;
 use crate::{Tables, lock};
 use sql_rows::limits::RESERVATIONS_LEVEL;
 use sql_rows::{Reader, Span};
@@ -74,10 +75,14 @@ impl Tables {
             // Transactions that only read there are still prepared, and are not waited for.
             let mut reserved_at = None;
             loop {
-                let holder = Reader::open(&host.engine(), group).and_then(|reader| {
-                    reader.unresolved(&piece, *reserved_at.get_or_insert(reader.clock()))
-                });
-                let Some(holder) = holder.map_err(|error| error.to_string())? else { break };
+                let piece = piece.clone();
+                let unresolved = move |reader: Reader| {
+                    let at = reserved_at.unwrap_or(reader.clock());
+                    Ok((at, reader.unresolved(&piece, at)?))
+                };
+                let (at, holder) = look(host, group, unresolved).await?;
+                reserved_at = Some(at);
+                let Some(holder) = holder else { break };
                 self.outlast(host, group, holder).await?;
             }
         }

@@ -15,6 +15,9 @@ pub enum Unready {
     Unsettled,
     /// The rows' group was out of reach when the view was made. The transaction has to begin anew.
     Missed,
+    /// The rows are at another member, and this thread may not wait for it. The statement runs
+    /// again on one that may.
+    Distant,
     /// The rows cannot be read at all, and waiting does not help: the reason.
     Failed(String),
 }
@@ -50,6 +53,23 @@ pub trait RowView: Send + Sync {
         self.scan(span, direction, limit).map(PackedRows::from)
     }
 
+    /// Whether some of these rows are read at another member, so that each read of them takes a
+    /// round trip. `None` stands for all rows.
+    fn is_distant(&self, _span: Option<&Span>) -> bool {
+        false
+    }
+
+    /// Must come before the host is asked whether a row was written after the view. Without a key,
+    /// it comes before reads whose errors are ignored. It fails only with [`Unready::Distant`].
+    fn check_thread(&self, _key: Option<&[u8]>) -> Result<(), Unready> {
+        Ok(())
+    }
+
+    /// Announces gets of the spans that are single keys, and scans of the first `limit` rows of the
+    /// others. Distant rows are then fetched together, from all their groups at once. It changes no
+    /// result.
+    fn prefetch(&self, _spans: &[Span], _direction: Direction, _limit: usize) {}
+
     /// The keys of the first `limit` pieces in `span`, for checks of integrity.
     fn piece_keys(&self, _span: &Span, _limit: usize) -> Result<Vec<Bytes>, Unready> {
         Err(Unready::Failed("this view cannot list the pieces of rows".to_owned()))
@@ -61,7 +81,12 @@ pub trait RowView: Send + Sync {
     /// Number and size of a storage's rows. May be newer than the view's timestamp.
     fn count(&self, storage: u32) -> Result<RowCount, Unready>;
 
-    /// The same for its rows in one group. A view of several groups overrides this.
+    /// The same for the planner, which can do with a count that is some seconds old.
+    fn estimate(&self, storage: u32) -> Result<RowCount, Unready> {
+        self.count(storage)
+    }
+
+    /// The count of its rows in one group. A view of several groups overrides this.
     fn count_in(&self, _group: u32, storage: u32) -> Result<RowCount, Unready> {
         self.count(storage)
     }

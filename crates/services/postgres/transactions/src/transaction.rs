@@ -221,6 +221,11 @@ impl Transaction {
         self.view.count(storage)
     }
 
+    /// See [`RowView::estimate`].
+    pub fn estimate(&self, storage: u32) -> Result<RowCount, Unready> {
+        self.view.estimate(storage)
+    }
+
     /// How many rows of a span it has written and not deleted, among its first `limit` writes.
     pub fn count_written(&self, span: &Span, limit: usize) -> usize {
         if span.is_empty() {
@@ -353,6 +358,7 @@ impl Transaction {
             return Ok(Bytes::copy_from_slice(stored));
         };
         let mut row = Vec::with_capacity(pieces.bytes());
+        self.prefetch_keys(pieces.keys());
         for key in pieces.keys() {
             // Without it, others have written the row since it was read, and the view is newer.
             row.extend_from_slice(&self.piece(&key)?.ok_or(Unready::Missed)?);

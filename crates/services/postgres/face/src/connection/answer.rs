@@ -3,6 +3,7 @@
 //! An answer waits in the output until it is whole or long, so that a repeated transaction can
 //! replace it. Not here: what the session needs meanwhile, and the repetition (`sql_tasks`).
 
+use super::turns::Pool;
 use super::{Connection, Ended};
 use crate::connection::turns::{left, now_micros};
 use crate::database_sizes::budget_error;
@@ -107,11 +108,16 @@ impl Client for Connection {
         ends_at: Option<Monotonic>,
         now: i64,
     ) -> Result<(Box<Session>, Option<Turn>), Ended> {
-        let Some(place) = self.place(&session.interrupter(), ends_at).await else {
-            return Ok((session, None));
-        };
-        let (session, turn) = self.turn_apart(place, session, ends_at, now).await?;
-        Ok((session, Some(turn)))
+        self.turn_in(Pool::Long, session, ends_at, now).await
+    }
+
+    async fn take_distant_turn(
+        &mut self,
+        session: Box<Session>,
+        ends_at: Option<Monotonic>,
+        now: i64,
+    ) -> Result<(Box<Session>, Option<Turn>), Ended> {
+        self.turn_in(Pool::Distant, session, ends_at, now).await
     }
 
     fn hash_answer(&mut self, error: Option<&Error>) -> u64 {

@@ -6,8 +6,10 @@
 
 use super::{Connection, Ended};
 use crate::fair_queue::Place;
+use crate::front_end::Shared;
 use crate::limits::LEFT_CLIENT;
 use crate::message_reader::MessageReader;
+use crate::statement_pool::{DISTANT_TURN, StatementPool};
 use crate::turn;
 use clocks::Monotonic;
 use node::SecureStream;
@@ -18,14 +20,15 @@ use tokio::time::{Instant, sleep_until};
 
 impl Connection {
     /// Waits for a thread. `None` if the statement was interrupted: it needs no thread to end.
-    pub(super) async fn place(
+    async fn place(
         &mut self,
+        pool: Pool,
         interrupter: &Interrupter,
         ends_at: Option<Monotonic>,
     ) -> Option<Place> {
         tokio::select! {
             biased;
-            place = self.shared.pool.place(&self.counted_as) => return Some(place),
+            place = pool.of(&self.shared).place(&self.counted_as) => return Some(place),
             () = self.registration.cancelled.notified() => return None,
             () = passed(&*self.host, ends_at), if !self.was_stopped => {
                 interrupter.interrupt(Interrupt::TimedOut);
@@ -40,16 +43,32 @@ impl Connection {
         None
     }
 
-    pub(super) async fn turn_apart(
+    /// There is no turn if the statement was interrupted while it waited for a thread.
+    pub(super) async fn turn_in(
         &mut self,
+        pool: Pool,
+        session: Box<Session>,
+        ends_at: Option<Monotonic>,
+        now: i64,
+    ) -> Result<(Box<Session>, Option<Turn>), Ended> {
+        let Some(place) = self.place(pool, &session.interrupter(), ends_at).await else {
+            return Ok((session, None));
+        };
+        let (session, turn) = self.turn_apart(pool, place, session, ends_at, now).await?;
+        Ok((session, Some(turn)))
+    }
+
+    async fn turn_apart(
+        &mut self,
+        pool: Pool,
         place: Place,
         mut session: Box<Session>,
         ends_at: Option<Monotonic>,
         now: i64,
     ) -> Result<(Box<Session>, Turn), Ended> {
         let (interrupter, mut out) = (session.interrupter(), std::mem::take(&mut self.out));
-        let mut working = self.shared.pool.run(place, move || {
-            session.begin_turn(None);
+        let mut working = pool.of(&self.shared).run(place, move || {
+            session.begin_turn((pool == Pool::Distant).then_some(DISTANT_TURN));
             let turn = turn::take(&mut session, &mut out, now);
             session.end_turn();
             (session, out, turn)
@@ -71,6 +90,19 @@ impl Connection {
         let (session, out, turn) = worked.map_err(|error| Ended(error.to_string()))?;
         self.out = out;
         Ok((session, turn))
+    }
+}
+
+/// Which threads a statement runs on: see `statement_pool`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pool {
+    Long,
+    Distant,
+}
+
+impl Pool {
+    fn of(self, shared: &Shared) -> &StatementPool {
+        if self == Pool::Long { &shared.pool } else { &shared.distant_pool }
     }
 }
 

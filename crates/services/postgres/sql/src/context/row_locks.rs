@@ -137,7 +137,9 @@ impl Context {
 
     /// Whether the row with this key was written since the transaction got its view.
     pub(super) fn is_overtaken(&mut self, key: &Bytes) -> Result<bool> {
-        let seen = self.transaction()?.timestamp();
+        let transaction = self.transaction()?;
+        transaction.check_thread(key)?;
+        let seen = transaction.timestamp();
         Ok(self.locks.is_written_after(key, seen))
     }
 

@@ -27,6 +27,12 @@ impl Context {
         }
     }
 
+    /// The transaction, if it reads some rows at other members. Only then are reads announced.
+    pub(crate) fn distant(&self) -> Option<&Transaction> {
+        let current = self.transaction.rows.as_ref().filter(|_| self.transaction.view_is_current);
+        current.filter(|transaction| transaction.has_distant())
+    }
+
     /// A scan may pass any number of spilled deletions, so it leaves a thread that others wait for.
     pub(super) fn transaction_for_scan(&mut self) -> Result<&mut Transaction> {
         if self.transaction.rows.as_ref().is_some_and(Transaction::is_spilled) {

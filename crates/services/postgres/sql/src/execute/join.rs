@@ -8,6 +8,7 @@ use sql_types::value::datum::{Datum, Row};
 
 use super::evaluate::copy_row;
 use super::lookup::Finder;
+use super::prefetch::OuterRows;
 use super::sorter::Sorted;
 use super::{Cursor, Demand, is_true, next_owned, open_for};
 use crate::context::Context;
@@ -17,6 +18,8 @@ use crate::plan::{Join, JoinKind, Node};
 struct JoinCursor {
     node: Arc<Node>,
     left: Box<dyn Cursor>,
+    /// If the right rows lie at other members.
+    early: Option<Box<OuterRows>>,
     demand: Demand,
     finder: Finder,
     /// The left row whose partners are being read, and the last of them.
@@ -37,6 +40,7 @@ pub(super) fn open(
     Ok(Box::new(JoinCursor {
         node: node.clone(),
         left: open_for(&join_of(node).left, demand, context)?,
+        early: OuterRows::of(join_of(node), demand, context),
         demand,
         finder: Finder::default(),
         pair: Row::new(),
@@ -126,7 +130,12 @@ impl Cursor for JoinCursor {
             if self.pair.capacity() == 0 {
                 self.pair.reserve_exact(join.left_width + join.right_width);
             }
-            if !self.left.next_into(&mut self.pair, context)? {
+            let (left, pair) = (&mut *self.left, &mut self.pair);
+            let has_next = match &mut self.early {
+                Some(early) => early.next_into(join, left, self.finder.has_map(), pair, context)?,
+                None => left.next_into(pair, context)?,
+            };
+            if !has_next {
                 self.pair = Row::new();
                 self.rest = Some(self.unmatched(context)?);
                 continue;

@@ -162,6 +162,11 @@ impl Finder {
         }
     }
 
+    /// Whether the last search has used the map.
+    pub(super) fn has_map(&self) -> bool {
+        matches!(self.matches, Matches::InMap { .. })
+    }
+
     /// Where the map has the match that comes next.
     pub(super) fn next_place(&self) -> Option<usize> {
         if let Matches::InMap { next, .. } = self.matches { next } else { None }

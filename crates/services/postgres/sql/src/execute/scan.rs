@@ -20,6 +20,7 @@ use self::decoding::{Decoder, meets_condition, prepare};
 pub(crate) use self::decoding::{large_value, stored_columns, stored_row, whole_bytes, whole_row};
 use super::intersection::{self, Intersection, Method, is_element};
 use super::neighbours::Neighbours;
+use super::prefetch::ScanPrefetch;
 use super::sorted_rows::RowSet;
 use super::spans::{Spans, values_of};
 use super::{Cursor, Demand, evaluate, next_owned, offset, proven, sort};
@@ -28,7 +29,7 @@ use crate::catalog::relation_rows::{self, Wanted};
 use crate::catalog::system::SystemRelation;
 use crate::catalog::{ConstraintKind, Relation, storage_prefix};
 use crate::context::Context;
-use crate::limits::CHUNK_BYTES;
+use crate::limits::{CHUNK_BYTES, PREFETCHED_KEYS, PREFETCHED_ROWS};
 use crate::outcome::Result;
 use crate::plan::{Access, Expr, KeyPart, Node, Scan};
 use crate::planner::{GET_COST, SEEK_COST, plan_without_probes, unless_refused};
@@ -52,6 +53,8 @@ struct TableScan {
     position: usize,
     chunk: usize,
     neighbours: Neighbours,
+    /// If rows or entries lie at other members.
+    prefetch: Option<Box<ScanPrefetch>>,
     decoder: Decoder,
     /// Rows that several spans may name, and that were found already.
     seen: Option<RowSet>,
@@ -216,6 +219,7 @@ fn table_scan(
     let cursor = Box::new(TableScan {
         node: if proven.is_empty() { node.clone() } else { proven::without(scan, &proven) },
         reader,
+        prefetch: ScanPrefetch::of(&scan.table, &spans, demand, context),
         spans: spans.into(),
         intersections,
         ready: Fetched::none(),
@@ -252,7 +256,11 @@ impl TableScan {
     fn fill(&mut self, context: &mut Context) -> Result<bool> {
         let direction = scan_of(&self.node).direction;
         (self.ready, self.position) = (Fetched::none(), 0);
-        while let Some(span) = self.spans.pop_front() {
+        while !self.spans.is_empty() {
+            if let Some(prefetch) = &mut self.prefetch {
+                prefetch.before_span(scan_of(&self.node), &self.spans, context);
+            }
+            let span = self.spans.pop_front().expect("there is one");
             if span.is_key() {
                 let Some(value) = self.reader.get(&span.start, context)? else { continue };
                 self.ready = Fetched::One { key: span.start, value };
@@ -279,11 +287,31 @@ impl TableScan {
             if let Some(place) = intersection.next(self.reader, context)? {
                 // It stands for an entry of each clause.
                 self.ready = Fetched::One { key: Bytes::new(), value: place };
+                self.gather_places(context)?;
                 return Ok(true);
             }
             self.intersections.pop();
         }
         Ok(false)
+    }
+
+    /// Takes further places from the intersection, so that distant rows are fetched together.
+    fn gather_places(&mut self, context: &mut Context) -> Result<()> {
+        let Some(wanted) = self.prefetch.as_ref().map(|one| one.entries_wanted()) else {
+            return Ok(());
+        };
+        let mut places = PackedRows::default();
+        self.ready.get(0).into_iter().for_each(|(key, place)| places.push(key, place));
+        while places.len() < wanted
+            && let Some(intersection) = self.intersections.last_mut()
+        {
+            match intersection.next(self.reader, context)? {
+                Some(place) => places.push(&[], &place),
+                None => _ = self.intersections.pop(),
+            }
+        }
+        self.ready = Fetched::Chunk(places);
+        Ok(())
     }
 }
 
@@ -319,6 +347,10 @@ impl Cursor for TableScan {
             }
             let is_row = key.first_chunk() == Some(&table.storage.to_be_bytes());
             let named = (!is_row).then(|| row_key(table, value));
+            let places = (self.position - 1..).map_while(|next| Some(self.ready.get(next)?.1));
+            if let Some(prefetch) = self.prefetch.as_mut().filter(|_| !is_row) {
+                prefetch.before_row(scan, places.clone(), &self.spans, context);
+            }
             let key = named.as_deref().unwrap_or(key);
             if let Some(seen) = &mut self.seen
                 && !seen.insert(vec![Datum::Bytes(key.into())], context)?
@@ -326,8 +358,9 @@ impl Cursor for TableScan {
                 continue;
             }
             let passes = if let Some(key) = &named {
-                let places = (self.position - 1..).map_while(|next| Some(self.ready.get(next)?.1));
-                self.neighbours.prepare_get(table, key, places, context)?;
+                if !self.prefetch.as_ref().is_some_and(|prefetch| prefetch.has_distant_rows) {
+                    self.neighbours.prepare_get(table, key, places, context)?;
+                }
                 let Some(stored) = self.reader.get(key, context)? else { continue };
                 self.neighbours.note_row(stored.len());
                 self.decoder.read(scan, key, &stored, row, context)?
@@ -358,6 +391,11 @@ pub(super) fn has_more_entries(
     context: &mut Context,
 ) -> Result<bool> {
     let (mut entries, mut chunk) = (0, FIRST_CHUNK);
+    if let Some(transaction) = context.distant() {
+        let first = &spans[..spans.len().min(PREFETCHED_KEYS)];
+        let each = (entries_max / first.len().max(1)).saturating_add(1).min(PREFETCHED_ROWS);
+        transaction.prefetch(first.to_vec(), Direction::Ascending, each.max(FIRST_CHUNK));
+    }
     for span in spans {
         let mut rest = span.clone();
         loop {

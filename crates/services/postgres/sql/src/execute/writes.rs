@@ -17,7 +17,7 @@ use crate::catalog::TriggerEvent;
 use crate::context::{ChangedRows, Context};
 use crate::outcome::{Result, refuse};
 use crate::plan::{Delete, Expr, Insert, Merge, MergeStep, Node, OnConflict, PlanKind, Update};
-use crate::write::{Change, Queue, check_policies, in_turn};
+use crate::write::{Change, Queue, Window, check_policies, in_turn, prefetch_rows};
 
 /// Of the rows that a DELETE has found. Beyond it, only their keys are kept.
 const KEPT_TARGET_BYTES: usize = 1 << 20;
@@ -148,8 +148,11 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
         insert.conflict.as_ref().is_some_and(|on| on.update.is_some());
     let (mut count, mut returned) = (0_u64, RowSpool::default());
     let mut changed = ChangedRows::new(LockMode::Exclusive, context);
+    // Rows that are computed in turn cannot be read early.
+    let mut window = Window::new(!context.statement.run.collects_first, context);
+    let announce = |rows: &[Row], context: &Context| insert.writer.prefetch_new(rows, context);
     for number in 0.. {
-        let Some(row) = source.next(context)? else { break };
+        let Some(row) = window.next(|it| source.next(it), announce, context)? else { break };
         context.burn(4)?;
         context.report(Phase::Writing, number);
         let written = match of_run.as_ref().or(insert.conflict.as_ref()) {
@@ -338,8 +341,13 @@ fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
     let room = may_read_again.then(|| Threshold::SpooledBytes.of(KEPT_TARGET_BYTES));
     let targets = targets(&delete.source, width, room, LockMode::WithKeys, context)?;
     let (mut rows, mut count) = (RowSpool::default(), 0_usize);
-    for (number, target) in targets.into_items().enumerate() {
-        let (key, mut row) = target?;
+    let (mut window, mut targets) = (Window::new(true, context), targets.into_items());
+    let announce = |all: &[Target], context: &Context| {
+        prefetch_rows(all.iter().map(|(key, _)| key.clone()), context);
+    };
+    for number in 0.. {
+        let next = window.next(|_| targets.next().transpose(), announce, context)?;
+        let Some((key, mut row)) = next else { break };
         if row.is_empty() {
             let Some(stored) = context.get(&key, Check::AtCommit)? else { continue };
             row = delete.writer.decoded(&key, &stored, context)?;

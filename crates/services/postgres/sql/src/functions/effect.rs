@@ -151,6 +151,9 @@ fn start(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
 
 /// As [`record`], for the start of a workflow.
 fn workflow(context: &Context, function: &str, start: &WorkflowStart<'_>) -> Result<Effect> {
+    if context.outside.is_start_distant(start) {
+        context.work.give_way()?;
+    }
     context.refuse_lent_rights(function, |outside| outside.start(start).map(drop))?;
     Ok(Effect::Start { request: context.outside.start(start)? })
 }

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use sql_rows::{PackedRows, Span};
-use sql_transactions::{Check, Direction, Row};
+use sql_transactions::{Check, Direction, Row, Unready};
 use sql_types::error::{Error, state};
 use sql_types::value::datum::{self, Datum};
 use sql_types::value::key_encoding;
@@ -77,7 +77,11 @@ impl Planner<'_> {
             return Ok(*size);
         }
         let transaction = self.context.transaction()?;
-        let committed = transaction.count(storage).map_or(unknown, |count| Size {
+        let count = transaction.estimate(storage);
+        if let Err(distant @ Unready::Distant) = count {
+            return Err(distant.into());
+        }
+        let committed = count.map_or(unknown, |count| Size {
             rows: count.rows as f64,
             row_bytes: count.bytes as f64 / count.rows.max(1) as f64,
         });

@@ -11,7 +11,8 @@ use sql_types::error::state;
 
 use super::after::TransitionTables;
 use super::event::{Event, Subject};
-use super::{Queue, end_statement};
+use super::prefetch::prefetch_spans;
+use super::{Queue, Window, end_statement};
 use crate::catalog::Relation;
 use crate::context::{Context, LazyMap};
 use crate::limits;
@@ -56,13 +57,25 @@ fn run(due: fn(&Deferred) -> OpenChecks, context: &mut Context) -> Result<()> {
             return Ok(());
         }
         context.transaction.deferred.close(&open);
-        for event in context.transaction.deferred.each(&open) {
+        let mut events = context.transaction.deferred.each(&open);
+        let mut window = Window::new(true, context);
+        while let Some(event) = window.next(|_| events.next().transpose(), announce, context)? {
             context.burn(1)?;
-            event?.run(&TransitionTables::new(), context)?;
+            event.run(&TransitionTables::new(), context)?;
         }
         end_statement(context)?;
     }
     refuse(state::TOO_COMPLEX, "deferred triggers cascade too far")
+}
+
+fn announce(events: &[Event], context: &Context) {
+    let mut spans = Vec::new();
+    for event in events {
+        if let Event::Reference(check) = event {
+            check.add_reads(context, &mut spans);
+        }
+    }
+    prefetch_spans(spans, context);
 }
 
 fn place(event: &Event) -> (u32, u32) {

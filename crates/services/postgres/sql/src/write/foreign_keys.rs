@@ -16,11 +16,12 @@ use sql_types::value::text_form::to_text;
 
 use super::event::{Event, Subject};
 use super::keys::is_witnessed;
-use super::{Change, Queue, Queued, Referring, TableWriter};
+use super::prefetch::{prefetch_from, prefetch_rows};
+use super::{Change, Queue, Queued, Referring, TableWriter, Window};
 use crate::access::{Privileges, denied};
 use crate::catalog::{
-    Constraint, ConstraintKind, Deferral, ForeignKey, ReferentialAction, Relation, TriggerEvent,
-    storage_prefix,
+    Constraint, ConstraintKind, Deferral, ForeignKey, Index, ReferentialAction, Relation,
+    TriggerEvent, storage_prefix,
 };
 use crate::context::{ChangedRows, Context, TableMode, TableUse};
 use crate::execute::{row_key, visit_rows};
@@ -31,10 +32,10 @@ use crate::outcome::{Result, refuse};
 /// A check that waits for the end of the statement or transaction.
 #[derive(Clone, Debug)]
 pub(crate) struct DeferredCheck {
-    table: Arc<Relation>,
+    pub(super) table: Arc<Relation>,
     pub(super) constraint: Arc<Constraint>,
     /// Of the referring table's key columns, or of the referred ones.
-    values: Vec<Datum>,
+    pub(super) values: Vec<Datum>,
     kind: CheckKind,
 }
 
@@ -85,6 +86,11 @@ impl DeferredCheck {
             constraint: oid,
             deferral: Deferral { deferrable, deferred },
         }
+    }
+
+    /// If not, it looks for the rows that refer to its values.
+    pub(super) fn looks_for_parent(&self) -> bool {
+        matches!(self.kind, CheckKind::Refers | CheckKind::Proves)
     }
 
     fn new_values(&self) -> Option<&Row> {
@@ -275,6 +281,11 @@ pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
         for (position, check) in checks.items(0).enumerate() {
             let check = check?;
             context.burn(1)?;
+            prefetch_from(&checks, position, context, |check, spans| {
+                if check.action().is_none() && !context.transaction.deferred.has(check.subject()) {
+                    check.add_reads(context, spans);
+                }
+            });
             if let Some(action) = check.action() {
                 // All rows that a constraint changes are changed at once.
                 if settled.insert(action) {
@@ -328,28 +339,9 @@ fn is_there(
     context: &mut Context,
 ) -> Result<bool> {
     let key = foreign_key(&check.constraint);
-    if referred.partitioning.is_some() {
-        return is_among_rows(referred, check, context);
-    }
-    let index = referred.indexes.iter().find(|index| index.oid == key.index && index.unique);
-    let storage =
-        index.map(|index| if index.primary { referred.witness } else { Some(index.storage) });
-    let same_form = key.columns.iter().zip(&key.referred).all(|(&own, &other)| {
-        have_same_keys(
-            check.table.columns[own].data_type.oid,
-            referred.columns[other].data_type.oid,
-        )
-    });
-    let (Some(index), Some(Some(storage)), true) = (index, storage, same_form) else {
+    let Some((index, entry)) = referred_entry(&check.table, referred, key, &check.values) else {
         return is_among_rows(referred, check, context);
     };
-    let mut entry = storage_prefix(storage);
-    for part in &index.keys {
-        let place = key.referred.iter().position(|&column| Some(column) == part.column);
-        let value = place.map_or(Datum::Null, |place| check.values[place].clone());
-        encode(&value, part.descending, part.nulls_first, &mut entry);
-    }
-    let entry = Bytes::from(entry);
     if matches!(check.kind, CheckKind::Refers) && !context.transaction()?.writes(&entry) {
         let place = match index.primary {
             true => Some(entry.slice(sql_rows::limits::STORAGE_BYTES..)),
@@ -366,6 +358,30 @@ fn is_there(
         true => is_witnessed(referred, &entry, context),
         false => Ok(context.get(&entry, Check::AtCommit)?.is_some()),
     }
+}
+
+/// The unique index that a foreign key of `table` refers to, and the entry or the witness for these
+/// values. `None` if no single entry tells whether a row has them.
+pub(super) fn referred_entry<'a>(
+    table: &Relation,
+    referred: &'a Relation,
+    key: &ForeignKey,
+    values: &[Datum],
+) -> Option<(&'a Index, Bytes)> {
+    let index = referred.indexes.iter().find(|index| index.oid == key.index && index.unique)?;
+    let same_form = key.columns.iter().zip(&key.referred).all(|(&own, &other)| {
+        have_same_keys(table.columns[own].data_type.oid, referred.columns[other].data_type.oid)
+    });
+    if referred.partitioning.is_some() || !same_form {
+        return None;
+    }
+    let mut entry = storage_prefix(if index.primary { referred.witness? } else { index.storage });
+    for part in &index.keys {
+        let place = key.referred.iter().position(|&column| Some(column) == part.column);
+        let value = place.map_or(Datum::Null, |place| values[place].clone());
+        encode(&value, part.descending, part.nulls_first, &mut entry);
+    }
+    Some((index, entry.into()))
 }
 
 /// As [`is_there`], where no single entry tells it.
@@ -534,8 +550,13 @@ fn act(first: &DeferredCheck, checks: Queue<DeferredCheck>, context: &mut Contex
     };
     writer.fire_for_statement(event, true, columns, context)?;
     if event == TriggerEvent::Delete {
-        for found in found.into_items() {
-            let ((key, row), _) = found?;
+        let (mut window, mut found) = (Window::new(true, context), found.into_items());
+        let announce = |all: &[((Bytes, Row), _)], context: &Context| {
+            prefetch_rows(all.iter().map(|((key, _), _)| key.clone()), context);
+        };
+        while let Some(((key, row), _)) =
+            window.next(|_| found.next().transpose(), announce, context)?
+        {
             writer.delete(&key, &row, context)?;
         }
     } else {
@@ -580,8 +601,9 @@ fn referring_rows(
     let (mut found, mut seen) = (Queue::default(), KeySet::default());
     let mut changed = ChangedRows::new(mode, context);
     use_referring(table, TableUse::Write, context)?;
-    for check in checks.items(0) {
+    for (position, check) in checks.items(0).enumerate() {
         let check = check?;
+        prefetch_from(checks, position, context, |check, spans| check.add_reads(context, spans));
         let visit = |mut row: Row, context: &mut Context| {
             if let Some(Datum::Bytes(key)) = row.pop() {
                 let key = Bytes::copy_from_slice(&key);

@@ -176,6 +176,7 @@ impl TableWriter {
                 let change = change?;
                 context.burn(1)?;
                 context.report(Phase::Writing, number);
+                self.prefetch_pass(pass, &changes, number, context);
                 if !change.leaves {
                     self.pass(pass, &change, set, context)?;
                 }

@@ -532,6 +532,11 @@ impl Cluster {
         }
     }
 
+    /// The member answers calls with the state of this client, and does no other work.
+    pub(crate) fn answer_calls(&mut self, client: &Client, member: usize) {
+        self.state().members[member].tables = Some(Arc::clone(&client.tables));
+    }
+
     /// Has calls between this member and others be lost, or not.
     pub(crate) fn cut_off(&mut self, member: usize, is_cut_off: bool) {
         self.state().members[member].is_cut_off = is_cut_off;

@@ -7,6 +7,7 @@ mod commits;
 mod distant_groups;
 mod effects;
 mod holds;
+mod late_opens;
 mod locks;
 mod lost_copy;
 mod moves;

@@ -32,6 +32,12 @@ struct Gap {
 }
 
 impl Gaps {
+    /// Whether the view is known to have no such row.
+    pub(super) fn contains(&self, key: &Bytes) -> bool {
+        let gap = key.first_chunk().and_then(|storage| self.storages.get(storage));
+        gap.and_then(|gap| gap.span.as_ref()).is_some_and(|span| span.contains(key))
+    }
+
     /// As [`RowView::get`].
     pub(super) fn get(
         &mut self,

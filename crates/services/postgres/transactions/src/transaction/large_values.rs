@@ -44,6 +44,7 @@ impl Transaction {
     /// A value of a row that was read, even if the transaction has changed the row since.
     pub fn value(&self, row: &[u8], value: LargeValue) -> Result<Bytes, Unready> {
         let mut whole = Vec::new();
+        self.prefetch_keys(value.keys(row));
         for key in value.keys(row) {
             let Some(piece) = self.piece(&key)? else { return Err(self.why_missing(row, value)?) };
             if piece.len() == value.bytes() {

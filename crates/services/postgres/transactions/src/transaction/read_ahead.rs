@@ -1,14 +1,18 @@
-//! Read-ahead: committed rows that one scan has fetched, for gets that will follow.
+//! Read-ahead: committed rows that one scan has fetched, for gets that will follow. Rows at
+//! another member are announced instead, and their view keeps them.
 //!
 //! Invariant: it changes neither what a get returns nor what the commit checks. Own writes still
 //! come first, and the rows count only in the view that they were read from.
 
 use std::sync::{Arc, Weak};
 
+use bytes::Bytes;
 use sql_rows::Span;
 
 use super::Transaction;
-use crate::{Direction, Row, RowView};
+use crate::long_row::without_pieces;
+use crate::reserved_rows::storage_of;
+use crate::{Direction, Row, RowView, Unready};
 
 pub struct ReadAhead {
     view: Weak<dyn RowView>,
@@ -29,6 +33,38 @@ impl Transaction {
     pub fn read_ahead(&self, span: &Span, limit: usize) -> Option<ReadAhead> {
         let rows = self.view.scan(span, Direction::Ascending, limit).ok()?;
         Some(ReadAhead { view: Arc::downgrade(&self.view), rows })
+    }
+
+    /// Whether a storage has rows at another member.
+    pub fn is_distant(&self, storage: u32) -> bool {
+        self.has_distant() && self.view.is_distant(Some(&Span::prefix(&storage.to_be_bytes())))
+    }
+
+    /// Whether any rows are at another member. If not, nothing is worth announcing.
+    pub fn has_distant(&self) -> bool {
+        self.view.is_distant(None)
+    }
+
+    /// See [`RowView::check_thread`].
+    pub fn check_thread(&self, key: &[u8]) -> Result<(), Unready> {
+        self.view.check_thread(Some(key))
+    }
+
+    /// See [`RowView::prefetch`].
+    pub fn prefetch(&self, mut spans: Vec<Span>, direction: Direction, limit: usize) {
+        spans.retain(|span| self.new_storages.binary_search(&storage_of(&span.start)).is_err());
+        spans.retain(|span| !span.is_key() || !self.gaps.contains(&span.start));
+        for span in spans.iter_mut().filter(|span| !span.is_key()) {
+            *span = without_pieces(span);
+        }
+        self.view.prefetch(&spans, direction, limit);
+    }
+
+    /// Announces gets of these keys.
+    pub fn prefetch_keys(&self, keys: impl Iterator<Item = Bytes>) {
+        if self.has_distant() {
+            self.prefetch(keys.map(|key| Span::key(&key)).collect(), Direction::Ascending, 1);
+        }
     }
 
     /// Saves the next get its lookup in the view, if the row was read ahead.

@@ -25,6 +25,7 @@ pub(super) const PG_CLASS: u32 = 1259;
 
 pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     let (view, forms) = (context.transaction()?.view(), context.forms());
+    view.check_thread(None)?;
     for relation in system_relations() {
         if !table.wanted.has_object(relation.oid, &relation.name)
             || !table.wanted.has("reltype", data_type::row_type(relation.oid))

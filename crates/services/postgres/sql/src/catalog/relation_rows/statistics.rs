@@ -19,6 +19,7 @@ use crate::statistics::{RelationCounts, Report, StatisticsRequest};
 pub(super) fn tables(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     let report = context.gather(StatisticsRequest::Relations { database: catalog.database })?;
     let view = context.transaction()?.view();
+    view.check_thread(None)?;
     for relation in catalog.relations.values().filter(|relation| relation.has_rows()) {
         let (own, mut indexes) = (counts_of(&report, relation.oid), RelationCounts::default());
         relation.indexes.iter().for_each(|index| indexes.add(&counts_of(&report, index.oid)));

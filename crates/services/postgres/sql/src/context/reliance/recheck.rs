@@ -261,6 +261,7 @@ impl Context {
 
     /// A prepared part of the refused commit looks like a change, until a read has ended it.
     pub(super) fn is_changed_after(&mut self, key: &Bytes, since: Timestamp) -> Result<bool> {
+        self.transaction.rows.iter().try_for_each(|rows| rows.check_thread(key))?;
         if !self.locks.is_written_after(key, since) {
             return Ok(false);
         }

@@ -1,0 +1,81 @@
+//! Views that ask the leaders of distant groups for their clocks, and open a group on first use.
+
+use crate::client::Client;
+use crate::cluster::{Cluster, FIRST, STORAGES, three_groups};
+use bytes::Bytes;
+use clocks::GroupId;
+use sql_rows::{Command, Span};
+use sql_transactions::{Direction, RowView, Unready};
+use table_tasks::without_waiting;
+use tasks::join::all;
+
+/// A client of the leader, and one of a member that has only the first of three groups.
+fn with_first_group(level: u32) -> (Cluster, [Bytes; 3], Client, Client) {
+    let (mut cluster, rows) = three_groups();
+    cluster.raise_rules(level);
+    (1..3).for_each(|number| cluster.remove_copy(2, GroupId(FIRST.0 + number)));
+    let (leader, client) = (Client::of(&cluster, 0), Client::of(&cluster, 2));
+    cluster.answer_calls(&leader, 0);
+    cluster.run(leader.read(&rows));
+    cluster.run(client.read(&rows));
+    (cluster, rows, leader, client)
+}
+
+#[test]
+fn a_view_opens_only_the_groups_that_it_reads() {
+    for (level, at_first) in [(6, 2), (7, 0)] {
+        let (mut cluster, rows, _, client) = with_first_group(level);
+        let before = cluster.open_snapshots(0);
+        let view = cluster.run(client.view());
+        cluster.run(client.read_in(&view, &rows[..1]));
+        assert_eq!(cluster.open_snapshots(0), before + at_first);
+        cluster.run(client.read_in(&view, &rows[1..2]));
+        assert_eq!(cluster.open_snapshots(0), before + at_first.max(1));
+    }
+}
+
+#[test]
+fn a_thread_that_serves_others_reads_only_its_own_copies() {
+    let (mut cluster, rows, _, client) = with_first_group(7);
+    let (view, _) = cluster.run(client.view());
+    assert!(matches!(without_waiting(|| view.get(&rows[0])), (Ok(Some(_)), false)));
+    assert_eq!(without_waiting(|| view.get(&rows[1])), (Err(Unready::Distant), true));
+    assert!(matches!(view.get(&rows[1]), Ok(Some(_))));
+}
+
+/// The old group still has the row, and does not know of its change.
+#[test]
+fn a_late_open_follows_rows_that_have_moved() {
+    let (mut cluster, rows, leader, client) = with_first_group(7);
+    let early = cluster.run(client.view());
+    cluster.run(leader.move_to(FIRST.0 + 2, &STORAGES[1..2]));
+    cluster.run(leader.add(&rows));
+    assert_eq!(early.0.get(&rows[1]), Err(Unready::Unsettled));
+    assert_eq!(cluster.run(client.read_in(&early, &rows)).expect("it goes on").1, [1; 3]);
+    assert_eq!(cluster.run(client.read(&rows)).1, [2; 3]);
+}
+
+#[test]
+fn statements_advance_each_lagging_group_once() {
+    let (mut cluster, rows, leader, client) = with_first_group(7);
+    cluster.run(leader.add(&rows[..1]));
+    let before = cluster.written().len();
+    let read = async |_| {
+        let view = client.view().await;
+        view.0.prefetch(&rows.each_ref().map(Span::key), Direction::Ascending, 1);
+        client.read_in(&view, &rows[1..2]).await.expect("it goes on");
+        // It was advanced together with the other one.
+        view.0.get(&rows[2]).expect("it has reached the timestamp");
+    };
+    cluster.run(all((0..5).map(read)));
+    let written = cluster.written().split_off(before);
+    assert!(matches!(written[..], [(_, Command::Advance(_)), (_, Command::Advance(_))]));
+}
+
+#[test]
+fn a_leader_that_answers_no_call_is_asked_for_a_barrier() {
+    let (mut cluster, rows, leader, client) = with_first_group(7);
+    cluster.cut_off(0, true);
+    cluster.run(leader.add(&rows[2..]));
+    assert_eq!(cluster.run(client.read(&rows)).1, [1, 1, 2]);
+}
