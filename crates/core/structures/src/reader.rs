@@ -8,7 +8,9 @@ use bytes::{Buf, Bytes};
 use clocks::{GroupId, LogIndex, WallTime};
 use std::ops::Bound;
 use std::sync::Arc;
-use store::{Engine, EngineError, KEY_BYTES_MAX, PREFIX_LENGTH, Pair, StateView, StoreFailure};
+use store::{
+    Engine, EngineError, KEY_BYTES_MAX, PREFIX_LENGTH, Pair, StateView, StoreFailure, Wanted,
+};
 
 /// The state at one moment. It holds a snapshot of the engine, so drop it soon.
 #[derive(Clone)]
@@ -30,6 +32,31 @@ impl Reader {
     /// If the engine fails or this version cannot read the state.
     pub fn open(engine: &Arc<dyn Engine>, group: GroupId) -> Result<Reader, StoreFailure> {
         Reader::of(&StateView::open(engine, group)?)
+    }
+
+    /// The same for a reader that is about to read these records: see [`Reader::prefetch`].
+    ///
+    /// # Errors
+    /// As for [`Reader::open`].
+    pub fn open_for(
+        engine: &Arc<dyn Engine>,
+        group: GroupId,
+        wanted: Vec<Wanted>,
+    ) -> Result<Reader, StoreFailure> {
+        let snapshot = engine.snapshot();
+        snapshot.prefetch(group, 0, wanted);
+        Reader::of(&StateView::within(snapshot.into(), group)?)
+    }
+
+    /// Whether each read takes a round trip to another member.
+    #[must_use]
+    pub fn is_distant(&self) -> bool {
+        self.state.snapshot().is_distant(self.state.layout().group)
+    }
+
+    /// Asks that member for many records at once. It changes no result.
+    pub fn prefetch(&self, wanted: Vec<Wanted>) {
+        self.state.snapshot().prefetch(self.state.layout().group, 0, wanted);
     }
 
     /// Reads this view.

@@ -13,6 +13,7 @@ use crate::keys::watched_keys;
 use crate::limits::{ANSWER_WEIGHT_MAX, READ_TOGETHER_BYTES, TELLING_BYTES, TRANSACTION_BYTES};
 use crate::notifications::changed_keys::{self, ChangedKeys};
 use crate::notifications::events::{self, Notices};
+use crate::prefetch;
 use crate::program::{Call, Ending, Program, Watched};
 use crate::ranges::{self, Order};
 use crate::records::Records;
@@ -458,7 +459,11 @@ impl KeyReader {
     /// If a call may change something.
     pub fn read(&self, calls: &[Call], beside: &Surroundings<'_>) -> Checked<Ending> {
         assert!(calls.iter().all(Call::only_reads), "others run at the leader");
-        let pending = Pending::default();
+        let (reader, pending) = (self.state(), Pending::default());
+        if reader.is_distant() {
+            let number = |call: &Call| prefetch::database_number(reader, call.index());
+            prefetch::announce(reader, calls.iter().filter_map(|call| Some((number(call)?, call))));
+        }
         let mut state = reading(self, &pending, beside);
         let ending = read_all(&mut state, calls, beside)?;
         assert!(!state.records.has_changes(), "a command that only reads changes nothing");
@@ -526,6 +531,11 @@ pub fn keyspaces(reader: &Reader) -> Checked<Vec<Keyspace>> {
 pub fn stamps(reader: &Reader, database: u8, keys: &[Bytes]) -> Checked<Vec<Watched>> {
     let (keys_at, pending) = (KeyReader::new(reader), Pending::default());
     let mut state = reading(&keys_at, &pending, &Surroundings::default());
+    if reader.is_distant()
+        && let Some(number) = prefetch::database_number(reader, database)
+    {
+        reader.prefetch(prefetch::key_records(number, keys));
+    }
     let seen = reader.progress().number;
     let watched = keys.iter().map(|key| {
         let stamp = match state.select(database).and_then(|()| watched_keys::stamp_of(&state, key))

@@ -18,9 +18,9 @@ pub(crate) async fn listen(node: &NodeHandle, shared: &Arc<Shared>) -> Result<bo
         return watching::listen(node, shared).await;
     }
     let group = shared.group.caught_up(node).await?;
-    let next =
-        Reader::open(node.engine(), group).and_then(|reader| redis_commands::next_message(&reader));
-    let next = next.map_err(|error| format!("ERR {error}"))?;
+    let engine = Arc::clone(node.engine());
+    let read = move || redis_commands::next_message(&Reader::open(&engine, group)?);
+    let next = node.read_group(group, read).await.map_err(|error| format!("ERR {error}"))?;
     let heard = shared.subscriptions.begin([(group, next)].into());
     begin(node, shared);
     Ok(heard)

@@ -208,7 +208,9 @@ impl StructureGroup {
         }
         let (calls, clock) = (calls.to_vec(), Arc::clone(&self.clock));
         let read = move |node: &NodeHandle, stop: &Arc<AtomicBool>| {
-            let reader = open_keys(node, group)?;
+            let wanted = if is_here { Vec::new() } else { redis_commands::first_records(&calls) };
+            let reader = Reader::open_for(node.engine(), group, wanted)?;
+            let reader = reader.advanced_if_restored(wall_now);
             let (since_applied_ms, stop) =
                 (clock.since_applied_ms(node, group, &reader), Some(stop));
             let beside = Surroundings { since_applied_ms, stop, ..surroundings(is_transaction) };

@@ -18,12 +18,14 @@ pub(crate) fn begin(node: &NodeHandle, shared: &Arc<Shared>) {
     if !shared.hears_available.swap(true, Ordering::Relaxed) {
         let mut first = Some(changes);
         tokio::spawn(shared.supervised(node, move |node, shared| {
-            let changes = first.take().unwrap_or_else(|| {
-                let changes = shared.available.changes();
-                on_missed_changes(&node, &shared);
-                changes
-            });
-            watch(node, shared, changes)
+            let has_missed = first.is_none();
+            let changes = first.take().unwrap_or_else(|| shared.available.changes());
+            async move {
+                if has_missed {
+                    on_missed_changes(&node, &shared).await;
+                }
+                watch(node, shared, changes).await;
+            }
         }));
     }
 }
@@ -36,10 +38,10 @@ async fn watch(node: NodeHandle, shared: Arc<Shared>, mut changes: Receiver<Noti
         };
         match changed {
             Ok(Some(changed)) => {
-                let messages = messages_of(&changed, notices(&node, &shared));
+                let messages = messages_of(&changed, notices(&node, &shared).await);
                 messages.iter().for_each(|message| shared.subscriptions.tell(message));
             }
-            Ok(None) | Err(RecvError::Lagged(_)) => on_missed_changes(&node, &shared),
+            Ok(None) | Err(RecvError::Lagged(_)) => on_missed_changes(&node, &shared).await,
             Err(RecvError::Closed) => return,
         }
         if shared.subscriptions.is_empty() {
@@ -54,19 +56,20 @@ async fn watch(node: NodeHandle, shared: Arc<Shared>, mut changes: Receiver<Noti
     }
 }
 
-fn on_missed_changes(node: &NodeHandle, shared: &Shared) {
-    if notices(node, shared).is_any() {
+async fn on_missed_changes(node: &NodeHandle, shared: &Shared) {
+    if notices(node, shared).await.is_any() {
         shared.subscriptions.end_subscribers(Missed::Events);
     }
     shared.subscriptions.distrust_copies();
 }
 
 /// Which events clients are told, as far as this node knows.
-fn notices(node: &NodeHandle, shared: &Shared) -> Notices {
+async fn notices(node: &NodeHandle, shared: &Shared) -> Notices {
     if !shared.subscriptions.has_topics() {
         return Notices::default();
     }
-    let group = shared.group.known(node);
-    let reader = group.and_then(|group| Reader::open(node.engine(), group).ok());
-    reader.and_then(|reader| notices_now(&reader).ok()).unwrap_or_default()
+    let Some(group) = shared.group.known(node) else { return Notices::default() };
+    let engine = Arc::clone(node.engine());
+    let read = move || Ok(notices_now(&Reader::open(&engine, group)?).unwrap_or_default());
+    node.read_group(group, read).await.unwrap_or_default()
 }
