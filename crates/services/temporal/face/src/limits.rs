@@ -40,6 +40,8 @@ pub(crate) const PAGE_RUNS: usize = 1000;
 pub(crate) const LONG_READS: usize = 16;
 /// Reads of one large run that run at once, beside those.
 pub(crate) const LARGE_READS: usize = 4;
+/// Reads that wait for another member at once.
+pub(crate) const DISTANT_READS: usize = 16;
 /// What a read may take on the thread that serves other clients too.
 pub(crate) const SHORT_READ_FUEL: usize = 256 << 10;
 /// Smaller messages need no share of the clients' memory.

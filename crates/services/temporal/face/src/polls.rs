@@ -126,8 +126,11 @@ impl Poll {
         }
         // This node knows by now whatever was decided before that.
         let told = match self.shared.group.known(&self.node) {
-            Some(group) => Reader::open(self.node.engine(), group)
-                .and_then(|reader| self.shared.deliver(&reader)),
+            Some(group) => {
+                let (shared, engine) = (Arc::clone(&self.shared), Arc::clone(self.node.engine()));
+                let look = move || shared.deliver(&Reader::open(&engine, group)?);
+                self.node.read_group(group, look).await
+            }
             None => Ok(Vec::new()),
         };
         match told {
