@@ -8,6 +8,7 @@ mod assumed_locks;
 mod catalogs;
 mod cluster_activity;
 mod destructive;
+mod guessed_locks;
 mod key_locks;
 mod lazy;
 mod lock_timeouts;
@@ -48,6 +49,7 @@ use sql_types::work::Work;
 
 pub(crate) use self::abandoned_locks::LockUse;
 pub(crate) use self::assumed_locks::is_interruption;
+pub(crate) use self::guessed_locks::locks_rows;
 pub(crate) use self::lazy::{LazyMap, LazySet};
 use self::numbers::Numbers;
 pub(crate) use self::query_snapshot::QuerySnapshot;
@@ -251,6 +253,7 @@ impl Context {
     /// The statement has its effects, and does not begin anew any more.
     pub(crate) fn end_attempts(&mut self, uses_view: bool) {
         self.transaction.table_locks.is_view_used |= uses_view && self.has_view();
+        self.forget_guess();
         self.free_unused_claims();
     }
 
@@ -274,6 +277,7 @@ impl Context {
         run: Run,
         inside: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
+        self.stop_guess()?;
         let has_own_view = !run.sees_earlier;
         let outer = std::mem::replace(&mut self.statement.run, run);
         let queued = (
@@ -338,6 +342,7 @@ impl Context {
     }
 
     pub(crate) fn provide_view(&mut self, view: Arc<dyn RowView>) {
+        self.forbid_guess();
         let view = self.temporary_rows.seen_with(view);
         match &mut self.transaction.rows {
             Some(transaction) => transaction.set_view(view),

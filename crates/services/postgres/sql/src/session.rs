@@ -10,6 +10,7 @@ mod errand;
 mod exported_snapshot;
 mod extended;
 mod formats;
+mod guesses;
 mod portal;
 mod procedure_run;
 mod shapes;
@@ -458,6 +459,9 @@ impl Session {
 
     /// Answers [`Need::ClusterLocks`].
     pub fn provide_locks(&mut self, answer: LockAnswer) {
+        if self.context.asks_for_guess() {
+            return self.context.note_guessed_locks(answer);
+        }
         if let LockAnswer::Given(given) = &answer {
             self.context.note_rivals(given);
         }

@@ -3,10 +3,11 @@
 //! A transaction that fails because another one came first is repeated here, if the client cannot
 //! tell the difference. Futures that few requests need are boxed: each message of a client makes a
 //! request's future, with room for its largest part, and copies it several times. Not here: commits
-//! (`commits`), and waits for locks (`waits`).
+//! (`commits`), waits for locks (`waits`), and runs in stale views (`guesses`).
 
 mod commits;
 mod growth;
+mod guesses;
 mod large_commits;
 mod sequences;
 mod waits;
@@ -16,7 +17,7 @@ use crate::history::{self, Asked, History};
 use crate::limits::{FREED_LOCKS, HISTORY_BYTES_MAX, REPETITIONS_MAX};
 use crate::shared_locks::{SessionLocks, SharedLocks};
 use crate::table_answers::{self, NoView};
-use clocks::Monotonic;
+use clocks::{LogIndex, Monotonic};
 use commits::Commits;
 use mutants::{Bug, planted};
 use sql::limits::SHORT_TURN;
@@ -27,7 +28,7 @@ use sql_rows::Timestamp;
 use sql_transactions::RowView;
 use std::sync::{Arc, PoisonError, Weak};
 use table_tasks::limits::SNAPSHOT_LIFE;
-use table_tasks::{MetObstacle, SnapshotUse, SnapshotView, Tables, without_waiting};
+use table_tasks::{FirstGroup, MetObstacle, SnapshotUse, SnapshotView, Tables, without_waiting};
 use tasks::SharedHost;
 use tasks::join::first_of;
 pub use waits::passed;
@@ -78,6 +79,10 @@ struct Running {
     is_sent: bool,
     /// Why it may not read. The client is told this in the place of the session's error.
     denied: Option<Error>,
+    /// Keeps a stale view readable for one turn.
+    stale: Option<FirstGroup>,
+    /// It came with the last locks, and serves a view that the next turn asks for.
+    read_index: Option<LogIndex>,
 }
 
 impl SessionRunner {
@@ -268,7 +273,10 @@ impl SessionRunner {
         client.begin_answer(session.transaction_status()).await?;
         self.start(client, &mut session, request);
         let mut replaced = None;
-        if self.running.denied.is_none() && session.expects_view() {
+        if self.running.denied.is_none()
+            && session.expects_view()
+            && !(session.expects_guess() && self.gains_by_guess())
+        {
             replaced.clone_from(&self.view);
             let view = match &replaced {
                 Some(old) if planted(Bug::ViewBeforeRequest) => old.clone(),
@@ -281,7 +289,10 @@ impl SessionRunner {
             let (after, turn) = self.turn(client, session, now).await?;
             session = after;
             // Not within the turn, where the session's account would gain the engine's buffers.
-            drop(replaced.take());
+            drop((replaced.take(), self.running.stale.take()));
+            if !matches!(turn, Turn::Need(Need::View)) || session.is_on_errand() {
+                self.running.read_index = None;
+            }
             self.snapshot_use.set(&*self.host, session.oldest_snapshot());
             self.snapshot_use.set_frees_space(session.frees_space());
             self.release_tables(&mut session).await;
@@ -380,6 +391,7 @@ impl SessionRunner {
             },
             Need::RestartTimer(Timeout::Statement) => self.running.ends_at = self.deadline(session),
             Need::RestartTimer(_) => self.running.waiting_since = None,
+            Need::View if self.offer_stale_view(session) => {}
             Need::View => {
                 let view = self.new_view(client, session).await;
                 session.provide_view(view);
@@ -411,6 +423,9 @@ impl SessionRunner {
             }
             Need::LocalLock(lock) => Box::pin(self.wait_for(client, session, &lock)).await,
             Need::Sleep { micros } => Box::pin(self.sleep(client, session, micros)).await,
+            Need::ClusterLocks(request) if session.asks_for_guessed_locks() => {
+                Box::pin(self.lock_guessed(client, session, *request)).await;
+            }
             Need::ClusterLocks(request) => Box::pin(self.lock(client, session, *request)).await,
             Need::Activity => session.provide_activity(Box::pin(client.cluster_activity()).await),
             Need::NextTransaction => {
@@ -457,7 +472,15 @@ impl SessionRunner {
     ) -> Arc<dyn RowView> {
         let attempts = self.commits.attempts_of(session);
         self.tables.reserve(&self.host, &attempts).await;
-        let rows = self.tables.read(&self.host, &self.obstacle).await;
+        // The view has to follow a reservation, too.
+        let granted = match self.running.read_index.take().filter(|_| !attempts.are_used()) {
+            Some(index) => Box::pin(self.tables.read_from(&self.host, index, &self.obstacle)).await,
+            None => None,
+        };
+        let rows = match granted {
+            Some(view) => Ok(view),
+            None => self.tables.read(&self.host, &self.obstacle).await,
+        };
         match (client.check_right(Right::Read), rows) {
             (Ok(()), Ok(view)) => {
                 let view = Arc::new(view);

@@ -87,6 +87,11 @@ impl SharedLocks {
         self.state().asking.remove(&session);
     }
 
+    /// Whether this node gives all row locks by itself.
+    pub(crate) fn are_all_delegated(&self) -> bool {
+        self.state().delegations.cover_everything()
+    }
+
     /// Which sessions wait for which.
     pub(crate) fn waits(&self) -> Vec<(u64, u64)> {
         self.state().table.waits()

@@ -11,6 +11,8 @@ mod balancer;
 mod changefeeds;
 mod commit;
 mod group_heads;
+mod commit_notices;
+mod first_group;
 mod holds;
 mod idle;
 mod latch;
@@ -44,6 +46,8 @@ pub use attempts::Attempts;
 pub use balancer::{Families, Family, SpreadLimits};
 pub use changefeeds::{CopyWork, NoTopic, create_feed_topic, feed_relay};
 pub use commit::{Blocked, Blocker, Ending, Refused};
+pub use commit_notices::Announcement;
+pub use first_group::FirstGroup;
 pub use holds::{HeldSnapshot, HoldLimits, SnapshotUse};
 pub use locks::{LockEnding, LockOwners, LockWish};
 pub use notifications::{News, Told, is_notification};
@@ -98,6 +102,7 @@ pub struct Tables {
     locks: locks::MemberLocks,
     /// The locks of all members, if this one leads.
     keeper: lock_leader::Keeper,
+    first_routes: first_group::FirstRoutes,
     /// The sequences that count in this member's memory.
     counters: Mutex<sequence_leader::Counters>,
     sequence_calls: Mutex<sequences::Calls>,
@@ -181,6 +186,7 @@ impl Tables {
             folding: Mutex::default(),
             locks: locks::MemberLocks::default(),
             keeper: lock_leader::Keeper::default(),
+            first_routes: first_group::FirstRoutes::default(),
             counters: Mutex::default(),
             sequence_calls: Mutex::default(),
             undelivered: Undelivered::default(),

@@ -100,6 +100,8 @@ pub(crate) const LONGEST_HOLD: Duration = Duration::from_secs(24 * 3600);
 pub(crate) const LOCKS_LEVEL: u32 = 4;
 /// The feature level from which writers ask for their locks too, unless these are delegated.
 pub(crate) const DELEGATIONS_LEVEL: u32 = 6;
+/// The feature level from which grants have read indexes, and unlocks travel with commits.
+pub(crate) const READ_INDEX_LEVEL: u32 = 7;
 /// How long a request waits at the leader for a recall. The member then asks again.
 pub(crate) const RECALL_WAIT: Duration = Duration::from_millis(500);
 /// A member whose connection is refused so often in a row has stopped, and loses its row locks.

@@ -4,8 +4,10 @@
 //! loses its locks. Others can have a row then: if the first session goes on after all, the check
 //! at commit refuses one of both. No row protects who relies on an advisory lock. So before its
 //! locks are given up, the leader changes a row, the member's guard, that its sessions rely on.
-//! Not here: taking back the locks that members give by themselves (`lock_recalls`).
+//! Not here: taking back the locks that members give by themselves (`lock_recalls`), and
+//! locks that end with a commit (`commit_notices`).
 
+use crate::commit_notices::Notices;
 use crate::limits::{
     LEAD_INTERVAL, LISTENING_INTERVAL, LOCK_CALL, LOCK_INTERVAL, LOCK_SILENCE, LOCKS_LEVEL,
     RECALL_WAIT, REFUSED_CALLS,
@@ -16,12 +18,13 @@ use crate::snapshots::Own;
 use crate::waiting::distant_changes;
 use crate::{CaughtUp, Tables, lock};
 use bytes::Bytes;
-use clocks::{GroupId, Monotonic, NodeId, Term};
+use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
+use mutants::{Bug, planted};
 use sql_rows::{Command, Commit, Direction, Outcome, Read, Reader, Span, Timestamp, Write};
 use sql_transactions::{
     Admission, Delegations, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Grant, LockAnswer, LockAsk,
-    LockCall, LockKeeper, LockName, Locked, OpenChanges, Patience, Route, SessionReport, Wakes,
-    WantedLock, guard_key,
+    LockCall, LockKeeper, LockName, Locked, OpenChanges, Patience, Route, Scope, SessionReport,
+    Wakes, WantedLock, guard_key,
 };
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -36,10 +39,11 @@ pub(crate) struct Keeper(Mutex<Option<Leading>>);
 
 /// Locks are given once the members were asked.
 pub(crate) struct Leading {
-    term: Term,
+    pub(crate) term: Term,
     pub(crate) locks: LockKeeper,
     pub(crate) delegations: Delegations,
     pub(crate) recalls: Recalls,
+    pub(crate) notices: Notices,
     guards: Guards,
 }
 
@@ -60,6 +64,15 @@ enum Admitted {
     },
     /// Nothing yet: these members have to say which of these rows their sessions have changed.
     HeldRows(BTreeMap<NodeId, Vec<Bytes>>),
+}
+
+/// What a request got.
+struct Examined {
+    /// Places among its locks, and when each row was changed last.
+    taken: Vec<(u32, Timestamp)>,
+    examined: u32,
+    end: GivenEnd,
+    index: Option<LogIndex>,
 }
 
 impl Reach {
@@ -142,7 +155,8 @@ async fn lead(
     if tables.delegates_locks(&**host) {
         silent.iter().for_each(|member| delegations.give_up(*member));
     }
-    let mut leading = Leading { term, locks, delegations, recalls: Recalls::default(), guards };
+    let (recalls, notices) = Default::default();
+    let mut leading = Leading { term, locks, delegations, recalls, notices, guards };
     leading.note_uses();
     *lock(&tables.keeper.0) = Some(leading);
     let mut heard = BTreeMap::new();
@@ -224,7 +238,7 @@ async fn raise_guards(
 
 impl Tables {
     /// Does something with the locks, if this member leads and knows them.
-    fn keep<T>(
+    pub(crate) fn keep<T>(
         &self,
         host: &dyn Host,
         work: impl FnOnce(&mut Leading) -> T,
@@ -257,6 +271,7 @@ impl Tables {
         let absent = self.keep_in(&**host, term, |leading| {
             let absent = leading.delegations.begin_round(has_left);
             leading.note_uses();
+            leading.forget_old_notices();
             absent
         });
         self.recall_from(host, term, absent.unwrap_or_default());
@@ -336,13 +351,18 @@ impl Tables {
         host: &SharedHost,
         ask: &LockAsk,
     ) -> Result<Given, LockAnswer> {
+        let early = self.first().filter(|_| ask.wants_index && planted(Bug::IndexBeforeGrant));
+        let early = early.map(|first| host.visible(first));
+        self.free_committed_for(host, ask).await?;
         let mut changes = None;
         loop {
             match self.after_recalls(host, ask, changes.as_ref()).await? {
                 Admitted::HeldRows(held) => changes = Some(open_changes(&**host, held).await),
                 Admitted::Locks { term, guard, grant, locked } => {
-                    let (taken, examined, end) = self.examine(host, ask, locked).await?;
-                    return Ok(Given { term, guard, taken, examined, end, grant });
+                    let Examined { taken, examined, end, index } =
+                        self.examine(host, ask, locked).await?;
+                    let index = early.or(index);
+                    return Ok(Given { term, guard, taken, examined, end, grant, index });
                 }
             }
         }
@@ -417,12 +437,16 @@ impl Tables {
         host: &SharedHost,
         ask: &LockAsk,
         mut locked: Locked,
-    ) -> Result<(Vec<(u32, Timestamp)>, u32, GivenEnd), LockAnswer> {
+    ) -> Result<Examined, LockAnswer> {
         let mut taken = Vec::new();
         loop {
             let places = std::mem::take(&mut locked.taken);
             let keys: Vec<&Bytes> = places.iter().map(|place| &ask.locks[*place].key).collect();
-            let Some(changed) = self.changed(&**host, &keys).await else {
+            // A session that has to wait gets its index later.
+            let reads_next = locked.end == GivenEnd::Whole || ask.patience != Patience::Waits;
+            let has_scope = |lock: &WantedLock| Scope::of(&lock.key).is_some();
+            let wants_index = ask.wants_index && reads_next && ask.locks.iter().any(has_scope);
+            let Some((changed, index)) = self.changed(&**host, &keys, wants_index).await else {
                 let (session, turn) = (ask.session, ask.turn + 1);
                 let keys = ask.locks.iter().flat_map(WantedLock::names).collect();
                 let _ = self.free_now(host, &[FreedLocks { session, turn, keys }]);
@@ -438,7 +462,8 @@ impl Tables {
             }
             let missing = (ask.enough as usize).saturating_sub(taken.len());
             if stale.is_empty() {
-                return Ok((taken, at(locked.examined), locked.end));
+                let (examined, index) = (at(locked.examined), index.filter(|_| wants_index));
+                return Ok(Examined { taken, examined, end: locked.end, index });
             }
             // The turn after the session's own frees only what it has got in this one.
             let freed = FreedLocks { session: ask.session, turn: ask.turn + 1, keys: stale };
@@ -457,12 +482,40 @@ impl Tables {
         }
     }
 
-    /// When rows were changed last. All sessions that had their locks before have committed, so a
-    /// read barrier is enough to know. `None`: this member may not lead any more.
-    async fn changed(&self, host: &dyn Host, keys: &[&Bytes]) -> Option<Vec<Timestamp>> {
-        if keys.iter().all(|key| row_of(key).is_none()) {
-            return Some(vec![Timestamp::default(); keys.len()]);
+    /// When rows were changed last, and the read index of the first group if that was confirmed.
+    /// All sessions that had these locks before have committed, so a read barrier is enough to know.
+    /// `None`: this member may not lead any more.
+    async fn changed(
+        &self,
+        host: &dyn Host,
+        keys: &[&Bytes],
+        wants_index: bool,
+    ) -> Option<(Vec<Timestamp>, Option<LogIndex>)> {
+        let mut rows = keys.iter().filter_map(|key| row_of(key));
+        if !wants_index && rows.clone().next().is_none() {
+            return Some((vec![Timestamp::default(); keys.len()], None));
         }
+        // Rows of the first group need no word from the others.
+        if self.first_group(host).is_some_and(|first| rows.clone().all(|row| first.has(row))) {
+            let group = self.first()?;
+            host.barrier_within(group, LOCK_CALL).await.ok()?;
+            let index = host.visible(group);
+            if let Some(first) = self.first_group(host)
+                && rows.all(|row| first.has(row))
+            {
+                let changed = |key: &&Bytes| row_of(key).map(|row| first.changed_at(row));
+                let changed = keys.iter().map(changed).map(Option::unwrap_or_default);
+                return Some((changed.collect(), Some(index)));
+            }
+        }
+        Some((Box::pin(self.changed_in_any_group(host, keys)).await?, None))
+    }
+
+    async fn changed_in_any_group(
+        &self,
+        host: &dyn Host,
+        keys: &[&Bytes],
+    ) -> Option<Vec<Timestamp>> {
         host.within(LOCK_CALL, self.catch_up_with_routes(host)).await?.ok()?;
         let routes = self.routes()?;
         let distant =
@@ -505,6 +558,7 @@ impl Tables {
         let mut wakes = Wakes::new();
         let term = self.keep(&**host, |leading| {
             freed.iter().for_each(|freed| leading.locks.free(freed, &mut wakes));
+            freed.iter().for_each(|freed| leading.notices.note_freed(freed));
             leading.recalls.note_freed(freed);
             leading.term
         })?;

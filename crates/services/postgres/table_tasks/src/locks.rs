@@ -10,7 +10,7 @@ use crate::limits::{
 };
 use crate::{Tables, lock};
 use bytes::Bytes;
-use clocks::{GroupId, NodeId, Term};
+use clocks::{GroupId, LogIndex, NodeId, Term};
 use mutants::{Bug, planted};
 use sql_rows::Timestamp;
 use sql_transactions::{
@@ -50,6 +50,8 @@ pub enum LockEnding {
         held: Option<Bytes>,
         /// The value of the member's guard.
         guard: u64,
+        /// For [`Tables::read_from`].
+        index: Option<LogIndex>,
     },
     /// Those who have the lock wait for this session.
     Deadlock {
@@ -101,12 +103,18 @@ struct State {
     bytes: usize,
     /// The last term whose leader was told all locks.
     reported: Term,
-    to_free: Vec<FreedLocks>,
+    to_free: Vec<Unlock>,
     freeing: Option<Waker>,
-    /// Sessions whose locks the leader is being told of.
+    /// Sessions that wait for the call which is under way.
     told: Vec<u64>,
     /// Sessions that go on once the leader knows which of their locks are free.
     expecting: BTreeMap<u64, Waker>,
+}
+
+struct Unlock {
+    freed: FreedLocks,
+    /// The leader has a notice, and finds by itself that these locks are free.
+    is_announced: bool,
 }
 
 #[derive(Default)]
@@ -114,13 +122,16 @@ struct OwnLocks {
     is_asking: bool,
     waits_for: Option<WantedLock>,
     guard: u64,
+    /// The turn of its commit notice, while the leader has heard nothing later of the session.
+    announced: Option<u64>,
     /// With whether the lock is exclusive.
     keys: BTreeMap<Bytes, bool>,
 }
 
 impl State {
     fn is_freeing(&self, session: u64) -> bool {
-        self.told.contains(&session) || self.to_free.iter().any(|freed| freed.session == session)
+        let is_awaited = |unlock: &Unlock| unlock.freed.session == session && !unlock.is_announced;
+        self.told.contains(&session) || self.to_free.iter().any(is_awaited)
     }
 }
 
@@ -155,7 +166,7 @@ impl MemberLocks {
         if own.has_lost(guard) {
             self.end(session);
         }
-        own.guard = guard;
+        (own.guard, own.announced) = (guard, None);
         own
     }
 
@@ -182,13 +193,55 @@ impl MemberLocks {
     /// Must be called whenever the leader may have more than this member knows.
     fn free_later(&self, state: &mut State, session: u64, keys: Vec<Bytes>) {
         let turn = self.turns.fetch_add(1, Ordering::Relaxed) + 1;
-        let same = |freed: &&mut FreedLocks| freed.session == session && freed.keys == keys;
+        state.sessions.entry(session).and_modify(|own| own.announced = None);
+        let same = |one: &&mut Unlock| one.freed.session == session && one.freed.keys == keys;
         match state.to_free.iter_mut().find(same) {
             // The leader does not answer, and the session has asked several times.
-            Some(known) => known.turn = turn,
-            None => state.to_free.push(FreedLocks { session, turn, keys }),
+            Some(known) => (known.freed.turn, known.is_announced) = (turn, false),
+            None => {
+                let freed = FreedLocks { session, turn, keys };
+                state.to_free.push(Unlock { freed, is_announced: false });
+            }
         }
         state.freeing.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// Whether the session may have a lock at the leader.
+    pub(crate) fn has_any(&self, session: u64) -> bool {
+        lock(&self.state).sessions.contains_key(&session)
+    }
+
+    /// The session's locks with a scope, all of which end with its transaction, and the first of
+    /// these rows that it holds alone.
+    pub(crate) fn announce<'a>(
+        &self,
+        session: u64,
+        mut rows: impl Iterator<Item = &'a Bytes>,
+    ) -> Option<(FreedLocks, Bytes)> {
+        let state = &mut *lock(&self.state);
+        let own = state.sessions.get_mut(&session)?;
+        let keys: Vec<Bytes> =
+            own.keys.keys().filter(|key| Scope::of(key).is_some()).cloned().collect();
+        let is_held = |row: &&Bytes| own.keys.get(*row) == Some(&true) && Scope::of(row).is_some();
+        let row = rows.find(is_held)?.clone();
+        let turn = self.turns.fetch_add(1, Ordering::Relaxed) + 1;
+        own.announced = Some(turn);
+        Some((FreedLocks { session, turn, keys }, row))
+    }
+
+    /// Frees the locks of a notice that the leader of this term has, unless it has lapsed.
+    pub(crate) fn free_announced(&self, term: Term, mut freed: FreedLocks) {
+        let (state, session) = (&mut *lock(&self.state), freed.session);
+        let Some(own) = state.sessions.get_mut(&session) else { return };
+        if own.announced.take() != Some(freed.turn) || term < state.reported {
+            return;
+        }
+        freed.keys.retain(|key| own.keys.remove(key).is_some());
+        state.bytes -= freed.keys.iter().map(Bytes::len).sum::<usize>();
+        freed.turn = self.turns.fetch_add(1, Ordering::Relaxed) + 1;
+        state.to_free.push(Unlock { freed, is_announced: true });
+        state.freeing.take().into_iter().for_each(Waker::wake);
+        MemberLocks::forget_if_idle(state, session);
     }
 
     fn end_telling(&self) {
@@ -276,7 +329,7 @@ impl Tables {
         self.has_level(host, DELEGATIONS_LEVEL)
     }
 
-    fn has_level(&self, host: &dyn Host, needed: u32) -> bool {
+    pub(crate) fn has_level(&self, host: &dyn Host, needed: u32) -> bool {
         let MemberLocks { level, level_stale_at, .. } = &self.locks;
         if level.load(Ordering::Relaxed) < needed && host.member() != NodeId(0) {
             let index = host.visible(GroupId::CONSISTENT_CORE);
@@ -357,6 +410,7 @@ impl Tables {
             session: wish.session,
             turn: self.locks.turns.fetch_add(1, Ordering::Relaxed) + 1,
             delegates: self.delegates_locks(host),
+            wants_index: self.follows_locks(host),
             patience: wish.patience,
             enough: u32::try_from(wish.enough).unwrap_or(u32::MAX),
             seen: wish.seen,
@@ -366,7 +420,7 @@ impl Tables {
     }
 
     /// `None`: the leader is not known, or does not answer.
-    async fn call_leader(
+    pub(crate) async fn call_leader(
         &self,
         host: &dyn Host,
         first: GroupId,
@@ -479,6 +533,7 @@ impl Tables {
         let answer = match LockCall::decode(content) {
             Ok(LockCall::Ask(ask)) => return self.on_ask(host, ask),
             Ok(LockCall::Free(freed)) => self.on_free(&host, &freed),
+            Ok(LockCall::FreeWithCommit(notice)) => self.on_notice(&host, notice),
             Ok(LockCall::Report { term, guard, is_whole }) => self.report(term, guard, is_whole),
             Ok(LockCall::Wake(sessions)) => {
                 let owners = self.locks.owners.get();
@@ -548,7 +603,7 @@ fn ending(wish: &LockWish, given: &Given) -> LockEnding {
         GivenEnd::Whole => None,
     };
     let (taken, examined) = (taken.collect(), given.examined as usize);
-    LockEnding::Given { taken, examined, held, guard: given.guard }
+    LockEnding::Given { taken, examined, held, guard: given.guard, index: given.index }
 }
 
 /// `None`: the member does not answer in time.
@@ -571,16 +626,17 @@ pub(crate) async fn free((host, tables): (SharedHost, Arc<Tables>)) {
                 return Poll::Pending;
             }
             let (mut bytes, mut count) = (0, 0);
-            for freed in &state.to_free {
+            for Unlock { freed, .. } in &state.to_free {
                 bytes += 64 + freed.keys.iter().map(|key| 4 + key.len()).sum::<usize>();
                 if count > 0 && bytes > LOCK_BYTES_MAX {
                     break;
                 }
                 count += 1;
             }
-            let freed: Vec<FreedLocks> = state.to_free.drain(..count).collect();
-            state.told = freed.iter().map(|freed| freed.session).collect();
-            Poll::Ready(freed)
+            let unlocks: Vec<Unlock> = state.to_free.drain(..count).collect();
+            let awaited = unlocks.iter().filter(|unlock| !unlock.is_announced);
+            state.told = awaited.map(|unlock| unlock.freed.session).collect();
+            Poll::Ready(unlocks.into_iter().map(|unlock| unlock.freed).collect())
         });
         let call = LockCall::Free(freed.await);
         let Some(first) = tables.first() else {

@@ -280,6 +280,12 @@ impl OwnDelegations {
         })
     }
 
+    /// Whether it gives the locks of all scopes.
+    #[must_use]
+    pub fn cover_everything(&self) -> bool {
+        self.has_everything
+    }
+
     /// Takes over a grant of the leader of this term, unless a later recall has come first.
     pub fn accept(&mut self, term: Term, grant: &Grant) {
         if (term, grant.serial) < self.last_recall {

@@ -33,8 +33,8 @@ pub use bulk::{Bulk, KeyStream, SortedKeys};
 pub use delegations::{Admission, Delegation, Delegations, Extent, Grant, OwnDelegations, Recall};
 pub use large_value::{LargeValue, REFERENCE_BYTES};
 pub use lock_call::{
-    FreedLocks, GUARD_STORAGE, Given, GivenEnd, Handover, LockAnswer, LockAsk, LockCall, Patience,
-    SessionReport, guard_key,
+    CommitNotice, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Handover, LockAnswer, LockAsk,
+    LockCall, Patience, SessionReport, guard_key,
 };
 pub use lock_keeper::{LockKeeper, Locked, OpenChanges, Wakes};
 pub use lock_names::{LockMode, LockName, Scope, WantedLock, is_advisory};

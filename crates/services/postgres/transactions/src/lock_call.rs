@@ -4,7 +4,7 @@
 //! logged. docs/internals/formats.md lists the fields.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use clocks::{NodeId, Term};
+use clocks::{LogIndex, NodeId, Term};
 use sql_rows::Timestamp;
 use store::DecodeError;
 use store::codec::{get_bytes, get_flags, get_u8, get_u32, get_u64, put_bytes, put_count};
@@ -34,6 +34,8 @@ pub struct LockAsk {
     /// The member knows delegations, as all do from feature level 6. Otherwise its locks are all
     /// shared or all exclusive.
     pub delegates: bool,
+    /// The answer should have a read index. From feature level 7.
+    pub wants_index: bool,
     pub patience: Patience,
     /// How many locks it needs, if it skips some.
     pub enough: u32,
@@ -53,12 +55,24 @@ pub struct FreedLocks {
     pub keys: Vec<Bytes>,
 }
 
+/// Locks that end with a commit which is under way. From feature level 7.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommitNotice {
+    pub freed: FreedLocks,
+    /// One of the locked rows, which the commit writes …
+    pub row: Bytes,
+    /// … and which has no version after this timestamp until then.
+    pub since: Timestamp,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LockCall {
     /// To the leader.
     Ask(LockAsk),
     /// To the leader.
     Free(Vec<FreedLocks>),
+    /// To the leader.
+    FreeWithCommit(CommitNotice),
     /// From the leader of this term: which sessions have locks, or want some?
     Report {
         term: Term,
@@ -98,6 +112,8 @@ pub struct Given {
     pub examined: u32,
     pub end: GivenEnd,
     pub grant: Option<Grant>,
+    /// A read index of the first group, confirmed after the locks were given.
+    pub index: Option<LogIndex>,
 }
 
 /// The answer to a [`Recall`].
@@ -148,6 +164,8 @@ const WAKE: u8 = 4;
 const ASK_OF_DELEGATE: u8 = 5;
 const RECALL: u8 = 6;
 const OPEN_CHANGES: u8 = 7;
+const ASK_FOR_INDEX: u8 = 8;
+const FREE_WITH_COMMIT: u8 = 9;
 
 const ELSEWHERE: u8 = 1;
 const LATER: u8 = 2;
@@ -158,6 +176,8 @@ const DONE: u8 = 6;
 const GIVEN_WITH_GRANT: u8 = 7;
 const HANDED_OVER: u8 = 8;
 const CHANGED: u8 = 9;
+const GIVEN_WITH_INDEX: u8 = 10;
+const GIVEN_WITH_BOTH: u8 = 11;
 
 const WHOLE: u8 = 0;
 const HELD: u8 = 1;
@@ -268,7 +288,8 @@ fn put_recall(out: &mut BytesMut, recall: &Recall) {
 }
 
 impl LockAsk {
-    fn get(input: &mut Bytes, delegates: bool) -> Reading<LockAsk> {
+    fn get(input: &mut Bytes, tag: u8) -> Reading<LockAsk> {
+        let (delegates, wants_index) = (tag != ASK, tag == ASK_FOR_INDEX);
         let (member, session, turn) = (NodeId(get_u64(input)?), get_u64(input)?, get_u64(input)?);
         let of_all = (!delegates).then(|| get_mode(input)).transpose()?;
         let lock = |input: &mut Bytes| {
@@ -280,6 +301,7 @@ impl LockAsk {
             session,
             turn,
             delegates,
+            wants_index,
             patience: Patience::get(input)?,
             enough: get_u32(input)?,
             seen: Timestamp(get_u64(input)?),
@@ -347,7 +369,14 @@ impl LockCall {
     pub fn decode(mut bytes: Bytes) -> Result<LockCall, DecodeError> {
         let input = &mut bytes;
         let call = match get_u8(input)? {
-            tag @ (ASK | ASK_OF_DELEGATE) => LockCall::Ask(LockAsk::get(input, tag != ASK)?),
+            tag @ (ASK | ASK_OF_DELEGATE | ASK_FOR_INDEX) => {
+                LockCall::Ask(LockAsk::get(input, tag)?)
+            }
+            FREE_WITH_COMMIT => {
+                let (freed, row) = (FreedLocks::get(input)?, get_bytes(input)?);
+                let since = Timestamp(get_u64(input)?);
+                LockCall::FreeWithCommit(CommitNotice { freed, row, since })
+            }
             FREE => LockCall::Free(get_list(input, FreedLocks::get)?),
             REPORT => {
                 let (term, guard) = (Term(get_u64(input)?), get_u64(input)?);
@@ -369,8 +398,18 @@ impl LockCall {
         let mut out = BytesMut::new();
         match self {
             LockCall::Ask(ask) => {
-                out.put_u8(if ask.delegates { ASK_OF_DELEGATE } else { ASK });
+                out.put_u8(match (ask.delegates, ask.wants_index) {
+                    (false, _) => ASK,
+                    (true, false) => ASK_OF_DELEGATE,
+                    (true, true) => ASK_FOR_INDEX,
+                });
                 ask.put(&mut out);
+            }
+            LockCall::FreeWithCommit(CommitNotice { freed, row, since }) => {
+                out.put_u8(FREE_WITH_COMMIT);
+                FreedLocks::put(&mut out, freed);
+                put_key(&mut out, row);
+                out.put_u64(since.0);
             }
             LockCall::Free(freed) => {
                 out.put_u8(FREE);
@@ -402,7 +441,9 @@ impl LockCall {
 }
 
 impl Given {
-    fn get(input: &mut Bytes, has_grant: bool) -> Reading<Given> {
+    fn get(input: &mut Bytes, tag: u8) -> Reading<Given> {
+        let has_grant = matches!(tag, GIVEN_WITH_GRANT | GIVEN_WITH_BOTH);
+        let has_index = matches!(tag, GIVEN_WITH_INDEX | GIVEN_WITH_BOTH);
         let taken = |input: &mut Bytes| Ok((get_u32(input)?, Timestamp(get_u64(input)?)));
         Ok(Given {
             term: Term(get_u64(input)?),
@@ -416,6 +457,7 @@ impl Given {
                 _ => return Err(DecodeError("the end is unknown")),
             },
             grant: has_grant.then(|| get_grant(input)).transpose()?,
+            index: has_index.then(|| get_u64(input)).transpose()?,
         })
     }
 
@@ -435,6 +477,7 @@ impl Given {
         out.put_u8(end);
         out.put_u32(place);
         self.grant.iter().for_each(|grant| put_grant(out, grant));
+        self.index.iter().for_each(|index| out.put_u64(*index));
     }
 }
 
@@ -451,7 +494,9 @@ impl LockAnswer {
                 LockAnswer::Elsewhere((leader != 0).then_some(NodeId(leader)))
             }
             LATER => LockAnswer::Later,
-            tag @ (GIVEN | GIVEN_WITH_GRANT) => LockAnswer::Given(Given::get(input, tag != GIVEN)?),
+            tag @ (GIVEN | GIVEN_WITH_GRANT | GIVEN_WITH_INDEX | GIVEN_WITH_BOTH) => {
+                LockAnswer::Given(Given::get(input, tag)?)
+            }
             FREED => LockAnswer::Freed(Term(get_u64(input)?)),
             REPORTED => LockAnswer::Report(get_list(input, SessionReport::get)?),
             DONE => LockAnswer::Done,
@@ -475,7 +520,12 @@ impl LockAnswer {
             }
             LockAnswer::Later => out.put_u8(LATER),
             LockAnswer::Given(given) => {
-                out.put_u8(if given.grant.is_some() { GIVEN_WITH_GRANT } else { GIVEN });
+                out.put_u8(match (&given.grant, given.index) {
+                    (None, None) => GIVEN,
+                    (Some(_), None) => GIVEN_WITH_GRANT,
+                    (None, Some(_)) => GIVEN_WITH_INDEX,
+                    (Some(_), Some(_)) => GIVEN_WITH_BOTH,
+                });
                 given.put(&mut out);
             }
             LockAnswer::Freed(term) => {
@@ -522,7 +572,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_and_answers_survive_the_round_trip() {
+    fn calls_survive_the_round_trip() {
         let keys = vec![Bytes::from_static(b"row"), Bytes::new()];
         let wanted = |key: &Bytes, mode| WantedLock { key: key.clone(), mode };
         let ask = LockAsk {
@@ -530,6 +580,7 @@ mod tests {
             session: 2,
             turn: 3,
             delegates: false,
+            wants_index: false,
             patience: Patience::Skips,
             enough: 4,
             seen: Timestamp(5),
@@ -545,6 +596,12 @@ mod tests {
         };
         let calls = [
             LockCall::Ask(LockAsk { delegates: true, locks, ..ask.clone() }),
+            LockCall::Ask(LockAsk { delegates: true, wants_index: true, ..ask.clone() }),
+            LockCall::FreeWithCommit(CommitNotice {
+                freed: FreedLocks { session: 1, turn: 2, keys: keys.clone() },
+                row: keys[0].clone(),
+                since: Timestamp(3),
+            }),
             recall(None),
             recall(Some([Scope::Rows(4), Scope::Table(4)].into())),
             LockCall::Ask(ask),
@@ -554,9 +611,21 @@ mod tests {
             LockCall::Wake(vec![4, 5]),
         ];
         check(&calls, LockCall::encode, LockCall::decode);
-        let given = |end, grant| {
+    }
+
+    #[test]
+    fn answers_survive_the_round_trip() {
+        let given = |end, grant, index| {
             let taken = vec![(0, Timestamp(9))];
-            LockAnswer::Given(Given { term: Term(1), guard: 2, taken, examined: 3, end, grant })
+            LockAnswer::Given(Given {
+                term: Term(1),
+                guard: 2,
+                taken,
+                examined: 3,
+                end,
+                grant,
+                index,
+            })
         };
         let locks = vec![(Bytes::from_static(b"row"), true)];
         let sessions = vec![SessionReport { session: 8, locks }];
@@ -565,13 +634,15 @@ mod tests {
             Delegation::One(Scope::Rows(5), Extent::All),
             Delegation::One(Scope::Table(6), Extent::Shared),
         ];
+        let grant = Some(Grant { serial: 1, delegations });
         let answers = [
             LockAnswer::Elsewhere(None),
             LockAnswer::Elsewhere(Some(NodeId(7))),
             LockAnswer::Later,
-            given(GivenEnd::Whole, Some(Grant { serial: 1, delegations })),
-            given(GivenEnd::Held(1), None),
-            given(GivenEnd::Deadlock(1), None),
+            given(GivenEnd::Whole, grant.clone(), None),
+            given(GivenEnd::Whole, grant, Some(4)),
+            given(GivenEnd::Held(1), None, Some(4)),
+            given(GivenEnd::Deadlock(1), None, None),
             LockAnswer::HandedOver(Handover { turn: 9, sessions: sessions.clone() }),
             LockAnswer::Freed(Term(4)),
             LockAnswer::Report(sessions),

@@ -56,13 +56,18 @@ pub struct LockKeeper {
 }
 
 impl LockKeeper {
-    /// Takes over what a member's sessions had from the last leader.
+    /// Takes over what a member's sessions had from the last leader. That one may have freed a row
+    /// at a commit that its member has not heard of yet. Then the next holder keeps it too.
     pub fn restore(&mut self, member: NodeId, report: &[SessionReport]) {
         for SessionReport { session, locks } in report {
             for (key, is_exclusive) in locks {
-                if self.table.lock(*session, key, *is_exclusive, false) == Attempt::Taken {
-                    self.session(*session, member).keys.insert(key.clone(), 0);
+                if self.table.lock(*session, key, *is_exclusive, false) != Attempt::Taken {
+                    if Scope::of(key).is_none() {
+                        continue;
+                    }
+                    self.table.insert(*session, key, *is_exclusive);
                 }
+                self.session(*session, member).keys.insert(key.clone(), 0);
             }
         }
     }
@@ -117,6 +122,27 @@ impl LockKeeper {
     #[must_use]
     pub fn knows(&self, session: u64) -> bool {
         self.sessions.contains_key(&session)
+    }
+
+    /// Whether the session is known, and has made no later call.
+    #[must_use]
+    pub fn is_latest(&self, freed: &FreedLocks) -> bool {
+        self.sessions.get(&freed.session).is_some_and(|known| known.freed < freed.turn)
+    }
+
+    /// Whether the session would get all of these locks now.
+    #[must_use]
+    pub fn are_free(&self, ask: &LockAsk) -> bool {
+        ask.locks.iter().all(|lock| {
+            let is_alone = lock.mode != LockMode::Shared;
+            lock.names().all(|name| self.table.can_take(ask.session, &name, is_alone))
+        })
+    }
+
+    /// Whether a session is in line for one of these locks.
+    #[must_use]
+    pub fn is_awaited(&self, keys: &[Bytes]) -> bool {
+        keys.iter().any(|key| self.lines.contains_key(key))
     }
 
     /// The rows of [`LockMode::WaitOnly`] that other sessions hold, by their members. Only a member
@@ -242,7 +268,7 @@ impl LockKeeper {
         let Some(known) = self.sessions.get_mut(&freed.session) else { return };
         let is_latest = freed.turn > known.freed;
         known.freed = known.freed.max(freed.turn);
-        self.release(freed, |wanted| is_latest || freed.keys.contains(wanted), wakes);
+        self.release(freed, |_| is_latest, wakes);
     }
 
     /// Frees locks that the session does not want after all.
@@ -362,6 +388,7 @@ mod tests {
             session,
             turn,
             delegates: true,
+            wants_index: false,
             patience,
             enough: 1,
             seen: Timestamp(0),
@@ -443,6 +470,18 @@ mod tests {
             None
         );
         assert_eq!(taken(&mut keeper, &others).0, [0, 1, 2]);
+    }
+
+    /// Trap: after a commit with a notice, the session asks again before its unlock has arrived.
+    #[test]
+    fn a_late_unlock_leaves_a_later_request_in_line() {
+        let (mut keeper, row) = (LockKeeper::default(), &ROWS[..1]);
+        taken(&mut keeper, &ask(10, 1, Patience::Waits, row));
+        free(&mut keeper, 10, 2, row);
+        taken(&mut keeper, &ask(20, 1, Patience::Waits, row));
+        assert_eq!(taken(&mut keeper, &ask(10, 4, Patience::Waits, row)).1, GivenEnd::Held(0));
+        free(&mut keeper, 10, 3, row);
+        assert_eq!(free(&mut keeper, 20, 2, row), [(NodeId(1), vec![10])].into());
     }
 
     /// Trap: its request waits for a recall, so the keeper has given the session nothing yet.
@@ -544,6 +583,19 @@ mod tests {
         taken(&mut keeper, &ask(10, 1, Patience::Waits, &keys));
         keeper.end_scoped(NodeId(1), &mut Wakes::new());
         assert_eq!(taken(&mut keeper, &ask(20, 1, Patience::Skips, &keys)).0, [1]);
+    }
+
+    #[test]
+    fn a_row_that_two_members_report_is_free_once_both_have_freed_it() {
+        let (mut keeper, row) = (LockKeeper::default(), [LockName::Row(&[0, 0, 0, 20, 1]).key()]);
+        for session in [10, 20] {
+            let locks = vec![(row[0].clone(), true)];
+            keeper.restore(NodeId(session / 10), &[SessionReport { session, locks }]);
+        }
+        free(&mut keeper, 10, 1, &row);
+        assert_eq!(taken(&mut keeper, &ask(30, 1, Patience::Refuses, &row)).1, GivenEnd::Held(0));
+        free(&mut keeper, 20, 1, &row);
+        assert_eq!(taken(&mut keeper, &ask(30, 2, Patience::Refuses, &row)).0, [0]);
     }
 
     #[test]

@@ -84,7 +84,7 @@ impl Context {
     /// it had the lock; otherwise it takes the lock now.
     pub(super) fn assume(&mut self, key: &Bytes, mode: LockMode) -> Result<bool> {
         if !self.lacks_claim(key, mode) {
-            return Ok(self.has_assumed_rows());
+            return Ok(self.has_assumed_rows() || self.is_guessing());
         }
         self.raise_lock_failure()?;
         let held = if self.has_row_sets() { 0 } else { self.transaction.held.len() };

@@ -84,6 +84,7 @@ impl Context {
 
     /// Undoes the run if it has assumed locks, and asks for them.
     pub(crate) fn claim_assumed(&mut self) -> Result<()> {
+        self.stop_guess()?;
         self.claim_assumed_advisory()?;
         self.claim_assumed_rows()
     }

@@ -165,7 +165,7 @@ impl Context {
 
     /// The transaction looks for rows of this table, perhaps for those that refer to a locked row.
     pub(crate) fn note_search(&mut self, table: u32) {
-        if !self.transaction.reliance.unsearched.remove(&table) {
+        if self.is_guessing() || !self.transaction.reliance.unsearched.remove(&table) {
             return;
         }
         self.look_for_children();

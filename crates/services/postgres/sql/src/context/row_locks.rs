@@ -110,6 +110,7 @@ impl Context {
         strength: Strength,
         waits: bool,
     ) -> Result<bool> {
+        self.stop_guess()?;
         self.claim_assumed_rows()?;
         let attempt = match self.locks.lock_if_delegated(self.owner, key, strength, waits) {
             Some(attempt) => attempt,

@@ -120,6 +120,7 @@ impl Context {
         if temporary::is_key(key) {
             return Ok(true);
         }
+        self.stop_guess()?;
         // The lock is taken for real, so the rows before it have to be.
         if !self.postpones() {
             self.claim_assumed_rows()?;
@@ -171,7 +172,7 @@ impl Context {
         if !self.session_locks.counts(key) {
             self.statements.forbid_repetition();
         }
-        match self.postpones() || self.has_assumed_rows() {
+        match self.may_be_undone() {
             true => self.session_locks.kept.push(key.clone()),
             false => self.free_unused(vec![key.clone()]),
         }
@@ -183,12 +184,16 @@ impl Context {
         if !self.session_locks.held.is_empty() {
             self.statements.forbid_repetition();
         }
-        if !self.postpones() && !self.has_assumed_rows() {
+        if !self.may_be_undone() {
             return self.free_session_locks();
         }
         self.assumed_session_locks().clear();
         let locks = &mut self.session_locks;
         locks.kept.extend(locks.held.drain(..).map(|lock| lock.key));
+    }
+
+    fn may_be_undone(&self) -> bool {
+        self.postpones() || self.has_assumed_rows() || self.is_guessing()
     }
 
     pub(crate) fn free_session_locks(&mut self) {

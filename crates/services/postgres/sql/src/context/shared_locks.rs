@@ -209,7 +209,16 @@ impl Context {
     }
 
     /// Has the statement run again with the answer.
-    pub(super) fn ask_leader(&mut self, request: LockRequest) -> Fail {
+    pub(super) fn ask_leader(&mut self, mut request: LockRequest) -> Fail {
+        if self.is_guessing() {
+            match Self::guessed_request(request) {
+                Ok(guessed) => request = guessed,
+                Err(fail) => return fail,
+            }
+        } else if request.patience == Patience::Waits && self.free_wrong_guesses() {
+            // The next run asks for all that it lacks, in its order.
+            return Need::Sleep { micros: 0 }.into();
+        }
         if let Err(timeout) = self.check_request_timeout(&request) {
             return timeout;
         }

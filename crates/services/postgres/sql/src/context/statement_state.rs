@@ -8,6 +8,7 @@ use sql_types::error::Error;
 
 use super::Run;
 use super::assumed_locks::AssumedLocks;
+use super::guessed_locks::Guess;
 use super::lock_timeouts::LockTimeouts;
 use super::postponed_claims::PostponedClaims;
 use super::tables_in_use::TablesInUse;
@@ -44,6 +45,7 @@ pub(crate) struct StatementState {
     pub(super) tables_in_use: TablesInUse,
     pub(super) postponed_claims: PostponedClaims,
     pub(super) assumed: AssumedLocks,
+    pub(super) guess: Guess,
     /// What it knows of the sessions of all nodes.
     pub(super) activity: Option<Arc<ClusterActivity>>,
     pub(super) waiting: Waiting,
@@ -61,7 +63,7 @@ impl StatementState {
         self.gathered = Gathered::default();
         self.postponed_claims = PostponedClaims::default();
         (self.assumed, self.activity) = (AssumedLocks::default(), None);
-        self.waiting = Waiting::default();
+        (self.waiting, self.guess) = Default::default();
         self.forget_waits();
         self.cursors_before = cursors.clone();
         self.run = Run::default();
@@ -84,7 +86,7 @@ impl StatementState {
         self.forget_writes();
         self.gathered = Gathered::default();
         self.began_at = Default::default();
-        self.has_ended_transaction = true;
+        (self.has_ended_transaction, self.guess) = (true, Guess::None);
         self.cursors_before = Cursors::default();
         self.run = Run::default();
     }

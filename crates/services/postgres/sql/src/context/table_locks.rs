@@ -170,6 +170,7 @@ impl Context {
     }
 
     fn take_tables(&mut self, wanted: Vec<TableLock>, waits: bool) -> Result<()> {
+        self.stop_guess()?;
         if let Some(refusal) = self.write_refusal() {
             return Err(refusal.clone().into());
         }
@@ -329,7 +330,7 @@ impl Context {
         }
         // Otherwise a program that uses n tables for the first time would run n times.
         if waits
-            && (self.postpones() || self.has_assumed_rows())
+            && (self.postpones() || self.has_assumed_rows() || self.is_guessing())
             && self.assume(&key, LockMode::Shared)?
         {
             return Ok(true);

@@ -15,7 +15,7 @@ use super::procedure_run::ProcedureRun;
 use super::shapes::Shaped;
 use super::transaction_block::{End, serialization_failure};
 use super::{CopyInput, Session};
-use crate::context::Run;
+use crate::context::{Run, locks_rows};
 use crate::execute::{Cursor, Restartable, RowQueue, Rows, Running, Tag};
 use crate::limits;
 use crate::outcome::{Fail, Result, refuse};
@@ -258,6 +258,10 @@ impl Session {
         } else {
             self.begin_statement(&portal.statement.command)?;
             portal.begun = true;
+            // After a conflict, the host reserves rows before it takes a view.
+            if self.attempts == 0 && locks_rows(&portal.statement.command) {
+                self.context.allow_guess();
+            }
             if let Some(view) = self.offered_view.take().filter(|_| self.context.lacks_view()) {
                 self.provide_view(view);
             }
@@ -269,7 +273,11 @@ impl Session {
                     (transaction.isolation, transaction.read_only) = modes;
                 }
             }
-            None => self.prepare_portal(portal)?,
+            None => {
+                if let Err(fail) = self.prepare_portal(portal) {
+                    return self.context.end_guess(Err(fail));
+                }
+            }
         }
         let run = Run { parameters: portal.parameters.clone(), ..Run::default() };
         let only_locks =
@@ -311,6 +319,7 @@ impl Session {
         let result = work(self);
         let result = self.context.lock_postponed(result);
         let result = self.context.claim_postponed(result);
+        let result = self.context.end_guess(result);
         self.context.allow_assuming(was_assuming);
         match result {
             Ok(done) => {

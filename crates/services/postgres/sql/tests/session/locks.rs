@@ -1,6 +1,7 @@
 //! Locks of rows and advisory locks, at one node and at several.
 
 mod advisory_locks;
+mod guesses;
 mod open_changes;
 mod read_committed;
 mod row_locks;
@@ -19,14 +20,16 @@ fn clusters<const N: usize>(schema: &str) -> [[Client; N]; 2] {
     [std::array::from_fn(|_| host.connect()), nodes(schema).1]
 }
 
-/// Each client has a node of its own.
+/// Each client has a node of its own. The first and each second one guess their locks.
 fn nodes<const N: usize>(schema: &str) -> (MemoryHost, [Client; N]) {
     let mut host = MemoryHost::with_leader_for_writes();
     host.set_feature_level(7);
     host.connect().measure(schema);
-    let clients = std::array::from_fn(|_| {
+    let clients = std::array::from_fn(|place| {
         host = host.another_node();
-        host.connect()
+        let mut client = host.connect();
+        client.guesses = place % 2 == 0;
+        client
     });
     (host, clients)
 }

@@ -286,6 +286,9 @@ pub(crate) struct Client {
     pub(crate) reservations: usize,
     /// How often it has asked the leader for locks.
     pub(crate) lock_requests: usize,
+    /// As at a follower that has applied nothing since its last view, which has this timestamp.
+    pub(crate) guesses: bool,
+    last_view: Timestamp,
     /// How often a statement has given way.
     pub(crate) threads: usize,
     /// How many of its transactions were staged.
@@ -448,6 +451,8 @@ impl MemoryHost {
             after_view: None,
             reservations: 0,
             lock_requests: 0,
+            guesses: false,
+            last_view: Timestamp(0),
             threads: 0,
             stages: 0,
             while_staging: None,
@@ -476,8 +481,14 @@ impl Client {
                 self.session.interrupter().interrupt(Interrupt::TimedOut);
             }
             match self.session.next(self.now) {
+                Step::Need(Need::View) if self.guesses && self.session.may_guess_locks() => {
+                    let (store, obstacles) = (self.store.clone(), self.obstacles.clone());
+                    let view = View { store, at: self.last_view, obstacles };
+                    self.session.provide_stale_view(Arc::new(view));
+                }
                 Step::Need(Need::View) => {
                     let at = Timestamp(self.store.lock().unwrap().clock);
+                    self.last_view = at;
                     let (store, obstacles) = (self.store.clone(), self.obstacles.clone());
                     self.session.provide_view(Arc::new(View { store, at, obstacles }));
                     self.after_view.take().into_iter().for_each(|others| others());

@@ -14,10 +14,11 @@ use bytes::Bytes;
 use clocks::WallTime;
 use sql::{CommitKind, Error, Outcome, Session, state};
 use sql_rows::{Commit, Span, Timestamp};
-use sql_transactions::{LockMode, Patience, WantedLock};
+use sql_transactions::{LockMode, Patience, RowView, WantedLock};
 use std::sync::Arc;
 use table_tasks::{
-    Attempts, Blocked, Blocker, LockEnding, LockWish, Obstacle, Staging, is_notification,
+    Announcement, Attempts, Blocked, Blocker, LockEnding, LockWish, Obstacle, Staging,
+    is_notification,
 };
 use tasks::SharedHost;
 
@@ -131,9 +132,37 @@ impl SessionRunner {
     ) -> Outcome {
         let outcome = match session.commits_stage() {
             true => Box::pin(self.commit_staged(client, session, commit)).await,
-            false => self.send(client, session, commit).await,
+            false => match self.announcement(session, &commit) {
+                Some(notice) => {
+                    Box::pin(self.send_announced(client, session, commit, notice)).await
+                }
+                None => self.send(client, session, commit).await,
+            },
         };
         self.after_transaction(client, session, outcome).await
+    }
+
+    /// For a transaction that has nothing left to do under its locks once it is committed.
+    fn announcement(&self, session: &Session, commit: &Commit) -> Option<Announcement> {
+        let is_plain = !session.holds_tables() && session.account_changes().is_empty();
+        let since = self.view.as_ref().filter(|_| is_plain)?.timestamp();
+        self.tables.announcement(&*self.host, self.number, commit, since)
+    }
+
+    async fn send_announced(
+        &mut self,
+        client: &mut impl Client,
+        session: &mut Session,
+        commit: Commit,
+        announcement: Announcement,
+    ) -> Outcome {
+        let (tables, host) = (Arc::clone(&self.tables), Arc::clone(&self.host));
+        let sending = self.send(client, session, commit);
+        let outcome = tables.announcing(&*host, &announcement, sending).await;
+        if matches!(outcome, Outcome::Committed(_)) {
+            tables.note_committed(&*host, announcement);
+        }
+        outcome
     }
 
     pub(super) async fn after_transaction(

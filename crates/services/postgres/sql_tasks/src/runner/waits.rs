@@ -83,11 +83,13 @@ impl SessionRunner {
         self.locks.leave_line(self.number);
         // A lock that the leader still counts as the session's could look like a deadlock.
         self.freed_locks().await;
-        let mut refusal = None;
+        let (mut refusal, mut read_index) = (None, None);
         for _ in 0..ASKS_IN_A_ROW {
             let woken = self.locks.expect(self.number);
+            read_index = None;
             match self.ask_leader(client, session, &mut wish).await {
-                Some(LockEnding::Given { taken, examined, held, guard }) => {
+                Some(LockEnding::Given { taken, examined, held, guard, index }) => {
+                    read_index = index;
                     given.taken.extend(taken);
                     (given.examined, given.held) = (given.examined + examined, held);
                     given.guard = Some(self.guard(guard));
@@ -122,6 +124,7 @@ impl SessionRunner {
             self.tables.unlock(self.number, &new);
         }
         session.provide_locks(refusal.unwrap_or(LockAnswer::Given(given)));
+        self.running.read_index = read_index.filter(|_| session.lacks_view());
     }
 
     /// The call itself is no wait for a lock, and may take its time whatever `lock_timeout` is.

@@ -48,7 +48,7 @@ fn delegates() -> (Cluster, Vec<Client>, Vec<Bytes>) {
     members_of(Cluster::of_level(3, 6))
 }
 
-fn members_of(mut cluster: Cluster) -> (Cluster, Vec<Client>, Vec<Bytes>) {
+pub(crate) fn members_of(mut cluster: Cluster) -> (Cluster, Vec<Client>, Vec<Bytes>) {
     let clients: Vec<Client> = (0..3).map(|member| Client::of(&cluster, member)).collect();
     let rows: Vec<Bytes> = (1..=3).map(|number| row(STORAGE, number)).collect();
     for client in &clients {
@@ -60,7 +60,7 @@ fn members_of(mut cluster: Cluster) -> (Cluster, Vec<Client>, Vec<Bytes>) {
     (cluster, clients, rows)
 }
 
-fn lock(
+pub(crate) fn lock(
     cluster: &mut Cluster,
     client: &Client,
     (session, patience): (u64, Patience),
@@ -74,11 +74,11 @@ fn lock(
     (taken.iter().map(|(lock, _)| lock.key.clone()).collect(), ending)
 }
 
-fn exclusive(keys: &[Bytes]) -> Vec<WantedLock> {
+pub(crate) fn exclusive(keys: &[Bytes]) -> Vec<WantedLock> {
     keys.iter().map(|key| WantedLock { key: key.clone(), mode: LockMode::Exclusive }).collect()
 }
 
-fn is_held(ending: &LockEnding) -> bool {
+pub(crate) fn is_held(ending: &LockEnding) -> bool {
     matches!(ending, LockEnding::Given { held: Some(_), .. })
 }
 

@@ -3,6 +3,7 @@
 mod balance;
 mod client;
 mod cluster;
+mod commit_notices;
 mod commits;
 mod distant_groups;
 mod effects;

@@ -42,6 +42,7 @@ impl Context {
         if sets.has(key, RowLock::NoKeyUpdate) {
             return Ok(());
         }
+        self.stop_guess()?;
         let Some(listed) = listed.filter(|_| !varies) else { return self.note_unlocked_key() };
         self.note_listed_key()?;
         let is_complete = self.transaction.row_sets.gather(key, RowLock::NoKeyUpdate);

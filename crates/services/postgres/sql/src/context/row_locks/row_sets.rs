@@ -300,6 +300,7 @@ impl Context {
         if self.transaction.row_sets.statement.gathered.is_empty() {
             return Ok(());
         }
+        self.stop_guess()?;
         let mut taken = Vec::new();
         for ((storage, mode), rows) in
             std::mem::take(&mut self.transaction.row_sets.statement.gathered)

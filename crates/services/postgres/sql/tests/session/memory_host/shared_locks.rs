@@ -47,6 +47,7 @@ impl SharedLocks {
         let mut keeper = self.keeper.as_ref().expect("no other session asks").lock().unwrap();
         keeper.1 += 1;
         let ask = LockAsk {
+            wants_index: false,
             member: Default::default(),
             session,
             turn: keeper.1,

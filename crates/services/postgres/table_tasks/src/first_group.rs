@@ -1,0 +1,197 @@
+//! First Group: reads of this member's own copy of the group whose leader keeps the locks.
+//!
+//! A statement at a follower finds its locks in a *stale view* of that copy, which needs no barrier.
+//! The leader confirms a read index after it has given the locks, and sends it with them. While the
+//! first group is the only one, that index replaces the barrier of the statement's real view. With
+//! several groups, the leader would have to ask the others, which takes as long as the barrier.
+
+use crate::limits::{CLUSTER_TIMEOUT, READ_INDEX_LEVEL};
+use crate::{MetObstacle, SnapshotView, Tables, lock};
+use bytes::Bytes;
+use clocks::{GroupId, LogIndex};
+use sql_rows::{PackedRows, ReadError, Reader, RowCount, ShardTable, Span, Timestamp};
+use sql_transactions::{Direction, Route, Routes, Row, RowView, Unready};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, Weak};
+use tasks::join::first_of;
+use tasks::{Host, SharedHost};
+
+/// Which rows have left the first group, with what its table of shards had counted then.
+#[derive(Default)]
+pub(crate) struct FirstRoutes(Mutex<Option<(u32, Arc<Routes>)>>);
+
+/// The first group as this member has it now.
+pub struct FirstGroup {
+    group: GroupId,
+    reader: Arc<Reader>,
+    /// They do not say where rows are that have left.
+    routes: Arc<Routes>,
+}
+
+/// The rows of a [`FirstGroup`], until that is dropped. Reads of other rows fail.
+struct StaleView {
+    tables: Arc<Tables>,
+    group: GroupId,
+    reader: Weak<Reader>,
+    routes: Arc<Routes>,
+    clock: Timestamp,
+    feature_level: u32,
+    shared_since: Option<Timestamp>,
+}
+
+impl Tables {
+    /// Whether this member follows the leader of the locks with a copy, and grants bring it read
+    /// indexes.
+    pub fn follows_locks(&self, host: &dyn Host) -> bool {
+        self.first().is_some_and(|first| host.leads(first).is_none() && host.engine().holds(first))
+            && self.has_level(host, READ_INDEX_LEVEL)
+    }
+
+    /// `None` if this member has no copy that can be read.
+    pub fn first_group(&self, host: &dyn Host) -> Option<FirstGroup> {
+        let group = self.first().filter(|first| host.engine().holds(*first))?;
+        let reader = self.newest.own_or_new(host, group).ok().filter(|it| it.fence().is_none())?;
+        let known = lock(&self.first_routes.0).clone();
+        let routes = match known.filter(|(places, _)| *places == reader.places()) {
+            Some((_, routes)) => routes,
+            None => {
+                let mut tables = vec![(group, reader.shards().ok()?)];
+                tables.extend(reader.groups().iter().map(|other| (*other, ShardTable::default())));
+                let routes = Arc::new(Routes::new(&tables));
+                *lock(&self.first_routes.0) = Some((reader.places(), Arc::clone(&routes)));
+                routes
+            }
+        };
+        Some(FirstGroup { group, reader, routes })
+    }
+
+    /// As [`Tables::read`], as of the moment at which the leader has confirmed this index of the
+    /// first group. `None`: that index does not suffice.
+    pub async fn read_from(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        index: LogIndex,
+        obstacle: &MetObstacle,
+    ) -> Option<SnapshotView> {
+        let only_group = || self.first_group(&**host).filter(|it| it.reader.groups().is_empty());
+        let group = only_group()?.group;
+        if host.visible(group) < index {
+            // The barrier ends the wait if this member loses its copy or its leader.
+            let barrier = async { host.barrier_within(group, CLUSTER_TIMEOUT).await.is_ok() };
+            let applied = async {
+                host.applied_beyond(group, index - 1).await;
+                true
+            };
+            Box::pin(first_of(applied, barrier)).await.then_some(())?;
+        }
+        self.view_of_only_group(host, (group, only_group()?.reader), obstacle)
+    }
+
+    fn view_of_only_group(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        first: (GroupId, Arc<Reader>),
+        obstacle: &MetObstacle,
+    ) -> Option<SnapshotView> {
+        let (missing, newest) = (BTreeSet::new(), |group| self.newest.own_or_new(&**host, group));
+        let snapshots = self.open_others(first, &*host.engine(), &missing, newest).ok()?;
+        SnapshotView::new(host, self, (snapshots, missing), obstacle).ok()
+    }
+}
+
+impl FirstGroup {
+    /// It may lack acknowledged transactions. `None` below the feature level of read indexes.
+    #[must_use]
+    pub fn stale_view(&self, tables: &Arc<Tables>) -> Option<Arc<dyn RowView>> {
+        let FirstGroup { group, reader, routes } = self;
+        let view = StaleView {
+            tables: Arc::clone(tables),
+            group: *group,
+            reader: Arc::downgrade(reader),
+            routes: Arc::clone(routes),
+            clock: reader.clock(),
+            feature_level: reader.feature_level(),
+            shared_since: reader.shared_since().ok(),
+        };
+        (view.feature_level >= READ_INDEX_LEVEL).then(|| Arc::new(view) as _)
+    }
+
+    pub(crate) fn has(&self, row: &[u8]) -> bool {
+        self.routes.of(row) == Route::In(self.group)
+    }
+
+    /// See [`Reader::changed_at`].
+    pub(crate) fn changed_at(&self, row: &[u8]) -> Timestamp {
+        self.reader.changed_at(row).unwrap_or_default()
+    }
+
+    /// Whether a committed transaction has written the row after this timestamp. One that is only
+    /// prepared does not count.
+    pub(crate) fn is_committed_after(&self, row: &[u8], since: Timestamp) -> bool {
+        self.has(row)
+            && self.changed_at(row) > since
+            && self.reader.get(row, self.reader.clock()).is_ok()
+    }
+}
+
+impl StaleView {
+    fn read<T>(
+        &self,
+        is_here: bool,
+        read: impl FnOnce(&Reader) -> Result<T, ReadError>,
+    ) -> Result<T, Unready> {
+        let reader = self.reader.upgrade().filter(|_| is_here);
+        let found = reader.and_then(|reader| read(&reader).ok());
+        found.ok_or_else(|| Unready::Failed("the rows need a current view".to_owned()))
+    }
+
+    fn has_all(&self, span: &Span) -> bool {
+        self.routes.groups().len() == 1
+            || self.routes.cut(span).iter().all(|(_, route)| *route == Route::In(self.group))
+    }
+}
+
+impl RowView for StaleView {
+    fn timestamp(&self) -> Timestamp {
+        self.clock
+    }
+
+    fn feature_level(&self) -> u32 {
+        self.feature_level
+    }
+
+    fn shared_since(&self) -> Option<Timestamp> {
+        self.shared_since
+    }
+
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
+        let is_here = self.routes.of(key) == Route::In(self.group);
+        self.read(is_here, |reader| reader.get(key, self.clock))
+    }
+
+    fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready> {
+        self.scan_packed(span, direction, limit).map(PackedRows::into_rows)
+    }
+
+    fn scan_packed(
+        &self,
+        span: &Span,
+        direction: Direction,
+        limit: usize,
+    ) -> Result<PackedRows, Unready> {
+        let deleted = &self.tables.deleted;
+        self.read(self.has_all(span), |reader| {
+            deleted.scan(reader, span, direction, limit, self.clock)
+        })
+    }
+
+    fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
+        self.read(self.has_all(span), |_| Ok(vec![(span.clone(), self.group.0)]))
+    }
+
+    /// The planner keeps its plans, so it must not take a part of a table for the whole.
+    fn count(&self, storage: u32) -> Result<RowCount, Unready> {
+        let is_here = self.has_all(&Span::prefix(&storage.to_be_bytes()));
+        self.read(is_here, |reader| Ok(reader.count(storage)?))
+    }
+}
