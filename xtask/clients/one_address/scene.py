@@ -1,6 +1,6 @@
 """Three nodes behind the HAProxy of `deploy`, and clients that must outlast the loss of a node.
 
-Usage of each program: PROGRAM QUORATE DIRECTORY. With ONE_SQL_NODE set, SQL has one active node.
+Usage of each program: PROGRAM QUORATE DIRECTORY. With ONE_SQL_NODE set, SQL goes to the leader.
 """
 
 import contextlib
@@ -72,6 +72,30 @@ class Scene(contextlib.ExitStack):
     def check_applications(self):
         for process, log in self.applications:
             assert process.poll() is None, f"{log.stem} has ended: {log.read_text()[-300:]}"
+
+    def sql_leader(self):
+        """The one node that passes the proxy's check, if there is one."""
+        up = [name for name, row in self.proxy.servers("sql-leader").items() if row["status"] == "UP"]
+        return up[0] if len(up) == 1 else None
+
+    def follows_the_leader(self):
+        """New connections go to the leader of tables, and an open one outlasts a change of leader."""
+        def connect():
+            before = self.proxy.servers("postgres")
+            session = psycopg.connect(self.url("postgres"), autocommit=True)
+            after = self.proxy.servers("postgres")
+            equal([name for name in after if after[name]["stot"] != before[name]["stot"]], [self.sql_leader()])
+            return session
+
+        until(self.sql_leader, 30, "the proxy finds no leader")
+        old = self.sql_leader()
+        command = ["--endpoints", self.nodes[old].at["etcd"]]
+        with connect() as session:
+            subprocess.run([QUORATE, "drain", old, *command], check=True)
+            until(lambda: self.sql_leader() not in (None, old), 30, "the proxy keeps the old leader")
+            connect().close()
+            equal(session.execute("select 1").fetchall(), [(1,)])
+        subprocess.run([QUORATE, "drain", old, "--end", *command], check=True)
 
     def busiest(self, section):
         """The node with the most connections of a protocol."""
@@ -148,9 +172,11 @@ class Load:
         print(f"      {len(self.acknowledged)} calls succeeded, {len(self.errors)} failed")
         equal(self.errors[:2], [])
         equal([log.name for _, log in self.scene.applications if CONFLICT in log.read_text()], [])
-        if self.section == "postgres":
+        if self.section == "postgres" and IS_ROUND_ROBIN:
             used = [row for row in self.scene.proxy.servers(self.section).values() if row["stot"] != "0"]
-            equal(len(used), 3 if IS_ROUND_ROBIN else 1)
+            equal(len(used), 3)
+        elif self.section == "postgres":
+            self.scene.follows_the_leader()
 
     def survives(self, fault, repair):
         proxy, errors = self.scene.proxy, len(self.errors)

@@ -133,6 +133,26 @@ impl NodeHandle {
         owner.map_or_else(|| self.contents_of(group, founded), |service| service.name)
     }
 
+    /// Whether this node leads the first group of the service with this name, or the keyspace for
+    /// `keys`. `None` if it has no such service. The error says why it does not lead.
+    #[must_use]
+    pub fn leads_first_group(&self, name: &str) -> Option<Result<(), String>> {
+        let first = if name == KEYS {
+            Ok(Some(GroupId::KEYSPACE))
+        } else {
+            let service = self.shared.services.iter().find(|service| service.name == name)?;
+            let kind = service.kinds.first()?.code();
+            let groups = self.cluster().and_then(|core| core.groups());
+            groups.map(|all| all.into_values().find(|one| one.kind == kind).map(|one| one.id))
+        };
+        Some(match first {
+            Ok(Some(group)) if self.led_term(group).is_some() => Ok(()),
+            Ok(Some(group)) => Err(format!("this node does not lead {name} (group {})", group.0)),
+            Ok(None) => Err(format!("no client has used {name} yet")),
+            Err(failure) => Err(failure.to_string()),
+        })
+    }
+
     fn owner_of(&self, group: &FoundedGroup) -> Option<&Service> {
         self.shared.services.iter().find(|service| service.has_kind(group.kind))
     }

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::plain_clients::ask_redis_in;
 use crate::running::{PATIENCE, Running, Scratch};
+use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
 
 const ETCD: u16 = 0;
@@ -193,6 +194,37 @@ pub(crate) fn causes(status: &Value) -> Vec<&str> {
 fn copies<'a>(status: &'a Value, service: &str) -> Vec<&'a Value> {
     let groups = list(&status["groups"]).filter(|group| group["service"] == service);
     groups.flat_map(|group| list(&group["members"])).collect()
+}
+
+/// Waits until one node passes the check, and that is not the old one.
+fn leader_by_check(cluster: &Cluster, service: &str, old: Option<usize>) -> usize {
+    let (request, give_up) = (format!("GET /readyz/leader/{service}"), Instant::now() + PATIENCE);
+    loop {
+        let passes = |node: &usize| cluster.http(*node, &request, "").contains(" 200 ");
+        match (0..3).filter(passes).collect::<Vec<_>>()[..] {
+            [only] if Some(only) != old => return only,
+            ref all => assert!(Instant::now() < give_up, "{all:?} pass {request}"),
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+#[test]
+#[ignore = "processes"]
+fn a_health_check_follows_the_leader_of_tables() {
+    let cluster = Cluster::start_serving("status-leader", 22_400);
+    let unused = cluster.http(0, "GET /readyz/leader/tables", "");
+    assert!(unused.contains(" 503 ") && unused.contains("no client has used"), "{unused}");
+    assert!(cluster.http(0, "GET /readyz/leader/table", "").contains(" 404 "));
+    SqlSession::open(&cluster.port(0, POSTGRES)).expect("it listens");
+    cluster.until_healthy();
+    leader_by_check(&cluster, "keys", None);
+    let old = leader_by_check(&cluster, "tables", None);
+    drain(&cluster, &format!("n{old}"));
+    let new = leader_by_check(&cluster, "tables", Some(old));
+    let leads =
+        |group: &Value| group["service"] == "tables" && group["leader"] == format!("n{new}");
+    cluster.until(|status| list(&status["groups"]).any(leads));
 }
 
 /// Has a member hand over what it leads.

@@ -6,7 +6,7 @@ use super::maintenance_service::alarms;
 use super::probe::{Probe, UNLISTED};
 use crate::wire::{SERVED_CLUSTER_VERSION, SERVED_VERSION, pb};
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::{Path, Request, State};
 use axum::http::{Method, StatusCode, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -51,7 +51,8 @@ fn common(router: Router<Endpoints>) -> Router<Endpoints> {
         .route("/metrics", get(metrics))
         .route("/report", get(member_report))
         .route("/livez", get(livez))
-        .route("/readyz", get(readyz));
+        .route("/readyz", get(readyz))
+        .route("/readyz/leader/{service}", get(leader));
     for probe in Probe::LIVE {
         router = router.route(&format!("/livez/{}", probe.name()), get(one_probe(probe)));
     }
@@ -156,6 +157,21 @@ async fn readyz(State(endpoints): State<Endpoints>, uri: Uri) -> Response {
     report(&endpoints.handle, &Probe::READY, &uri).await
 }
 
+/// `/readyz/leader/tables` and the like, which only Quorate has. A load balancer finds the node
+/// with the fewest round trips by it.
+async fn leader(State(endpoints): State<Endpoints>, Path(service): Path<String>) -> Response {
+    match endpoints.handle.leads_first_group(&service) {
+        Some(Ok(())) => plain(StatusCode::OK, "ok\n".to_owned()),
+        Some(Err(why)) => {
+            plain(StatusCode::SERVICE_UNAVAILABLE, format!("[-]leader failed: {why}\n"))
+        }
+        None => {
+            let known = "tables, redis, workflows, files or keys";
+            plain(StatusCode::NOT_FOUND, format!("{service:?} is no service: use {known}\n"))
+        }
+    }
+}
+
 type ProbeFuture = std::pin::Pin<Box<dyn Future<Output = Response> + Send>>;
 
 fn one_probe(
@@ -188,6 +204,10 @@ async fn report(handle: &NodeHandle, probes: &[Probe], uri: &Uri) -> Response {
         (false, true) => (StatusCode::OK, details + "ok\n"),
         (false, false) => (StatusCode::OK, "ok\n".to_owned()),
     };
+    plain(code, body)
+}
+
+fn plain(code: StatusCode, body: String) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "text/plain; charset=utf-8"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
