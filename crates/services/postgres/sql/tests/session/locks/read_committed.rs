@@ -143,7 +143,8 @@ fn a_child_that_commits_between_view_and_lock_is_found() {
         for [mut first, mut second] in clusters(JOBS) {
             works(&mut first, "begin; delete from jobs where id = 5");
             let child = move || works(&mut second, "insert into notes values (9, 1)");
-            (first.after_view, first.guesses) = (Some(Box::new(child)), false);
+            first.guesses = false;
+            first.after_view = Some(Box::new(child));
             works(&mut first, &format!("{delete}; commit"));
             run(&mut first, "select id from notes", "id\n2\n3");
         }
