@@ -18,6 +18,7 @@ fn subject_of(mutant: Mutant) -> Option<Mark> {
         | Bug::FeedCopyUnchecked
         | Bug::UncopiedRowsSend
         | Bug::FeedMarkCommitsApart => Some(Mark::ChangefeedReplayed),
+        Bug::IndexBeforeGrant => Some(Mark::SqlWritten),
         Bug::PlacementNotGrown => Some(Mark::CommittedFactor),
         Bug::MergesUndoSplits => Some(Mark::RangeSplit),
         _ => None,

@@ -259,6 +259,7 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
             swarm.nodes = 3;
         }
         Bug::CommitNotRechecked => swarm.faults.clear(),
+        Bug::IndexBeforeGrant => late_appliers(swarm),
         Bug::MigrationUnchecked => {
             // A process outlives its stall, and then commits.
             swarm.faults.clear();
@@ -332,6 +333,17 @@ fn wide_windows(swarm: &mut Swarm) {
 
 pub(crate) fn often(swarm: &mut Swarm, faults: &[(FaultKind, u64)]) {
     swarm.faults.extend(faults.iter().map(|(kind, ms)| (*kind, ms * MILLISECOND)));
+}
+
+/// Calls between members overtake the appliers.
+fn late_appliers(swarm: &mut Swarm) {
+    swarm.faults.clear();
+    swarm.nodes = 3;
+    swarm.network.kind = NetworkKind::Stream;
+    (swarm.network.min_delay, swarm.network.mean_jitter) = (MILLISECOND / 50, MILLISECOND / 50);
+    swarm.scheduling.stall = Chance::percent(20);
+    swarm.scheduling.mean_stall = 3 * MILLISECOND;
+    swarm.clients.mean_think = 400 * MILLISECOND;
 }
 
 /// Leaders that come and go.

@@ -5,13 +5,14 @@
 
 mod audits;
 mod closing;
-mod connection;
+pub(crate) mod connection;
 mod contention;
 mod feed_judge;
 mod feeds;
 mod handover;
 mod ledger;
 mod migrations;
+mod probes;
 mod sequences;
 mod sql_client;
 mod writes;
@@ -43,12 +44,14 @@ impl Feature {
     pub const CHANGEFEEDS: Feature = Feature::new(53, "Changefeeds", 50).late();
     /// Clients draw numbers from a sequence.
     pub const SEQUENCES: Feature = Feature::new(57, "Sequences", 50).late();
+    /// Clients write at one member after the other, and look whether each write sees the last one.
+    pub const PROBES: Feature = Feature::new(193, "Probes", 50).late();
 }
 
 /// How long members keep replaced versions. A migration that was stalled can still commit.
 const RETENTION: Duration = Duration::from_secs(30);
 
-const ROLES: [(Feature, Role, usize); 8] = [
+const ROLES: [(Feature, Role, usize); 9] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
     (Feature::RIVAL_MIGRATIONS, Role::Migrator, 1),
@@ -57,6 +60,7 @@ const ROLES: [(Feature, Role, usize); 8] = [
     (Feature::CHANGEFEEDS, Role::FeedWriter, 3),
     (Feature::CHANGEFEEDS, Role::FeedManager, 1),
     (Feature::SEQUENCES, Role::SequenceUser, 4),
+    (Feature::PROBES, Role::Prober, 2),
 ];
 
 pub(super) struct Sql;
@@ -70,6 +74,7 @@ impl Workload for Sql {
             Feature::RIVAL_MIGRATIONS,
             Feature::CHANGEFEEDS,
             Feature::SEQUENCES,
+            Feature::PROBES,
         ]
     }
 
@@ -126,6 +131,7 @@ pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
         | Bug::CounterSurvivesSetval
         | Bug::DeposedCounterCounts
         | Bug::NumberDuringWriteBack => &[Feature::SQL, Feature::SEQUENCES],
+        Bug::IndexBeforeGrant => &[Feature::SQL, Feature::PROBES],
         _ => &[],
     }
 }

@@ -270,6 +270,8 @@ macro_rules! recorded {
                 Mutant::Core(Bug::RowLocksNotHandedOver), 0, "one writer holds a row at a time";
             fn a_commit_that_is_not_checked_again_is_caught() =
                 Mutant::Core(Bug::CommitNotRechecked), 3, "without a fault, READ COMMITTED commits";
+            fn a_read_index_from_before_the_grant_is_caught() =
+                Mutant::Core(Bug::IndexBeforeGrant), 0, "a write sees what was acknowledged";
             fn a_writer_that_ignores_the_mark_is_caught() =
                 Mutant::Core(Bug::FeedMarkUnchecked), 0, CHAIN;
             fn a_copier_that_does_not_check_its_rows_is_caught() =

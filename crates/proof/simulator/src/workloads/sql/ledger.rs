@@ -4,6 +4,7 @@
 //! Clients note that from within their tasks, which can end at any wait.
 
 use super::feeds::FeedLedger;
+use super::probes::Probes;
 use super::sequences::SequenceLedger;
 use crate::cluster::witness::Violation;
 use crate::mark::{Mark, Marks};
@@ -36,6 +37,7 @@ pub(super) struct Ledger {
     pub(super) has_tables: bool,
     pub(super) feeds: FeedLedger,
     pub(super) sequence: SequenceLedger,
+    pub(super) probes: Probes,
     marks: Marks,
     violation: Option<Violation>,
 }

@@ -8,6 +8,7 @@ use super::feeds::{create_items, manage_feeds, write_items};
 use super::handover::Handover;
 use super::ledger::{SharedLedger, Stop};
 use super::migrations::{Migration, create_tables, move_rows};
+use super::probes::probe;
 use super::sequences::{self, use_sequence};
 use super::writes::write;
 use crate::client::{Action, Call, Client, Request, Response, Sent, Span};
@@ -30,6 +31,9 @@ const PATIENCE: u64 = 21 * SECOND;
 /// How often a migration is a copy, beside its share. Only the table's lock protects what it reads.
 const COPIES: Chance = Chance::percent(20);
 
+/// How often a probe follows the last one at once, while members may still lack that.
+const AT_ONCE: Chance = Chance::percent(80);
+
 /// How often the process of a migration stands still, and that of a copy always …
 const STALLS: Chance = Chance::percent(10);
 /// … after so many nanoseconds at most …
@@ -46,6 +50,7 @@ pub(super) enum Role {
     FeedWriter,
     FeedManager,
     SequenceUser,
+    Prober,
 }
 
 /// One transaction.
@@ -61,6 +66,7 @@ pub(super) enum Work {
     ManageFeeds { may_move: bool },
     JudgeFeeds,
     UseSequence,
+    Probe,
 }
 
 /// A client within its member.
@@ -99,6 +105,7 @@ impl Client for SqlClient {
             Role::FeedWriter => Work::WriteItems,
             Role::FeedManager => Work::ManageFeeds { may_move: false },
             Role::SequenceUser => Work::UseSequence,
+            Role::Prober => Work::Probe,
         };
         let call = SqlCall { work, rng: Seed(self.rng.bits()).stream("transaction", 0) };
         Request { group: GroupId::CONSISTENT_CORE, caller: None, action: Action::call(call) }
@@ -108,12 +115,19 @@ impl Client for SqlClient {
         judges.of::<SharedLedger>().clone().report(&mut judges.marks)
     }
 
+    fn roams(&self) -> bool {
+        self.role == Role::Prober
+    }
+
     fn pause(&mut self, now: Instant) -> u64 {
+        if self.role == Role::Prober && self.rng.chance(AT_ONCE) {
+            return 0;
+        }
         self.rng.exponential(match self.role {
             Role::SequenceUser => return sequences::pause(now, &mut self.rng),
             Role::FeedWriter => 60 * MILLISECOND,
             Role::FeedManager => 900 * MILLISECOND,
-            Role::Writer => 150 * MILLISECOND,
+            Role::Writer | Role::Prober => 150 * MILLISECOND,
             Role::Auditor => 700 * MILLISECOND,
             Role::Migrator | Role::Mover => 1_500 * MILLISECOND,
         })
@@ -195,6 +209,7 @@ impl Visitor {
             Work::ManageFeeds { may_move } => manage_feeds(connection, ledger, rng, may_move).await,
             Work::JudgeFeeds => judge_feeds(connection, ledger).await,
             Work::UseSequence => use_sequence(connection, ledger, rng).await,
+            Work::Probe => probe(connection, ledger, rng).await,
         }
     }
 
