@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 /// Has tables written instead of compared.
-const REWRITE: &str = "UPDATE_GOLDENFILES";
+pub(crate) const REWRITE: &str = "UPDATE_GOLDENFILES";
 /// Optimised builds leave out some allocations. All other counts are exact.
 const ALLOCATIONS_TOLERANCE_PERCENT: u64 = 4;
 

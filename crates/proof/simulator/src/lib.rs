@@ -11,6 +11,7 @@ mod feature;
 mod mark;
 mod profile;
 mod report;
+mod round_trips;
 mod run;
 mod shrink;
 mod swarm;
@@ -30,6 +31,7 @@ pub use profile::Profile;
 pub use report::failure_page::page as failure_page;
 pub use report::seed_report::{Failure, Least, SeedReport, Totals};
 pub use report::trace_stream::{Listener, Recording, TRACE_VERSION, TraceEvent, to_json};
+pub use round_trips::{Place, RoundTrips, round_trip_counts};
 pub use run::{
     ACKNOWLEDGED_MIN, OPERATIONS_PER_SECOND_MIN, Options, Witnesses, run_seed, run_seed_heard,
     run_seeds,

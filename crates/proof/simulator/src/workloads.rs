@@ -16,7 +16,7 @@ mod slots;
 pub(crate) mod sql;
 mod tables;
 mod tallies;
-mod topics;
+pub(crate) mod topics;
 mod workflows;
 
 pub(crate) use tallies::CODE as TALLY_KIND;

@@ -434,9 +434,15 @@ impl World {
     fn schedule_task(&mut self, slot: Slot, task: TaskId) {
         let Some(running) = self.process(slot).tasks.running.get_mut(&task) else { return };
         if !std::mem::replace(&mut running.is_scheduled, true) {
-            let delay = self.rng.exponential(DELAY);
+            let delay = self.local_delay(DELAY);
             self.schedule_after(slot, task, delay);
         }
+    }
+
+    /// Draws the nanoseconds of something that takes so many on average.
+    fn local_delay(&mut self, mean: u64) -> u64 {
+        let is_free = self.swarm.features.contains(&crate::Feature::COUNTED_TRIPS);
+        if is_free { 0 } else { self.rng.exponential(mean) }
     }
 
     /// Brings up to date what tasks see. False: a copy that they read is out of reach.
@@ -539,7 +545,7 @@ impl World {
             Order::Call(member, content) => self.call_member(slot, wait, member, content),
             Order::Work(job) => {
                 self.process(slot).tasks.jobs.insert(wait, job);
-                let (at, event) = time(now.after(self.rng.exponential(JOB)));
+                let (at, event) = time(now.after(self.local_delay(JOB)));
                 self.heap.at(at, event);
             }
         }

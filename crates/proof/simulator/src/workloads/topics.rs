@@ -10,7 +10,7 @@ mod metadata;
 mod reassigner;
 
 mod producer;
-mod records;
+pub(crate) mod records;
 mod restored_cluster;
 
 use crate::client::Response;

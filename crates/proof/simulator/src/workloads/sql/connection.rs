@@ -28,7 +28,7 @@ const IN_PARTS: Chance = Chance::percent(15);
 const PART_BYTES: usize = 1 << 10;
 
 /// What the sessions of a process share.
-pub(super) struct Member {
+pub(crate) struct Member {
     pub(super) host: SharedHost,
     pub(super) tables: Arc<Tables>,
     locks: Arc<SharedLocks>,
@@ -43,7 +43,7 @@ pub(super) struct Member {
 struct Sessions(Mutex<Vec<(u64, Interrupter)>>);
 
 /// A session and its client.
-pub(super) struct Connection {
+pub(crate) struct Connection {
     pub(super) host: SharedHost,
     runner: SessionRunner,
     /// `None` once it was told to end.
@@ -53,8 +53,8 @@ pub(super) struct Connection {
 
 /// The answer to a query. Values are SQL literals, as long as they are numbers or NULL.
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Answer {
-    pub(super) rows: Vec<Vec<String>>,
+pub(crate) struct Answer {
+    pub(crate) rows: Vec<Vec<String>>,
     /// The command tag of its last statement.
     pub(super) tag: String,
 }
@@ -69,8 +69,9 @@ struct Output {
 pub(super) fn begin_member(world: &mut World, slot: Slot) {
     let spread = crate::workloads::tables::spread_limits(world, Feature::SQL_SHARDS);
     let (id, has_feeds) = (world.nodes[slot].id, has_feeds(&world.swarm.features));
+    let is_counted = world.swarm.features.contains(&Feature::COUNTED_TRIPS);
     let process = world.process(slot);
-    let tables = match process.tasks.chance(IN_PARTS) {
+    let tables = match process.tasks.chance(IN_PARTS) && !is_counted {
         true => Tables::with_parts_of(PART_BYTES),
         false => Tables::default(),
     };
@@ -106,13 +107,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Member {
-    pub(super) fn at(world: &mut World, slot: Slot) -> Arc<Member> {
+    pub(crate) fn at(world: &mut World, slot: Slot) -> Arc<Member> {
         let member = world.process(slot).workloads.of::<Option<Arc<Member>>>();
         member.clone().expect("it began with its process")
     }
 
     /// The connection that the client has left here, or a new one.
-    pub(super) async fn connection_of(&self, client: usize) -> Result<Connection, Error> {
+    pub(crate) async fn connection_of(&self, client: usize) -> Result<Connection, Error> {
         let kept = lock(&self.idle).remove(&client);
         match kept {
             Some(connection) => Ok(connection),
@@ -121,7 +122,7 @@ impl Member {
     }
 
     /// Keeps a connection without an open transaction for the client's next call.
-    pub(super) fn keep(&self, client: usize, connection: Connection) {
+    pub(crate) fn keep(&self, client: usize, connection: Connection) {
         if connection.session.is_some() {
             lock(&self.idle).insert(client, connection);
         }
@@ -160,7 +161,7 @@ impl SessionList for Sessions {
 
 impl Connection {
     /// Sends any number of statements.
-    pub(super) async fn query(&mut self, text: &str) -> Result<Answer, Error> {
+    pub(crate) async fn query(&mut self, text: &str) -> Result<Answer, Error> {
         let ended = || Error::new(state::ADMIN_SHUTDOWN, "the connection has ended");
         let session = self.session.take().ok_or_else(ended)?;
         let request = Request::Query { text: text.to_owned() };
