@@ -1,37 +1,35 @@
 //! Where an archive is, and how it is reached.
 
-use crate::http_client::Connector;
 use crate::store::Store;
+use crate::variables::Variables;
+use crate::{Patience, Provider, failed};
 use archive::{Error, ObjectStore};
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{BackoffConfig, RetryConfig};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::Duration;
 
-/// Repetitions of a failed request, which take about ten seconds if each fails at once.
-const RETRIES: usize = 10;
-const BACKOFF_MAX: Duration = Duration::from_secs(2);
-/// No request is repeated after this.
-const RETRY_TIME: Duration = Duration::from_secs(20);
+const OPTIONS: [&str; 4] = ["region", "endpoint", "credentials", "env"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Location {
     Directory(PathBuf),
-    /// The region, and the endpoint if none is given, come from AWS' environment variables.
+    /// What is not given here comes from the provider's environment variables.
     Bucket {
+        provider: Provider,
         bucket: String,
         prefix: String,
         endpoint: Option<String>,
         credentials: Credentials,
+        /// As written behind the `?`. The two fields above have taken theirs from here.
+        options: BTreeMap<String, String>,
     },
 }
 
-/// Where the keys for S3 come from.
+/// Where the keys for a bucket come from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Credentials {
     #[default]
@@ -55,101 +53,120 @@ impl FromStr for Credentials {
 }
 
 impl Location {
-    /// Reads `s3://BUCKET/PREFIX` or the path of a directory.
+    /// Reads the path of a directory, or `s3://`, `gs://` or `az://` and `BUCKET/PREFIX?OPTIONS`.
+    /// Its options win over the other two arguments.
     pub fn parse(
         text: &str,
         endpoint: Option<String>,
         credentials: Credentials,
     ) -> Result<Location, Error> {
-        let wrong =
-            || failed(format!("the archive {text:?} is no directory or s3://BUCKET/PREFIX"));
-        match text.split_once("://").unwrap_or(("file", text)) {
-            ("file", path) => {
-                std::path::absolute(path).map(Location::Directory).map_err(|_| wrong())
-            }
-            ("s3", rest) => {
-                let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-                let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-                if bucket.is_empty() || !bucket.bytes().all(is_allowed) {
-                    return Err(wrong());
-                }
-                let prefix = Path::parse(prefix).map_err(|_| wrong())?.into();
-                Ok(Location::Bucket { bucket: bucket.to_owned(), prefix, endpoint, credentials })
-            }
-            _ => Err(wrong()),
+        let wrong = || {
+            failed(format!(
+                "the archive {text:?} is no directory or s3://BUCKET/PREFIX, and neither a gs:// \
+                 nor an az:// location"
+            ))
+        };
+        let (scheme, rest) = text.split_once("://").unwrap_or(("file", text));
+        if scheme == "file" {
+            return std::path::absolute(rest).map(Location::Directory).map_err(|_| wrong());
         }
+        let provider = Provider::of_scheme(scheme).ok_or_else(wrong)?;
+        let (rest, options) = match rest.split_once('?').filter(|(_, query)| query.contains('=')) {
+            Some((rest, query)) => (rest, options_in(query, provider)?),
+            None => (rest, BTreeMap::new()),
+        };
+        let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+        if !is_name(bucket) {
+            return Err(wrong());
+        }
+        Ok(Location::Bucket {
+            provider,
+            bucket: bucket.to_owned(),
+            prefix: Path::parse(prefix).map_err(|_| wrong())?.into(),
+            endpoint: options.get("endpoint").cloned().or(endpoint),
+            credentials: options.get("credentials").map_or(Ok(credentials), |it| it.parse())?,
+            options,
+        })
     }
 
-    /// Contacts nothing yet, so it succeeds while the store is away.
+    /// Contacts nothing yet, so it succeeds while the store is away. Its operations fail within
+    /// seconds, for callers that repeat them.
     pub fn open(&self) -> Result<Arc<dyn ObjectStore>, Error> {
+        self.open_with(&Variables::of_process(), None)
+    }
+
+    /// The same with operations that outlast an outage.
+    pub fn open_waiting(&self, patience: Patience) -> Result<Arc<dyn ObjectStore>, Error> {
+        self.open_with(&Variables::of_process(), Some(patience))
+    }
+
+    pub(crate) fn open_with(
+        &self,
+        variables: &Variables,
+        patience: Option<Patience>,
+    ) -> Result<Arc<dyn ObjectStore>, Error> {
         let (objects, prefix): (Box<dyn object_store::ObjectStore>, _) = match self {
             Location::Directory(path) => {
                 let files = LocalFileSystem::new().with_fsync(true).with_automatic_cleanup(true);
                 let path = path.canonicalize().unwrap_or_else(|_| path.clone());
                 (Box::new(files), Path::from_absolute_path(path))
             }
-            Location::Bucket { bucket, prefix, endpoint, credentials } => {
-                let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
-                if let Some(endpoint) = endpoint {
-                    builder = builder.with_config(Key::S3Endpoint, endpoint);
-                }
-                check_endpoint(&builder)?;
-                check_credentials(&builder, *credentials)?;
-                let backoff =
-                    BackoffConfig { max_backoff: BACKOFF_MAX, ..BackoffConfig::default() };
-                let retry =
-                    RetryConfig { backoff, max_retries: RETRIES, retry_timeout: RETRY_TIME };
-                let builder = builder.with_retry(retry).with_disable_bulk_delete(true);
-                let built = builder.with_allow_http(true).with_http_connector(Connector).build();
-                (Box::new(built.map_err(failed)?), Path::parse(prefix))
+            Location::Bucket { provider, bucket, prefix, endpoint, credentials, options } => {
+                let own = options.get("env").map(|name| variables.below(name));
+                let access = crate::provider::Access {
+                    bucket,
+                    region: options.get("region").map(String::as_str),
+                    endpoint: endpoint.as_deref(),
+                    credentials: *credentials,
+                    variables: own.as_ref().unwrap_or(variables),
+                    shared_variables: variables,
+                    is_retried_above: patience.is_some(),
+                };
+                (provider.client(&access)?, Path::parse(prefix))
             }
         };
-        Ok(Arc::new(Store::start(self.clone(), objects, prefix.map_err(failed)?)?))
+        Ok(Arc::new(Store::start(self.clone(), objects, prefix.map_err(failed)?, patience)?))
     }
 }
 
+/// It can be parsed again.
 impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Location::Directory(path) => path.display().fmt(f),
-            Location::Bucket { bucket, prefix, .. } => write!(f, "s3://{bucket}/{prefix}"),
+            Location::Bucket { provider, bucket, prefix, options, .. } => {
+                write!(f, "{}://{bucket}/{prefix}", provider.scheme())?;
+                options.iter().enumerate().try_for_each(|(number, (name, value))| {
+                    write!(f, "{}{name}={value}", if number == 0 { '?' } else { '&' })
+                })
+            }
         }
     }
 }
 
-fn check_endpoint(builder: &AmazonS3Builder) -> Result<(), Error> {
-    let endpoint =
-        [Key::S3Endpoint, Key::Endpoint].iter().find_map(|it| builder.get_config_value(it));
-    let is_url = |url: hyper::Uri| matches!(url.scheme_str(), Some("http" | "https"));
-    match endpoint.filter(|endpoint| !endpoint.parse().is_ok_and(is_url)) {
-        Some(endpoint) => Err(failed(format!("the S3 endpoint {endpoint:?} is no http(s):// URL"))),
-        None => Ok(()),
-    }
+fn is_name(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    !text.is_empty() && text.bytes().all(is_allowed)
 }
 
-/// Without keys, the builder would ask the machine's metadata service.
-fn check_credentials(builder: &AmazonS3Builder, credentials: Credentials) -> Result<(), Error> {
-    let has = |keys: &[Key]| keys.iter().all(|key| builder.get_config_value(key).is_some());
-    let has_role = has(&[Key::WebIdentityTokenFile, Key::RoleArn])
-        || has(&[Key::ContainerCredentialsRelativeUri])
-        || has(&[Key::ContainerCredentialsFullUri, Key::ContainerAuthorizationTokenFile]);
-    let is_disabled = std::env::var("AWS_EC2_METADATA_DISABLED");
-    let is_disabled = is_disabled.is_ok_and(|value| value.eq_ignore_ascii_case("true"));
-    match credentials {
-        _ if has(&[Key::AccessKeyId, Key::SecretAccessKey]) => Ok(()),
-        Credentials::Instance if has_role || !is_disabled => Ok(()),
-        Credentials::Instance => {
-            Err(failed("AWS_EC2_METADATA_DISABLED forbids instance credentials"))
-        }
-        Credentials::Environment => Err(failed(
-            "the archive needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment, or \
-             --archive-credentials instance",
-        )),
+fn options_in(query: &str, provider: Provider) -> Result<BTreeMap<String, String>, Error> {
+    let mut options = BTreeMap::new();
+    for option in query.split('&') {
+        let (name, value) = option.split_once('=').unwrap_or((option, ""));
+        let why = if !OPTIONS.contains(&name) {
+            format!("is unknown; choose from {}", OPTIONS.join(", "))
+        } else if name == "region" && provider != Provider::Amazon {
+            "applies only to s3://".to_owned()
+        } else if name != "endpoint" && !is_name(value) {
+            format!("cannot be {value:?}")
+        } else if options.insert(name.to_owned(), value.to_owned()).is_some() {
+            "is given twice".to_owned()
+        } else {
+            continue;
+        };
+        return Err(failed(format!("the option {name:?} of the archive's location {why}")));
     }
-}
-
-fn failed(why: impl ToString) -> Error {
-    Error::Failed(why.to_string())
+    Ok(options)
 }
 
 #[cfg(test)]
@@ -163,17 +180,20 @@ mod tests {
         assert_eq!(shown("s3://backups/eu/my shop/").unwrap(), "s3://backups/eu/my shop");
         assert_eq!(shown("s3://backups").unwrap(), "s3://backups/");
         assert_eq!(shown("file:///mnt/backups").unwrap(), "/mnt/backups");
-        for wrong in ["", "s3://", "s3://a b/c", "s3://backups/a/../b", "gs://backups"] {
+        for same in ["gs://b/shop", "az://b/why?", "s3://b/shop?env=WEST&region=us-west-2"] {
+            assert_eq!(shown(same).unwrap(), same);
+        }
+        for wrong in ["", "s3://", "s3://a b/c", "s3://backups/a/../b", "ftp://backups"] {
             assert!(shown(wrong).is_err(), "{wrong}");
         }
-    }
-
-    #[test]
-    fn missing_keys_and_endpoints_without_a_scheme_are_rejected() {
-        let half = AmazonS3Builder::new().with_access_key_id("id");
-        assert!(check_credentials(&half, Credentials::Environment).is_err());
-        let whole = half.with_secret_access_key("secret");
-        assert_eq!(check_credentials(&whole, Credentials::Environment), Ok(()));
-        assert!(check_endpoint(&whole.with_endpoint("localhost:9000")).is_err());
+        for (wrong, why) in [
+            ("s3://b?regoin=x", "is unknown"),
+            ("s3://b?region=", "cannot be"),
+            ("s3://b?env=A&env=B", "twice"),
+            ("s3://b?credentials=mine", "environment or instance"),
+            ("gs://b?region=x", "only to s3://"),
+        ] {
+            assert!(shown(wrong).unwrap_err().to_string().contains(why), "{wrong}");
+        }
     }
 }
