@@ -1,5 +1,6 @@
 //! `Archive`: the sealed objects of one cluster in a store.
 
+use crate::caching_store::CachingStore;
 use crate::layout::{ABOUT, MANIFESTS, STARTS, number_in};
 use crate::limits::SMALL_OBJECTS_AHEAD;
 use crate::manifest::{decode, encode};
@@ -36,6 +37,12 @@ impl Archive {
     #[must_use]
     pub fn new(store: Arc<dyn ObjectStore>, keys: Keys, cluster: u64) -> Archive {
         Archive { store, keys, cluster }
+    }
+
+    /// The same archive for a short command: its first objects are downloaded only once.
+    #[must_use]
+    pub fn caching(&self) -> Archive {
+        Archive { store: Arc::new(CachingStore::new(Arc::clone(&self.store))), ..self.clone() }
     }
 
     /// The ids of the clusters that have an archive in this store.

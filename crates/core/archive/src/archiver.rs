@@ -168,6 +168,7 @@ impl Archiver {
         if fence_of(host) == WriteFence::Permanent {
             return Err(Error::Failed(REPLACED.to_owned()));
         }
+        self.require_sound(host, timeout).await?;
         let (leader, publish) = (leader_of(host, CORE.0)?, Call::Publish { timeout });
         let (answer, _) = call(host, leader, &publish, timeout + CALL_TIMEOUT).await?;
         let Answer::Published(cut) = answer else { return Err(unexpected()) };

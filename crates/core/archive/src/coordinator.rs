@@ -1,14 +1,15 @@
 //! The coordinator: runs at the leader of group 0, and keeps nothing durable.
 //!
 //! Its loops run side by side. `cutting` queues a cut each second, also while the store is away.
-//! `publishing` has the logs uploaded and writes manifests. `bases` orders snapshots, and
-//! `reporting` tells the members how far the archive has come. A deposed coordinator does no harm,
-//! since its manifest either continues the archive or is not created.
+//! `publishing` has the logs uploaded and writes manifests. `bases` orders snapshots, `inspection`
+//! looks for damage, and `reporting` tells the members how far the archive has come. A deposed
+//! coordinator does no harm, since its manifest either continues the archive or is not created.
 
 mod bases;
 mod cutting;
 mod draft;
 mod handover;
+mod inspection;
 mod lineage;
 mod publishing;
 mod reporting;
@@ -16,7 +17,7 @@ mod reporting;
 pub(crate) use handover::fence_of;
 
 use crate::archiver::Identity;
-use crate::{Archiver, Error, Gather, Limits, Manifest};
+use crate::{Archiver, Damage, Error, Gather, Limits, Manifest};
 use bases::WrittenBase;
 use bytes::Bytes;
 use clocks::{Monotonic, NodeId, Term};
@@ -59,6 +60,8 @@ struct State {
     /// Of the members that do not answer.
     missed_reports: BTreeMap<NodeId, u32>,
     failures: BTreeMap<Activity, Failure>,
+    /// The latest that is known, repaired or not.
+    damage: Option<Damage>,
 }
 
 /// The newest manifest.
@@ -93,7 +96,8 @@ pub(crate) async fn run(host: &dyn Host, archiver: &Archiver, term: Term, gather
     let own =
         Coordinator { host, archiver, term, limits, state, has_cuts, has_fence: Notify::new() };
     let archiving = first_of(own.take_cuts(gather), first_of(own.publish(), own.order_bases()));
-    Box::pin(first_of(archiving, first_of(own.report(), own.expire()))).await;
+    let upkeep = first_of(own.expire(), own.inspect());
+    Box::pin(first_of(archiving, first_of(own.report(), upkeep))).await;
 }
 
 impl Coordinator<'_> {
@@ -139,6 +143,7 @@ impl Coordinator<'_> {
             }
             problems.push(failure.sentence.clone());
         }
+        problems.extend(state.unrepaired().and_then(Damage::problem));
         problems
     }
 

@@ -4,10 +4,11 @@
 
 use crate::layout::{self, MANIFESTS};
 use crate::limits::{PIECES_AHEAD, SMALL_OBJECTS_AHEAD};
+use crate::manifest::{decode, encode};
 use crate::{Archive, Base, Error, Manifest, Span, entries};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::{Range, RangeInclusive};
+use std::ops::Range;
 use store::ToApply;
 use store::codec::get_bytes;
 use tasks::Pending;
@@ -59,16 +60,36 @@ pub(crate) type Selection<'a> = &'a mut dyn FnMut(&Manifest) -> Result<Vec<bool>
 pub(crate) type Fetched = BTreeMap<u64, (Manifest, Bytes)>;
 
 /// A span, the object that has it, and its bytes if that is the manifest.
-struct Located {
-    span: Span,
+pub(crate) struct Located {
+    pub(crate) span: Span,
     object: String,
     inline: Option<Bytes>,
 }
 
+impl Located {
+    pub(crate) fn encode(&self) -> Bytes {
+        encode(&(&self.span, &self.object), self.inline.as_deref().unwrap_or_default())
+    }
+
+    pub(crate) fn decode(record: Bytes) -> Option<Located> {
+        let ((span, object), inline): ((Span, String), _) = decode(record)?;
+        Some(Located { inline: span.piece.is_none().then_some(inline), span, object })
+    }
+}
+
+/// Gets each wanted span with the number of its manifest. Those that it takes are not read.
+type Diversion<'a> = &'a mut dyn FnMut(u64, &Located) -> Result<bool, Error>;
+
+/// Returns spans that were taken from another reader, in their order.
+pub(crate) type Diverted<'a> = &'a mut dyn FnMut() -> Result<Option<Located>, Error>;
+
 pub(crate) struct LogReader<'a> {
     archive: &'a Archive,
     select: Selection<'a>,
-    unasked: RangeInclusive<u64>,
+    unasked: Box<dyn Iterator<Item = u64>>,
+    pub(crate) diversion: Option<Diversion<'a>>,
+    /// These are read before any manifest.
+    pub(crate) diverted: Option<Diverted<'a>>,
     /// These need no download.
     pub(crate) fetched: Fetched,
     manifests: VecDeque<Pending<Result<(Manifest, Bytes), Error>>>,
@@ -80,14 +101,16 @@ pub(crate) struct LogReader<'a> {
 impl<'a> LogReader<'a> {
     pub(crate) fn new(
         archive: &'a Archive,
-        manifests: RangeInclusive<u64>,
+        manifests: impl Iterator<Item = u64> + 'static,
         select: Selection<'a>,
     ) -> LogReader<'a> {
         let (located, asked) = (VecDeque::new(), VecDeque::new());
         LogReader {
             archive,
             select,
-            unasked: manifests,
+            unasked: Box::new(manifests),
+            diversion: None,
+            diverted: None,
             fetched: Fetched::new(),
             manifests: VecDeque::new(),
             located,
@@ -116,6 +139,12 @@ impl<'a> LogReader<'a> {
 
     /// Returns whether there was another one.
     async fn read_manifest(&mut self) -> Result<bool, Error> {
+        if let Some(diverted) = &mut self.diverted
+            && let Some(located) = diverted()?
+        {
+            self.located.push_back(located);
+            return Ok(true);
+        }
         for number in self.unasked.by_ref().take(SMALL_OBJECTS_AHEAD - self.manifests.len()) {
             self.manifests.push_back(match self.fetched.remove(&number) {
                 Some(known) => Box::pin(std::future::ready(Ok(known))),
@@ -129,7 +158,12 @@ impl<'a> LogReader<'a> {
             let bytes = span.bytes.min(attached.len());
             let inline = span.piece.is_none().then(|| attached.split_to(bytes));
             let object = span.piece.clone().unwrap_or_else(|| MANIFESTS.name(manifest.number));
-            self.located.extend(is_wanted.then_some(Located { span, object, inline }));
+            let located = Located { span, object, inline };
+            let is_taken = match self.diversion.as_mut().filter(|_| is_wanted) {
+                Some(take) => take(manifest.number, &located)?,
+                None => false,
+            };
+            self.located.extend((is_wanted && !is_taken).then_some(located));
         }
         Ok(true)
     }

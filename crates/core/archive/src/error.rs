@@ -21,6 +21,12 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the store has lost or changed an object.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Error::Missing { .. } | Error::Corrupt { .. })
+    }
+
     pub(crate) fn corrupt(object: &str, reason: impl ToString) -> Error {
         Error::Corrupt { object: object.to_owned(), reason: reason.to_string() }
     }

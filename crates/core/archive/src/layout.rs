@@ -5,6 +5,7 @@
 
 pub(crate) const ABOUT: &str = "about";
 pub(crate) const BASES: &str = "base";
+pub(crate) const DAMAGE: &str = "damage";
 pub(crate) const STARTS: &str = "start";
 
 const DAY_MS: u64 = 86_400_000;
@@ -24,7 +25,11 @@ pub(crate) const MARKS: Series = Series { root: "mark", width: DAY_MS };
 
 impl Series {
     pub(crate) fn name(self, number: u64) -> String {
-        format!("{}/{:013}/{number:013}", self.root, number - number % self.width)
+        format!("{}/{number:013}", self.folder(number))
+    }
+
+    pub(crate) fn folder(self, number: u64) -> String {
+        format!("{}/{:013}", self.root, number - number % self.width)
     }
 
     pub(crate) fn unique_name(self, number: u64, random: u128) -> String {
@@ -43,6 +48,10 @@ pub(crate) fn base_piece(base: &str, number: u64) -> String {
 
 pub(crate) fn start(manifest: u64) -> String {
     format!("{STARTS}/{manifest:013}")
+}
+
+pub(crate) fn damage(manifest: u64) -> String {
+    format!("{DAMAGE}/{manifest:013}")
 }
 
 /// The number that the last part of a name begins with.

@@ -48,6 +48,17 @@ pub(crate) const PIECES_AHEAD: usize = 8;
 pub(crate) const SMALL_OBJECTS_AHEAD: usize = 32;
 /// Each span counts for this much more towards a new base, since a restore has to fetch it.
 pub(crate) const SPAN_WEIGHT: u64 = 4 << 10;
+/// A restore searches for the spans of a group that has less than one in so many manifests.
+pub(crate) const SPARSE_MANIFESTS: u64 = 32;
+/// Objects that `verify` keeps in memory, since it reads the first ones more than once.
+pub(crate) const CACHED_BYTES: usize = 32 << 20;
+/// Every so many inspections list the objects that the newest cut needs …
+pub(crate) const INSPECTIONS_PER_SEARCH: u32 = 15;
+/// … in at most so many folders of manifests …
+pub(crate) const INSPECTED_FOLDERS: u64 = 32;
+/// … and read the newest manifests, up to so many or about so many bytes.
+pub(crate) const INSPECTED_MANIFESTS: usize = 64;
+pub(crate) const INSPECTED_BYTES: usize = 4 << 20;
 /// Gaps that a manifest lists. Older ones are only marked at their cuts.
 pub(crate) const GAPS_KEPT: usize = 8;
 /// Events that wait for their upload. Further ones are only counted.
@@ -77,8 +88,12 @@ pub struct Limits {
     pub inline_bytes: usize,
     /// A group gets a new base once its log since the last one outgrows both that and this …
     pub rebase_bytes: u64,
-    /// … or reaches back further than this, or than the retention time.
+    /// … or reaches back further than this, or than the retention time …
     pub rebase_age: Duration,
+    /// … or over more manifests than this, if they also outweigh the base. A restore reads them.
+    pub rebase_manifests: u64,
+    /// Time between two looks for recorded damage. `None`: the coordinator never looks.
+    pub inspection_interval: Option<Duration>,
     /// Expired objects stay this long for restores under way, at most for the retention time.
     pub grace: Duration,
 }
@@ -96,6 +111,8 @@ impl Default for Limits {
             inline_bytes: 256 << 10,
             rebase_bytes: 256 << 20,
             rebase_age: Duration::from_hours(7 * 24),
+            rebase_manifests: 16_000,
+            inspection_interval: Some(Duration::from_secs(60)),
             grace: Duration::from_hours(24),
         }
     }

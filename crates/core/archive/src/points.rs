@@ -40,7 +40,17 @@ pub struct Extent {
 impl Archive {
     /// `None` before the first cut.
     pub async fn extent(&self) -> Result<Option<Extent>, Error> {
-        Search::new(self).await?.extent().await
+        let mut search = Search::new(self).await?;
+        let start = search.start;
+        loop {
+            match search.extent().await {
+                // The cuts of a damaged manifest cannot be restored, but later ones may.
+                Err(error) if error.is_damage() && search.start < search.head.number => {
+                    search.start = search.head.number.min(2 * search.start + 1 - start);
+                }
+                extent => return extent,
+            }
+        }
     }
 
     /// If the newest manifests are damaged, the cuts before them are found, but not as the latest.
@@ -188,6 +198,14 @@ impl Search<'_> {
 
     async fn first_cut_from(&mut self, number: u64) -> Result<Option<CutName>, Error> {
         Ok(self.around(self.start..=self.head.number, &|cut| cut.number >= number).await?.after)
+    }
+
+    /// The first cut of this manifest or of a later one.
+    pub(crate) async fn first_cut_since(
+        &mut self,
+        manifest: u64,
+    ) -> Result<Option<CutName>, Error> {
+        Ok(self.around(manifest..=self.head.number, &|cut| cut.manifest >= manifest).await?.after)
     }
 
     async fn extent(&mut self) -> Result<Option<Extent>, Error> {

@@ -4,7 +4,7 @@
 //! What a logged entry does never changes, so replay is exact. Transactions, deliveries and moves
 //! that were under way at the cut are finished by the code that finishes them after a crash.
 
-use crate::downloads::{BaseReader, LogReader};
+use crate::downloads::{BaseReader, Diverted, LogReader};
 use crate::{Archive, Base, Error, Leaderless, Manifest, Point, Span, entries};
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, NodeId, WallTime};
@@ -62,6 +62,16 @@ impl<'a> Restore<'a> {
         on_progress: &mut dyn FnMut(Progress) -> Result<(), Error>,
         refound: &mut dyn FnMut() -> Result<(), Error>,
     ) -> Result<(), Error> {
+        self.run_with(None, on_progress, refound).await
+    }
+
+    /// The same. It reads no manifest if it is given all spans that it needs.
+    pub(crate) async fn run_with(
+        &self,
+        spans: Option<Diverted<'_>>,
+        on_progress: &mut dyn FnMut(Progress) -> Result<(), Error>,
+        refound: &mut dyn FnMut() -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let (streams, mut progress) = (&self.point.manifest.streams, Progress::default());
         for group in &self.groups {
             progress.total += self.base(*group)?.bytes + streams[group].log_bytes;
@@ -78,17 +88,20 @@ impl<'a> Restore<'a> {
         }
         let opened = self.groups.iter().map(|group| Ok((*group, self.open(*group)?)));
         let mut replicas = opened.collect::<Result<BTreeMap<_, _>, Error>>()?;
-        if let Some(first) = self.groups.iter().filter_map(|group| streams[group].log_since).min() {
-            let mut select = |it: &Manifest| {
-                Ok(it.spans.iter().map(|span| self.needs(it.number, span)).collect())
+        let searched = if spans.is_some() { &BTreeSet::new() } else { &self.groups };
+        let manifests = self.archive.manifests_with_logs(&self.point.manifest, searched).await?;
+        let mut select = |it: &Manifest| {
+            let is_needed = |span: &Span| {
+                self.groups.contains(&span.group) && self.point.needs(it.number, span)
             };
-            let mut log =
-                LogReader::new(self.archive, first..=self.point.manifest.number, &mut select);
-            while let Some((span, entries)) = log.next().await? {
-                let replica = replicas.get_mut(&span.group).expect("only their spans are read");
-                self.replay(span.group, replica, entries)?;
-                advance(span.bytes)?;
-            }
+            Ok(it.spans.iter().map(is_needed).collect())
+        };
+        let mut log = LogReader::new(self.archive, manifests, &mut select);
+        log.diverted = spans.map(|spans| spans as Diverted<'_>);
+        while let Some((span, entries)) = log.next().await? {
+            let replica = replicas.get_mut(&span.group).expect("only their spans are read");
+            self.replay(span.group, replica, entries)?;
+            advance(span.bytes)?;
         }
         replicas.into_iter().try_for_each(|(group, replica)| self.finish(group, &replica))?;
         if planted(Bug::RefoundBeforeReplay) { Ok(()) } else { refound() }
@@ -137,15 +150,6 @@ impl<'a> Restore<'a> {
         Ok(())
     }
 
-    /// Whether a span of this manifest has entries between a wanted base and the cut.
-    fn needs(&self, manifest: u64, span: &Span) -> bool {
-        let Point { manifest: last, cut } = self.point;
-        self.groups.contains(&span.group)
-            && last.streams[&span.group].log_since.is_some_and(|since| since <= manifest)
-            && self.base(span.group).is_ok_and(|base| base.position < span.through)
-            && span.after < cut.groups[&span.group].position
-    }
-
     pub(crate) fn replay(
         &self,
         group: u32,
@@ -181,18 +185,33 @@ impl<'a> Restore<'a> {
         }
         match replica {
             Replica::Logged(machine) if machine.chain_hash() == at.chain_hash => Ok(()),
-            Replica::Logged(machine) => Err(Error::Failed(format!(
-                "after replay, group {group} has the hash {:016x}, but it had {:016x} at cut:{}",
-                machine.chain_hash(),
-                at.chain_hash,
-                cut.number
-            ))),
+            Replica::Logged(machine) => Err(Error::corrupt(
+                &format!("the copy of group {group}"),
+                format!(
+                    "after replay it has the hash {:016x}, but it had {:016x} at cut:{}",
+                    machine.chain_hash(),
+                    at.chain_hash,
+                    cut.number
+                ),
+            )),
             Replica::Leaderless { state, time_ms, .. } => {
                 let elapsed = Duration::from_millis(cut.time_ms.saturating_sub(*time_ms));
                 state.replay(self.engine, elapsed, Bytes::new())?;
                 Ok(state.end_restore(self.engine, WallTime(cut.time_ms))?)
             }
         }
+    }
+}
+
+impl Point {
+    /// Whether a span of this manifest has entries between its group's base and the cut.
+    pub(crate) fn needs(&self, manifest: u64, span: &Span) -> bool {
+        let (last, group) = (&self.manifest, span.group);
+        last.streams.get(&group).zip(self.cut.groups.get(&group)).is_some_and(|(stream, at)| {
+            stream.log_since.is_some_and(|since| (since..=last.number).contains(&manifest))
+                && stream.base.as_ref().is_some_and(|base| base.position < span.through)
+                && span.after < at.position
+        })
     }
 }
 

@@ -21,6 +21,8 @@ impl fmt::Display for ArchiveReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.last_cut {
             Some(cut) => write!(f, "{} s behind, last cut {cut}", self.age_seconds),
+            // The archive may have cuts that this cluster could not read.
+            None if !self.problems.is_empty() => f.write_str("last cut unknown"),
             None => f.write_str("no restorable cut yet"),
         }
     }

@@ -8,3 +8,4 @@ pub(crate) mod backup_rules;
 pub(crate) mod disaster_recovery;
 pub(crate) mod restoration;
 pub(crate) mod standby;
+pub(crate) mod verification;

@@ -30,6 +30,7 @@ mod task_host;
 mod upgrade;
 
 pub use archive;
+pub use archive_store::Patience;
 pub use backup::archiving::ArchiveOverview;
 pub use backup::backup_file::{
     BackupDescription, BackupFile, BackupLabel, BackupWriter, GroupSnapshot, Opening,
@@ -37,8 +38,9 @@ pub use backup::backup_file::{
 };
 pub use backup::backup_rules::{Agreement, BackupRules, NewCluster, Snapshots, Turn};
 pub use backup::disaster_recovery::{Refounded, first_inherited_term, force_new_cluster};
-pub use backup::restoration::{OnProgress, Replay, Restoration, restore};
+pub use backup::restoration::{OnProgress, Restoration, restore};
 pub use backup::standby::{StandbyReport, StandbyState, follow_until_promoted, is_standby};
+pub use backup::verification::Verification;
 pub use budgets::{Accounting, BudgetReport, UsageMeter};
 pub use clients::access::{Access, NoVerifier, user_name};
 pub use clients::client_port::{ClientConnection, ClientPort, tune};

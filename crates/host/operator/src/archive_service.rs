@@ -1,10 +1,11 @@
-//! The Archive service: the state of the continuous backup, its marks and its events. Only for
-//! root.
+//! The Archive service: the state of the continuous backup, its marks, events and repair. Only
+//! for root.
 
 use etcd::{Admitted, Deadline};
 use etcd_api::quorate::archive_server::Archive;
 use etcd_api::quorate::{
     ArchiveResponse, ArchiveStatusRequest, ListEventsRequest, MarkArchiveRequest,
+    RepairArchiveRequest,
 };
 use node::archive::{Archiver, Error};
 use node::{ArchiveOverview, NodeHandle};
@@ -12,7 +13,7 @@ use serde::Serialize;
 use std::time::Duration;
 use tonic::{Request, Response, Status};
 
-/// How long a mark waits for its cut.
+/// How long a mark or a repair waits for its cut.
 const MARK_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the status waits for the store, before it tells only what the node knows.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -49,6 +50,12 @@ impl Archive for ArchiveService {
             health.problems.dedup();
             ArchiveOverview { cluster: format!("{:016x}", archive.cluster()), ..Default::default() }
         });
+        if let Some(damage) = overview.damage.as_ref().filter(|damage| damage.repaired.is_none()) {
+            // The coordinator learns of it this way, and so do the metrics.
+            let recording = archive.record_damage(&damage.reason, salt()?);
+            drop(tokio::time::timeout(STORE_TIMEOUT, recording).await);
+            health.problems.extend(damage.problem().filter(|it| !health.problems.contains(it)));
+        }
         health.last_cut =
             health.last_cut.max(overview.restorable.as_ref().map(|it| it.last.number));
         respond(Ok(ArchiveOverview { health: Some(health), ..overview }))
@@ -61,6 +68,12 @@ impl Archive for ArchiveService {
         respond(archiver.mark(&self.handle, &request.get_ref().name, user, MARK_TIMEOUT).await)
     }
 
+    async fn repair_archive(&self, request: Request<RepairArchiveRequest>) -> Answer {
+        let archiver = self.admit(&request).await?;
+        let caller = Admitted::of(&request).caller();
+        respond(archiver.repair(&self.handle, node::user_name(caller.as_ref()), MARK_TIMEOUT).await)
+    }
+
     async fn list_events(&self, request: Request<ListEventsRequest>) -> Answer {
         let archive = self.admit(&request).await?.archive();
         let ListEventsRequest { since_ms, limit } = request.into_inner();
@@ -71,6 +84,11 @@ impl Archive for ArchiveService {
         }
         respond(archive.events(since_ms, limit as usize).await)
     }
+}
+
+fn salt() -> Result<u128, Status> {
+    let failed = |error| Status::internal(format!("quorate: cannot read /dev/urandom: {error}"));
+    node::random_bytes().map(u128::from_be_bytes).map_err(failed)
 }
 
 fn respond(result: Result<impl Serialize, Error>) -> Answer {

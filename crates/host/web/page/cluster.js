@@ -155,7 +155,7 @@ function totals({ members, groups, archive, findings }) {
   const backup = archive ? [{
     title: "Archive age",
     value: archive.last_cut === null ? "none yet" : `${count(archive.age_seconds)} s`,
-    note: archive.last_cut === null ? "no restorable cut" : `last cut ${archive.last_cut}`,
+    note: archive.last_cut === null ? "no cut is known" : `last cut ${archive.last_cut}`,
     tone: findings.some(({ problem }) => problem === "archive") ? "warn" : "well",
   }] : [];
   return figures([

@@ -5,7 +5,9 @@ use std::time::Duration;
 use clients::client_access::ClientAccess;
 use clients::http_connection::{HttpConnection, HttpRequest};
 use etcd_api::quorate::archive_client::ArchiveClient;
-use etcd_api::quorate::{ArchiveStatusRequest, ListEventsRequest, MarkArchiveRequest};
+use etcd_api::quorate::{
+    ArchiveStatusRequest, ListEventsRequest, MarkArchiveRequest, RepairArchiveRequest,
+};
 
 use crate::command_error::CommandError;
 use crate::target_cluster::TargetCluster;
@@ -16,6 +18,7 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub enum Question {
     Status,
+    Repair,
     Mark { name: String },
     Events { since_ms: u64, limit: u32 },
 }
@@ -27,6 +30,7 @@ pub async fn ask(cluster: TargetCluster<'_>, question: Question) -> Result<Strin
         let mut client = ArchiveClient::new(channel).max_decoding_message_size(REPLY_BYTES_MAX);
         let response = match question {
             Question::Status => client.archive_status(ArchiveStatusRequest {}).await,
+            Question::Repair => client.repair_archive(RepairArchiveRequest {}).await,
             Question::Mark { name } => client.mark_archive(MarkArchiveRequest { name }).await,
             Question::Events { since_ms, limit } => {
                 client.list_events(ListEventsRequest { since_ms, limit }).await

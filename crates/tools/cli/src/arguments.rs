@@ -30,11 +30,12 @@ mod topic_options;
 mod upgrade_options;
 mod user_options;
 mod workflow_options;
+mod written_time;
 
 pub use access_options::{AccessOptions, Contact};
 pub use archive_options::{
     ArchiveAccess, ArchiveChoice, ArchiveOptions, ArchiveSettings, ArchiveTask, ArchiveView,
-    PromoteOptions, RestoreSource, StandbyNodes, StandbyOptions, StandbyTask,
+    ArchiveWait, PromoteOptions, RestoreSource, StandbyNodes, StandbyOptions, StandbyTask,
 };
 pub use backup_options::{RestoreOptions, SnapshotOptions, SnapshotTask};
 pub use batch_options::{

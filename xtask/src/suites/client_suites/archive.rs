@@ -9,7 +9,7 @@ use std::process::Command;
 use super::{python_program_within, told};
 use crate::suites::shell::{ensure_installed, from_conda_forge, installed};
 use crate::suites::tally::Tally;
-use crate::suites::{Context, Step, deep};
+use crate::suites::{Context, Step, deep, simulation_steps};
 
 pub(in crate::suites) const DEEP: &[Step] = &[
     ("build", deep::build),
@@ -21,6 +21,7 @@ pub(in crate::suites) const DEEP: &[Step] = &[
     ("outage", |context, tally| run(context, tally, "outage", "1600")),
     ("cost", |context, tally| run(context, tally, "cost", "1700")),
     ("idle", |context, tally| run(context, tally, "idle", "1800")),
+    ("week", week),
 ];
 
 /// The longest step waits for an hour.
@@ -40,6 +41,14 @@ pub(in crate::suites) fn run(context: &Context, tally: &mut Tally, name: &str, f
     if let Err(why) = checks.and_then(|mut checks| told(tally, "archive", checks.arg(first_port))) {
         tally.fail(&format!("archive: {name} runs to its end"), &why);
     }
+}
+
+/// The shipped coordinator writes a manifest for each second of a simulated week.
+fn week(context: &Context, tally: &mut Tally) {
+    let mut test = context.cargo(&["t", "simulator", "--profile", "slow"]);
+    test.args(["--test", "archive_scenarios", "a_week"]).env("ARCHIVE_WHOLE_WEEK", "1");
+    let name = "archive: a week with a quiet group restores in under 20,000 requests";
+    tally.check(name, || simulation_steps::some_pass(&mut test));
 }
 
 fn program(context: &Context, name: &str) -> Result<Command, String> {

@@ -1,4 +1,5 @@
-//! Orders a new base for each group that has none, or whose log has outgrown the last one.
+//! Orders a new base for each group that has none, whose log has outgrown the last one, or whose
+//! objects may be damaged.
 //!
 //! A follower writes it if one can, so a member that dies costs one group's base.
 
@@ -6,7 +7,7 @@ use super::{Activity, Coordinator, Head};
 use crate::calls::{Answer, Call, call, members, unexpected};
 use crate::limits::{BASE_POLL, BASE_WRITERS, DISK_TIMEOUT, SPAN_WEIGHT, milliseconds};
 use crate::uploads::BaseOrder;
-use crate::{Base, Error, Stream};
+use crate::{Base, Error, Manifest, Stream};
 use clocks::{GroupId, Monotonic, NodeId};
 use consensus::TERMS_SKIPPED;
 use std::sync::Arc;
@@ -75,9 +76,11 @@ impl Coordinator<'_> {
             written.as_ref().is_none_or(fits)
         });
         let key = state.is_key_agreed.then_some(head.identity.keys[0]);
+        let damaged = state.unrepaired().map(|damage| damage.through);
         let due = streams.iter().filter(|(group, stream)| {
+            let is_damaged = damaged.is_some_and(|through| stream.builds_on(through));
             !state.bases.contains_key(group)
-                && self.needs_base(stream, head.manifest.uptime_ms, key)
+                && (is_damaged || self.needs_base(stream, &head.manifest, key))
         });
         let (&group, _) = due.min_by_key(|&(&group, stream)| {
             (state.failures.contains_key(&Activity::Base { group }), stream.base.is_some())
@@ -88,13 +91,16 @@ impl Coordinator<'_> {
 
     /// `key` is the one that all members write with. Older keys are not needed once all has expired
     /// that they have written.
-    fn needs_base(&self, stream: &Stream, uptime_ms: u64, key: Option<u64>) -> bool {
+    fn needs_base(&self, stream: &Stream, head: &Manifest, key: Option<u64>) -> bool {
         let Some(base) = &stream.base else { return true };
         let age_max =
             self.archiver.settings.keep.into_iter().fold(self.limits.rebase_age, Ord::min);
         let weight = stream.log_bytes + stream.log_spans * SPAN_WEIGHT;
+        // Also those without a span of this group lie between its base and a cut.
+        let manifests = stream.log_since.map_or(0, |since| head.number.saturating_sub(since));
         let is_outgrown = weight > base.bytes.max(self.limits.rebase_bytes)
-            || uptime_ms - stream.log_since_ms > milliseconds(age_max);
+            || manifests > self.limits.rebase_manifests.max(base.bytes / SPAN_WEIGHT)
+            || head.uptime_ms - stream.log_since_ms > milliseconds(age_max);
         stream.log_since.is_some() && is_outgrown || key.is_some_and(|key| key != base.key)
     }
 

@@ -43,7 +43,7 @@ impl Coordinator<'_> {
     }
 
     /// Looks for the oldest objects that later cuts need: deletions and lifecycle rules take these
-    /// first. Only `verify` reads all.
+    /// first. `inspection` looks for others, and only `verify` reads all.
     pub(super) async fn check_foundations(&self, manifest: &Manifest) -> Result<(), Error> {
         let bases = manifest.streams.values().filter_map(|stream| stream.base.as_ref());
         let mut names: Vec<String> = bases.flat_map(Base::outer_pieces).collect();

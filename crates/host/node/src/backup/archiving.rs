@@ -6,7 +6,7 @@ use crate::handle::Shared;
 use crate::leaderless_state::leaderless;
 use crate::service::all_kinds;
 use crate::{ArchiveConfig, LabelledGauge, NodeHandle, monotonic_now};
-use archive::{Archive, Archiver, Error, Extent, Limits, Note, ObjectStore, Settings};
+use archive::{Archive, Archiver, Damage, Error, Extent, Limits, Note, ObjectStore, Settings};
 use archive_store::Location;
 use clocks::WallTime;
 use diagnosis::ArchiveReport;
@@ -44,6 +44,9 @@ pub struct ArchiveOverview {
     pub marks: Vec<Note>,
     /// The standby whose promotion has ended the archive, hexadecimal.
     pub promoted: Option<String>,
+    /// `None` if no kept cut is known to depend on a lost or corrupt object.
+    #[serde(default)]
+    pub damage: Option<Damage>,
     /// `None` unless a running node tells it.
     pub health: Option<ArchiveReport>,
 }
@@ -87,11 +90,16 @@ impl ArchiveOverview {
     /// # Errors
     /// The archive cannot be read.
     pub async fn of(archive: &Archive) -> Result<ArchiveOverview, Error> {
-        let (restorable, mut marks) = (archive.extent().await?, archive.marks(SHOWN_MARKS).await?);
+        let (restorable, damage) = (archive.extent().await?, archive.inspect().await?);
+        let mut marks = match archive.marks(SHOWN_MARKS).await {
+            // No cut needs them, and `verify` names the object.
+            Err(error) if error.is_damage() => Vec::new(),
+            marks => marks?,
+        };
         marks.retain(|mark| mark.cut >= restorable.as_ref().map(|extent| extent.first.number));
         let cluster = format!("{:016x}", archive.cluster());
         let promoted = archive.head().await?.seal().map(|seal| format!("{:016x}", seal.standby));
-        Ok(ArchiveOverview { cluster, restorable, marks, promoted, health: None })
+        Ok(ArchiveOverview { cluster, restorable, marks, promoted, damage, health: None })
     }
 }
 
@@ -141,6 +149,9 @@ impl NodeHandle {
         let help = "Problems of the archive that quorate status names.";
         let mut problems = LabelledGauge::begin(text, "quorate_archive_problems", help);
         health.iter().for_each(|health| problems.sample(&[], health.problems.len() as f64));
+        let help = "1 while the newest cuts may not be restorable: run quorate archive repair.";
+        let mut damaged = LabelledGauge::begin(text, "quorate_archive_damaged", help);
+        health.iter().for_each(|health| damaged.sample(&[], f64::from(health.is_damaged())));
         super::standby::render_metrics(None, text);
     }
 }

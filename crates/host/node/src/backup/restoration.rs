@@ -297,35 +297,15 @@ impl Restoration<'_> {
 }
 
 /// Brings groups of an archive to a cut.
-pub struct Replay<'a> {
-    pub archive: &'a Archive,
-    pub point: &'a Point,
-    pub services: &'a [Service],
+struct Replay<'a> {
+    archive: &'a Archive,
+    point: &'a Point,
+    services: &'a [Service],
 }
 
 type Refound<'a> = &'a mut dyn FnMut(&Arc<dyn Engine>) -> Result<(), String>;
 
 impl Replay<'_> {
-    /// Restores one group into a new folder, compares its hash, and removes the folder.
-    ///
-    /// # Errors
-    /// One sentence about the archive or the folder.
-    pub async fn rehearse(
-        &self,
-        group: u32,
-        folder: &Path,
-        on_progress: OnProgress<'_>,
-    ) -> Result<(), String> {
-        DataDirectory::refuse_if_not_empty(folder)?;
-        let (directory, groups) = (DataDirectory::open(folder)?, [GroupId(group)].into());
-        let replayed = match engine_in(&directory.state()) {
-            Ok(engine) => self.run(&groups, &engine, on_progress, &mut |_| Ok(())).await,
-            Err(why) => Err(why),
-        };
-        directory.undo_restore();
-        replayed
-    }
-
     async fn run(
         &self,
         groups: &BTreeSet<GroupId>,
@@ -344,7 +324,13 @@ impl Replay<'_> {
             store_limits: StoreLimits { feature_level: FEATURE_LEVEL, ..StoreLimits::default() },
         };
         let mut refound = || refound(restore.engine).map_err(Error::Failed);
-        restore.run(on_progress, &mut refound).await.map_err(|error| error.to_string())
+        restore.run(on_progress, &mut refound).await.map_err(|error| match error.is_damage() {
+            true => format!(
+                "{error}; try an earlier cut with --at, or, if the cluster still runs, the newest \
+                 one after quorate archive repair"
+            ),
+            false => error.to_string(),
+        })
     }
 }
 

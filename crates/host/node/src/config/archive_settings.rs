@@ -45,7 +45,8 @@ impl ArchiveConfig {
     }
 }
 
-/// The archive that a standby follows. It has the keys and credentials of the node's own archive.
+/// The archive that a standby follows. It has the keys of the node's own archive, and also its
+/// credentials unless the location names others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StandbyConfig {
     pub location: Location,
@@ -65,7 +66,12 @@ impl StandbyConfig {
             })
         };
         let cluster = standby_cluster.map(parse).transpose()?;
-        let archive_endpoint = standby_endpoint.or_else(|| settings.archive_endpoint.clone());
+        let [own, followed] = [&settings.archive, &standby_of].map(|location| {
+            Some(location.as_ref()?.split_once("://")?.0.to_owned()).filter(|it| it != "file")
+        });
+        // An endpoint speaks the protocol of one provider.
+        let shared = settings.archive_endpoint.clone().filter(|_| own.is_none() || own == followed);
+        let archive_endpoint = standby_endpoint.or(shared);
         let source = Settings { archive: standby_of, archive_endpoint, ..settings.clone() };
         let source = ArchiveConfig::of(&source)?;
         Ok(source.map(|ArchiveConfig { location, keys, .. }| StandbyConfig {

@@ -12,6 +12,7 @@ mod object_store;
 mod point_in_time;
 mod promotion;
 mod relay_client;
+mod repairs;
 pub(super) mod restored_member;
 pub(crate) mod settings;
 mod standby_node;
@@ -50,6 +51,8 @@ impl Feature {
     pub const POINT_IN_TIME: Feature = Feature::new(91, "PointInTime", 75).late();
     /// A standby follows that backup and is promoted, in place of the restore.
     pub const STANDBY: Feature = Feature::new(140, "Standby", 50).late();
+    /// That backup is repaired now and then, and its logs soon get new bases.
+    pub const ARCHIVE_REPAIRS: Feature = Feature::new(195, "ArchiveRepairs", 40).late();
 }
 
 const RELAY_CLIENTS: usize = 2;
@@ -69,7 +72,7 @@ pub(super) struct Backups;
 
 impl Workload for Backups {
     fn features(&self) -> &'static [Feature] {
-        &[Feature::ARCHIVE, Feature::POINT_IN_TIME, Feature::STANDBY]
+        &[Feature::ARCHIVE, Feature::POINT_IN_TIME, Feature::STANDBY, Feature::ARCHIVE_REPAIRS]
     }
 
     fn clients(&self, roster: &mut Roster<'_>) {
@@ -102,6 +105,7 @@ impl Workload for Backups {
         match feature {
             Feature::ARCHIVE => swarm.archive = Some(ArchiveProfile::draw(rng)),
             Feature::POINT_IN_TIME | Feature::STANDBY => point_in_time::shape(swarm),
+            Feature::ARCHIVE_REPAIRS => repairs::shape(swarm, rng),
             _ => {}
         }
     }
@@ -111,6 +115,7 @@ impl Workload for Backups {
             *world.judges.of() = Timeline::default();
             object_store::plan_outage(world);
             audits::plan_audit(world);
+            repairs::plan(world);
         }
     }
 

@@ -6,4 +6,6 @@ mod available_databases;
 mod finding_cuts;
 mod model;
 mod publishing;
+mod reading_costs;
+mod repairs;
 mod standbys;

@@ -41,9 +41,19 @@ pub(crate) struct State {
     pub(crate) store_fault: Option<StoreFault>,
     /// Happens once, just before the keyspace is released.
     pub(crate) before_release: Option<fn(&mut State)>,
+    /// By how much the time advances once all tasks wait.
+    pub(crate) tick: Duration,
+    pub(crate) reads: Reads,
     archivers: BTreeMap<u64, Arc<Archiver>>,
     tasks: Vec<Pending<()>>,
     draws: u128,
+}
+
+/// Downloads and listings.
+#[derive(Default)]
+pub(crate) struct Reads {
+    pub(crate) requests: u64,
+    pub(crate) bytes: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,6 +63,9 @@ pub(crate) enum StoreFault {
     Overwrites,
     /// Members 2 and 3 write to a copy of the archive.
     FollowersElsewhere,
+    /// It is full with so many objects.
+    Holds(usize),
+    RejectsBases,
 }
 
 pub(crate) struct Group {
@@ -164,7 +177,10 @@ impl State {
             }),
             CutAsk::ReadLog { after, through, .. } => {
                 let through = through.unwrap_or(position);
-                let has = |at: LogPosition| at.index == 0 || log.iter().any(|it| it.position == at);
+                let has = |at: LogPosition| {
+                    at.index == 0
+                        || log.get(at.index as usize - 1).is_some_and(|it| it.position == at)
+                };
                 if !has(after) || !has(through) || released.get(&member) > Some(&after.index) {
                     return CutReply::EntriesLost;
                 }
@@ -204,7 +220,7 @@ impl Model {
         limits: Limits,
     ) -> Model {
         let draws = (store.objects().len() as u128) << 32;
-        let mut state = State { epoch_ms: 50 * YEAR_MS, draws, ..State::default() };
+        let mut state = State { epoch_ms: 50 * YEAR_MS, tick: TICK, draws, ..State::default() };
         state.begin(KEYS);
         state.begin(CORE);
         let members = MEMBERS.map(|id| cluster::Member {
@@ -267,7 +283,7 @@ impl Model {
             tasks.retain_mut(|task| task.as_mut().poll(context).is_pending());
             let mut state = self.state();
             state.tasks.append(&mut tasks);
-            state.now = state.now.after(TICK);
+            state.now = state.now.after(state.tick);
         }
     }
 
@@ -404,6 +420,11 @@ impl Host for Model {
 impl ObjectStore for Model {
     fn create(&self, name: &str, content: Bytes) -> Pending<Result<Creation, Error>> {
         let fault = self.state().store_fault;
+        if matches!(fault, Some(StoreFault::Holds(most)) if self.store.objects().len() >= most)
+            || fault == Some(StoreFault::RejectsBases) && name.contains("/base/")
+        {
+            return Box::pin(ready(Err(Error::Unavailable("it is full".to_owned()))));
+        }
         if fault == Some(StoreFault::Overwrites) {
             self.store.objects().remove(name);
         }
@@ -421,6 +442,9 @@ impl ObjectStore for Model {
     }
 
     fn get(&self, name: &str) -> Pending<Result<Option<Bytes>, Error>> {
+        let bytes = self.store.objects().get(name).map_or(0, Bytes::len);
+        let reads = &mut self.state().reads;
+        (reads.requests, reads.bytes) = (reads.requests + 1, reads.bytes + bytes);
         self.store.get(name)
     }
 
@@ -429,6 +453,7 @@ impl ObjectStore for Model {
     }
 
     fn list(&self, folder: &str) -> Pending<Result<Vec<String>, Error>> {
+        self.state().reads.requests += 1;
         self.store.list(folder)
     }
 

@@ -1,17 +1,21 @@
 //! Options of `archive`, and those with which other commands reach an archive.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use jiff::Timestamp;
 use jiff::civil::Time;
 use jiff::tz::TimeZone;
 use node::archive::Target;
 use node::{Settings, long_duration, wall_now};
 
 use super::Contact;
+use super::written_time::time_ms;
 
 const DAY_MS: u64 = 86_400_000;
+const DEFAULT_WAIT: Duration = Duration::from_mins(10);
+/// Larger numbers are rather seconds since 1970 than cuts.
+const CUT_NUMBER_MAX: u64 = 1_000_000_000;
 
 /// How an archive is reached and read.
 #[derive(Clone, Debug, Default, Args)]
@@ -19,11 +23,11 @@ pub struct ArchiveAccess {
     /// File with the archive's encryption keys (see `archive keygen`), or none.
     #[arg(long, value_name = "FILE")]
     pub archive_key: Option<PathBuf>,
-    /// URL of the S3 store [default: AWS_ENDPOINT_URL, or Amazon S3 in AWS_REGION].
+    /// URL of the store [default: AWS_ENDPOINT_URL, or the provider's own].
     #[arg(long, value_name = "URL")]
     pub archive_endpoint: Option<String>,
-    /// Source of the S3 credentials: environment (AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY), or
-    /// instance (the role of the pod or machine) [default: environment].
+    /// Source of the credentials: environment (such as AWS_ACCESS_KEY_ID and
+    /// AWS_SECRET_ACCESS_KEY), or instance (the role of the pod or machine) [default: environment].
     #[arg(long, value_name = "SOURCE")]
     pub archive_credentials: Option<String>,
 }
@@ -31,7 +35,8 @@ pub struct ArchiveAccess {
 /// The archive that nodes write.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ArchiveSettings {
-    /// Back up continuously to s3://BUCKET/PREFIX, or to a directory that all nodes share.
+    /// Back up continuously to s3://BUCKET/PREFIX (also gs:// and az://), or to a directory that
+    /// all nodes share.
     #[arg(long, value_name = "LOCATION")]
     pub archive: Option<String>,
     /// Retention time of the archive: a duration such as 36h or 30d, or forever [default: 14d].
@@ -60,22 +65,40 @@ impl ArchiveSettings {
 /// One cluster's archive in a location.
 #[derive(Clone, Debug, Default, Args)]
 pub struct ArchiveChoice {
-    /// Id of the archived cluster, if the location has several.
+    /// Id of the archived cluster, if the location has several [default: the only one that no
+    /// promotion has sealed].
     #[arg(long, value_name = "ID", value_parser = |id: &str| u64::from_str_radix(id, 16))]
     pub cluster: Option<u64>,
     #[command(flatten)]
     pub access: ArchiveAccess,
 }
 
+/// How long a command waits for its store.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub struct ArchiveWait {
+    /// How long to wait for a store that is away or overloaded, such as 30s, 2h or 0 [default: 10m;
+    /// 0 for `archive status`].
+    #[arg(long, value_name = "DURATION", value_parser = wait)]
+    pub archive_wait: Option<Duration>,
+}
+
+impl ArchiveWait {
+    pub fn limit(self) -> Duration {
+        self.archive_wait.unwrap_or(DEFAULT_WAIT)
+    }
+}
+
 /// One instant of an archive.
 #[derive(Clone, Debug, Default, Args)]
 pub struct RestoreSource {
-    /// The instant of the archive: a time such as 2026-12-29T14:03:10Z, mark:NAME, cut:NUMBER or
-    /// latest [default: latest].
+    /// The instant of the archive: a time with a zone, such as 2026-12-29T14:03:10Z or the output
+    /// of `date`; mark:NAME; cut:NUMBER; or latest [default: latest].
     #[arg(long, value_name = "INSTANT", value_parser = target)]
     pub at: Option<Target>,
     #[command(flatten)]
     pub choice: ArchiveChoice,
+    #[command(flatten)]
+    pub wait: ArchiveWait,
 }
 
 /// Options of `archive`.
@@ -95,6 +118,8 @@ pub struct ArchiveView {
     pub json: bool,
     #[command(flatten)]
     pub choice: ArchiveChoice,
+    #[command(flatten)]
+    pub wait: ArchiveWait,
     #[command(flatten)]
     pub contact: Contact,
 }
@@ -140,6 +165,14 @@ pub enum ArchiveTask {
         #[command(flatten)]
         source: RestoreSource,
     },
+    /// Have the running cluster upload a new full copy, after `verify` or `status` found damage.
+    /// Returns once a new cut can be restored.
+    Repair {
+        #[command(flatten)]
+        wait: ArchiveWait,
+        #[command(flatten)]
+        contact: Contact,
+    },
     /// Apply a retention time, for nodes that run with --archive-keep forever. Run it daily.
     Expire {
         /// s3://BUCKET/PREFIX or a directory [default: QUORATE_ARCHIVE].
@@ -147,8 +180,13 @@ pub enum ArchiveTask {
         /// The retention time, such as 14d.
         #[arg(long, alias = "keep", value_name = "DURATION")]
         archive_keep: String,
+        /// Delete at once, also in a full store. Running restores of the expired cuts then fail.
+        #[arg(long)]
+        now: bool,
         #[command(flatten)]
         choice: ArchiveChoice,
+        #[command(flatten)]
+        wait: ArchiveWait,
     },
 }
 
@@ -202,17 +240,18 @@ fn target(text: &str) -> Result<Target, String> {
         Some(("mark", name)) => Ok(Target::Mark(name.to_owned())),
         Some(("cut", number)) => number.parse().map(Target::Cut).map_err(|it| it.to_string()),
         _ if text == "latest" => Ok(Target::Latest),
+        None if text.parse::<u64>().is_ok_and(|number| number > CUT_NUMBER_MAX) => {
+            Err(format!("for seconds since 1970, say @{text}; for a cut, say cut:{text}"))
+        }
         None if text.parse::<u64>().is_ok() => Err(format!("for a cut, say cut:{text}")),
         None if text.starts_with(char::is_alphabetic) => Ok(Target::Mark(text.to_owned())),
-        _ => time_ms(text).map(Target::Time),
+        _ => time_ms(text, wall_now().0).map(Target::Time),
     }
 }
 
-/// A time without a zone is rejected, since a guess could be hours off.
-fn time_ms(text: &str) -> Result<u64, String> {
-    let parsed = text.trim().replace(" UTC", "Z").parse::<Timestamp>();
-    let time = parsed.map_err(|_| "a time needs a date and a zone, as in 2026-12-29T14:03:10Z")?;
-    Ok(time.as_millisecond().try_into().unwrap_or(0))
+fn wait(text: &str) -> Result<Duration, String> {
+    let zero = matches!(text, "0" | "0s").then_some(Duration::ZERO);
+    zero.or_else(|| long_duration(text)).ok_or_else(|| "give a duration such as 30s".to_owned())
 }
 
 pub(super) fn since(text: &str, now_ms: u64) -> Result<u64, String> {
@@ -224,7 +263,7 @@ pub(super) fn since(text: &str, now_ms: u64) -> Result<u64, String> {
     let first = of_day.and_then(|time| TimeZone::UTC.to_timestamp(time.on(1970, 1, 1)).ok());
     match first.map(|first| first.as_millisecond().unsigned_abs()) {
         Some(of_day_ms) => Ok(now_ms - now_ms.saturating_sub(of_day_ms) % DAY_MS),
-        None => time_ms(text),
+        None => time_ms(text, now_ms),
     }
 }
 
@@ -243,7 +282,7 @@ mod tests {
         assert_eq!(["cut:7", "latest"].map(target), [Ok(Target::Cut(7)), Ok(Target::Latest)]);
         assert_eq!(target("before"), target("mark:before"));
         for wrong in
-            ["2026-12-29T14:03:10", "14:03", "81234", "cut:x", "Wed Dec 30 09:20:01 UTC 2026", ""]
+            ["2026-12-29T14:03:10", "14:03", "81234", "cut:x", "Wed Dec 30 09:20:01 2026", ""]
         {
             assert!(target(wrong).is_err(), "{wrong}");
         }

@@ -1,23 +1,23 @@
 //! `quorate archive`: the key, the state, the marks and the upkeep of the continuous backup.
 
 pub(super) mod standby;
+mod upkeep;
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use admin::archives::{self, Question};
-use admin::buckets::size;
 use admin::target_cluster::TargetCluster;
-use node::archive::{Keys, Limits, Note, Target, Verified, format_time};
-use node::{ArchiveOverview, Replay, long_duration};
+use node::archive::{Damage, Keys, Note, Target, format_time};
+use node::{ArchiveOverview, wall_now};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::archive_source::{open, open_all};
-use super::restore_progress::{ProgressLines, reporter};
+use super::archive_source::{open_all, open_waiting};
 use super::{Binary, Failure, on_one_thread, say};
-use crate::arguments::{ArchiveTask, ArchiveView, Contact, RestoreSource};
+use crate::arguments::{ArchiveTask, ArchiveView, Contact};
+use upkeep::Deletion;
 
 pub(super) fn run(binary: &dyn Binary, task: ArchiveTask) -> Result<(), Failure> {
     on_one_thread(async { Ok(run_task(binary, task).await) })?
@@ -36,15 +36,12 @@ async fn run_task(binary: &dyn Binary, task: ArchiveTask) -> Result<(), Failure>
         }
         ArchiveTask::Verify { location, replay, source } => {
             let target = source.at.clone().or(replay.then_some(Target::Latest));
-            verify(binary, location.as_deref(), &source, target).await?;
+            upkeep::verify(binary, location.as_deref(), &source, target).await?;
         }
-        ArchiveTask::Expire { location, archive_keep, choice } => {
-            let wrong = || Failure::Usage("--archive-keep is a duration such as 14d".to_owned());
-            let keep = long_duration(&archive_keep).ok_or_else(wrong)?;
-            let (archive, salt) = (open(location.as_deref(), &choice).await?, random()?);
-            let expired = archive.expire(keep, Limits::default().grace, u128::from_be_bytes(salt));
-            say(format!("deleted {} objects", expired.await?));
-            show(&ArchiveOverview::of(&archive).await?);
+        ArchiveTask::Repair { wait, contact } => upkeep::repair(&contact, wait).await?,
+        ArchiveTask::Expire { location, archive_keep, now, choice, wait } => {
+            let deletion = if now { Deletion::Now } else { Deletion::AfterGrace };
+            upkeep::expire(location.as_deref(), &choice, wait, &archive_keep, deletion).await?;
         }
     }
     Ok(())
@@ -89,19 +86,23 @@ async fn status(view: &ArchiveView) -> Result<(), Failure> {
     match &view.location {
         None => overviews.push(ask(&view.contact, Question::Status).await?),
         Some(location) => {
-            for archive in open_all(Some(location), &view.choice).await? {
+            let wait = view.wait.archive_wait.unwrap_or_default();
+            for archive in open_all(Some(location), &view.choice, wait).await? {
                 overviews.push(ArchiveOverview::of(&archive).await?);
             }
         }
     }
     overviews.iter().for_each(if view.json { say_json } else { show });
     let is_well = |overview: &ArchiveOverview| {
-        overview.restorable.is_some() && overview.health.iter().all(|it| it.problems.is_empty())
+        overview.restorable.is_some()
+            && overview.damage.iter().all(|damage| damage.repaired.is_some())
+            && overview.health.iter().all(|it| it.problems.is_empty())
     };
     if overviews.iter().all(is_well) { Ok(()) } else { Err(Failure::Told) }
 }
 
-fn show(ArchiveOverview { cluster, restorable, marks, promoted, health }: &ArchiveOverview) {
+fn show(overview: &ArchiveOverview) {
+    let ArchiveOverview { cluster, restorable, marks, promoted, damage, health } = overview;
     say(format!("cluster     {cluster}"));
     if let Some(extent) = restorable {
         say(format!("restorable  from {} to {}", extent.first, extent.last));
@@ -112,13 +113,23 @@ fn show(ArchiveOverview { cluster, restorable, marks, promoted, health }: &Archi
     }
     marks.iter().for_each(|mark| say(format!("mark        {}", mark_line(mark))));
     promoted.iter().for_each(|id| say(format!("sealed      by the promotion of standby {id}")));
-    match health {
-        Some(health) => {
+    if let Some(Damage { reason, repaired: Some(cut), .. }) = damage {
+        say(format!("repaired    from {cut} on; earlier cuts may be lost: {reason}"));
+    }
+    match (health, restorable) {
+        (Some(health), _) => {
             say(format!("state       {health}"));
             health.problems.iter().for_each(|problem| say(format!("problem     {problem}")));
         }
-        None if restorable.is_none() => say("state       no restorable cut yet"),
-        None => {}
+        (None, None) => say("state       no restorable cut yet"),
+        (None, Some(extent)) => {
+            let seconds = wall_now().0.saturating_sub(extent.last.time_ms) / 1000;
+            say(format!("state       a restore would lack all writes of the last {seconds} s"));
+            damage
+                .iter()
+                .filter_map(Damage::problem)
+                .for_each(|it| say(format!("problem     {it}")));
+        }
     }
 }
 
@@ -135,7 +146,10 @@ fn described(Note { text, user, .. }: &Note) -> String {
 async fn events(view: &ArchiveView, since_ms: u64, limit: u32) -> Result<(), Failure> {
     let events = match view.location.as_deref() {
         None => ask(&view.contact, Question::Events { since_ms, limit }).await?,
-        location => open(location, &view.choice).await?.events(since_ms, limit as usize).await?,
+        location => {
+            let archive = open_waiting(location, &view.choice, view.wait.limit()).await?;
+            archive.events(since_ms, limit as usize).await?
+        }
     };
     if events.len() == limit as usize {
         eprintln!("quorate: these are the newest {limit} events; --limit shows more");
@@ -152,31 +166,5 @@ async fn events(view: &ArchiveView, since_ms: u64, limit: u32) -> Result<(), Fai
             described(event)
         ));
     }
-    Ok(())
-}
-
-async fn verify(
-    binary: &dyn Binary,
-    location: Option<&str>,
-    source: &RestoreSource,
-    replayed: Option<Target>,
-) -> Result<(), Failure> {
-    let (archive, services) = (&open(location, &source.choice).await?, &binary.backup_services());
-    let mut lines = ProgressLines::new();
-    let mut on_progress =
-        |read: Verified| lines.offer(|| format!("verifying: {}", size(read.bytes)));
-    let Verified { cuts, bases, entries, bytes } =
-        archive.verify(&node::all_kinds(services), &mut on_progress).await?;
-    say(format!("verified {cuts} cuts, {bases} bases and {entries} log entries: {}", size(bytes)));
-    let Some(target) = replayed else { return Ok(()) };
-    let point = &archive.find(&target).await?;
-    let name = format!("quorate-replay-{:016x}", u64::from_be_bytes(random()?));
-    let (folder, mut on_progress) = (std::env::temp_dir().join(name), reporter());
-    for &group in point.cut.groups.keys() {
-        let replay = Replay { archive, point, services };
-        replay.rehearse(group, &folder, &mut on_progress).await.map_err(Failure::Failed)?;
-    }
-    let (groups, cut) = (point.cut.groups.len(), point.cut.number);
-    say(format!("replayed {groups} groups up to cut:{cut}: the hashes match"));
     Ok(())
 }

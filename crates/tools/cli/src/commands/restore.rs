@@ -95,10 +95,20 @@ async fn restore_point(
     location: &str,
     source: &RestoreSource,
 ) -> Result<Refounded, Failure> {
-    let archive = archive_source::open(Some(location), &source.choice).await?;
-    let point = archive.find(source.at.as_ref().unwrap_or(&Target::Latest)).await?;
+    let (target, wait) = (source.at.as_ref().unwrap_or(&Target::Latest), source.wait.limit());
+    let archive = archive_source::open_waiting(Some(location), &source.choice, wait).await?;
+    let point = archive_source::find(&archive, target, wait).await?;
     let (number, time) = (point.cut.number, format_time(point.cut.time_ms));
-    let chosen = format!("restoring cut:{number} ({time}) of cluster {:016x}", archive.cluster());
+    let mut chosen =
+        format!("restoring cut:{number} ({time}) of cluster {:016x}", archive.cluster());
+    if matches!(target, Target::Time(time_ms) if *time_ms > point.cut.time_ms)
+        && let Ok(next) = archive.find(&Target::Cut(number + 1)).await
+    {
+        let (number, time) = (next.cut.number, format_time(next.cut.time_ms));
+        chosen += &format!(
+            "\nwrites just before the given time can be missing: the next cut has them, cut:{number} ({time})"
+        );
+    }
     match restoration.config.is_clone {
         // The output of `dev` may be JSON.
         true => eprintln!("{chosen}"),

@@ -1,6 +1,5 @@
 //! The progress of a restore on standard error, and the signals that end it in good order.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -10,6 +9,8 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// Time between two lines.
 const INTERVAL: Duration = Duration::from_secs(2);
+
+static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Prints a line now and then. Short work prints none.
 pub(super) struct ProgressLines(Instant);
@@ -29,8 +30,7 @@ impl ProgressLines {
 
 /// Fails after SIGINT or SIGTERM, so that the restore removes what it has written.
 pub(super) fn reporter() -> impl FnMut(Progress) -> Result<(), Error> {
-    let (is_interrupted, mut lines) = (Arc::new(AtomicBool::new(false)), ProgressLines::new());
-    let flag = Arc::clone(&is_interrupted);
+    let mut lines = ProgressLines::new();
     // Without this thread, a signal ends the process, and the directory stays marked as unfinished.
     std::thread::spawn(move || {
         super::on_one_thread(async move {
@@ -41,16 +41,22 @@ pub(super) fn reporter() -> impl FnMut(Progress) -> Result<(), Error> {
                 _ = interrupt.recv() => {}
                 _ = terminate.recv() => {}
             }
-            flag.store(true, Ordering::Relaxed);
+            IS_INTERRUPTED.store(true, Ordering::Relaxed);
             Ok(())
         })
     });
     move |Progress { done, total }| {
-        if is_interrupted.load(Ordering::Relaxed) {
-            return Err(Error::Failed("the command was interrupted".to_owned()));
-        }
+        check_interrupted()?;
         let percent = done.saturating_mul(100) / total.max(1);
         lines.offer(|| format!("restoring: {percent} %, {} of {}", size(done), size(total)));
         Ok(())
     }
+}
+
+/// Fails once a [`reporter`] has caught a signal.
+pub(super) fn check_interrupted() -> Result<(), Error> {
+    if IS_INTERRUPTED.load(Ordering::Relaxed) {
+        return Err(Error::Failed("the command was interrupted".to_owned()));
+    }
+    Ok(())
 }

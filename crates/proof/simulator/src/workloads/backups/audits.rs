@@ -50,6 +50,7 @@ pub(super) fn audit(world: &mut World) -> Result<(), Violation> {
     if kept.is_empty() || verified.cuts != kept.len() as u64 {
         return violation(RESTORABLE, format!("{} cuts are kept: {verified:?}", kept.len()));
     }
+    super::repairs::check(world)?;
     // The oldest one needs most of what retention could delete.
     for Point { cut, .. } in [&kept[0], &kept[world.rng.index(kept.len())]] {
         let point = at_once(archive.find(&Target::Cut(cut.number))).map_err(unrestorable)?;

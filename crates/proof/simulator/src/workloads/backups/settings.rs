@@ -45,6 +45,8 @@ impl ArchiveProfile {
             inline_bytes: rng.pick(&[0, 1, 256]) << 10,
             rebase_bytes: rng.pick(&[64, 512, 256 << 10]) << 10,
             rebase_age: Duration::from_secs(rng.pick(&[8, 3_600])),
+            inspection_interval: None,
+            rebase_manifests: Limits::default().rebase_manifests,
             grace: Duration::from_secs(rng.pick(&[0, 2])),
         };
         let secret = Keys::parse(&Keys::file_with([7; 32])).expect("it is a key file");

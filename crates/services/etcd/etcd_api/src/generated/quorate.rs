@@ -3903,6 +3903,8 @@ pub struct MarkArchiveRequest {
     pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RepairArchiveRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListEventsRequest {
     /// Milliseconds since 1970.
     #[prost(uint64, tag = "1")]
@@ -4070,6 +4072,31 @@ pub mod archive_client {
                 .insert(GrpcMethod::new("quorate.Archive", "ListEvents"));
             self.inner.unary(req, path, codec).await
         }
+        /// Has all groups upload new bases, and waits a while for the first cut that needs no older object.
+        pub async fn repair_archive(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RepairArchiveRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ArchiveResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.Archive/RepairArchive",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.Archive", "RepairArchive"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -4098,6 +4125,11 @@ pub mod archive_server {
         async fn list_events(
             &self,
             request: tonic::Request<super::ListEventsRequest>,
+        ) -> std::result::Result<tonic::Response<super::ArchiveResponse>, tonic::Status>;
+        /// Has all groups upload new bases, and waits a while for the first cut that needs no older object.
+        async fn repair_archive(
+            &self,
+            request: tonic::Request<super::RepairArchiveRequest>,
         ) -> std::result::Result<tonic::Response<super::ArchiveResponse>, tonic::Status>;
     }
     #[derive(Debug)]
@@ -4296,6 +4328,51 @@ pub mod archive_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListEventsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.Archive/RepairArchive" => {
+                    #[allow(non_camel_case_types)]
+                    struct RepairArchiveSvc<T: Archive>(pub Arc<T>);
+                    impl<
+                        T: Archive,
+                    > tonic::server::UnaryService<super::RepairArchiveRequest>
+                    for RepairArchiveSvc<T> {
+                        type Response = super::ArchiveResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RepairArchiveRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Archive>::repair_archive(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RepairArchiveSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -20,7 +20,7 @@ pub(crate) enum Guard {
 }
 
 /// All calls and their requirements.
-pub(crate) const GUARDS: [(&str, Guard); 79] = [
+pub(crate) const GUARDS: [(&str, Guard); 80] = [
     ("/etcdserverpb.KV/Range", Guard::User),
     ("/etcdserverpb.KV/Put", Guard::User),
     ("/etcdserverpb.KV/DeleteRange", Guard::User),
@@ -76,6 +76,7 @@ pub(crate) const GUARDS: [(&str, Guard); 79] = [
     ("/quorate.Archive/ArchiveStatus", Guard::Root),
     ("/quorate.Archive/ListEvents", Guard::Root),
     ("/quorate.Archive/MarkArchive", Guard::Root),
+    ("/quorate.Archive/RepairArchive", Guard::Root),
     ("/quorate.Budgets/ListBudgets", Guard::Root),
     ("/quorate.Budgets/SetBudget", Guard::Root),
     ("/quorate.Buckets/ListBuckets", Guard::User),
