@@ -2,8 +2,10 @@
 //! date and its quality.
 
 mod archives;
+mod bucket;
 mod clones;
 mod standbys;
+mod store_faults;
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
