@@ -6,7 +6,7 @@ use crate::manifest::{decode, encode};
 use crate::uploads::{BaseOrder, LogOrder};
 use crate::{Archiver, Base, CutName, Error, Position, Span, entries};
 use bytes::Bytes;
-use clocks::{GroupId, NodeId};
+use clocks::{GroupId, LogIndex, NodeId};
 use replica::{Ask, CutAsk, CutReply, Reply, RequestError};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -33,6 +33,11 @@ pub(crate) enum Call {
         after: Position,
         through: Position,
     },
+    /// Only for `quorate revive`. Members before 0.7 do not answer it.
+    InspectLog {
+        group: u32,
+        from: LogIndex,
+    },
     UploadLog(LogOrder),
     /// Repeated until the base is written.
     WriteBase(BaseOrder),
@@ -51,6 +56,8 @@ pub(crate) enum Answer {
     Released(BTreeMap<u32, Released>),
     /// They are attached.
     Entries,
+    /// Entries that follow this index are attached.
+    EntriesAfter(LogIndex),
     /// The entries of a span without a piece are attached.
     Uploaded(Vec<Span>),
     EntriesLost,
@@ -96,6 +103,9 @@ async fn serve(
         Call::Release { attempt, groups } => cut::release(&**host, attempt, groups).await?,
         Call::ReadLog { group, after, through } => {
             return entries::serve(&**host, group, after, through).await;
+        }
+        Call::InspectLog { group, from } => {
+            return entries::serve_inspection(&**host, group, from).await;
         }
         Call::UploadLog(order) => return archiver?.upload_log(&**host, &order).await,
         Call::WriteBase(order) => Answer::Base(archiver?.poll_base(host, order).await?),

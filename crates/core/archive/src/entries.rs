@@ -1,11 +1,11 @@
 //! Committed entries on their way from a log, through an archive or a backup file, into a restored
 //! state.
 
-use crate::calls::{Answer, Call, ask, call, leader_of};
+use crate::calls::{Answer, Call, ask, call, leader_of, unexpected};
 use crate::limits::{CALL_TIMEOUT, DISK_TIMEOUT, READ_BYTES};
 use crate::{Error, Position};
 use bytes::{BufMut, Bytes, BytesMut};
-use clocks::{LogPosition, Term};
+use clocks::{LogIndex, LogPosition, NodeId, Term};
 use replica::{CutAsk, CutReply};
 use store::codec::{get_bytes, get_u8, get_u64, put_bytes};
 use store::{Content, DecodeError, StateMachine, StoreFailure, ToApply};
@@ -98,6 +98,35 @@ pub async fn fetch(
         Ok(_) if !bytes.is_empty() => Ok(Run { after, through: last.into(), bytes: bytes.into() }),
         _ => Err(Error::Unavailable(format!("the log of group {group} has moved on"))),
     }
+}
+
+/// The first entries of a member's log from an index on, committed or not. They begin later if the
+/// log does, and there are none at its end.
+pub async fn inspect(
+    host: &dyn Host,
+    member: NodeId,
+    group: u32,
+    from: LogIndex,
+) -> Result<Vec<ToApply>, Error> {
+    let inspect = Call::InspectLog { group, from };
+    let (answer, bytes) = call(host, member, &inspect, DISK_TIMEOUT + CALL_TIMEOUT).await?;
+    let Answer::EntriesAfter(index) = answer else { return Err(unexpected()) };
+    decode(bytes, &mut LogPosition::new(Term(0), index)).map_err(|_| unexpected())
+}
+
+pub(crate) async fn serve_inspection(
+    host: &dyn Host,
+    group: u32,
+    from: LogIndex,
+) -> Result<(Answer, Bytes), Error> {
+    let inspect = CutAsk::InspectLog { from: from.max(1), max_bytes: READ_BYTES };
+    let CutReply::Entries(entries) = ask(host, group, inspect, DISK_TIMEOUT).await? else {
+        return Err(Error::Unavailable(format!("it cannot read the log of group {group}")));
+    };
+    let index = entries.first().map_or(0, |first| first.position.index - 1);
+    let mut run = Run::after(Position { term: 0, index });
+    entries.iter().for_each(|entry| run.push(entry));
+    Ok((Answer::EntriesAfter(index), run.bytes.freeze()))
 }
 
 pub(crate) async fn serve(

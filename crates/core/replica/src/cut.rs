@@ -19,6 +19,9 @@ pub enum CutAsk {
     Release { attempt: u64 },
     /// Read committed entries. Fails with `Behind` if this node does not know that they are.
     ReadLog { after: LogPosition, through: Option<LogPosition>, max_bytes: usize },
+    /// Read entries from this index on, or from the log's start if that is later. They need not be
+    /// committed.
+    InspectLog { from: LogIndex, max_bytes: usize },
     /// The archive has the logs up to these indexes, so this node need not keep them.
     Archived(BTreeMap<GroupId, LogIndex>),
     /// Fails with `Behind` until this node rejects writes, and has answered all earlier ones.

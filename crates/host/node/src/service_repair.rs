@@ -1,8 +1,10 @@
 //! Service Repair: lets each service make its groups agree after some of them were revived.
 
+mod foreseen_state;
+
 use crate::{NodeHandle, Pending};
-use clocks::GroupId;
-use std::collections::BTreeSet;
+use clocks::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A service's repair. It does nothing unless one is due, and can be repeated after an error.
 pub(crate) type Repairer =
@@ -16,6 +18,11 @@ pub struct RepairRequest {
     pub lost: BTreeSet<GroupId>,
     /// The operator has the report of the last repair, so it need not be kept.
     pub acknowledges: bool,
+    /// The repair stops before it discards a commit that has touched no revived group.
+    pub spares_healthy_commits: bool,
+    /// Nothing is changed. The report says what the repair would do after these groups were revived
+    /// at these members.
+    pub dry_run: Option<BTreeMap<GroupId, NodeId>>,
 }
 
 /// Sentences for the operator. Empty if no repair was due.
@@ -25,6 +32,8 @@ pub struct RepairReport {
     pub unrepaired: Vec<String>,
     /// A step has failed, and the next repair is to try it again.
     pub is_incomplete: bool,
+    /// A rollback would discard commits of healthy groups, and was not made.
+    pub needs_choice: bool,
 }
 
 impl NodeHandle {
@@ -40,8 +49,11 @@ impl NodeHandle {
             let report = report
                 .map_err(|why| format!("the repair of {} has stopped: {why}", service.name))
                 .inspect_err(|why| tracing::warn!("{why}"))?;
-            report.done.iter().for_each(|line| tracing::warn!("after a revive: {line}"));
-            report.unrepaired.iter().for_each(|line| tracing::warn!("not repaired: {line}"));
+            if request.dry_run.is_none() {
+                report.done.iter().for_each(|line| tracing::warn!("after a revive: {line}"));
+                report.unrepaired.iter().for_each(|line| tracing::warn!("not repaired: {line}"));
+            }
+            all.needs_choice |= report.needs_choice;
             all.done.extend(report.done);
             all.unrepaired.extend(report.unrepaired);
             all.is_incomplete |= report.is_incomplete;

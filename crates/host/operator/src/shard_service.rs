@@ -10,9 +10,9 @@ use etcd_api::quorate::shards_server::Shards;
 use etcd_api::quorate::{
     ClientAddress, DescribeShardsRequest, DescribeShardsResponse, DrainRequest, DrainResponse,
     FinalizeUpgradeRequest, FinalizeUpgradeResponse, MovePartitionRequest, MovePartitionResponse,
-    RepairServicesRequest, RepairServicesResponse, ReplicationGroup, ReviveGroupRequest,
-    ReviveGroupResponse, SetReplicationFactorRequest, SetReplicationFactorResponse, ThawRequest,
-    ThawResponse,
+    PreviewRepairRequest, RepairServicesRequest, RepairServicesResponse, ReplicationGroup,
+    ReviveGroupRequest, ReviveGroupResponse, SetReplicationFactorRequest,
+    SetReplicationFactorResponse, ThawRequest, ThawResponse,
 };
 use node::{FinalizeError, Finalized, NodeHandle, RepairReport, RepairRequest};
 use replica::{GroupRevival, GroupStatus, RequestError};
@@ -38,6 +38,16 @@ impl ShardService {
     fn begin_repair(&self, request: RepairRequest) -> JoinHandle<Result<RepairReport, String>> {
         let node = self.handle.clone();
         tokio::spawn(async move { node.repair_services(request).await })
+    }
+
+    async fn repair(
+        &self,
+        request: RepairRequest,
+    ) -> Result<Response<RepairServicesResponse>, Status> {
+        let report = self.begin_repair(request).await.unwrap_or_else(|it| Err(it.to_string()));
+        let RepairReport { done, unrepaired, is_incomplete: incomplete, needs_choice } =
+            report.map_err(Status::aborted)?;
+        Ok(Response::new(RepairServicesResponse { done, unrepaired, incomplete, needs_choice }))
     }
 
     /// A surviving voter of a leaderless group whose copy may be more current than this member's.
@@ -211,14 +221,21 @@ impl Shards for ShardService {
         let (metadata, _, asked) = request.into_parts();
         let deadline = Deadline::of(&metadata, &self.handle);
         admitted.require_root_now(&self.handle, deadline).await?;
-        let repair = self.begin_repair(RepairRequest {
-            keeps_commits: asked.keep_commits,
-            lost: asked.lost_groups.into_iter().map(GroupId).collect(),
-            acknowledges: asked.acknowledge,
-        });
-        let report = repair.await.unwrap_or_else(|error| Err(error.to_string()));
-        let RepairReport { done, unrepaired, is_incomplete } = report.map_err(Status::aborted)?;
-        Ok(Response::new(RepairServicesResponse { done, unrepaired, incomplete: is_incomplete }))
+        self.repair(repair_request(asked)).await
+    }
+
+    async fn preview_repair(
+        &self,
+        request: Request<PreviewRepairRequest>,
+    ) -> Result<Response<RepairServicesResponse>, Status> {
+        let admitted = Admitted::of(&request);
+        let (metadata, _, PreviewRepairRequest { repair, revived }) = request.into_parts();
+        let deadline = Deadline::of(&metadata, &self.handle);
+        admitted.require_root_now(&self.handle, deadline).await?;
+        let replicas = revived.iter().map(|one| (GroupId(one.group), NodeId(one.member)));
+        let asked = repair_request(repair.unwrap_or_default());
+        let dry_run = Some(replicas.collect());
+        self.repair(RepairRequest { dry_run, acknowledges: false, ..asked }).await
     }
 
     async fn thaw(&self, request: Request<ThawRequest>) -> Result<Response<ThawResponse>, Status> {
@@ -245,6 +262,16 @@ impl Shards for ShardService {
             FinalizeError::Unfinished { .. } => Status::aborted(error.to_string()),
         })?;
         Ok(Response::new(FinalizeUpgradeResponse { level: after, previous_level: before }))
+    }
+}
+
+fn repair_request(asked: RepairServicesRequest) -> RepairRequest {
+    RepairRequest {
+        keeps_commits: asked.keep_commits,
+        lost: asked.lost_groups.into_iter().map(GroupId).collect(),
+        acknowledges: asked.acknowledge,
+        spares_healthy_commits: asked.spare_healthy_commits,
+        dry_run: None,
     }
 }
 

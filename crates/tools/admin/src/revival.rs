@@ -1,7 +1,8 @@
 //! `quorate revive`: continues the groups that have lost their majority from their most current
 //! replicas, and has the services repair what that tears.
 //!
-//! All nodes are asked before anything changes. The command keeps no state, so it can be repeated.
+//! All nodes are asked, and the repair is foreseen, before anything changes. The command keeps no
+//! state, so it can be repeated.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -11,7 +12,8 @@ use clients::first_answering::first_answering;
 use etcd_api::etcdserverpb::Member;
 use etcd_api::quorate::shards_client::ShardsClient;
 use etcd_api::quorate::{
-    RepairServicesRequest, ReplicationGroup, ReviveGroupRequest, ReviveGroupResponse,
+    ChosenReplica, PreviewRepairRequest, RepairServicesRequest, RepairServicesResponse,
+    ReplicationGroup, ReviveGroupRequest, ReviveGroupResponse,
 };
 
 use crate::shard_lists::describe;
@@ -21,16 +23,30 @@ use crate::topic_lists::plain;
 const TIMEOUT: Duration = Duration::from_secs(10);
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// A preview reads the changes that a rollback would discard.
+const PREVIEW_TIMEOUT: Duration = Duration::from_secs(3600);
 /// A repair may rebuild all indexes.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 const TABLES: &str = "tables";
+const CHOICE: &str = "run quorate revive --roll-back to discard these commits, or --keep-commits to \
+                      keep them and leave transactions half applied";
+
+/// What becomes of SQL transactions that a revived group lacks a part of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TornCommits {
+    /// They are rolled back, unless that discards commits of healthy groups.
+    Ask,
+    RollBack,
+    Keep,
+}
 
 pub struct Revival<'a> {
     pub access: &'a ClientAccess,
     pub endpoints: &'a [String],
     /// `None`: all that have lost their majority.
     pub group: Option<u32>,
-    pub keeps_commits: bool,
+    pub torn: TornCommits,
+    pub is_dry_run: bool,
     /// Gets each line of the report as soon as it is known.
     pub say: &'a dyn Fn(&str),
 }
@@ -82,6 +98,12 @@ impl Revival<'_> {
         let (chosen, others): (Vec<&Group>, Vec<&Group>) = groups.iter().partition(|group| {
             self.group.is_none_or(|id| id == group.id) || hidden.contains(&group.id)
         });
+        if self.is_dry_run {
+            return self.dry_run(&chosen, &groups, &nodes).await;
+        }
+        if self.torn == TornCommits::Ask && chosen.iter().any(|it| it.keeps_tables_closed()) {
+            self.check_no_choice_is_due(&groups, &nodes).await?;
+        }
         let mut has_worked = false;
         for group in &chosen {
             if let Condition::Revivable(place) = group.condition {
@@ -110,6 +132,95 @@ impl Revival<'_> {
             None => (self.say)("all groups have their majority, and no repair is due"),
         }
         Ok(())
+    }
+
+    async fn dry_run(
+        &self,
+        chosen: &[&Group],
+        groups: &[Group],
+        nodes: &[NodeView],
+    ) -> Result<(), String> {
+        for Group { id, holds, condition } in chosen {
+            match *condition {
+                Condition::Healthy => {}
+                Condition::Revivable(place) => (self.say)(&format!(
+                    "group {id} ({holds}) would go on with the copy of {}; what only the lost \
+                     members had would be lost",
+                    nodes[place].member.name
+                )),
+                Condition::Lost => {
+                    (self.say)(&format!("group {id} ({holds}) has no copy left: restore a backup"))
+                }
+            }
+        }
+        if chosen.iter().all(|group| group.condition == Condition::Healthy) {
+            (self.say)("no group needs to be revived");
+        }
+        if chosen.iter().any(|group| group.holds == TABLES) {
+            let report = self.preview(groups, nodes).await?;
+            self.say_report(&report);
+            if report.needs_choice && self.torn == TornCommits::Ask {
+                (self.say)(&format!("revive would stop for a choice: {CHOICE}"));
+            }
+        }
+        (self.say)("nothing was changed");
+        Ok(())
+    }
+
+    async fn check_no_choice_is_due(
+        &self,
+        groups: &[Group],
+        nodes: &[NodeView],
+    ) -> Result<(), String> {
+        let report = self.preview(groups, nodes).await.map_err(|why| {
+            format!(
+                "nothing was changed: {why}; run quorate revive again, or choose --roll-back, \
+                 which can discard commits of healthy groups, or --keep-commits"
+            )
+        })?;
+        if !report.needs_choice {
+            return Ok(());
+        }
+        self.say_report(&report);
+        Err(format!("nothing was changed: {CHOICE}"))
+    }
+
+    /// The repair follows the last group of tables, so all of them count as revived.
+    async fn preview(
+        &self,
+        groups: &[Group],
+        nodes: &[NodeView],
+    ) -> Result<RepairServicesResponse, String> {
+        let replica = |group: &Group| match group.condition {
+            Condition::Revivable(place) if group.holds == TABLES => {
+                Some(ChosenReplica { group: group.id, member: nodes[place].member.id })
+            }
+            _ => None,
+        };
+        let revived = groups.iter().filter_map(replica).collect();
+        let request = PreviewRepairRequest { repair: Some(self.repair_request(groups)), revived };
+        let (node, _) = first_answering(self.access, self.endpoints, PREVIEW_TIMEOUT).await?;
+        let report = ShardsClient::new(node.channel()).preview_repair(request).await;
+        let report = report.map_err(|error| match error.code() {
+            tonic::Code::Unimplemented => "nodes before 0.7 cannot foresee a repair".to_owned(),
+            _ => format!("the repair cannot be foreseen: {}", plain(error)),
+        });
+        Ok(report?.into_inner())
+    }
+
+    fn repair_request(&self, groups: &[Group]) -> RepairServicesRequest {
+        let lost = groups.iter().filter(|group| group.condition == Condition::Lost);
+        RepairServicesRequest {
+            keep_commits: self.torn == TornCommits::Keep,
+            lost_groups: lost.map(|group| group.id).collect(),
+            acknowledge: false,
+            spare_healthy_commits: self.torn == TornCommits::Ask,
+        }
+    }
+
+    fn say_report(&self, report: &RepairServicesResponse) {
+        report.done.iter().for_each(|line| (self.say)(line));
+        report.unrepaired.iter().for_each(|line| (self.say)(&format!("not repaired: {line}")));
     }
 
     /// Also returns the groups as `quorate shards` shows them.
@@ -165,18 +276,16 @@ impl Revival<'_> {
         let again = |error| format!("{}; run quorate revive again", plain(error));
         let (node, _) = first_answering(self.access, self.endpoints, REPAIR_TIMEOUT).await?;
         let mut client = ShardsClient::new(node.channel());
-        let lost = groups.iter().filter(|group| group.condition == Condition::Lost);
-        let request = RepairServicesRequest {
-            keep_commits: self.keeps_commits,
-            lost_groups: lost.map(|group| group.id).collect(),
-            acknowledge: false,
-        };
+        let request = self.repair_request(groups);
         let report = match client.repair_services(request.clone()).await {
             Err(error) if error.code() == tonic::Code::Unimplemented => return Ok(false),
             report => report.map_err(again)?.into_inner(),
         };
-        report.done.iter().for_each(|line| (self.say)(line));
-        report.unrepaired.iter().for_each(|line| (self.say)(&format!("not repaired: {line}")));
+        self.say_report(&report);
+        // Such commits can come after the preview.
+        if report.needs_choice {
+            return Err(format!("the tables stay closed until you choose: {CHOICE}"));
+        }
         if report.incomplete {
             return Err("the tables are open, but a rebuild or check has failed: remove its \
                         cause, such as duplicate rows, and run quorate revive again"

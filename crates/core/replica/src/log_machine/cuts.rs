@@ -91,8 +91,8 @@ impl LogMachine {
                 Ok(CutReply::Held(last))
             }
             CutAsk::Release { attempt } => return self.release(request, group, attempt, now),
-            CutAsk::ReadLog { after, through, max_bytes } => {
-                match self.find_committed(group, after, through, max_bytes) {
+            CutAsk::ReadLog { max_bytes, .. } | CutAsk::InspectLog { max_bytes, .. } => {
+                match self.find_entries(group, &ask) {
                     Ok(Some(Committed::OnDisk { from, to })) => {
                         let reader = LogReader::Backup(request, from..=to);
                         return self.read_log(group, reader, from, max_bytes, now, disk);
@@ -137,6 +137,24 @@ impl LogMachine {
         }
         self.limit_commits(group, now);
         self.inspect_released_marks(group);
+    }
+
+    fn find_entries(
+        &self,
+        group: GroupId,
+        ask: &CutAsk,
+    ) -> Result<Option<Committed>, RequestError> {
+        let log = &self.groups[&group];
+        match *ask {
+            CutAsk::ReadLog { after, through, max_bytes } => {
+                self.find_committed(group, after, through, max_bytes)
+            }
+            CutAsk::InspectLog { from, max_bytes } if !log.is_leaving() => {
+                let (first, last) = (log.raft.first_index(), log.raft.last_position().index);
+                Ok(Some(log.raft.entries(from.max(first), last, max_bytes)))
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Where the entries between two positions are. `None` if this log does not have them.

@@ -106,6 +106,7 @@ impl State {
     }
 
     pub(crate) fn try_commit(&mut self, group: GroupId, command: Bytes) -> store::Outcome {
+        let advisory_time_ms = self.epoch_ms as u64 + self.now.0 / 1_000_000;
         let Group { machine, term, log, .. } = self.group(group);
         let (session, sequence) =
             (SessionId { member: NodeId(1), incarnation: 1 }, log.len() as u64 + 1);
@@ -113,7 +114,7 @@ impl State {
             session,
             sequence,
             answered_below: sequence,
-            advisory_time_ms: 0,
+            advisory_time_ms,
             caller: None,
             command,
         };
@@ -186,6 +187,7 @@ impl State {
                 }
                 CutReply::Entries(log[after.index as usize..through.index as usize].to_vec())
             }
+            CutAsk::InspectLog { .. } => CutReply::EntriesLost,
             CutAsk::Archived(_) | CutAsk::CheckFenced => CutReply::Noted,
         }
     }

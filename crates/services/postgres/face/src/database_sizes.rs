@@ -66,7 +66,7 @@ fn storages(view: &Arc<dyn RowView>) -> Result<Vec<(String, Vec<u32>)>, Unread> 
 }
 
 /// The newest rows of the first group, which has all definitions.
-struct Definitions(Reader);
+pub(crate) struct Definitions(pub(crate) Reader);
 
 impl RowView for Definitions {
     fn timestamp(&self) -> Timestamp {
@@ -85,8 +85,9 @@ impl RowView for Definitions {
         self.0.scan(span, direction, limit, self.0.clock()).map_err(unready)
     }
 
+    /// It does not know where rows lie.
     fn places(&self, _: &Span) -> Result<Vec<(Span, u32)>, Unready> {
-        Err(Unready::Failed("only the first group is open".to_owned()))
+        Ok(Vec::new())
     }
 
     fn count(&self, storage: u32) -> Result<RowCount, Unready> {

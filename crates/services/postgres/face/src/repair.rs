@@ -4,8 +4,12 @@
 //! Where transactions stay half applied, rows are the truth: indexes are rebuilt from them, and
 //! violated constraints are left to the operator.
 
+mod forecast;
+
 use crate::front_end::Shared;
 use crate::session_calls;
+use clocks::GroupId;
+use node::archive::entries;
 use node::{NodeHandle, Pending, RepairReport, RepairRequest};
 use sql::stored_tables::{
     PieceCheck, Rebuild, ReferenceCheck, TableIntegrity, Unread, table_integrity, unused_storages,
@@ -16,6 +20,7 @@ use sql_rows::limits::SHARED_STORAGES;
 use sql_tasks::OwnSession;
 use sql_transactions::RowView;
 use std::sync::{Arc, PoisonError};
+use store::ToApply;
 use table_tasks::{Findings, MetObstacle, Repair, RepairError, RepairOptions, TornTransactions};
 use tasks::SharedHost;
 
@@ -36,16 +41,40 @@ pub(crate) async fn run(
             session_calls::end_all(&*host, &shared).await.map_err(silent)
         })
     };
-    let torn =
-        if request.keeps_commits { TornTransactions::Keep } else { TornTransactions::RollBack };
+    let read_log = |group: GroupId, from| -> Pending<Vec<ToApply>> {
+        let host = Arc::clone(&host);
+        Box::pin(async move {
+            let Some(leader) = host.leader(group) else { return Vec::new() };
+            entries::inspect(&*host, leader, group.0, from).await.unwrap_or_default()
+        })
+    };
+    let torn = match (request.keeps_commits, request.spares_healthy_commits) {
+        (true, _) => TornTransactions::Keep,
+        (false, true) => TornTransactions::Ask,
+        (false, false) => TornTransactions::RollBack,
+    };
     let options = RepairOptions { torn, lost: request.lost };
-    let repair = Repair { host: &*host, options, unused_storages, end_sessions: &end_sessions };
+    let repair = Repair {
+        host: &*host,
+        options,
+        unused_storages,
+        end_sessions: &end_sessions,
+        read_log: &read_log,
+    };
     let unfinished = |error: RepairError| error.to_string();
     if request.acknowledges {
         return repair.acknowledge().await.map(|()| RepairReport::default()).map_err(unfinished);
     }
-    let Some(findings) = repair.run().await.map_err(unfinished)? else {
-        return Ok(RepairReport::default());
+    if let Some(replicas) = request.dry_run {
+        return forecast::dry_run(&node, &repair, &replicas).await;
+    }
+    let findings = match repair.run().await {
+        Ok(Some(findings)) => findings,
+        Ok(None) => return Ok(RepairReport::default()),
+        Err(RepairError::NeedsChoice(found)) => {
+            return Ok(forecast::describe(&*host, host.engine(), &found).await);
+        }
+        Err(error) => return Err(unfinished(error)),
     };
     let tables = read(&host, &shared, table_integrity).await?;
     let mut check =
@@ -122,7 +151,7 @@ fn describe(findings: &Findings, tables: &[TableIntegrity]) -> RepairReport {
             unrepaired.push(format!("{name} has lost the rows that had moved to a revived group"));
         }
     }
-    RepairReport { done, unrepaired, is_incomplete: false }
+    RepairReport { done, unrepaired, ..RepairReport::default() }
 }
 
 struct Check<'a> {

@@ -52,7 +52,9 @@ pub use holds::{HeldSnapshot, HoldLimits, SnapshotUse};
 pub use locks::{LockEnding, LockOwners, LockWish};
 pub use notifications::{News, Told, is_notification};
 pub use outbox::{Notification, PendingCopy, last_rounds};
-pub use repair::{Findings, Repair, RepairError, RepairOptions, TornTransactions, UnusedStorages};
+pub use repair::{
+    Findings, Forecast, Repair, RepairError, RepairOptions, TornTransactions, UnusedStorages,
+};
 pub use settlement::{MetObstacle, Obstacle};
 pub use shard_moves::NotMoved;
 pub use snapshot_view::SnapshotView;

@@ -1,6 +1,7 @@
 //! Repair: makes the groups agree after `quorate revive` has cut off the logs of some.
 //!
-//! 1. All groups are fenced (`sql_rows`, fence) and compared. The first group stores the plan.
+//! 1. All groups are fenced (`sql_rows`, fence) and compared. The first group stores the plan,
+//!    unless the operator has to choose (`forecast`).
 //! 2. Prepared transactions and stages end, and rows in doubt get one owner.
 //! 3. If a transaction is torn, the rows that changed after the last consistent timestamp get their
 //!    old values as new versions. So clocks only advance, and no cache has to be told.
@@ -10,20 +11,22 @@
 //! cost is that of the discarded changes. Not here: indexes and constraints (the face).
 
 mod comparison;
+mod forecast;
 mod plan;
 mod steps;
 
+pub use forecast::Forecast;
 pub use plan::Findings;
 
 use bytes::Bytes;
-use clocks::GroupId;
+use clocks::{GroupId, LogIndex};
 use plan::Plan;
 use replica::RequestError;
 use sql_rows::{Command, Fence, Outcome, Reader, RepairCommand};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use store::{Engine, StoreFailure};
+use store::{Engine, StoreFailure, ToApply};
 use tasks::{Host, Pending};
 
 /// What clients are told meanwhile.
@@ -39,6 +42,8 @@ pub enum TornTransactions {
     /// They are discarded with all later commits, if the old versions still exist.
     #[default]
     RollBack,
+    /// The same, but the repair stops if that discards a commit that has touched no revived group.
+    Ask,
     Keep,
 }
 
@@ -59,6 +64,8 @@ pub enum RepairError {
     Unreadable(StoreFailure),
     /// Another coordinator was faster.
     Overtaken,
+    /// See [`TornTransactions::Ask`]. The tables stay closed.
+    NeedsChoice(Box<Forecast>),
     /// One sentence.
     Because(String),
 }
@@ -69,6 +76,9 @@ impl std::fmt::Display for RepairError {
             RepairError::Unanswered(group, error) => write!(f, "group {}: {error}", group.0),
             RepairError::Unreadable(failure) => write!(f, "{failure}"),
             RepairError::Overtaken => f.write_str("another repair is under way"),
+            RepairError::NeedsChoice(_) => {
+                f.write_str("it would discard commits of healthy groups")
+            }
             RepairError::Because(why) => f.write_str(why),
         }
     }
@@ -89,6 +99,9 @@ pub struct Repair<'a> {
     pub unused_storages: UnusedStorages,
     /// Runs while all groups are fenced. Sessions remember definitions and numbers of sequences.
     pub end_sessions: &'a (dyn Fn() -> Pending<Repaired<()>> + Sync),
+    /// The first entries of a group's log from an index on, or from its start if that is later.
+    /// Empty at its end, and if it cannot be read.
+    pub read_log: &'a (dyn Fn(GroupId, LogIndex) -> Pending<Vec<ToApply>> + Sync),
 }
 
 /// How far a repair is.
@@ -173,17 +186,33 @@ impl Repair<'_> {
             self.send(*group, RepairCommand::Fence).await?;
         }
         let (groups, earlier) = (progress.groups.clone(), progress.plan.clone());
-        let options = self.options.clone();
+        let (options, was_begun) =
+            (self.options.clone(), earlier.as_ref().is_some_and(Plan::is_begun));
         let compare =
             move |engine: &_| comparison::plan(&open(engine, &groups)?, &options, earlier);
         let plan = self.read(compare).await?;
         if plan.fences.len() < progress.groups.len() {
             return Err(RepairError::Overtaken);
         }
+        if self.options.torn == TornTransactions::Ask && !was_begun {
+            let forecast = self.forecast_of(&self.host.engine(), progress, &plan).await?;
+            if forecast.healthy_commits > 0 {
+                return Err(RepairError::NeedsChoice(Box::new(forecast)));
+            }
+        }
         self.save(progress, plan.encode()).await
     }
 
     async fn progress(&self) -> Repaired<Progress> {
+        self.progress_in(self.host.engine(), &BTreeSet::new()).await
+    }
+
+    /// The groups that are `leaderless` are read as they are.
+    async fn progress_in(
+        &self,
+        engine: Arc<dyn Engine>,
+        leaderless: &BTreeSet<GroupId>,
+    ) -> Repaired<Progress> {
         let barrier = async |group| {
             self.host.barrier(group).await.map_err(|error| RepairError::Unanswered(group, error))
         };
@@ -194,11 +223,11 @@ impl Repair<'_> {
         // Without the first group there are no definitions, and so no tables.
         let has_first = groups.first().is_some_and(|first| !self.options.lost.contains(first));
         groups.retain(|group| has_first && !self.options.lost.contains(group));
-        for group in &groups {
+        for group in groups.iter().filter(|group| !leaderless.contains(group)) {
             barrier(*group).await?;
         }
-        self.read(move |engine| {
-            let readers = open(engine, &groups)?;
+        self.read(move |_| {
+            let readers = open(&engine, &groups)?;
             let fences = readers.iter().filter_map(|(group, one)| Some((*group, one.fence()?)));
             let first = readers.first().filter(|(_, first)| !first.repair_plan().is_empty());
             let plan = first.map(|(_, first)| {

@@ -49,6 +49,12 @@ pub struct ReviveOptions {
     /// violated constraints instead.
     #[arg(long)]
     pub keep_commits: bool,
+    /// Roll torn SQL transactions back, even if that discards commits of healthy groups.
+    #[arg(long, conflicts_with = "keep_commits")]
+    pub roll_back: bool,
+    /// Show what would be revived and discarded, and change nothing.
+    #[arg(long)]
+    pub dry_run: bool,
     #[command(flatten)]
     pub contact: Contact,
 }

@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal;
 
-use admin::revival::Revival;
+use admin::revival::{Revival, TornCommits};
 use admin::shard_lists;
 
 use super::{Failure, on_one_thread, say};
@@ -46,8 +46,13 @@ pub(super) fn drain(options: &DrainOptions) -> Result<(), Failure> {
 /// Returns once the groups have leaders and are repaired.
 pub(super) fn revive(options: &ReviveOptions) -> Result<(), Failure> {
     let (access, endpoints) = (options.contact.access.access()?, &options.contact.endpoints);
-    let (group, keeps_commits) = (options.group, options.keep_commits);
+    let torn = match (options.keep_commits, options.roll_back) {
+        (true, _) => TornCommits::Keep,
+        (_, true) => TornCommits::RollBack,
+        _ => TornCommits::Ask,
+    };
+    let (group, is_dry_run) = (options.group, options.dry_run);
     let revival =
-        Revival { access: &access, endpoints, group, keeps_commits, say: &|line| say(line) };
+        Revival { access: &access, endpoints, group, torn, is_dry_run, say: &|line| say(line) };
     on_one_thread(revival.run())
 }

@@ -87,10 +87,15 @@ impl DistantCopies {
         Arc::new(DistantCopy::new(group, Arc::new(Replicas { members, reads, choice, seen })))
     }
 
+    /// A member's replica of a group, however far it has come.
+    pub(crate) fn at(&self, member: NodeId, group: GroupId) -> Arc<dyn Engine> {
+        self.copy(group, vec![member], Arc::default())
+    }
+
     /// The value that a member has for a key of this member's engine. Blocks the thread.
     pub(crate) fn value_at(&self, member: NodeId, key: &[u8]) -> Option<Bytes> {
         let group = GroupId(u32::from_be_bytes(*key.first_chunk()?));
-        let view = StateView::open(&self.copy(group, vec![member], Arc::default()), group).ok()?;
+        let view = StateView::open(&self.at(member, group), group).ok()?;
         // Each member counts the generations of a group by itself.
         let (space, name) = key.get(store::PREFIX_LENGTH - 1..)?.split_first()?;
         view.snapshot().get(&view.layout().key(*space, name)).ok()?

@@ -2111,6 +2111,24 @@ pub struct RepairServicesRequest {
     /// Only forgets the last repair. Until then, each call reports it again.
     #[prost(bool, tag = "3")]
     pub acknowledge: bool,
+    /// Stops before a rollback that would discard commits of healthy groups.
+    #[prost(bool, tag = "4")]
+    pub spare_healthy_commits: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PreviewRepairRequest {
+    #[prost(message, optional, tag = "1")]
+    pub repair: ::core::option::Option<RepairServicesRequest>,
+    #[prost(message, repeated, tag = "2")]
+    pub revived: ::prost::alloc::vec::Vec<ChosenReplica>,
+}
+/// The copy with which a group would go on.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChosenReplica {
+    #[prost(uint32, tag = "1")]
+    pub group: u32,
+    #[prost(uint64, tag = "2")]
+    pub member: u64,
 }
 /// Sentences for the operator; none if no repair was due.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2122,6 +2140,9 @@ pub struct RepairServicesResponse {
     /// A rebuild or check has failed, and the next call tries it again.
     #[prost(bool, tag = "3")]
     pub incomplete: bool,
+    /// A rollback would discard commits of healthy groups, and was not made.
+    #[prost(bool, tag = "4")]
+    pub needs_choice: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FinalizeUpgradeRequest {}
@@ -2362,6 +2383,31 @@ pub mod shards_client {
                 .insert(GrpcMethod::new("quorate.Shards", "RepairServices"));
             self.inner.unary(req, path, codec).await
         }
+        /// Says what RepairServices would do after some groups were revived. It changes nothing.
+        pub async fn preview_repair(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PreviewRepairRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RepairServicesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.Shards/PreviewRepair",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.Shards", "PreviewRepair"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Raises the feature level to that of the members' build. Older builds no longer start.
         pub async fn finalize_upgrade(
             &mut self,
@@ -2460,6 +2506,14 @@ pub mod shards_server {
         async fn repair_services(
             &self,
             request: tonic::Request<super::RepairServicesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RepairServicesResponse>,
+            tonic::Status,
+        >;
+        /// Says what RepairServices would do after some groups were revived. It changes nothing.
+        async fn preview_repair(
+            &self,
+            request: tonic::Request<super::PreviewRepairRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RepairServicesResponse>,
             tonic::Status,
@@ -2807,6 +2861,51 @@ pub mod shards_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RepairServicesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.Shards/PreviewRepair" => {
+                    #[allow(non_camel_case_types)]
+                    struct PreviewRepairSvc<T: Shards>(pub Arc<T>);
+                    impl<
+                        T: Shards,
+                    > tonic::server::UnaryService<super::PreviewRepairRequest>
+                    for PreviewRepairSvc<T> {
+                        type Response = super::RepairServicesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PreviewRepairRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Shards>::preview_repair(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PreviewRepairSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -90,6 +90,7 @@ pub(crate) const GUARDS: [(&str, Guard); 80] = [
     ("/quorate.Shards/MovePartition", Guard::Root),
     ("/quorate.Shards/ReviveGroup", Guard::Root),
     ("/quorate.Shards/RepairServices", Guard::Root),
+    ("/quorate.Shards/PreviewRepair", Guard::Root),
     ("/quorate.Shards/FinalizeUpgrade", Guard::Root),
     ("/quorate.Shards/Thaw", Guard::Root),
     ("/v3lockpb.Lock/Lock", Guard::User),

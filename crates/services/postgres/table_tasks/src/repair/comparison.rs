@@ -58,7 +58,7 @@ pub(super) fn plan(
     let torn: Vec<_> = tails.iter().filter(|tail| tail.is_torn || lacks_move(tail)).collect();
     let begun = earlier.until.filter(|_| !earlier.is_applied);
     let needed = torn.iter().map(|tail| tail.complete_until).chain(begun).min();
-    let rolls_back = options.torn == TornTransactions::RollBack || begun.is_some();
+    let rolls_back = options.torn != TornTransactions::Keep || begun.is_some();
     let until = needed.filter(|_| rolls_back).and_then(|needed| last_restorable(&pieces, needed));
     let assignments: Vec<_> = pieces.iter().filter_map(|piece| piece.assign(until)).collect();
 

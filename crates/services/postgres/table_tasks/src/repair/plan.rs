@@ -82,6 +82,11 @@ fn put_span(out: &mut BytesMut, span: &Span) {
 }
 
 impl Plan {
+    /// Whether some rows may be rolled back already, and others not yet.
+    pub(super) fn is_begun(&self) -> bool {
+        self.until.is_some() && !self.is_applied
+    }
+
     pub(super) fn decode(mut record: Bytes) -> Decoded<Plan> {
         let input = &mut record;
         Ok(Plan {

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use clocks::GroupId;
 use sql_rows::limits::{FIXED_STORAGES, SEQUENCE_STORAGE, STAGED_BYTES, STAGED_KEYS};
 use sql_rows::{
-    ChangeList, Place, Reader, RepairCommand, RepairStep, Rollback, Span, Timestamp, Write,
-    is_shared,
+    ChangeList, Place, Reader, RepairCommand, RepairStep, Rollback, ShardTable, Span, Timestamp,
+    Write, is_shared,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,13 +19,13 @@ const COUNTED_COMMITS_MAX: usize = 1_000_000;
 
 /// What was rolled back.
 #[derive(Default)]
-struct Tally {
-    commits: BTreeSet<Timestamp>,
-    writes: BTreeMap<u32, u64>,
+pub(super) struct Tally {
+    pub(super) commits: BTreeSet<Timestamp>,
+    pub(super) writes: BTreeMap<u32, u64>,
 }
 
 impl Tally {
-    fn add(&mut self, ChangeList { at, keys }: &ChangeList) {
+    pub(super) fn add(&mut self, ChangeList { at, keys }: &ChangeList) {
         // A sequence advances in a commit of its own.
         let rows = keys.iter().filter(|key| !sql_rows::is_piece(key));
         for storage in rows.map(storage_of).filter(|one| *one != SEQUENCE_STORAGE) {
@@ -44,6 +44,12 @@ fn storage_of(key: &Bytes) -> u32 {
 /// The other fixed storages record what has left the tables, such as rounds of the outbox.
 fn is_user_data(key: &Bytes) -> bool {
     matches!(storage_of(key), SEQUENCE_STORAGE | FIXED_STORAGES..)
+}
+
+/// Whether a rollback of rows takes a change of this key back, in a group with these shards.
+pub(super) fn is_own_row(shards: &ShardTable, key: &Bytes) -> bool {
+    is_user_data(key)
+        && matches!(shards.pieces(&Span::key(key))[0].1, None | Some(Place::Here { .. }))
 }
 
 impl Repair<'_> {
@@ -170,11 +176,8 @@ impl Repair<'_> {
             let read = self.read(move |engine| {
                 let reader = Reader::open(engine, group)?;
                 let shards = reader.shards()?;
-                let is_own = |key: &Bytes| {
-                    matches!(shards.pieces(&Span::key(key))[0].1, None | Some(Place::Here { .. }))
-                };
                 let is_chosen =
-                    |key: &Bytes| is_shared(key) || (has_rows && is_user_data(key) && is_own(key));
+                    |key: &Bytes| is_shared(key) || (has_rows && is_own_row(&shards, key));
                 Ok((rollback.advance(&reader, &is_chosen)?, rollback))
             });
             let (lists, writes);

@@ -579,6 +579,19 @@ impl Cluster {
         self.state().logs[&group].len()
     }
 
+    /// Reads the logs as they are at each call.
+    pub(crate) fn log_reader(&self) -> impl Fn(GroupId, LogIndex) -> Vec<ToApply> + use<> {
+        let state = Arc::clone(&self.state);
+        move |group, from| {
+            let entry = |((term, entry), index): (&(Term, Bytes), LogIndex)| ToApply {
+                position: LogPosition::new(*term, index),
+                content: Content::Command(entry.clone()),
+            };
+            let state = lock(&state);
+            state.logs[&group].iter().zip(1..).filter(|(_, at)| *at >= from).map(entry).collect()
+        }
+    }
+
     /// Begins a new cluster with the states of this one, of which this group has only so many
     /// entries.
     pub(crate) fn restore(&mut self, group: GroupId, entries: usize) {

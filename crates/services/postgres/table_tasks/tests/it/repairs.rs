@@ -16,7 +16,10 @@ use sql_rows::{Command, RepairCommand};
 use sql_transactions::RowView;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use table_tasks::{Ending, Findings, MetObstacle, Repair, RepairOptions, TornTransactions};
+use table_tasks::{
+    Ending, Findings, MetObstacle, Repair, RepairError, RepairOptions, TornTransactions,
+};
+use tasks::Pending;
 
 /// The first three lie in one group each, and the others in the first group.
 const STORAGES: [u32; 5] = [20, 30, 40, 50, 60];
@@ -48,14 +51,18 @@ struct World {
 }
 
 async fn repair(client: Client, torn: TornTransactions) -> Option<Findings> {
-    let options = RepairOptions { torn, ..RepairOptions::default() };
-    let repair = Repair {
+    coordinator(&client, torn).run().await.expect("all groups answer")
+}
+
+/// It cannot read logs.
+fn coordinator(client: &Client, torn: TornTransactions) -> Repair<'_> {
+    Repair {
         host: &*client.host,
-        options,
+        options: RepairOptions { torn, ..RepairOptions::default() },
         unused_storages: |_| Ok(UNUSED..u32::MAX),
         end_sessions: &|| Box::pin(async { Ok(()) }),
-    };
-    repair.run().await.expect("all groups answer")
+        read_log: &|_, _| Box::pin(async { Vec::new() }),
+    }
 }
 
 impl World {
@@ -268,6 +275,43 @@ fn a_rollback_reports_what_it_discards() {
     assert_eq!(findings.discarded_commits, 2);
     assert_eq!(findings.discarded_writes, [(20, 2), (50, 2)].into());
     assert_eq!(world.audit(), Ok(vec![true, true, false, false]));
+}
+
+/// The second group loses the first of these transactions. Returns the writes of healthy commits
+/// that the forecast finds, and checks that the repair stops exactly if there are any.
+fn healthy_writes(transactions: &[&[u32]]) -> Vec<(u32, u64)> {
+    let mut world = World::new(0);
+    let (client, entries) = (world.client(), world.cluster.entries(GROUPS[1]));
+    transactions.iter().for_each(|storages| world.add(storages));
+    world.revive(GROUPS[1], entries);
+    let logs = world.cluster.log_reader();
+    let read_log = |group, from| -> Pending<_> { Box::pin(std::future::ready(logs(group, from))) };
+    let repair = Repair { read_log: &read_log, ..coordinator(&client, TornTransactions::Ask) };
+    let before = GROUPS.map(|group| world.cluster.entries(group));
+    let forecast = world.cluster.run(repair.forecast(&client.host.engine(), &BTreeSet::new()));
+    let forecast = forecast.expect("all groups answer").expect("a group was revived");
+    assert_eq!(GROUPS.map(|group| world.cluster.entries(group)), before, "it changes nothing");
+    let findings = match world.cluster.run(repair.run()) {
+        Err(RepairError::NeedsChoice(found)) => {
+            assert!(forecast.healthy_commits > 0 && *found == forecast);
+            world.repair(TornTransactions::RollBack)
+        }
+        ended => {
+            assert_eq!(forecast.healthy_commits, 0);
+            ended.expect("all groups answer").expect("a group was revived")
+        }
+    };
+    assert_eq!(findings, forecast.findings);
+    forecast.healthy_writes.into_iter().collect()
+}
+
+#[test]
+fn a_repair_asks_only_before_it_discards_commits_of_healthy_groups() {
+    assert_eq!(healthy_writes(&[&[30], &[50]]), [], "nothing is torn");
+    assert_eq!(healthy_writes(&[&[20, 30], &[30, 40], &[20, 30, 40]]), [], "all are torn");
+    assert_eq!(healthy_writes(&[&[20, 30], &[50]]), [(50, 2)]);
+    let between = healthy_writes(&[&[20, 30], &[20], &[40, 50], &[20, 30, 40]]);
+    assert_eq!(between, [(20, 2), (40, 2), (50, 2)]);
 }
 
 #[test]
