@@ -34,6 +34,9 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// A clock that falls by more was wrong before. Times of cuts do not follow smaller falls.
 pub(crate) const CLOCK_RESET_MS: u64 = 60_000;
 
+/// A write that no cut has followed for this long makes a gap.
+pub(crate) const UNCUT_WRITE_MAX: Duration = Duration::from_secs(5);
+
 /// Bytes of entries in one read of the log.
 pub(crate) const READ_BYTES: usize = 1 << 20;
 /// Pieces of one group that are uploaded at once.

@@ -1,6 +1,7 @@
 //! Takes a cut at each interval, and queues those that are worth publishing.
 
 use super::{Activity, Coordinator};
+use crate::limits::UNCUT_WRITE_MAX;
 use crate::uploads::work;
 use crate::{Cutter, Error, Gather, TakenCut};
 use clocks::Monotonic;
@@ -13,6 +14,8 @@ pub(super) struct QueuedCut {
     pub(super) time_ms: u64,
     /// That of the leaderless state. Once its changes are uploaded, it is a group of `cut` instead.
     pub(super) version: Option<Vec<u8>>,
+    /// This coordinator has taken no cut for a while before it, so its news may be old.
+    pub(super) follows_pause: bool,
 }
 
 impl QueuedCut {
@@ -54,7 +57,10 @@ impl Coordinator<'_> {
                 self.host.pause(cutter.pause().max(least)).await;
                 continue;
             };
-            taken.iter().for_each(|before| cut.note_idle_groups(before));
+            if let Some(before) = &taken {
+                cut.note_idle_groups(before);
+                cut.follows_pause = cut.begun.since(before.begun) > UNCUT_WRITE_MAX;
+            }
             match queued.as_ref().filter(|queued| !self.is_due(&cut, queued)) {
                 Some(queued) => {
                     let mut state = self.state();
@@ -82,7 +88,8 @@ impl Coordinator<'_> {
             None => None,
         };
         // Rounded up, so that it comes after every write that it has.
-        Ok(QueuedCut { cut, begun, time_ms: self.archiver.time_ms(self.host) + 1, version })
+        let time_ms = self.archiver.time_ms(self.host) + 1;
+        Ok(QueuedCut { cut, begun, time_ms, version, follows_pause: true })
     }
 
     fn is_due(&self, cut: &QueuedCut, queued: &QueuedCut) -> bool {

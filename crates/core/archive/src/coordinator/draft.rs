@@ -4,10 +4,12 @@
 
 use super::bases::WrittenBase;
 use super::cutting::QueuedCut;
-use crate::limits::{CLOCK_RESET_MS, GAPS_KEPT, milliseconds};
-use crate::{Base, Cut, Gap, GroupAtCut, Limits, Manifest, Position, Span, Stream};
-use bytes::BytesMut;
+use crate::limits::{CLOCK_RESET_MS, GAPS_KEPT, UNCUT_WRITE_MAX, milliseconds};
+use crate::{Base, Cut, Gap, GroupAtCut, Limits, Manifest, Position, Span, Stream, entries};
+use bytes::{Bytes, BytesMut};
+use clocks::GroupId;
 use std::time::Duration;
+use store::{Content, Envelope, FrameCommand, Proposable, SessionId, ToApply};
 
 pub(super) struct Draft {
     pub(super) manifest: Manifest,
@@ -93,6 +95,7 @@ impl Draft {
 
     /// Adds a cut that the logs reach, if it can be restored. Returns whether it can.
     pub(super) fn add_cut(&mut self, queued: QueuedCut, limits: &Limits) -> bool {
+        let hides_writes = queued.follows_pause && self.has_old_writes(&queued);
         let manifest = &mut self.manifest;
         // An earlier entry of the same term is in the same log (Raft, section 5.3).
         let is_restorable = queued.cut.groups.iter().all(|(group, at)| {
@@ -113,7 +116,8 @@ impl Draft {
                 cut.time_ms = time_ms.max(last.time_ms);
             }
             let is_late = cut.time_ms > last.time_ms + milliseconds(limits.idle_interval * 3 / 2);
-            (cut.number, cut.follows_gap) = (last.number + 1, manifest.is_in_gap || is_late);
+            cut.number = last.number + 1;
+            cut.follows_gap = manifest.is_in_gap || is_late || hides_writes;
             if cut.follows_gap {
                 manifest.gaps.push(Gap { from_ms: last.time_ms, until_ms: cut.time_ms });
                 manifest.gaps.drain(..manifest.gaps.len().saturating_sub(GAPS_KEPT));
@@ -123,4 +127,45 @@ impl Draft {
         manifest.cuts.push(cut);
         true
     }
+
+    /// Whether a cut may be the first with a write from long before it. The previous cut then
+    /// cannot stand for the time between them. Entries that the draft does not hold count as such.
+    fn has_old_writes(&self, queued: &QueuedCut) -> bool {
+        let (manifest, mut inline) = (&self.manifest, &self.inline[..]);
+        let old_ms = queued.time_ms.saturating_sub(milliseconds(UNCUT_WRITE_MAX));
+        let Some(last) = manifest.last_cut.filter(|last| last.time_ms < old_ms) else {
+            return false;
+        };
+        let mut is_old = |span: &Span| {
+            let bytes = span.piece.is_none().then(|| inline.split_off(..span.bytes)).flatten();
+            let Some(until) = queued.cut.groups.get(&span.group) else { return false };
+            let after = manifest.cuts.last().and_then(|cut| cut.groups.get(&span.group));
+            let news = after.map_or(0, |at| at.position.index) + 1..=until.position.index;
+            if span.through.index < *news.start() || span.after.index >= *news.end() {
+                return false;
+            }
+            let decode =
+                |bytes| entries::decode(Bytes::copy_from_slice(bytes), &mut span.after.into());
+            let Some(Ok(mut entries)) = bytes.map(decode) else { return true };
+            entries.retain(|entry| news.contains(&entry.position.index));
+            entries.into_iter().any(|it| written_at(span.group, it).is_some_and(|at| at < old_ms))
+        };
+        last.manifest + 1 < manifest.number || manifest.spans.iter().any(&mut is_old)
+    }
+}
+
+/// When a member has sent a write; zero if the entry does not tell. `None` for the cluster's own
+/// entries, such as those of elections and restarts.
+fn written_at(group: u32, entry: ToApply) -> Option<u64> {
+    let Content::Command(command) = entry.content else { return None };
+    // Changes of the leaderless state have the term 0.
+    let envelope = (entry.position.term.0 > 0).then(|| Envelope::decode(command).ok()).flatten();
+    let Some(Envelope { session, command, advisory_time_ms, .. }) = envelope else {
+        return Some(0);
+    };
+    let is_own = session == SessionId::LEADER
+        || matches!(FrameCommand::decode(&command), Ok(Some(_)))
+        || GroupId(group) == GroupId::CONSISTENT_CORE
+            && cluster::Command::decode(command).is_ok_and(|it| !it.changes_data());
+    (!is_own).then_some(advisory_time_ms)
 }

@@ -343,8 +343,10 @@ impl Coordinator<'_> {
             draft.add_base(group, written);
         }
         let mut newest = None;
-        while let Some(queued) = batch.pop_front_if(|queued| draft.reaches(queued)) {
+        while let Some(mut queued) = batch.pop_front_if(|queued| draft.reaches(queued)) {
             let begun = queued.begun;
+            // Its first cuts may have been dropped.
+            queued.follows_pause |= newest.is_none() && self.state().complete_until.is_none();
             if draft.add_cut(queued, &self.limits) {
                 newest = Some(begun);
             } else if draft.manifest.streams.values().all(|stream| stream.base.is_some()) {
