@@ -1,6 +1,8 @@
 //! `Archiver`: the archive at one member. It coordinates while the member leads group 0, uploads
 //! what a coordinator orders, and knows how far the archive has come.
 
+mod start_and_stop;
+
 use crate::calls::{Answer, Call, ask, call, leader_of, unexpected};
 use crate::coordinator::fence_of;
 use crate::limits::{
@@ -13,6 +15,7 @@ use cluster::WriteFence;
 use replica::CutAsk;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use store::{Kind, StoreLimits};
@@ -42,6 +45,8 @@ pub struct Settings {
 pub struct Archiver {
     pub(crate) settings: Settings,
     started: Monotonic,
+    /// This member has read a seal. The write fence may not be in force yet.
+    is_sealed: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -87,6 +92,8 @@ pub(crate) struct State {
     /// The id of the archive in this member's store, once it is read.
     archive_id: Option<u64>,
     events: Vec<Note>,
+    /// Those that are being uploaded.
+    sent_events: Vec<Note>,
     dropped_events: u64,
     /// By group.
     pub(crate) bases: BTreeMap<u32, BaseJob>,
@@ -100,7 +107,8 @@ impl Archiver {
     #[must_use]
     pub fn new(settings: Settings, now: Monotonic) -> Arc<Archiver> {
         settings.leaderless.iter().for_each(|state| state.on_archived(&[]));
-        Arc::new(Archiver { settings, started: now, state: Mutex::default() })
+        let (is_sealed, state) = Default::default();
+        Arc::new(Archiver { settings, started: now, is_sealed, state })
     }
 
     #[must_use]
@@ -223,6 +231,7 @@ impl Archiver {
             while archive.write_notes(layout::EVENTS, &events, name, host.random()).await.is_err() {
                 host.pause(interval).await;
             }
+            self.state().sent_events.clear();
             host.pause(interval).await;
         }
     }
@@ -239,6 +248,7 @@ impl Archiver {
             let text = format!("{more} further events, which are only in the node's log");
             events.push(Note { text, user: String::new(), ..last.clone() });
         }
+        state.sent_events.clone_from(&events);
         events
     }
 

@@ -8,4 +8,5 @@ pub(crate) mod backup_rules;
 pub(crate) mod disaster_recovery;
 pub(crate) mod restoration;
 pub(crate) mod standby;
+pub(crate) mod start_and_stop;
 pub(crate) mod verification;

@@ -374,6 +374,7 @@ impl NodeHandle {
         let is_counted = !matches!(ask, Ask::Status | Ask::Cut(_));
         shared.meters.requests.add(u64::from(is_counted));
         self.reject_if_parked(group, &ask).await?;
+        shared.reject_if_sealed(&ask)?;
         let (received, subject) = (monotonic_now(), Subject::of(&ask));
         let is_barrier = matches!(ask, Ask::ReadBarrier);
         let mut pending = shared.replies.register(self.mailbox.as_ref());
@@ -736,7 +737,8 @@ impl Shared {
     /// from before this member was added does not list it, and changes nothing about its vote.
     pub(crate) fn note_members(&self) {
         // An engine that fails stops the node through the applier.
-        let Ok((member_list, table)) = MemberList::read(&self.engine) else { return };
+        let Ok((mut member_list, table)) = MemberList::read(&self.engine) else { return };
+        member_list.is_fenced |= self.is_sealed();
         if let Some(learner) = table.and_then(|table| learns_in(&table, self.identity.node)) {
             self.learner.store(learner, Ordering::Release);
         }

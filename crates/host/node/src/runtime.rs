@@ -32,9 +32,9 @@ mod tests;
 pub(crate) mod update_queue;
 mod urgency;
 
-use crate::backup::archiving::{self, ArchiveStore};
+use crate::backup::archiving::ArchiveStore;
 use crate::backup::disaster_recovery::force_new_cluster;
-use crate::backup::standby;
+use crate::backup::{standby, start_and_stop};
 use crate::budgets::accountant;
 use crate::clients::client_port::ClientPort;
 use crate::clients::connection_limit::ConnectionLimit;
@@ -70,12 +70,14 @@ use first_start::Standing;
 use keyspace::WatchLimits;
 use listeners::{BoundFace, Listeners, TlsPorts};
 use replica::{AppliedState, CoreConfig, LogEvent, LogMachine};
+use start_and_stop::LastCut;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 /// Threads of each runtime for blocking work. More such work waits.
@@ -111,6 +113,8 @@ pub struct Node {
     ending: Ending,
     /// Front ends and admin port. They send requests to the core, and stop before it.
     outer: Vec<JoinHandle<()>>,
+    /// With the signal that the front ends have ended. It says whether a last cut is due.
+    archive: Option<(JoinHandle<()>, oneshot::Sender<LastCut>)>,
     log: Option<JoinHandle<()>>,
     /// Reads from other members, and serves theirs.
     reads: Option<JoinHandle<()>>,
@@ -266,6 +270,7 @@ impl Node {
         let exporter = shared.begin_traces(config)?;
         shared.certificates = ports.certificates;
         shared.archiver = archive.map(|it| it.into_archiver(&shared, directory.path()));
+        start_and_stop::before_start(&shared, identity, directory.path());
         let shared = Arc::new(shared);
         shared.learner.store(standing == Standing::Learner, std::sync::atomic::Ordering::Release);
         shared.note_members();
@@ -293,6 +298,7 @@ impl Node {
             addresses: listeners.addresses,
             ending: ending.clone(),
             outer: Vec::new(),
+            archive: None,
             log: None,
             reads: None,
             behind_log: appliers.threads.clone(),
@@ -536,12 +542,10 @@ impl Node {
     /// Leaders hold their commits while they wait for this thread, so it does nothing else.
     fn start_archive(&mut self) -> Result<(), String> {
         let Some(archiver) = self.handle.shared.archiver.clone() else { return Ok(()) };
-        let node = self.handle.clone();
-        self.outer.push(self.runtime("archive", async move {
-            spawn_own(&node, move |node| archiving::run(node, Arc::clone(&archiver)));
-            node.stopping().await;
-            Ok(())
-        })?);
+        let (node, directory) = (self.handle.clone(), Arc::clone(&self.directory));
+        let (end, ended) = oneshot::channel();
+        let running = start_and_stop::run(node, archiver, directory, ended);
+        self.archive = Some((self.runtime("archive", running)?, end));
         Ok(())
     }
 
@@ -653,6 +657,11 @@ impl Node {
         self.ending.stop();
         let shared = Arc::clone(&self.handle.shared);
         join(self.outer.drain(..));
+        if let Some((thread, end)) = self.archive.take() {
+            let is_orderly = self.ending.failure().is_none() && !self.ending.wants_restart();
+            let _ = end.send(if is_orderly { LastCut::Due } else { LastCut::Skipped });
+            join([thread]);
+        }
         shared.disconnecting.send_replace(true);
         shared.log.close();
         join(self.log.take());

@@ -63,6 +63,42 @@ fn a_log_that_only_a_dead_member_has_leads_to_a_gap_and_a_new_base() {
 }
 
 #[test]
+fn a_new_coordinator_marks_a_gap_only_if_it_finds_old_writes() {
+    for (seconds_before, seconds_after, gaps) in [(0, 15, 1), (15, 0, 0)] {
+        let model = Model::archiving();
+        let before = model.archive_key("a");
+        model.state().store_fault = Some(StoreFault::Holds(0));
+        model.run(seconds_before);
+        model.state().put(KEYS, "b");
+        model.run(seconds_after);
+        model.state().group(CORE).term += 1;
+        model.state().store_fault = None;
+        model.run(4);
+        assert_eq!(model.restored_keys(KEYS, &Target::Latest), "ab");
+        assert_eq!(model.head().gaps.len(), gaps);
+        assert_eq!(model.restore(&Target::Time(before.time_ms + 10_000)).is_err(), gaps > 0);
+    }
+}
+
+#[test]
+fn a_stopping_member_waits_for_its_writes_and_events_but_not_for_long() {
+    let (model, patience) = (Model::archiving(), Duration::from_secs(8));
+    let archiver = model.archiver();
+    model.state().put(KEYS, "a");
+    archiver.note_event(0, "", "DROP TABLE a");
+    assert!(model.finish(archiver.drain(&model, patience)).unwrap().is_some());
+    assert_eq!(model.restored_keys(KEYS, &Target::Latest), "a");
+    assert_eq!(archiver.waiting_events(), []);
+
+    model.state().store_fault = Some(StoreFault::Holds(0));
+    archiver.note_event(0, "", "DROP TABLE b");
+    let begun = model.state().now;
+    assert!(model.finish(archiver.drain(&model, patience)).is_err());
+    assert!(model.state().now.since(begun) < patience + Duration::from_secs(1));
+    assert_eq!(archiver.waiting_events()[0].text, "DROP TABLE b");
+}
+
+#[test]
 fn a_group_founded_between_base_and_cut_is_restored_from_its_log() {
     let model = Model::archiving();
     let before = model.archive_key("a");

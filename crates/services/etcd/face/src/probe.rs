@@ -79,8 +79,8 @@ impl Probe {
             Probe::NonLearner if !handle.is_listed() => Err(UNLISTED.to_owned()),
             Probe::NonLearner => Ok(()),
             Probe::Primary => match handle.cluster().and_then(|core| core.write_fence()) {
-                Ok(WriteFence::Open | WriteFence::Temporary) => Ok(()),
-                Ok(WriteFence::Permanent) => Err("a standby was promoted".to_owned()),
+                Ok(WriteFence::Open | WriteFence::Temporary) if !handle.is_sealed() => Ok(()),
+                Ok(_) => Err("a standby was promoted".to_owned()),
                 Err(failure) => Err(failure.to_string()),
             },
             Probe::CaughtUp => handle.await_groups().await,
