@@ -51,6 +51,14 @@ impl Archive {
         Ok(names.filter_map(|name| u64::from_str_radix(&name, 16).ok()).collect())
     }
 
+    /// The same archive, read through a store that wraps its own.
+    pub(crate) fn through(
+        &self,
+        wrap: impl FnOnce(Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore>,
+    ) -> Archive {
+        Archive { store: wrap(Arc::clone(&self.store)), ..self.clone() }
+    }
+
     #[must_use]
     pub fn cluster(&self) -> u64 {
         self.cluster

@@ -62,5 +62,5 @@ pub use points::{Extent, Point, Target, format_time};
 pub use promotion::{Promotion, Stage};
 pub use restore::{Progress, Restore, placements};
 pub use sealing::{SEALED_MAGIC, Sealer, Unsealer};
-pub use standby::{Standby, StandbySettings, Step};
+pub use standby::{Standby, StandbySettings, Step, Takeover};
 pub use verify::{Rehearsal, Verdict, Verified, Workspace};

@@ -4,20 +4,29 @@
 //! cut prove it. A seal that names the standby fixes the last cut for all its nodes.
 //!
 //! Invariants: no copy passes the newest cut, so every node can reach the last one. A crash at any
-//! point loses only progress. Not here: pauses between steps, and what changes for the new cluster.
+//! point loses only progress. The copies leave a cut only once the `spool` has the way to the next,
+//! so the node can take over without the store (`last_copy`).
+//!
+//! Not here: pauses between steps, and what changes for the new cluster.
 
 mod copies;
+mod last_copy;
 mod record;
+mod spool;
 mod staged_engine;
 mod tail;
 
+use crate::layout::MANIFESTS;
 use crate::restore::Replica;
 use crate::{
-    Archive, Base, CutName, Error, Leaderless, Manifest, Point, Promotion, Restore, placements,
+    Archive, Base, CutName, Error, Leaderless, Manifest, Point, Promotion, Restore, Stage,
+    placements,
 };
 use clocks::{GroupId, NodeId};
 use cluster::Placements;
 use record::Record;
+use serde::{Deserialize, Serialize};
+use spool::Spool;
 use staged_engine::atomically;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,6 +52,11 @@ pub struct Standby<'a> {
     engine: Arc<dyn Engine>,
     record: Record,
     tail: Tail,
+    spool: Spool,
+    /// The archive, read through the spool.
+    spooled: Archive,
+    /// The bases that the spool has.
+    downloaded: BTreeMap<u32, Base>,
     replicas: BTreeMap<u32, Replica<'a>>,
     /// The bases of the copies that have not matched a hash yet. A second download would not help.
     unproven: BTreeMap<u32, Base>,
@@ -59,6 +73,25 @@ pub enum Step {
     Chosen { last: Point, seal: Promotion },
     /// The standby with this id was promoted.
     Superseded(u64),
+}
+
+/// How a standby becomes a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Takeover {
+    /// By a seal of this kind.
+    Sealed,
+    HandedOver,
+    /// Without the archive: this node has all groups, and forms a cluster of one.
+    Alone,
+    /// Without the archive: it has some groups, and needs the other nodes at the same cut.
+    Together,
+}
+
+impl Takeover {
+    #[must_use]
+    pub fn of(seal: &Promotion) -> Takeover {
+        if seal.stage == Stage::HandedOver { Takeover::HandedOver } else { Takeover::Sealed }
+    }
 }
 
 /// Converts the restored groups for the new cluster, whose founded groups are placed like this.
@@ -88,8 +121,21 @@ impl<'a> Standby<'a> {
         }
         record.write(&*engine)?;
         engine.flush()?;
-        let (tail, replicas, unproven) = Default::default();
-        Ok(Standby { settings, engine, record, tail, replicas, unproven, checked: None })
+        let spool = Spool::open(&engine)?;
+        let spooled = settings.archive.through(|store| spool.before(store));
+        let (tail, downloaded, replicas, unproven, checked) = Default::default();
+        Ok(Standby {
+            settings,
+            engine,
+            record,
+            tail,
+            spool,
+            spooled,
+            downloaded,
+            replicas,
+            unproven,
+            checked,
+        })
     }
 
     /// Names the standby in a seal. Single nodes with default settings are told apart by chance.
@@ -107,6 +153,12 @@ impl<'a> Standby<'a> {
 
     /// Applies the newest cut. Repeat it, also after an error.
     pub async fn step(&mut self) -> Result<Step, Error> {
+        if self.is_forced() {
+            return Err(Error::Failed(
+                "--force-new-cluster was interrupted: start once more with it".to_owned(),
+            ));
+        }
+        self.resume().await?;
         let head = self.head().await?;
         let no_cut = || Error::NoSuchPoint("the archive has no restorable cut yet".to_owned());
         let newest = head.last_cut.ok_or_else(no_cut)?;
@@ -114,18 +166,25 @@ impl<'a> Standby<'a> {
             return Ok(Step::Superseded(seal.standby));
         }
         if self.checked != Some(newest) && !self.record.is_promoted {
-            let point = self.point(&head, newest).await?;
+            let point = point(self.settings.archive, &head, newest).await?;
             // A state machine is not used after a failure.
             self.reach(&point, newest).await.inspect_err(|_| self.replicas.clear())?;
         }
-        let Some(seal) = head.seal().cloned() else { return Ok(Step::Following) };
-        Ok(Step::Chosen { last: self.point(&head, newest).await?, seal })
+        let Some(seal) = head.seal().cloned() else {
+            // Manifests without a cut, which a later step may read again.
+            self.clear_spool()?;
+            return Ok(Step::Following);
+        };
+        self.record.takeover = Some(Takeover::of(&seal));
+        Ok(Step::Chosen { last: point(self.settings.archive, &head, newest).await?, seal })
     }
 
     /// Converts the copies for the new cluster, durably and in one write. After a crash, it does
     /// nothing if that write is there.
     pub fn promote(mut self, last: &Point, refound: Refound<'_>) -> Result<(), Error> {
-        assert_eq!(self.record.reached, last.manifest.last_cut, "a step has reached the last cut");
+        let reached = self.record.reached.map(|cut| cut.number);
+        assert_eq!(reached, Some(last.cut.number), "the copies have reached the last cut");
+        self.clear_spool()?;
         if !std::mem::replace(&mut self.record.is_promoted, true) {
             let placements = self.placements(last)?;
             atomically(&self.engine, |engine| {
@@ -140,11 +199,12 @@ impl<'a> Standby<'a> {
     }
 
     async fn head(&mut self) -> Result<Arc<Manifest>, Error> {
-        let archive = self.settings.archive;
-        if let Some(head) = self.tail.poll(archive).await? {
-            return Ok(head);
+        match self.tail.poll(&self.spooled).await {
+            Ok(Some(head)) => return Ok(head),
+            Ok(None) => {}
+            Err(error) => return Err(self.forget_manifests(error)),
         }
-        let head = Arc::new(archive.head().await?);
+        let head = Arc::new(self.settings.archive.head().await?);
         if head.last_cut.is_none() {
             return Ok(head);
         }
@@ -152,7 +212,10 @@ impl<'a> Standby<'a> {
             tracing::warn!("standby: the archive was replaced or set back, so all is copied again");
             self.record.copies.values_mut().for_each(|copy| *copy = None);
             (self.record.reached, self.record.target, self.checked) = (None, None, None);
-            self.record.is_promoted = false;
+            if std::mem::take(&mut self.record.is_promoted) {
+                self.record.whole_at = None;
+            }
+            self.clear_spool()?;
         }
         self.tail.continue_after(&head);
         Ok(head)
@@ -170,42 +233,96 @@ impl<'a> Standby<'a> {
         }
     }
 
-    async fn point(&self, head: &Arc<Manifest>, name: CutName) -> Result<Point, Error> {
-        let manifest = match name.manifest == head.number {
-            true => Arc::clone(head),
-            false => Arc::new(self.settings.archive.manifest(name.manifest).await?),
+    /// Finishes a step that a crash has interrupted after its downloads.
+    async fn resume(&mut self) -> Result<(), Error> {
+        let Some(target) = self.record.target.filter(|_| self.record.is_spooled) else {
+            return Ok(());
         };
-        let cut = manifest.cuts.last().filter(|cut| manifest.name_of(cut) == name).cloned();
-        Ok(Point { cut: cut.ok_or_else(|| Error::Missing { object: name.to_string() })?, manifest })
+        let head = Arc::new(self.spooled.manifest(target.manifest).await?);
+        let point = point(&self.spooled, &head, target).await?;
+        self.apply(&point, target).await.inspect_err(|_| self.replicas.clear())
     }
 
     async fn reach(&mut self, point: &Point, name: CutName) -> Result<(), Error> {
-        let (settings, engine) = (self.settings, Arc::clone(&self.engine));
-        let (needed, known) = (point.cut.feature_level, settings.store_limits.feature_level);
+        let (needed, known) = (point.cut.feature_level, self.settings.store_limits.feature_level);
         if needed > known {
-            return Err(Error::Failed(format!(
+            return Err(self.forget_manifests(Error::Failed(format!(
                 "{name} needs feature level {needed}, and this version supports {known}: upgrade it"
-            )));
+            ))));
         }
-        (self.record.target, self.checked) = (Some(name), None);
-        self.record.write(&*engine)?;
-        // Group 0 says how the others are placed.
-        self.advance(&settings.restore(point, [CORE].into(), &engine)).await?;
-        let placements = self.placements(point)?;
-        let is_own = |group: &u32| {
-            placements.get(&GroupId(*group)).is_none_or(|at| at.contains(&settings.member))
+        // Without a whole copy, there is nothing to protect.
+        self.record.is_spooled = self.record.whole_at.is_some() && {
+            let (spooled, engine) = (self.spooled.clone(), Arc::clone(&self.engine));
+            let restore = self.settings.restore(point, self.own_groups(point)?, &engine);
+            let downloaded = self.download(&Restore { archive: &spooled, ..restore }).await;
+            downloaded.map_err(|error| self.forget_manifests(error))?
         };
-        let mut own: BTreeSet<u32> = point.cut.groups.keys().copied().filter(is_own).collect();
+        if !self.record.is_spooled {
+            self.clear_spool()?;
+        }
+        (self.record.target, self.record.whole_at, self.checked) = (Some(name), None, None);
+        self.record.write(&*self.engine)?;
+        self.apply(point, name).await
+    }
+
+    /// Brings the copies to `record.target`.
+    async fn apply(&mut self, point: &Point, name: CutName) -> Result<(), Error> {
+        let archive = if self.record.is_spooled { &self.spooled } else { self.settings.archive };
+        let applied = self.advance_all(&archive.clone(), point).await;
+        if applied.is_ok() {
+            (self.record.reached, self.checked) = (Some(name), Some(name));
+            self.record.whole_at = Some(point.cut.clone());
+        }
+        if !matches!(applied, Err(Error::Unavailable(_) | Error::WrongKey { .. })) {
+            self.record.is_spooled = false;
+            self.record.write(&*self.engine)?;
+            self.clear_spool()?;
+        }
+        applied
+    }
+
+    async fn advance_all(&mut self, archive: &Archive, point: &Point) -> Result<(), Error> {
+        let (settings, engine) = (self.settings, Arc::clone(&self.engine));
+        let restore = |groups| Restore { archive, ..settings.restore(point, groups, &engine) };
+        // Group 0 says how the others are placed.
+        self.advance(&restore([CORE].into())).await?;
+        let mut own = self.own_groups(point)?;
         while let Some(&group) = self.record.copies.keys().find(|group| !own.contains(group)) {
             self.discard(group)?;
             self.record.copies.remove(&group);
         }
         own.remove(&CORE);
-        self.advance(&settings.restore(point, own, &engine)).await?;
-        self.record.reached = Some(name);
-        self.record.write(&*engine)?;
-        self.checked = Some(name);
-        Ok(())
+        self.advance(&restore(own)).await
+    }
+
+    /// Groups that the copy of group 0 does not list yet count as this node's.
+    fn own_groups(&self, point: &Point) -> Result<BTreeSet<u32>, Error> {
+        let placements = self.placements(point)?;
+        let is_own = |group: &u32| {
+            placements.get(&GroupId(*group)).is_none_or(|at| at.contains(&self.settings.member))
+        };
+        Ok(point.cut.groups.keys().copied().filter(is_own).collect())
+    }
+
+    fn clear_spool(&mut self) -> Result<(), Error> {
+        self.record.is_spooled = false;
+        self.downloaded.clear();
+        self.spool.remove(|_| true)
+    }
+
+    /// After this error of a download, the spool may have a damaged object, or manifests of a
+    /// history that the store has lost.
+    fn forget_manifests(&mut self, error: Error) -> Error {
+        let damaged = match &error {
+            Error::Unavailable(_) => return error,
+            Error::Corrupt { object, .. } => Some(object.as_str()),
+            _ => None,
+        };
+        let manifests = self.spooled.full_name(MANIFESTS.root);
+        let is_doubtful = |name: &str| {
+            name.starts_with(&manifests) || damaged.is_some_and(|object| name.starts_with(object))
+        };
+        self.spool.remove(is_doubtful).err().unwrap_or(error)
     }
 
     /// Groups count as one kind, so that a new one makes no node fetch another.
@@ -213,6 +330,15 @@ impl<'a> Standby<'a> {
         let kinds = point.cut.groups.keys().map(|group| (GroupId(*group), 0)).collect();
         Ok(placements(&cluster::Reader::open(&self.engine)?, &kinds, self.settings.members)?)
     }
+}
+
+async fn point(archive: &Archive, head: &Arc<Manifest>, name: CutName) -> Result<Point, Error> {
+    let manifest = match name.manifest == head.number {
+        true => Arc::clone(head),
+        false => Arc::new(archive.manifest(name.manifest).await?),
+    };
+    let cut = manifest.cuts.last().filter(|cut| manifest.name_of(cut) == name).cloned();
+    Ok(Point { cut: cut.ok_or_else(|| Error::Missing { object: name.to_string() })?, manifest })
 }
 
 impl<'a> StandbySettings<'a> {

@@ -6,17 +6,52 @@
 use super::Standby;
 use super::record::Cursor;
 use super::staged_engine::atomically;
-use crate::downloads::LogReader;
+use crate::downloads::{BaseReader, LogReader};
 use crate::restore::{Replica, missing_after};
 use crate::{Error, Manifest, Position, Restore, Span};
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use store::{Shortage, ToApply, WriteBatch};
 
 /// Keys that one batch deletes.
 const DELETED_AT_ONCE: usize = 4096;
 
+/// By group: the first manifest that may have entries for a copy, and its last entry.
+type Starts = BTreeMap<u32, (u64, Position)>;
+
 impl<'a> Standby<'a> {
+    /// Reads all that `advance` will read, and changes no copy. Returns false if the disk has no
+    /// room for that.
+    pub(super) async fn download(&mut self, restore: &Restore<'_>) -> Result<bool, Error> {
+        let (manifest, mut starts) = (&restore.point.manifest, Starts::new());
+        restore.archive.manifest(manifest.number).await?;
+        for &group in &restore.groups {
+            if self.continues(restore, group) {
+                self.prepare(restore, group).await?;
+                starts.insert(group, (self.record.cursor(group).since, self.applied(group)));
+                continue;
+            }
+            let base = restore.base(group)?;
+            let mut chunks = BaseReader::new(restore.archive, base);
+            while self.downloaded.get(&group) != Some(base) && chunks.next().await?.is_some() {
+                if !self.spool.has_room() {
+                    return Ok(false);
+                }
+            }
+            self.downloaded.insert(group, base.clone());
+            starts.insert(group, (first_manifest(manifest, group), base.position));
+        }
+        let mut select = |it: &Manifest| Ok(needed_spans(restore, &starts, it));
+        let mut log = LogReader::new(restore.archive, manifests(restore, &starts), &mut select);
+        while self.spool.has_room() {
+            let next = log.next().await;
+            if self.note_lost_log(restore, &starts, next)?.is_none() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Brings the groups of `restore` to its cut. After an error, it can be repeated for the same
     /// or a later cut.
     pub(super) async fn advance(&mut self, restore: &Restore<'_>) -> Result<(), Error> {
@@ -24,28 +59,44 @@ impl<'a> Standby<'a> {
             self.prepare(restore, group).await?;
         }
         let replayed = self.replay_logs(restore).await;
-        let has_lost_log = matches!(
-            replayed,
-            Err(Error::Missing { .. } | Error::Corrupt { .. } | Error::WrongKey { .. })
-        );
-        for &group in restore.groups.iter().filter(|_| has_lost_log) {
-            if self.applied(group) < restore.base(group)?.position {
-                self.record.copies.insert(group, None);
+        let reached = self.starts(restore);
+        self.note_lost_log(restore, &reached, replayed)?;
+        restore.groups.iter().try_for_each(|group| self.check_hash(restore, *group))
+    }
+
+    /// If a part of the logs cannot be read, the copies that have a later base begin there.
+    fn note_lost_log<T>(
+        &mut self,
+        restore: &Restore<'_>,
+        starts: &Starts,
+        read: Result<T, Error>,
+    ) -> Result<T, Error> {
+        if let Err(Error::Missing { .. } | Error::Corrupt { .. } | Error::WrongKey { .. }) = read {
+            for (&group, (_, applied)) in starts {
+                if *applied < restore.base(group)?.position {
+                    self.record.copies.insert(group, None);
+                }
             }
         }
-        replayed?;
-        restore.groups.iter().try_for_each(|group| self.check_hash(restore, *group))
+        read
+    }
+
+    /// Whether a copy can go on with the log.
+    fn continues(&self, restore: &Restore<'_>, group: u32) -> bool {
+        let manifest = &restore.point.manifest;
+        let epoch = manifest.streams.get(&group).map(|stream| stream.epoch);
+        // The clock of a leaderless copy has followed the times of cuts, also wrong ones.
+        let is_dated = self.settings.leaderless.is_some_and(|state| state.group().0 == group);
+        let cursor = self.record.copies.get(&group).copied().flatten();
+        cursor.is_some_and(|it| Some(it.epoch) == epoch && (it.era == manifest.era || !is_dated))
     }
 
     /// Opens a copy, or installs its base.
     async fn prepare(&mut self, restore: &Restore<'_>, group: u32) -> Result<(), Error> {
         let (manifest, base) = (&restore.point.manifest, restore.base(group)?);
         let (epoch, era) = (manifest.streams[&group].epoch, manifest.era);
-        let since = manifest.streams[&group].log_since.unwrap_or(manifest.number + 1);
-        // The clock of a leaderless copy has followed the times of cuts, also wrong ones.
-        let is_dated = self.settings.leaderless.is_some_and(|state| state.group().0 == group);
-        let fits = |cursor: Cursor| cursor.epoch == epoch && (cursor.era == era || !is_dated);
-        if !self.record.copies.get(&group).copied().flatten().is_some_and(fits) {
+        let since = first_manifest(manifest, group);
+        if !self.continues(restore, group) {
             self.discard(group)?;
             restore.install(group, &mut |_| self.check_room()).await?;
             let cursor =
@@ -78,26 +129,27 @@ impl<'a> Standby<'a> {
         self.replicas[&group].applied().into()
     }
 
-    async fn replay_logs(&mut self, restore: &Restore<'_>) -> Result<(), Error> {
-        let (last, cut) = (restore.point.manifest.number, &restore.point.cut.groups);
+    fn starts(&mut self, restore: &Restore<'_>) -> Starts {
         let start =
             |group: &u32| (*group, (self.record.cursor(*group).since, self.applied(*group)));
-        let starts: BTreeMap<_, _> = restore.groups.iter().map(start).collect();
+        restore.groups.iter().map(start).collect()
+    }
+
+    async fn replay_logs(&mut self, restore: &Restore<'_>) -> Result<(), Error> {
+        let (last, cut) = (restore.point.manifest.number, &restore.point.cut.groups);
+        let starts = self.starts(restore);
         // By group: the first manifest with entries beyond the cut.
         let mut beyond = BTreeMap::new();
         let mut select = |manifest: &Manifest| {
-            let is_needed = |span: &Span| {
-                let start = starts.get(&span.group).filter(|(since, _)| *since <= manifest.number);
-                let Some((_, applied)) = start else { return false };
-                if span.through > cut[&span.group].position {
-                    beyond.entry(span.group).or_insert(manifest.number);
+            for Span { group, through, .. } in &manifest.spans {
+                let has_begun = starts.get(group).is_some_and(|(it, _)| *it <= manifest.number);
+                if has_begun && *through > cut[group].position {
+                    beyond.entry(*group).or_insert(manifest.number);
                 }
-                *applied < span.through && span.after < cut[&span.group].position
-            };
-            Ok(manifest.spans.iter().map(is_needed).collect())
+            }
+            Ok(needed_spans(restore, &starts, manifest))
         };
-        let first = starts.values().map(|(since, _)| *since).fold(last + 1, u64::min);
-        let mut log = LogReader::new(restore.archive, first..=last, &mut select);
+        let mut log = LogReader::new(restore.archive, manifests(restore, &starts), &mut select);
         log.fetched.clone_from(&self.tail.fetched);
         while let Some((span, entries)) = log.next().await? {
             self.check_room()?;
@@ -172,4 +224,25 @@ impl<'a> Standby<'a> {
         }
         Ok(())
     }
+}
+
+/// The first manifest that can have entries after a group's base.
+fn first_manifest(manifest: &Manifest, group: u32) -> u64 {
+    manifest.streams[&group].log_since.unwrap_or(manifest.number + 1)
+}
+
+fn manifests(restore: &Restore<'_>, starts: &Starts) -> RangeInclusive<u64> {
+    let last = restore.point.manifest.number;
+    starts.values().map(|(since, _)| *since).fold(last + 1, u64::min)..=last
+}
+
+fn needed_spans(restore: &Restore<'_>, starts: &Starts, manifest: &Manifest) -> Vec<bool> {
+    let is_needed = |span: &Span| {
+        starts.get(&span.group).is_some_and(|(since, applied)| {
+            *since <= manifest.number
+                && *applied < span.through
+                && span.after < restore.point.cut.groups[&span.group].position
+        })
+    };
+    manifest.spans.iter().map(is_needed).collect()
 }

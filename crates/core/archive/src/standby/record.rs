@@ -3,7 +3,7 @@
 //! Invariant: it never claims more than the engine has, since batches become durable in order.
 
 use crate::manifest::{decode, encode};
-use crate::{CutName, Error, Position};
+use crate::{Cut, CutName, Error, Position, Takeover};
 use bytes::Bytes;
 use clocks::GroupId;
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,15 @@ pub(super) struct Record {
     pub(super) copies: BTreeMap<u32, Option<Cursor>>,
     /// The copies are converted for the new cluster.
     pub(super) is_promoted: bool,
+    /// How. 0.6.0 does not write this field and the next two.
+    #[serde(default)]
+    pub(super) takeover: Option<Takeover>,
+    /// The cut at which the engine has all copies. `None` while they change.
+    #[serde(default)]
+    pub(super) whole_at: Option<Cut>,
+    /// The spool has all that the copies need to reach `target`.
+    #[serde(default)]
+    pub(super) is_spooled: bool,
 }
 
 /// The place of a copy in its group's stream.

@@ -58,9 +58,9 @@ struct Source {
 }
 
 impl Source {
-    fn of_point(archive: &Archive, Point { cut, .. }: &Point) -> Source {
+    fn of_point(cluster: u64, Point { cut, .. }: &Point) -> Source {
         Source {
-            digest: format!("{:016x} {} {}", archive.cluster(), cut.number, cut.time_ms),
+            digest: format!("{cluster:016x} {} {}", cut.number, cut.time_ms),
             feature_level: cut.feature_level,
             label: Some(BackupLabel { taken_ms: cut.time_ms, ..BackupLabel::of_cut(&cut.groups) }),
             kinds: cut.groups.iter().map(|(group, at)| (GroupId(*group), at.kind)).collect(),
@@ -152,7 +152,7 @@ impl Restoration<'_> {
         point: &Point,
         on_progress: OnProgress<'_>,
     ) -> Result<Refounded, String> {
-        let mut plan = self.plan(Source::of_point(archive, point))?;
+        let mut plan = self.plan(Source::of_point(archive.cluster(), point))?;
         let (directory, replay) =
             (self.begin()?, Replay { archive, point, services: self.services });
         let restoring = async {
@@ -172,8 +172,8 @@ impl Restoration<'_> {
     }
 
     /// A standby places its groups in another way than a restore, so it gets other ids.
-    pub(super) fn plan_promotion(&self, archive: &Archive, last: &Point) -> Result<Plan, String> {
-        let source = Source::of_point(archive, last);
+    pub(super) fn plan_promotion(&self, cluster: u64, last: &Point) -> Result<Plan, String> {
+        let source = Source::of_point(cluster, last);
         self.plan(Source { digest: format!("promoted {}", source.digest), ..source })
     }
 

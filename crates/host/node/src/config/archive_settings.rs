@@ -5,7 +5,7 @@ use crate::go_duration;
 use archive::{Error, Keys};
 use archive_store::Location;
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const DEFAULT_KEEP: &str = "14d";
@@ -51,6 +51,8 @@ impl ArchiveConfig {
 pub struct StandbyConfig {
     pub location: Location,
     pub keys: Keys,
+    /// Where they are read again after a rotation.
+    pub key_file: PathBuf,
     pub cluster: Option<u64>,
 }
 
@@ -77,6 +79,7 @@ impl StandbyConfig {
         Ok(source.map(|ArchiveConfig { location, keys, .. }| StandbyConfig {
             location,
             keys,
+            key_file: settings.archive_key.clone().unwrap_or_default(),
             cluster,
         }))
     }

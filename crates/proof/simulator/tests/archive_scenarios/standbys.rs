@@ -1,7 +1,7 @@
 //! A standby meets gaps, expired logs and a store that was set back. The cluster meets promotions.
 
 use crate::model::{CORE, KEYS, Model, StoreFault, keys_in, kinds};
-use archive::{Error, Limits, Stage, Standby, StandbySettings, Step, Target};
+use archive::{Error, Limits, Stage, Standby, StandbySettings, Step, Takeover, Target};
 use clocks::{GroupId, Monotonic, NodeId, Term};
 use cluster::{Command, FenceChange, WriteFence};
 use std::sync::Arc;
@@ -43,6 +43,17 @@ impl Node {
     fn keys(&self, model: &Model, group: GroupId) -> String {
         self.step(model).unwrap();
         keys_in(&self.engine, group)
+    }
+
+    /// Takes over without the store, and returns the keys.
+    fn force(&self, model: &Model) -> Result<String, Error> {
+        model.store.objects().clear();
+        self.run(model, |mut standby| {
+            let (last, takeover) = model.finish(standby.last_copy())?;
+            assert_eq!(takeover, Takeover::Alone);
+            standby.promote(&last, &mut |_, _| Ok(()))
+        })?;
+        Ok(keys_in(&self.engine, KEYS))
     }
 }
 
@@ -105,6 +116,54 @@ fn a_standby_goes_back_with_its_store() {
     *model.store.objects() = earlier;
     model.finish(model.archive().promote(WEST, 0)).unwrap();
     assert_eq!(node.keys(&model, KEYS), "a");
+}
+
+#[test]
+fn a_standby_that_cannot_reach_the_next_cut_takes_over_at_its_last_one() {
+    for lost in ["/log/", "/base/1/"] {
+        let model = Model::new(None, Limits { inline_bytes: 0, ..Limits::default() });
+        let node = Node::new();
+        let _ = ["a", "b"].map(|key| model.archive_key(key));
+        assert_eq!(node.keys(&model, KEYS), "ab");
+        if lost == "/base/1/" {
+            model.state().revive(1);
+        }
+        let _ = ["c", "d"].map(|key| model.archive_key(key));
+        let newest = model.store.objects().keys().rfind(|name| name.contains(lost)).cloned();
+        model.store.objects().remove(&newest.unwrap());
+        assert!(matches!(node.step(&model), Err(Error::Missing { .. })), "{lost}");
+        assert_eq!(node.force(&model).unwrap(), "ab", "{lost}");
+        assert!(node.step(&model).unwrap_err().to_string().contains("once more"));
+        assert_eq!(node.force(&model).unwrap(), "ab", "it can be repeated");
+    }
+    let no_copy = Node::new().force(&Model::archiving());
+    assert!(no_copy.unwrap_err().to_string().contains("no complete copy"));
+}
+
+#[test]
+fn a_standby_that_loses_power_at_any_write_takes_over_at_a_cut() {
+    let (model, disk) = (Model::archiving(), MemEngine::new());
+    let node = Node { engine: Arc::new(disk.clone()), ..Node::new() };
+    let _ = ["a", "b"].map(|key| model.archive_key(key));
+    node.step(&model).unwrap();
+    disk.flush().unwrap();
+    let _ = ["c", "d"].map(|key| model.archive_key(key));
+    node.step(&model).unwrap();
+    let after_crash = |kept| Node { engine: Arc::new(disk.crash(kept)), ..Node::new() };
+    let mut found: Vec<_> =
+        (0..=disk.unflushed()).map(|kept| after_crash(kept).force(&model).unwrap()).collect();
+    found.dedup();
+    assert_eq!(found, ["ab", "abcd"]);
+}
+
+#[test]
+fn a_starting_member_finds_the_seal_of_its_own_cluster_only() {
+    let model = Model::archiving();
+    let is_sealed =
+        |directory| model.finish(model.archiver().look_for_seal(&[(1, directory)].into())).unwrap();
+    assert!(!is_sealed(11));
+    model.finish(model.archive().promote(WEST, 0)).unwrap();
+    assert!(!is_sealed(21) && is_sealed(11));
 }
 
 #[test]

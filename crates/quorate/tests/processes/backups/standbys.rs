@@ -1,6 +1,8 @@
 //! A standby of one node follows a real node through a directory, and takes its place.
 
-use crate::running::{Running, Scratch};
+use std::time::Instant;
+
+use crate::running::{PATIENCE, Running, Scratch};
 use crate::terminal::Terminal;
 
 #[test]
@@ -39,4 +41,64 @@ fn a_planned_promotion_moves_all_writes_and_fences_the_old_node() {
     let _without_archive = run(start(28_360, &east_data, ""));
     east.eventually("get last");
     east.refused("put late 1", "read-only");
+}
+
+#[test]
+#[ignore = "processes"]
+fn standbys_get_the_last_writes_and_a_new_key_and_take_over_with_or_without_the_store() {
+    let scratch = Scratch::new("standbys-second-faults");
+    let path = |name: &str| scratch.0.join(name).display().to_string();
+    let (archive, ports) = (path("archive"), [28_364, 28_366, 28_368]);
+    let [east, west, north] = ports.map(|port| Terminal::at(&format!("127.0.0.1:{port}")));
+    let start = |node: usize, key: &str, options: &str| {
+        let (port, key) = (ports[node], path(key));
+        Running::spawn(&mut east.command(&format!(
+            "start --etcd 127.0.0.1:{port} --admin 127.0.0.1:{} --peer 127.0.0.1:0 --data-dir {} \
+             --archive-key {key} {options}",
+            port + 1,
+            path(&port.to_string())
+        )))
+    };
+    let stop = |mut node: Running| {
+        node.signal("-TERM");
+        assert!(node.wait().success());
+    };
+    let (archiving, following) =
+        (format!("--archive {archive}"), format!("--standby-of {archive}"));
+    let [old, new] = ["standby-key", "key"].map(|name| {
+        east.done(&format!("archive keygen {}", path(name)));
+        std::fs::read_to_string(path(name)).unwrap()
+    });
+    let primary = start(0, "standby-key", &archiving);
+    let _promoted = start(1, "standby-key", &following);
+    east.eventually("put first 1");
+    west.eventually("standby status --admin 127.0.0.1:28367");
+    stop(primary);
+    std::fs::write(path("key"), new + &old).unwrap();
+    let primary = start(0, "key", &archiving);
+    east.eventually("archive mark rotated");
+    east.done("put last acknowledged");
+    stop(primary);
+
+    let forced = start(2, "key", &following);
+    north.eventually("standby status --admin 127.0.0.1:28369");
+    stop(forced);
+    std::fs::copy(path("key"), path("standby-key")).unwrap();
+    west.eventually("standby status --admin 127.0.0.1:28367");
+    west.done(&format!("promote --admin 127.0.0.1:28367 --archive-key {}", path("key")));
+    assert!(west.done("get last").contains("acknowledged"));
+
+    let (_returned, begun) = (start(0, "key", &archiving), Instant::now());
+    loop {
+        let put = east.run("put late 1", "");
+        assert!(!put.status.success() && begun.elapsed() < PATIENCE, "{put:?}");
+        if String::from_utf8_lossy(&put.stderr).contains("read-only") {
+            break;
+        }
+    }
+
+    std::fs::remove_dir_all(&archive).unwrap();
+    let _forced = start(2, "key", "--force-new-cluster");
+    assert!(north.eventually("get last").contains("acknowledged"));
+    north.done("put new 1");
 }

@@ -5,9 +5,13 @@
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use node::{Addresses, DataDirectory, LogOutput, Node, NodeConfig, Protocol, Service, Settings};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Notify;
 
 use super::dev::as_it_was_made;
 use super::{Binary, Failure};
@@ -44,9 +48,21 @@ fn stand_by(
     services: &[Service],
     stop_with_stdin: bool,
 ) -> Result<(), Failure> {
-    // The archive has all that a standby has, so it can stop at any point.
-    stop_when_told(|| std::process::exit(0), stop_with_stdin)?;
-    super::on_one_thread(node::follow_until_promoted(config, services))?;
+    /// A standby can end at any point, so a long replay is not waited for.
+    const STOP_PATIENCE: Duration = Duration::from_secs(5);
+    let (stop, is_told) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
+    let (stopping, telling) = (Arc::clone(&stop), Arc::clone(&is_told));
+    let on_signal = move || {
+        telling.store(true, Ordering::Release);
+        stopping.notify_one();
+        std::thread::sleep(STOP_PATIENCE);
+        std::process::exit(0);
+    };
+    stop_when_told(on_signal, stop_with_stdin)?;
+    super::on_one_thread(node::follow_until_promoted(config, services, &stop))?;
+    if is_told.load(Ordering::Acquire) {
+        return Ok(());
+    }
     Err(Failure::Failed(format!("cannot start again: {}", start_again())))
 }
 

@@ -17,6 +17,9 @@ use serde::{Deserialize, Serialize};
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+/// A primary without writes stores a cut each minute.
+const CUT_AGE_SECONDS_MAX: f64 = 120.0;
+
 /// What a node of a standby says at `/status`. Fields are only added.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct StandbyReport {
@@ -35,6 +38,25 @@ pub struct StandbyReport {
     /// The node has all that the archive had this long ago. At first, the time since its start.
     pub lag_seconds: f64,
     pub problem: Option<String>,
+    /// The age of `cut`. 0.6.0 does not report it.
+    #[serde(default)]
+    pub cut_age_seconds: Option<f64>,
+}
+
+impl StandbyReport {
+    /// A failover would lose the writes of this many seconds, if there were any.
+    #[must_use]
+    pub fn cut_age(&self) -> Option<f64> {
+        let by_date = |cut: CutName| wall_now().0.saturating_sub(cut.time_ms) as f64 / 1000.0;
+        self.cut_age_seconds.or(self.cut.map(by_date))
+    }
+
+    /// The age of its cut, if the node follows an archive that gets no cuts any more.
+    #[must_use]
+    pub fn stale_age(&self) -> Option<f64> {
+        let follows = self.state == StandbyState::Following && self.problem.is_none();
+        self.cut_age().filter(|age| follows && *age > CUT_AGE_SECONDS_MAX)
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +77,8 @@ pub(super) struct Status(Arc<Mutex<Known>>);
 struct Known {
     report: StandbyReport,
     caught_up: Monotonic,
+    /// When the node has reached its cut, or has started with it.
+    cut_since: Monotonic,
     /// With the node's peer address. No peer tries the certificate before the promotion.
     peer_tls: Option<(Arc<CertificateRotation>, String)>,
 }
@@ -76,7 +100,8 @@ impl Status {
         let nodes = members.iter().map(|member| member.name.clone()).collect();
         let report =
             StandbyReport { name, nodes, standby_of, endpoint, ..StandbyReport::default() };
-        Status(Arc::new(Mutex::new(Known { report, caught_up: monotonic_now(), peer_tls })))
+        let now = monotonic_now();
+        Status(Arc::new(Mutex::new(Known { report, caught_up: now, cut_since: now, peer_tls })))
     }
 
     /// Serves until the process ends.
@@ -109,12 +134,23 @@ impl Status {
             Step::Following => StandbyState::Following,
             Step::Chosen { .. } => StandbyState::Promoting,
             Step::Superseded(other) => {
-                self.set_problem(Some(format!("another standby, {other:016x}, was promoted")));
+                self.set_problem(Some(format!(
+                    "another standby, {other:016x}, was promoted: follow the new primary's \
+                     archive, with an empty data directory"
+                )));
                 StandbyState::Superseded
             }
         };
         let mut known = self.known();
+        if known.report.cut != cut {
+            known.cut_since = monotonic_now();
+        }
         (known.report.state, known.report.cut, known.caught_up) = (state, cut, begun);
+    }
+
+    pub(super) fn cut_since(&self) -> (Option<CutName>, Monotonic) {
+        let known = self.known();
+        (known.report.cut, known.cut_since)
     }
 
     /// Logs each change.
@@ -133,26 +169,32 @@ impl Status {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn report(&self) -> StandbyReport {
-        let known = self.known();
-        let lag_seconds = monotonic_now().since(known.caught_up).as_secs_f64();
-        StandbyReport { lag_seconds, ..known.report.clone() }
+    async fn report(&self) -> StandbyReport {
+        let (mut report, peer_tls) = {
+            let (known, now) = (self.known(), monotonic_now());
+            // A clock that is behind must not make an old cut look new.
+            let unchanged = now.since(known.cut_since).as_secs_f64();
+            let cut_age_seconds = known.report.cut_age().map(|age| age.max(unchanged));
+            let lag_seconds = now.since(known.caught_up).as_secs_f64();
+            let report = StandbyReport { lag_seconds, cut_age_seconds, ..known.report.clone() };
+            (report, known.peer_tls.clone())
+        };
+        if let Some((tls, address)) = peer_tls.filter(|_| report.problem.is_none()) {
+            report.problem = tls_client::check_own(&tls, &address).await.err();
+        }
+        report
     }
 }
 
 async fn report(State(status): State<Status>) -> impl IntoResponse {
-    let mut report = status.report();
-    let peer_tls = status.known().peer_tls.clone();
-    if let Some((tls, address)) = peer_tls.filter(|_| report.problem.is_none()) {
-        report.problem = tls_client::check_own(&tls, &address).await.err();
-    }
+    let report = status.report().await;
     let json = serde_json::to_string_pretty(&report);
     ([(header::CONTENT_TYPE, "application/json")], json.expect("numbers and strings are JSON"))
 }
 
 async fn metrics(State(status): State<Status>) -> String {
     let mut text = String::new();
-    render_metrics(Some(&status.report()), &mut text);
+    render_metrics(Some(&status.report().await), &mut text);
     text
 }
 
@@ -164,7 +206,25 @@ pub(crate) fn render_metrics(report: Option<&StandbyReport>, text: &mut String) 
     };
     let help = "This standby has all that the archive had this long ago.";
     gauge("quorate_standby_lag_seconds", help, report.map(|it| it.lag_seconds));
-    let age_ms = report.and_then(|it| it.cut).map(|cut| wall_now().0.saturating_sub(cut.time_ms));
     let help = "Age of the last cut that this standby has applied.";
-    gauge("quorate_standby_cut_age_seconds", help, age_ms.map(|ms| ms as f64 / 1000.0));
+    gauge("quorate_standby_cut_age_seconds", help, report.and_then(StandbyReport::cut_age));
+    let help = "1 while this standby has a problem that quorate standby status names.";
+    gauge("quorate_standby_problems", help, report.map(|it| u8::from(it.problem.is_some()).into()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cut_is_stale_after_two_minutes_by_either_clock() {
+        let stale_age = |dated_ms: u64, cut_age_seconds| {
+            let cut = Some(CutName { number: 1, time_ms: wall_now().0 - dated_ms, manifest: 1 });
+            let state = StandbyState::Following;
+            StandbyReport { state, cut, cut_age_seconds, ..StandbyReport::default() }.stale_age()
+        };
+        assert_eq!([stale_age(0, None), stale_age(0, Some(61.0))], [None, None]);
+        assert_eq!(stale_age(0, Some(121.0)), Some(121.0));
+        assert!(stale_age(121_000, None).is_some());
+    }
 }

@@ -90,7 +90,8 @@ impl DataDirectory {
                 "the restore into {path} was interrupted: remove that directory, and restore again"
             )),
             Some(Unfinished::Standby) => Err(format!(
-                "{path} belongs to a standby: start it with --standby-of, and run quorate promote"
+                "{path} belongs to a standby: start it with --standby-of and run quorate promote, \
+                 or with --force-new-cluster if its archive is lost"
             )),
             Some(Unfinished::ForceNewCluster) => Err(format!(
                 "making a new cluster of {path} was interrupted: start once more with \
@@ -125,6 +126,10 @@ impl DataDirectory {
 
     pub(crate) fn is_promoted(path: &Path) -> bool {
         path.join(PROMOTED).exists() && read_mark(path) != Ok(Some(Unfinished::Standby))
+    }
+
+    pub(crate) fn is_of_standby(path: &Path) -> bool {
+        read_mark(path) == Ok(Some(Unfinished::Standby))
     }
 
     /// Whether --force-new-cluster took effect earlier and has been set at every start since.

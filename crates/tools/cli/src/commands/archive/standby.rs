@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use admin::archives::read_admin_port;
 use node::archive::{Archive, Error, Manifest, Stage};
-use node::{StandbyReport, StandbyState};
+use node::{StandbyReport, StandbyState, wall_now};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -18,6 +18,8 @@ use crate::commands::{Failure, archive_source, on_one_thread, say};
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A standby that lags further is not ready to take over.
 const LAG_SECONDS_MAX: f64 = 30.0;
+const REPEAT: &str = "repeat the command once the archive works; if it is lost with the primary, \
+                      restart a node of the standby with --force-new-cluster";
 
 pub(in crate::commands) fn run(StandbyTask::Status(nodes): StandbyTask) -> Result<(), Failure> {
     let is_well = on_one_thread(async { Ok(status(&nodes).await) })?;
@@ -27,6 +29,7 @@ pub(in crate::commands) fn run(StandbyTask::Status(nodes): StandbyTask) -> Resul
 async fn status(nodes: &StandbyNodes) -> bool {
     let (reports, mut problems) = ask_all(nodes).await;
     problems.extend(disagreement(&reports).into_iter().chain(reports.iter().filter_map(objection)));
+    problems.extend(staleness(&reports));
     if nodes.json {
         say_json(&json!({ "nodes": reports, "problems": problems }));
         return problems.is_empty();
@@ -36,6 +39,9 @@ async fn status(nodes: &StandbyNodes) -> bool {
             "standby  {} of cluster {} in {}",
             first.standby, first.cluster, first.standby_of
         ));
+    }
+    if let Some(age) = reports.iter().filter_map(StandbyReport::cut_age).reduce(f64::min) {
+        say(format!("data     {age:.1} s old: a failover now loses any later write"));
     }
     for StandbyReport { name, state, cut, lag_seconds, .. } in &reports {
         let state = format!("{state:?}").to_lowercase();
@@ -72,6 +78,18 @@ fn disagreement(reports: &[StandbyReport]) -> Option<String> {
     ))
 }
 
+/// It is no objection to a promotion: the primary may have been lost that long ago.
+fn staleness(reports: &[StandbyReport]) -> Option<String> {
+    let (report, age) = reports.iter().find_map(|it| Some((it, it.stale_age()?)))?;
+    let StandbyReport { cluster, standby_of, .. } = report;
+    Some(format!(
+        "cluster {cluster} has archived nothing to {standby_of} for {age:.0} s: run quorate \
+         archive status there; if it was restored or its archive has moved, restart the standby \
+         with empty data directories and the present --standby-of; if it is lost, run quorate \
+         promote"
+    ))
+}
+
 fn unasked(reports: &[StandbyReport]) -> Option<String> {
     let mut names = reports.iter().flat_map(|report| &report.nodes);
     let name = names.find(|name| reports.iter().all(|report| report.name != **name))?;
@@ -98,7 +116,9 @@ fn objection(
     match problem {
         Some(problem) => Some(format!("{name}: {problem}")),
         None if *state == StandbyState::Copying => Some(format!("{name} is still copying")),
-        None => (*lag_seconds > LAG_SECONDS_MAX).then(|| format!("{name} is far behind")),
+        None => (*lag_seconds > LAG_SECONDS_MAX).then(|| {
+            format!("{name} is far behind: check its connection to the store, and its disk")
+        }),
     }
 }
 
@@ -111,23 +131,29 @@ async fn promote_and_wait(options: &PromoteOptions) -> Result<(), Failure> {
     let timeout = Duration::from_secs(options.timeout.into());
     let sealed = match options.planned {
         true => hand_over(&archive, standby, timeout).await?,
-        false => archive.promote(standby, salt()?).await.map_err(uncertain)?,
+        false => seal(&archive, standby).await?,
     };
     let is_lossless = sealed.seal().is_some_and(|seal| seal.stage == Stage::HandedOver);
     let cut = sealed.last_cut.expect("only an archive with a cut is sealed");
+    let age_seconds = wall_now().0.saturating_sub(cut.time_ms) / 1000;
     if !options.nodes.json {
         let loss = if is_lossless { "no acknowledged write is" } else { "later writes are" };
         say(format!("sealed the archive at {cut}: {loss} lost"));
+        if !is_lossless {
+            say(format!("that cut is {age_seconds} s old"));
+        }
     }
     let serving = new_cluster(&options.nodes, archive.cluster());
     let cluster = tokio::time::timeout(timeout, serving).await.map_err(|_| {
         Failure::Failed(format!(
             "the standby is promoted at {cut}, but does not serve yet: it will once a majority of \
-             its nodes have reached that cut; see their logs"
+             its nodes have reached that cut; quorate standby status says what holds them up"
         ))
     })?;
     match options.nodes.json {
-        true => say_json(&json!({ "cut": cut, "lossless": is_lossless, "cluster": cluster })),
+        true => say_json(&json!({
+            "cut": cut, "cut_age_seconds": age_seconds, "lossless": is_lossless, "cluster": cluster
+        })),
         false => say(format!("the standby serves as cluster {cluster}: move the clients to it")),
     }
     Ok(())
@@ -146,6 +172,7 @@ async fn choose(options: &PromoteOptions) -> Result<(Archive, u64), Failure> {
         failures.first().cloned().or_else(|| unasked(&reports)).filter(|_| options.planned);
     let doubt =
         objection.clone().or(absence).or_else(|| minority(&reports)).filter(|_| !options.force);
+    let doubt = doubt.map(|why| format!("{why}; then repeat the command"));
     if let Some(why) = disagreement(&reports).or(doubt) {
         return Err(refused(why));
     }
@@ -157,7 +184,23 @@ async fn choose(options: &PromoteOptions) -> Result<(Archive, u64), Failure> {
     let mut choice = ArchiveChoice { cluster: Some(cluster), access: options.access.clone() };
     choice.access.archive_endpoint = choice.access.archive_endpoint.or(report.endpoint.clone());
     let location = options.location.as_ref().unwrap_or(&report.standby_of);
-    Ok((archive_source::open(Some(location), &choice).await?, standby))
+    match archive_source::open(Some(location), &choice).await {
+        Ok(archive) => Ok((archive, standby)),
+        Err(Failure::Failed(why)) => Err(refused(format!("{why}; {REPEAT}"))),
+        Err(failure) => Err(failure),
+    }
+}
+
+async fn seal(archive: &Archive, standby: u64) -> Result<Manifest, Failure> {
+    archive.promote(standby, salt()?).await.map_err(|error| match error {
+        Error::Unavailable(_) => {
+            Failure::Failed(format!("the promotion is not confirmed: {error}; {REPEAT}"))
+        }
+        Error::NoSuchPoint(_) | Error::Missing { .. } | Error::Corrupt { .. } => {
+            Failure::Failed(format!("nothing was promoted: {error}; {REPEAT}"))
+        }
+        error => error.into(),
+    })
 }
 
 /// Returns the seal, which the primary writes.
