@@ -157,6 +157,41 @@ groups:
           summary: "the archive has a problem: run quorate archive status"
           runbook: docs/operate/troubleshooting.md
 
+      - alert: QuorateArchiveDamaged
+        expr: max(quorate_archive_damaged) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "the newest cuts of the archive may not be restorable: run quorate archive repair"
+          runbook: docs/operate/archive.md
+
+      # The standby follows an archive that its primary has left. An idle primary stores a cut a minute.
+      - alert: QuorateStandbyStale
+        expr: quorate_standby_cut_age_seconds > 120
+        labels:
+          severity: critical
+        annotations:
+          summary: "a standby's data is over two minutes old: run quorate standby status"
+          runbook: docs/operate/standby.md
+
+      - alert: QuorateStandbyProblem
+        expr: quorate_standby_problems > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a standby has a problem: run quorate standby status"
+          runbook: docs/operate/standby.md
+
+      - alert: QuorateClockSkew
+        expr: abs(quorate_clock_offset_seconds) > 2
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the clock of {{ $labels.instance }} differs from the others: check its time service"
+          runbook: docs/operate/troubleshooting.md
+
       # A promotion has to replay this first. Any problem of a standby makes it grow.
       - alert: QuorateStandbyBehind
         expr: quorate_standby_lag_seconds > 60

@@ -231,6 +231,62 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: quorate_archive_damaged{instance="n1"}
+        values: 0x3 1x2
+    alert_rule_test:
+      - {alertname: QuorateArchiveDamaged, eval_time: 3m, exp_alerts: []}
+      - alertname: QuorateArchiveDamaged
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: "the newest cuts of the archive may not be restorable: run quorate archive repair"
+              runbook: docs/operate/archive.md
+
+  - interval: 1m
+    input_series:
+      - series: quorate_standby_cut_age_seconds{instance="w1"}
+        values: 1 61 1 61 121
+    alert_rule_test:
+      - {alertname: QuorateStandbyStale, eval_time: 3m, exp_alerts: []}
+      - alertname: QuorateStandbyStale
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: w1}
+            exp_annotations:
+              summary: "a standby's data is over two minutes old: run quorate standby status"
+              runbook: docs/operate/standby.md
+
+  - interval: 1m
+    input_series:
+      - series: quorate_standby_problems{instance="w1"}
+        values: 0 1x8
+    alert_rule_test:
+      - {alertname: QuorateStandbyProblem, eval_time: 5m, exp_alerts: []}
+      - alertname: QuorateStandbyProblem
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: w1}
+            exp_annotations:
+              summary: "a standby has a problem: run quorate standby status"
+              runbook: docs/operate/standby.md
+
+  - interval: 1m
+    input_series:
+      - series: quorate_clock_offset_seconds{instance="n1"}
+        values: 1.9 1.9 1.9 -3 -3
+    alert_rule_test:
+      - {alertname: QuorateClockSkew, eval_time: 3m, exp_alerts: []}
+      - alertname: QuorateClockSkew
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "the clock of n1 differs from the others: check its time service"
+              runbook: docs/operate/troubleshooting.md
+
+  - interval: 1m
+    input_series:
       - series: quorate_standby_lag_seconds{instance="w1"}
         values: 1x5 61+60x10
     alert_rule_test:
