@@ -205,6 +205,9 @@ pub(super) const GROWTH: &[Step] = &[
     ("spreading", healing_steps::spreading),
     ("copies", shop_steps::growth),
     ("standby", |context, tally| client_suites::archive::run(context, tally, "standby", "1900")),
+    ("second-faults", |context, tally| {
+        client_suites::archive::run(context, tally, "second_faults", "2000");
+    }),
 ];
 
 /// Ten million rows on nodes with little memory.
