@@ -14,6 +14,7 @@ pub(crate) mod footprint;
 pub(crate) mod index_methods;
 mod inheritance;
 pub(crate) mod operator_classes;
+pub(crate) mod origin;
 pub(crate) mod partition;
 pub(crate) mod procedures;
 mod relation_names;
@@ -45,7 +46,7 @@ pub(crate) use routine::{Language, Parameter, Routine, Trigger, TriggerEvent, Vo
 pub(crate) use storage::{
     ABANDONED_STORAGE, FIRST_STORAGE, KnownRoot, Root, changed_descriptors, clear, create, damaged,
     descriptor_key, differing_descriptors, encode, load, load_sequence, next_temporary_root,
-    reload, root_key, save, storage_prefix,
+    reload, root_key, save, save_copy, storage_prefix,
 };
 
 use self::relation_names::RelationNames;
@@ -78,6 +79,8 @@ pub(crate) struct Catalog {
     pub(crate) routines: BTreeMap<u32, Arc<Routine>>,
     pub(crate) extensions: BTreeMap<u32, Extension>,
     pub(crate) default_privileges: BTreeMap<u32, DefaultPrivileges>,
+    /// Of a database that is a copy.
+    pub(crate) origin: Option<Arc<origin::Origin>>,
     /// Shared with the catalog before, unless a name has changed.
     names: Arc<RelationNames>,
 }

@@ -482,7 +482,7 @@ impl Context {
         // Less is always granted.
         let _ = self.work.hold_written(0);
         self.free_locks_from(0);
-        self.numbers.asked = 0;
+        (self.numbers.asked, self.numbers.reserved) = (0, 0..0);
         self.sequences.end_transaction();
         self.tuple_ids.end_transaction();
         self.feeds.end_transaction();

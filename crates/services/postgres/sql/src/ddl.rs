@@ -51,6 +51,7 @@ use sql_types::value::data_type::DataType;
 use sql_types::value::datum::Row;
 
 pub(crate) use constraints::deferral::set_constraints;
+pub(crate) use databases::template::{DatabaseCopy, register_copy};
 pub(crate) use drops::drop_temporary;
 pub(crate) use index_build::{BuildStatement, IndexBuild};
 pub(crate) use locked_tables::{lock_changed, lock_referring, lock_tables};

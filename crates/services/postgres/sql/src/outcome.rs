@@ -32,6 +32,8 @@ pub(crate) enum Pause {
     SetSequence { oid: u32, last: i64, called: bool },
     /// What a sequence has reached, which belongs to no snapshot.
     ReadSequence(u32),
+    /// The same for sequences of any database: their cluster numbers, each with its start.
+    ReadOtherSequences(Vec<(u32, i64)>),
 }
 
 impl From<Need> for Fail {

@@ -60,7 +60,7 @@ pub(crate) struct Sequences {
     set_again: usize,
     /// Numbers that the open transaction, or the one that has just ended, has used before.
     spent: BTreeMap<u32, NumberList>,
-    /// What sequences had reached when the running statement looked.
+    /// What sequences had reached when the running statement looked, by their cluster numbers.
     seen: LazyMap<u32, SequenceState>,
     /// Created or restarted by the open transaction, which counts them itself.
     own: LazySet<u32>,
@@ -128,7 +128,9 @@ impl Sequences {
             let firm = self.firm.get(oid).copied().unwrap_or(0);
             let from = self.doubtful_from.entry(*oid).or_insert(firm);
             *from = firm.min(*from);
-            self.seen.remove(oid);
+        }
+        if self.taken.keys().any(|oid| !temporary::is_number(*oid)) {
+            self.seen.clear();
         }
     }
 
@@ -289,12 +291,12 @@ impl Sequences {
         self.set.push(SetCall { oid, state, used: 0 });
     }
 
-    pub(crate) fn note_seen(&mut self, oid: u32, state: SequenceState) {
-        self.seen.insert(oid, state);
+    pub(crate) fn note_seen(&mut self, number: u32, state: SequenceState) {
+        self.seen.insert(number, state);
     }
 
-    pub(crate) fn seen(&self, oid: u32) -> Option<SequenceState> {
-        self.seen.get(&oid).copied()
+    pub(crate) fn seen(&self, number: u32) -> Option<SequenceState> {
+        self.seen.get(&number).copied()
     }
 
     pub(crate) fn seen_count(&self) -> usize {

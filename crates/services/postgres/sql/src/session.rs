@@ -502,7 +502,8 @@ impl Session {
                 return step;
             }
             let Some(mut task) = self.task.take() else {
-                self.errand = self.context.sequences.left_over().map(Errand::give_back);
+                let left_over = self.context.sequences.left_over();
+                self.errand = left_over.map(|left| Errand::give_back(&self.context, left));
                 match self.errand {
                     Some(_) => continue,
                     None => return self.failure.take().map_or(Step::Done, Step::Failed),
@@ -663,6 +664,10 @@ impl Session {
             }
             Pause::ReadSequence(oid) => {
                 self.errand = Errand::read_sequence(&self.context, oid);
+                None
+            }
+            Pause::ReadOtherSequences(wanted) => {
+                self.errand = Some(Errand::read_sequences(&self.context, wanted));
                 None
             }
             Pause::SetSequence { oid, last, called } => {

@@ -72,6 +72,9 @@ pub(crate) struct DatabaseAccess {
     pub(crate) connection_limit: Option<u32>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) rejects_connections: bool,
+    /// All who create databases may copy it. From feature level 7.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_template: bool,
 }
 
 impl Directory {
@@ -96,6 +99,7 @@ impl Directory {
             access: Access { owner: None, acl: None, columns: BTreeMap::new() },
             connection_limit: None,
             rejects_connections: false,
+            is_template: false,
         };
         self.databases.get(&oid).unwrap_or(&UNSET)
     }

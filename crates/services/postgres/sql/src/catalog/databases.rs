@@ -78,11 +78,16 @@ impl Databases {
     pub(crate) fn add(&mut self, name: &str, locale: Locale, next_oid: u32) -> u32 {
         let oid = self.next_oid.max(next_oid).max(FIRST_STORAGE);
         self.next_oid = oid + 1;
+        self.insert(oid, name, locale);
+        oid
+    }
+
+    /// Adds a database whose number was taken before.
+    pub(crate) fn insert(&mut self, oid: u32, name: &str, locale: Locale) {
         if locale != Locale::default() {
             self.locales.insert(oid, locale);
         }
         self.created.insert(oid, name.to_owned());
-        oid
     }
 
     pub(crate) fn locale(&self, oid: u32) -> Locale {

@@ -16,6 +16,7 @@ use sql_types::value::range;
 
 use super::collations::{Collation, keep_byte_order_in};
 use super::databases::{DEFAULT_DATABASE, TEMPLATE_DATABASE};
+use super::origin::Origin;
 use super::{
     Catalog, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine, Schema,
     differences,
@@ -106,6 +107,7 @@ enum Descriptor {
     Domain(Domain),
     Collation(Collation),
     DefaultPrivileges(DefaultPrivileges),
+    Origin(Origin),
 }
 
 /// What is stored about the catalog of temporary relations.
@@ -140,6 +142,7 @@ impl Descriptor {
             | Self::Extension(_)
             | Self::Domain(_)
             | Self::Collation(_)
+            | Self::Origin(_)
             | Self::DefaultPrivileges(_) => false,
         }
     }
@@ -267,6 +270,7 @@ impl Catalog {
                 self.schemas.insert(schema.oid, schema);
             }
             Descriptor::DefaultPrivileges(one) => _ = self.default_privileges.insert(one.oid, one),
+            Descriptor::Origin(origin) => self.origin = Some(Arc::new(origin)),
             Descriptor::Relation(relation) => self.put_relation(*relation),
             Descriptor::Enum(entry) => _ = self.enums.insert(entry.oid, Arc::new(entry)),
             Descriptor::Routine(mut entry) => {
@@ -287,6 +291,9 @@ impl Catalog {
         }
         if let Some(relation) = other.relations.get(&oid) {
             return self.put_shared_relation(unbound(relation));
+        }
+        if oid == self.database {
+            self.origin.clone_from(&other.origin);
         }
         add(&mut self.schemas, &other.schemas, oid);
         add(&mut self.enums, &other.enums, oid);
@@ -469,12 +476,22 @@ fn numbers(catalog: &Catalog) -> impl Iterator<Item = &u32> {
     let types = catalog.enums.keys().chain(catalog.domains.keys());
     let others = catalog.routines.keys().chain(catalog.extensions.keys());
     let others = others.chain(catalog.default_privileges.keys()).chain(catalog.collations.keys());
+    let others = others.chain(catalog.origin.as_ref().map(|origin| &origin.oid));
     catalog.schemas.keys().chain(catalog.relations.keys()).chain(types).chain(others)
 }
 
 /// Makes an empty catalog for a new database.
 pub(crate) fn create(transaction: &mut Transaction, database: u32) {
     Root { version: 1, next_oid: database + 1, ..Root::default() }.put(transaction, database);
+}
+
+/// Writes the whole catalog of a database that is a copy.
+pub(crate) fn save_copy(transaction: &mut Transaction, copy: &mut Catalog) -> Result<()> {
+    if let Some(origin) = &copy.origin {
+        let descriptor = Descriptor::Origin(Origin::clone(origin));
+        transaction.put(descriptor_key(copy.database, origin.oid), encode(&descriptor));
+    }
+    save(transaction, &Catalog::empty(copy.database, Root::default()), copy)
 }
 
 /// Deletes the catalog of a database that is dropped. Transactions that use it cannot commit then.

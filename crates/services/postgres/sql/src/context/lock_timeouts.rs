@@ -97,6 +97,7 @@ impl Context {
 
     /// The same before a table is locked, so that a run that fails takes none of its locks.
     pub(super) fn check_table_timeout(&mut self, table: u32) -> Result<()> {
+        let table = self.cluster_number(table);
         self.raise_expired(&LockName::Writers(table).key())?;
         self.raise_expired(&LockName::Referrers(table).key())?;
         self.check_lock_timeout(&LockName::Table(table).key())

@@ -18,6 +18,8 @@ pub(super) struct Numbers {
     block: Range<u32>,
     /// How many the open transaction has asked for.
     pub(super) asked: u32,
+    /// Taken from the block for the copy of a database, until the transaction ends.
+    pub(super) reserved: Range<u32>,
 }
 
 impl Context {
@@ -47,6 +49,27 @@ impl Context {
             return Err(Fail::Pause(Pause::Numbers { least, count }));
         }
         Ok(result)
+    }
+
+    /// The first of `count` consecutive numbers for another database, none of them below `least`.
+    /// Each run of the statement gets the same ones.
+    pub(crate) fn reserve_numbers(&mut self, least: u32, count: u32) -> Result<u32> {
+        let least = least.max(self.catalog()?.next_oid);
+        let Numbers { block, reserved, .. } = &mut self.numbers;
+        if reserved.start < least || reserved.end - reserved.start < count {
+            let first = least.max(block.start);
+            if first.saturating_add(count) > block.end {
+                return Err(Fail::Pause(Pause::Numbers { least, count }));
+            }
+            *reserved = first..first + count;
+            block.start = reserved.end;
+        }
+        Ok(reserved.start)
+    }
+
+    /// See [`Catalog::cluster_number`].
+    pub(crate) fn cluster_number(&self, oid: u32) -> u32 {
+        self.known_catalog.cluster_number(oid)
     }
 
     /// The timestamp of the transaction's view, if sequences count in memory by then.

@@ -107,6 +107,14 @@ impl Context {
         self.transaction.base.as_ref().and_then(|base| base.newer).map_or(0, |root| root.next_oid)
     }
 
+    /// Has the commit rely on the catalog of a new view, if the isolation allows one.
+    pub(crate) fn renew_view_to_commit(&mut self) {
+        if self.transaction.isolation == Isolation::ReadCommitted {
+            self.transaction.view_is_current = false;
+            self.transaction.catalog_is_current = false;
+        }
+    }
+
     /// Has the commit refused if a change comes first that the transaction does not know.
     pub(crate) fn commit_catalog(&mut self) -> Result<()> {
         if self.transaction.base.is_none() || !self.writes_root() {
@@ -118,10 +126,8 @@ impl Context {
             .base
             .as_mut()
             .is_some_and(|base| !std::mem::replace(&mut base.is_ending, true))
-            && self.transaction.isolation == Isolation::ReadCommitted
         {
-            (self.transaction.view_is_current, self.transaction.catalog_is_current) =
-                (false, false);
+            self.renew_view_to_commit();
         }
         let catalog = self.catalog()?;
         let Some(Base { since, newer, .. }) = self.transaction.base else { return Ok(()) };

@@ -175,7 +175,7 @@ impl Context {
             return Err(refusal.clone().into());
         }
         let wanted = each_once(wanted);
-        let keys: Vec<Bytes> = wanted.iter().map(|lock| leader_lock(lock.table.oid)).collect();
+        let keys: Vec<Bytes> = wanted.iter().map(|lock| self.leader_lock(lock.table.oid)).collect();
         let patience = if waits { Patience::Waits } else { Patience::Refuses };
         self.claim_all(&keys, LockMode::Exclusive, patience, usize::MAX)?;
         let mut taken = Vec::new();
@@ -198,9 +198,10 @@ impl Context {
         let uses = [(TableMode::Exclusive, TableUse::Refer), (TableMode::Share, TableUse::Write)];
         if self.locks.are_delegated() {
             // One request for all that is free, up to the first lock that is not.
+            let context = &*self;
             let keys = wanted.iter().flat_map(|lock| {
                 let uses = uses.into_iter().filter(|(least, _)| lock.mode >= *least);
-                uses.map(|(_, usage)| users_lock(lock.table.oid, usage))
+                uses.map(|(_, usage)| context.users_lock(lock.table.oid, usage))
             });
             let keys: Vec<Bytes> =
                 keys.take_while(|key| self.claim_of(key) != Claim::Others).collect();
@@ -210,7 +211,7 @@ impl Context {
         for TableLock { table, mode } in wanted {
             let earlier = taken.len();
             for (_, usage) in uses.into_iter().filter(|(least, _)| mode >= least) {
-                let key = users_lock(table.oid, usage);
+                let key = self.users_lock(table.oid, usage);
                 if !self.lock_here(&key, Strength::Exclusive, false)? {
                     if !waits {
                         return Err(not_available(table));
@@ -234,9 +235,10 @@ impl Context {
     fn reserve_rows(&mut self, granted: &[TableLock]) -> Result<()> {
         let (locks, mut is_new) = (&mut self.transaction.table_locks, false);
         for TableLock { table, mode } in granted {
+            let number = self.known_catalog.cluster_number(table.oid);
             let rows = match table.kind {
                 RelationKind::Table => Some(Span::prefix(&storage_prefix(table.storage))),
-                RelationKind::Sequence => Some(Span::key(&sequence_key(table.oid))),
+                RelationKind::Sequence => Some(Span::key(&sequence_key(number))),
                 _ => None,
             };
             match locks.granted.get_mut(&table.oid) {
@@ -292,6 +294,7 @@ impl Context {
             .collect();
         for (oid, mode, rows, since) in granted {
             let key = descriptor_key(self.known_catalog.database, oid);
+            let number = self.cluster_number(oid);
             let transaction = self.transaction()?;
             if mode >= TableMode::Share
                 && let Some(descriptor) = transaction.get(&key, Check::Never)?
@@ -301,8 +304,8 @@ impl Context {
                     if marks && !descriptor.ends_with(HOLDER_MARK) { HOLDER_MARK } else { b"" };
                 transaction.put(key.clone(), [&descriptor, mark].concat().into());
             }
-            if rows.as_ref().is_some_and(|rows| rows.start == sequence_key(oid)) {
-                void_counter(transaction, oid)?;
+            if rows.as_ref().is_some_and(|rows| rows.start == sequence_key(number)) {
+                void_counter(transaction, number)?;
             }
             transaction.rely_on(Span::key(&key), since);
             if let Some(rows) = rows.filter(|_| !planted(Bug::MigrationUnchecked)) {
@@ -320,11 +323,11 @@ impl Context {
 
     /// Keeps holders away until the transaction ends. Returns whether it does.
     pub(crate) fn share_table(&mut self, table: u32, usage: TableUse, waits: bool) -> Result<bool> {
-        let writers = users_lock(table, TableUse::Write);
+        let writers = self.users_lock(table, TableUse::Write);
         if temporary::is_number(table) || self.transaction.held.contains_key(&writers) {
             return Ok(true);
         }
-        let key = if usage == TableUse::Write { writers } else { users_lock(table, usage) };
+        let key = if usage == TableUse::Write { writers } else { self.users_lock(table, usage) };
         if self.transaction.held.contains_key(&key) {
             return Ok(true);
         }
@@ -385,20 +388,20 @@ impl Context {
     pub(crate) fn used_table_locks(&self) -> Vec<Bytes> {
         let TableLocks { used, granted, reserved, .. } = &self.transaction.table_locks;
         let is_held = |oid: &u32| granted.contains_key(oid) || reserved.contains_key(oid);
-        used.iter().filter(|oid| !is_held(oid)).map(|oid| leader_lock(*oid)).collect()
+        used.iter().filter(|oid| !is_held(oid)).map(|oid| self.leader_lock(*oid)).collect()
     }
-}
 
-/// It has the name of the row of a sequence with the table's number.
-fn leader_lock(table: u32) -> Bytes {
-    LockName::Table(table).key()
-}
+    /// It has the name of the row of a sequence with the table's number.
+    fn leader_lock(&self, table: u32) -> Bytes {
+        LockName::Table(self.cluster_number(table)).key()
+    }
 
-/// The lock that sessions share for this use.
-fn users_lock(table: u32, usage: TableUse) -> Bytes {
-    match usage {
-        TableUse::Write => LockName::Writers(table).key(),
-        TableUse::Refer => LockName::Referrers(table).key(),
+    /// The lock that sessions share for this use.
+    fn users_lock(&self, table: u32, usage: TableUse) -> Bytes {
+        match usage {
+            TableUse::Write => LockName::Writers(self.cluster_number(table)).key(),
+            TableUse::Refer => LockName::Referrers(self.cluster_number(table)).key(),
+        }
     }
 }
 

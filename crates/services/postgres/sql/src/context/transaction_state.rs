@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use sql_rows::Timestamp;
 use sql_transactions::Transaction;
 
 use super::other_changes::Base;
@@ -12,6 +13,7 @@ use super::shared_locks::Held;
 use super::table_locks::TableLocks;
 use super::{Context, Isolation};
 use crate::access::AccountChange;
+use crate::ddl::DatabaseCopy;
 use crate::plpgsql::cursors::Cursors;
 use crate::write::Deferred;
 
@@ -33,6 +35,10 @@ pub(crate) struct TransactionState {
     pub(super) base: Option<Base>,
     /// It creates, renames or drops a database.
     pub(crate) changes_databases: bool,
+    /// The database that it has copied.
+    pub(crate) database_copy: Option<Box<DatabaseCopy>>,
+    /// The view after which it has read the sequences of a template.
+    pub(crate) sequences_asked_at: Option<Timestamp>,
     /// What the host does once it is committed.
     pub(crate) account_changes: Vec<AccountChange>,
     /// One of its statements is a DELETE.

@@ -1,19 +1,28 @@
 //! CREATE, ALTER and DROP DATABASE.
 
+pub(super) mod template;
+
 use sql_syntax::definition::{DatabaseChange, DatabaseOptions, RoleName, SettingChange};
 use sql_transactions::Check;
 use sql_types::error::{Error, state};
 
 use super::{access, rebuild, skipping};
 use crate::access::Principal;
+use crate::catalog;
 use crate::catalog::databases::{DEFAULT_DATABASE, Databases};
-use crate::catalog::{self, Relation};
+use crate::catalog::origin::TEMPLATES_LEVEL;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 
 pub(super) fn run(context: &mut Context, change: &DatabaseChange) -> Result<()> {
     context.refuse_if_read_only(change.tag())?;
     context.transaction.changes_databases = true;
+    if let DatabaseChange::Create { name, options } = change
+        && let Some(source) = &options.template
+    {
+        require_creator(context, "create")?;
+        return template::create(context, name, source, options);
+    }
     let mut databases = Databases::load(context.transaction()?, Check::AtCommit)?;
     match change {
         DatabaseChange::Create { name, options } => {
@@ -23,12 +32,13 @@ pub(super) fn run(context: &mut Context, change: &DatabaseChange) -> Result<()> 
             let next_oid = context.catalog()?.next_oid;
             let oid = databases.add(name, locale, next_oid);
             catalog::create(context.transaction()?, oid);
-            set_first_owner(context, oid, options.owner.clone())?;
-            limit_connections(context, oid, options)?;
+            let owner = first_owner(context, options.owner.clone())?;
+            set_first_owner(context, oid, &owner)?;
+            set_options(context, oid, options)?;
         }
         DatabaseChange::Alter { name, options } => {
             let oid = require_owner(context, name)?;
-            limit_connections(context, oid, options)?;
+            set_options(context, oid, options)?;
         }
         DatabaseChange::Rename { name, to } => {
             let oid = find(context, name)?;
@@ -44,6 +54,9 @@ pub(super) fn run(context: &mut Context, change: &DatabaseChange) -> Result<()> 
                 return Ok(());
             }
             let oid = find(context, name)?;
+            if context.roles()?.directory.database(oid).is_template {
+                return refuse(state::WRONG_OBJECT_TYPE, "cannot drop a template database");
+            }
             clear(context, oid)?;
             databases.remove(oid);
             context.change_directory(|directory| _ = directory.databases.remove(&oid))?;
@@ -79,21 +92,24 @@ fn require_owner(context: &mut Context, name: &str) -> Result<u32> {
     }
 }
 
-fn set_first_owner(context: &mut Context, database: u32, named: Option<String>) -> Result<()> {
+fn first_owner(context: &mut Context, named: Option<String>) -> Result<String> {
     let creator = context.principal()?.name.clone();
     let named = named.filter(|name| *name != creator).map(RoleName::Named);
     let owner = named.map(|role| access::new_owner(context, &role)).transpose()?.flatten();
-    let owner = owner.unwrap_or(creator);
+    Ok(owner.unwrap_or(creator))
+}
+
+fn set_first_owner(context: &mut Context, database: u32, owner: &str) -> Result<()> {
     // A database without an entry belongs to that role.
     if !context.stores_access()? || owner == context.roles()?.bootstrap() {
         return Ok(());
     }
     context.change_directory(|directory| {
-        directory.databases.entry(database).or_default().access.set_owner(&owner);
+        directory.databases.entry(database).or_default().access.set_owner(owner);
     })
 }
 
-fn limit_connections(context: &mut Context, oid: u32, options: &DatabaseOptions) -> Result<()> {
+fn set_options(context: &mut Context, oid: u32, options: &DatabaseOptions) -> Result<()> {
     let roles = context.roles()?;
     let mut database = roles.directory.database(oid).clone();
     if let Some(limit) = options.connection_limit {
@@ -101,6 +117,14 @@ fn limit_connections(context: &mut Context, oid: u32, options: &DatabaseOptions)
     }
     if let Some(allows) = options.allows_connections {
         database.rejects_connections = !allows;
+    }
+    match options.is_template {
+        Some(true) if context.transaction()?.feature_level() < TEMPLATES_LEVEL => {
+            let message =
+                format!("IS_TEMPLATE has no effect below feature level {TEMPLATES_LEVEL}");
+            context.notice("WARNING", Error::new(state::WARNING, message));
+        }
+        wanted => database.is_template = wanted.unwrap_or(database.is_template),
     }
     if database == *roles.directory.database(oid) {
         return Ok(());
@@ -182,8 +206,8 @@ fn clear(context: &mut Context, database: u32) -> Result<()> {
         rebuild::abandon_all(context, relation)?;
     }
     for sequence in catalog.relations.values().filter(|relation| relation.sequence.is_some()) {
-        let Relation { oid, .. } = **sequence;
-        context.transaction()?.delete(crate::sequences::sequence_key(oid));
+        let number = catalog.cluster_number(sequence.oid);
+        context.transaction()?.delete(crate::sequences::sequence_key(number));
     }
     catalog::clear(context.transaction()?, &catalog)
 }

@@ -293,7 +293,8 @@ fn keep_state(
 pub(super) fn restart_at(context: &mut Context, oid: u32, last: i64) -> Result<()> {
     context.refuse_if_read_only("DDL")?;
     super::locked_tables::lock_rows(context, oid)?;
-    put_own(context.transaction()?, oid, SequenceState { last, called: false });
+    let number = context.cluster_number(oid);
+    put_own(context.transaction()?, number, SequenceState { last, called: false });
     context.sequences.restarted(oid);
     Ok(())
 }

@@ -92,7 +92,8 @@ pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
         // too, and the commit is refused if they did.
         let row = row_in_view(context, oid, &sequence, Check::AtCommit)?;
         let state = next_block(row, &sequence, &relation.name, 1)?.end().state;
-        put_own(context.transaction()?, oid, state);
+        let number = context.cluster_number(oid);
+        put_own(context.transaction()?, number, state);
         context.sequences.note(oid, state.last);
         return Ok(state.last);
     }
@@ -141,7 +142,8 @@ fn row_in_view(
     check: Check,
 ) -> Result<SequenceRow> {
     context.burn(1)?;
-    let row = read_row(context.transaction()?, oid, check)?;
+    let number = context.cluster_number(oid);
+    let row = read_row(context.transaction()?, number, check)?;
     Ok(row.unwrap_or(SequenceRow::initial(sequence.start)))
 }
 
@@ -167,7 +169,8 @@ pub(crate) fn newest_state(
     let is_exact = context.transaction.isolation == Isolation::ReadCommitted
         && context.view_for_counters().is_none();
     if !is_exact && !context.sequences.is_own(oid) {
-        return context.sequences.seen(oid).ok_or(Fail::Pause(Pause::ReadSequence(oid)));
+        let seen = context.sequences.seen(context.cluster_number(oid));
+        return seen.ok_or(Fail::Pause(Pause::ReadSequence(oid)));
     }
     Ok(row_in_view(context, oid, sequence, Check::Never)?.state)
 }
@@ -189,7 +192,8 @@ fn set_value(context: &mut Context, name: &Datum, value: &Datum, called: bool) -
     share(context, oid)?;
     let state = SequenceState { last, called };
     if context.sequences.is_own(oid) {
-        put_own(context.transaction()?, oid, state);
+        let number = context.cluster_number(oid);
+        put_own(context.transaction()?, number, state);
     } else if !context.sequences.is_set(oid, state) {
         if relation.is_temporary() {
             context.temporary_rows.set_sequence(oid, state);

@@ -1,7 +1,8 @@
 //! Stored row: a sequence as a transaction reads and writes it.
 //!
 //! While a counter gives its numbers, the row holds a mark that lies ahead of them. It is safe to
-//! count on from there, since writing the row voids the counter.
+//! count on from there, since writing the row voids the counter. A row is named by the sequence's
+//! cluster number (`catalog::origin`).
 
 use bytes::Bytes;
 use sql_transactions::{
@@ -23,17 +24,21 @@ impl Sequence {
     }
 }
 
-pub(crate) fn sequence_key(oid: u32) -> Bytes {
-    if temporary::is_number(oid) { temporary::sequence_key(oid) } else { SequenceRow::key(oid) }
+pub(crate) fn sequence_key(number: u32) -> Bytes {
+    if temporary::is_number(number) {
+        temporary::sequence_key(number)
+    } else {
+        SequenceRow::key(number)
+    }
 }
 
 /// `None`: the sequence was never used or set.
 pub(crate) fn read_row(
     transaction: &mut Transaction,
-    oid: u32,
+    number: u32,
     check: Check,
 ) -> Result<Option<SequenceRow>> {
-    let value = transaction.get(&sequence_key(oid), check)?;
+    let value = transaction.get(&sequence_key(number), check)?;
     value.map(SequenceRow::decode).transpose().map_err(|why| {
         Error::new(state::IO_ERROR, format!("a sequence cannot be read: {}", why.0)).into()
     })
@@ -48,15 +53,15 @@ pub(crate) fn new_epoch(transaction: &Transaction) -> i64 {
 }
 
 /// Writes the row for a transaction that has created or restarted the sequence.
-pub(crate) fn put_own(transaction: &mut Transaction, oid: u32, state: SequenceState) {
+pub(crate) fn put_own(transaction: &mut Transaction, number: u32, state: SequenceState) {
     let row = SequenceRow { state, epoch: new_epoch(transaction) };
-    transaction.put(sequence_key(oid), row.encode());
+    transaction.put(sequence_key(number), row.encode());
 }
 
 /// Has the commit end the counter of an altered sequence, which knows only the old definition.
-pub(crate) fn void_counter(transaction: &mut Transaction, oid: u32) -> Result<()> {
-    if let Some(row) = read_row(transaction, oid, Check::Never)? {
-        transaction.put(sequence_key(oid), row.encode());
+pub(crate) fn void_counter(transaction: &mut Transaction, number: u32) -> Result<()> {
+    if let Some(row) = read_row(transaction, number, Check::Never)? {
+        transaction.put(sequence_key(number), row.encode());
     }
     Ok(())
 }

@@ -101,7 +101,13 @@ impl Session {
 
     /// Rejects a statement that no rollback could undo.
     fn refuse_in_block(&self, definition: &Definition) -> Result<()> {
+        let copies = matches!(definition, Definition::Database(change) if change.copies())
+            || self.context.transaction.database_copy.is_some();
         let message = match definition {
+            // A copy exists only once it is committed.
+            _ if copies && self.block.as_ref().is_some_and(|block| block.statements > 1) => {
+                "CREATE DATABASE cannot run inside a transaction block".to_owned()
+            }
             _ if !self.block.as_ref().is_some_and(|block| block.explicit) => return Ok(()),
             Definition::Database(change) if change.needs_own_transaction() => {
                 format!("{} cannot run inside a transaction block", change.tag())

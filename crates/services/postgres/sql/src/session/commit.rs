@@ -116,6 +116,7 @@ impl Session {
                 return Err(Need::Stage(Box::new(bulk)).into());
             }
         }
+        crate::ddl::register_copy(&mut self.context)?;
         self.context.commit_catalog()?;
         Ok(self.take_commit(self.context.transaction.is_staged))
     }

@@ -23,6 +23,8 @@ use crate::step::{Need, Outcome, Step};
 
 pub(super) struct Errand {
     oid: u32,
+    /// The sequence's cluster number.
+    number: u32,
     change: Change,
     /// What counters are asked first.
     requests: Vec<SequenceRequest>,
@@ -43,7 +45,7 @@ enum Change {
         increment: i64,
     },
     GiveBack(UnusedNumbers),
-    /// Changes nothing. Has the sequences, each with its start.
+    /// Changes nothing. Has the cluster numbers of the sequences, each with its start.
     Read(Vec<(u32, i64)>),
     /// Takes numbers for relations: these, or as many greater ones.
     Catalog(Range<u32>),
@@ -57,13 +59,18 @@ enum Work {
 }
 
 impl Errand {
-    fn new(oid: u32, change: Change) -> Self {
-        Self { oid, change, requests: Vec::new(), view: None, outcome: None, block: None }
+    fn new(change: Change) -> Self {
+        let requests = Vec::new();
+        Self { oid: 0, number: 0, change, requests, view: None, outcome: None, block: None }
+    }
+
+    fn for_sequence(context: &Context, oid: u32, change: Change) -> Self {
+        Self { oid, number: context.cluster_number(oid), ..Self::new(change) }
     }
 
     /// Has the sequence's counter asked first, if there is something to ask.
     fn asking(self, action: Option<SequenceAction>) -> Self {
-        let request = action.map(|action| SequenceRequest { sequence: self.oid, action });
+        let request = action.map(|action| SequenceRequest { sequence: self.number, action });
         Self { requests: Vec::from_iter(request), ..self }
     }
 
@@ -77,39 +84,52 @@ impl Errand {
                 SequenceDefinition { start, steps, key: descriptor_key(database, oid), seen };
             SequenceAction::Take { count, definition }
         });
-        Some(Self::new(oid, Change::Take { database, relation, count }).asking(action))
+        Some(
+            Self::for_sequence(context, oid, Change::Take { database, relation, count })
+                .asking(action),
+        )
     }
 
     pub(super) fn take_catalog_numbers(least: u32, count: u32) -> Self {
         let change = Change::Catalog(least..least.saturating_add(count));
-        Self::new(0, change)
+        Self::new(change)
     }
 
     /// Each read begins the statement anew. So one that reads several sequences gets all others.
     pub(super) fn read_sequence(context: &Context, oid: u32) -> Option<Self> {
         let (catalog, known) = (&context.known_catalog, &context.sequences);
-        let start = |one: &Arc<Relation>| Some((one.oid, one.sequence.as_ref()?.start));
+        let start = |one: &Arc<Relation>| {
+            Some((catalog.cluster_number(one.oid), one.sequence.as_ref()?.start))
+        };
         let mut wanted = vec![start(catalog.relation(oid)?)?];
         if known.seen_count() >= SINGLE_SEQUENCE_READS {
             let others = catalog.relations.values().filter(|one| !one.is_temporary());
-            let others = others.filter_map(start).filter(|(other, _)| *other != oid);
+            let others = others.filter(|one| one.oid != oid).filter_map(start);
             wanted.extend(others.filter(|(other, _)| known.seen(*other).is_none()));
         }
+        Some(Self::read_sequences(context, wanted))
+    }
+
+    /// Takes cluster numbers, each with the start of its sequence.
+    pub(super) fn read_sequences(context: &Context, wanted: Vec<(u32, i64)>) -> Self {
         let asked = if context.view_for_counters().is_some() { &wanted[..] } else { &[] };
         let request = |&(sequence, _)| SequenceRequest { sequence, action: SequenceAction::Read };
         let requests = asked.iter().map(request).collect();
-        Some(Self { requests, ..Self::new(oid, Change::Read(wanted)) })
+        Self { requests, ..Self::new(Change::Read(wanted)) }
     }
 
     pub(super) fn set_sequence(context: &Context, oid: u32, next: SequenceState) -> Self {
         let sequence = context.known_catalog.relation(oid).and_then(|one| one.sequence.as_ref());
         let change = Change::Set { next, increment: sequence.map_or(1, |one| one.increment) };
-        Self::new(oid, change)
+        Self::for_sequence(context, oid, change)
     }
 
-    pub(super) fn give_back(LeftOver { oid, numbers, source }: LeftOver) -> Self {
+    pub(super) fn give_back(
+        context: &Context,
+        LeftOver { oid, numbers, source }: LeftOver,
+    ) -> Self {
         let action = (source == Source::Counter).then_some(SequenceAction::GiveBack(numbers));
-        Self::new(oid, Change::GiveBack(numbers)).asking(action)
+        Self::for_sequence(context, oid, Change::GiveBack(numbers)).asking(action)
     }
 
     pub(super) fn provide_view(&mut self, view: Arc<dyn RowView>) {
@@ -128,7 +148,7 @@ impl Errand {
     fn work(&mut self, view: Arc<dyn RowView>) -> Result<Work> {
         let mut transaction = Transaction::new(view);
         let stored =
-            |transaction: &mut Transaction| read_row(transaction, self.oid, Check::AtCommit);
+            |transaction: &mut Transaction| read_row(transaction, self.number, Check::AtCommit);
         let next = match &mut self.change {
             Change::Catalog(numbers) => {
                 *numbers = databases::take_numbers(&mut transaction, numbers)?;
@@ -163,7 +183,7 @@ impl Errand {
                 self.block.insert(next_block(row, sequence, &relation.name, *count)?).end()
             }
         };
-        transaction.put(sequence_key(self.oid), next.encode());
+        transaction.put(sequence_key(self.number), next.encode());
         Ok(Work::Commit(transaction.commit()))
     }
 }

@@ -32,6 +32,9 @@ pub enum DatabaseChange {
 #[derive(Clone, Debug, Default)]
 pub struct DatabaseOptions {
     pub owner: Option<String>,
+    /// The database to copy. `None` for `template0` and `template1`, which are empty.
+    pub template: Option<String>,
+    pub is_template: Option<bool>,
     /// Negative for none.
     pub connection_limit: Option<i32>,
     pub allows_connections: Option<bool>,
@@ -41,6 +44,11 @@ pub struct DatabaseOptions {
 impl DatabaseChange {
     pub fn needs_own_transaction(&self) -> bool {
         !matches!(self, Self::Set { .. } | Self::Alter { .. })
+    }
+
+    /// Whether it creates a database from a template with content.
+    pub fn copies(&self) -> bool {
+        matches!(self, Self::Create { options, .. } if options.template.is_some())
     }
 
     pub fn tag(&self) -> &'static str {

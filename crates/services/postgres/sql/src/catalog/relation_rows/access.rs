@@ -48,13 +48,15 @@ pub(super) fn complete(context: &mut Context, catalog: &Catalog, table: &mut Tab
             Some([acl_value(Some(catalog.relation(oid)?.access.columns.get(&at)?))])
         }),
         "pg_database" => {
-            table.fill(["oid"], ["datdba", "datacl", "datconnlimit", "datallowconn"], |[oid]| {
+            let columns = ["datdba", "datacl", "datconnlimit", "datallowconn", "datistemplate"];
+            table.fill(["oid"], columns, |[oid]| {
                 let database = roles.directory.databases.get(&oid)?;
                 let owner =
                     roles.oid(database.access.owner.as_deref().unwrap_or(roles.bootstrap()));
                 let limit = Datum::Int(database.connection_limit.map_or(-1, i64::from));
                 let acl = acl_value(database.access.acl.as_ref());
-                Some([number(owner), acl, limit, Datum::Bool(!database.rejects_connections)])
+                let is_open = Datum::Bool(!database.rejects_connections);
+                Some([number(owner), acl, limit, is_open, Datum::Bool(database.is_template)])
             });
         }
         name @ ("pg_authid" | "pg_shadow")

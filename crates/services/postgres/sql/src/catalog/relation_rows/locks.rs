@@ -43,7 +43,7 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
         let database = databases.named(&session.database).map_or(Datum::Null, number);
         let mut rows = Rows { table, session, database };
         rows.of_transaction(&own);
-        rows.of_tables(&own);
+        rows.of_tables(&own, catalog);
         for lock in &own {
             if let LockName::Advisory(name) = LockName::of(&lock.key) {
                 rows.of_advisory(name, lock);
@@ -117,7 +117,7 @@ impl Rows<'_> {
         }
     }
 
-    fn of_tables(&mut self, own: &[&SessionLock]) {
+    fn of_tables(&mut self, own: &[&SessionLock], catalog: &Catalog) {
         let mode = |lock: &&SessionLock| {
             let (table, shared, exclusive) = match LockName::of(&lock.key) {
                 LockName::Table(table) => (table, "RowExclusiveLock", "ShareUpdateExclusiveLock"),
@@ -125,6 +125,7 @@ impl Rows<'_> {
                 LockName::Referrers(table) => (table, "RowShareLock", "ExclusiveLock"),
                 _ => return None,
             };
+            let table = catalog.oid_of_cluster_number(table);
             Some((table, if lock.is_exclusive { exclusive } else { shared }, lock.is_granted))
         };
         for (table, mode, is_granted) in own.iter().filter_map(mode).collect::<BTreeSet<_>>() {

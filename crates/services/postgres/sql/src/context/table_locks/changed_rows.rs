@@ -15,7 +15,6 @@ use sql_rows::Span;
 use sql_transactions::{Check, LockMode, Patience};
 use sql_types::error::state;
 
-use super::leader_lock;
 use crate::context::Context;
 use crate::limits::{LOCKED_ROWS, TABLE_LOCK_RESTARTS};
 use crate::outcome::{Fail, Result};
@@ -179,7 +178,7 @@ impl Context {
             return Err(refusal.clone().into());
         }
         let tables = self.transaction.table_locks.wanted.keys();
-        let keys: Vec<Bytes> = tables.map(|table| leader_lock(*table)).collect();
+        let keys: Vec<Bytes> = tables.map(|table| self.leader_lock(*table)).collect();
         match self.claim_all(&keys, LockMode::Exclusive, Patience::Waits, usize::MAX) {
             // The holder waits for this transaction, so it goes without.
             Err(Fail::Error(error)) if error.code == state::DEADLOCK_DETECTED => {

@@ -31,7 +31,9 @@ pub(super) fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
         DatabaseChange::Set { role: None, database: Some(name), change: setting(parser)? }
     } else {
         let options = options(parser)?;
-        if options.connection_limit.is_none() && options.allows_connections.is_none() {
+        if options.connection_limit.is_none()
+            && options.allows_connections.or(options.is_template).is_none()
+        {
             return Err(parser.unsupported("This form of ALTER DATABASE"));
         }
         DatabaseChange::Alter { name, options }
@@ -62,9 +64,8 @@ fn options(parser: &mut Parser<'_>) -> Result<DatabaseOptions> {
         let value = option_value(parser)?;
         let is = |known: &[&str]| known.iter().any(|one| one.eq_ignore_ascii_case(&value));
         match name.as_str() {
-            "template" if !is(&["template0", "template1"]) => {
-                return Err(parser.unsupported("A TEMPLATE with content"));
-            }
+            "template" if !is(&["template0", "template1"]) => options.template = Some(value),
+            "is_template" => options.is_template = Some(is(&["true", "on", "1"])),
             "encoding" if !is(&["utf8", "utf-8", "unicode", "6"]) => {
                 return Err(parser.unsupported("An ENCODING other than UTF8"));
             }
