@@ -1,12 +1,13 @@
-//! The Buckets service: what buckets hold, their quotas, and whether their files can be read. It is
-//! at this port so that operators need only their login, and no access key.
+//! The Buckets service: creates buckets, and tells what they hold and whether their files can be
+//! read. It is at this port so that operators need only their login, and no access key.
 
 use etcd::{Admitted, Deadline};
 use etcd_api::quorate::buckets_server::Buckets;
 use etcd_api::quorate::check_bucket_response::Damaged;
 use etcd_api::quorate::{
-    BucketUsage, CheckBucketRequest, CheckBucketResponse, CheckCursor, ListBucketsRequest,
-    ListBucketsResponse, SetQuotaRequest, SetQuotaResponse,
+    BucketUsage, CheckBucketRequest, CheckBucketResponse, CheckCursor, CreateBucketRequest,
+    CreateBucketResponse, ListBucketsRequest, ListBucketsResponse, SetQuotaRequest,
+    SetQuotaResponse,
 };
 use keyspace::command::PermissionKind;
 use node::{Access, NodeHandle};
@@ -58,6 +59,28 @@ impl Buckets for BucketService {
             part_bytes,
         };
         Ok(Response::new(ListBucketsResponse { buckets: all.into_iter().map(usage).collect() }))
+    }
+
+    async fn create_bucket(
+        &self,
+        request: Request<CreateBucketRequest>,
+    ) -> Result<Response<CreateBucketResponse>, Status> {
+        let caller = Admitted::of(&request).caller();
+        let CreateBucketRequest { bucket } = request.into_inner();
+        if !Bucket::allows_name(&bucket) {
+            let text = "the name of a bucket has 3 to 63 small letters, digits, dots and hyphens";
+            return Err(Status::invalid_argument(text));
+        }
+        let resource = format!("bucket:{bucket}");
+        if self.handle.may_use(caller.as_ref(), &resource, PermissionKind::Write).is_err() {
+            return Err(Status::permission_denied(format!("this needs to write {resource}")));
+        }
+        let all = self.store.read_all(Reader::buckets).await.map_err(status)?.unwrap_or_default();
+        let existed = all.iter().any(|known| known.name == bucket);
+        if !existed {
+            self.store.create_bucket(&bucket).await.map_err(status)?;
+        }
+        Ok(Response::new(CreateBucketResponse { existed }))
     }
 
     async fn set_quota(

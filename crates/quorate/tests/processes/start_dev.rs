@@ -1,4 +1,6 @@
-//! The server that SDKs start for their users' tests.
+//! The servers for users' tests: the one that SDKs start, and the cluster around a command.
+
+mod with_command;
 
 use std::net::TcpListener;
 use std::process::Command;

@@ -4,7 +4,8 @@ use etcd_api::quorate::access_keys_client::AccessKeysClient;
 use etcd_api::quorate::buckets_client::BucketsClient;
 use etcd_api::quorate::{
     AddKeyRequest, AddKeyResponse, BucketUsage, CheckBucketRequest, CheckBucketResponse,
-    ImportKeyRequest, ListBucketsRequest, ListKeysRequest, RemoveKeyRequest, SetQuotaRequest,
+    CreateBucketRequest, ImportKeyRequest, ListBucketsRequest, ListKeysRequest, RemoveKeyRequest,
+    SetQuotaRequest,
 };
 
 use crate::command_error::CommandError;
@@ -31,6 +32,13 @@ pub async fn list(cluster: TargetCluster<'_>) -> Result<String, CommandError> {
     };
     let head = ["BUCKET", "FILES", "BYTES", "QUOTA", "OPEN UPLOADS"].map(String::from);
     Ok(table(&[head].into_iter().chain(buckets.into_iter().map(row)).collect::<Vec<_>>()))
+}
+
+/// Returns whether the bucket is new.
+pub async fn create(cluster: TargetCluster<'_>, bucket: &str) -> Result<bool, CommandError> {
+    let request = CreateBucketRequest { bucket: bucket.to_owned() };
+    let answer = BucketsClient::new(cluster.channel().await?).create_bucket(request).await?;
+    Ok(!answer.into_inner().existed)
 }
 
 pub async fn set_quota(

@@ -40,6 +40,13 @@ impl fmt::Display for CommandError {
     }
 }
 
+impl CommandError {
+    /// Whether a user or role was not added because its name is taken.
+    pub fn is_duplicate(&self) -> bool {
+        matches!(self, CommandError::Refused(why) if why.ends_with("name already exists"))
+    }
+}
+
 impl std::error::Error for CommandError {}
 
 impl From<ConnectError> for CommandError {

@@ -47,11 +47,11 @@ pub struct Created {
     pub warning: Option<String>,
 }
 
-/// Creates a topic.
+/// Creates a topic. `None` if one of that name exists, which stays as it is.
 ///
 /// # Errors
 /// One sentence: no member answers, or it refuses.
-pub async fn create(at: Whereabouts<'_>, topic: &NewTopic) -> Result<Created, String> {
+pub async fn create(at: Whereabouts<'_>, topic: &NewTopic) -> Result<Option<Created>, String> {
     let config = |(name, value): &Setting| {
         CreatableTopicConfig::default().with_name(text(name)).with_value(Some(text(value)))
     };
@@ -65,13 +65,16 @@ pub async fn create(at: Whereabouts<'_>, topic: &NewTopic) -> Result<Created, St
     let mut member = contact(at).await?;
     let answer = ask(&mut member, &request).await?;
     let created = answer.topics.into_iter().next().ok_or_else(no_topic)?;
+    if created.error_code == ResponseError::TopicAlreadyExists.code() {
+        return Ok(None);
+    }
     allowed(&topic.name, created.error_code, created.error_message)?;
     let warning = topic_replicas::too_few(&mut member, &topic.name).await;
-    Ok(Created {
+    Ok(Some(Created {
         partitions: created.num_partitions,
         replicas: created.replication_factor,
         warning,
-    })
+    }))
 }
 
 /// Deletes a topic with all its records.

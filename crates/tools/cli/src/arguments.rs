@@ -11,6 +11,7 @@ mod bench_options;
 mod bucket_options;
 mod budget_options;
 mod chaos_options;
+mod dev_options;
 mod etcd_options;
 mod face_options;
 mod import_options;
@@ -45,6 +46,7 @@ pub use bench_options::BenchOptions;
 pub use bucket_options::{AccessKeyOptions, AccessKeyTask, BucketOptions, BucketTask, Quota};
 pub use budget_options::{BudgetOptions, BudgetTask};
 pub use chaos_options::ChaosOptions;
+pub use dev_options::DevOptions;
 pub use etcd_options::EtcdOptions;
 pub use face_options::FaceOptions;
 pub use import_options::{ImportOptions, ImportTask, PostgresImport, RedisImport};
@@ -91,7 +93,7 @@ pub enum Task {
     Start(Box<StartOptions>),
     /// Add a new node to a running cluster, and run it.
     Join(Box<JoinOptions>),
-    /// Start a local cluster for trials and development.
+    /// Start a local cluster for trials and development, or for one command such as a test suite.
     Dev(Box<DevOptions>),
     /// Write an etcd key.
     Put(PutOptions),
@@ -134,7 +136,7 @@ pub enum Task {
     Auth(AuthOptions),
     /// Add, list and remove S3 access keys.
     AccessKey(AccessKeyOptions),
-    /// Show the size of S3 buckets, set a quota, or check that all objects can be read.
+    /// Show the size of S3 buckets, create one, set a quota, or check that all objects can be read.
     Buckets(BucketOptions),
     /// Show what each service, database, topic, bucket and namespace stores, or limit it.
     Budget(BudgetOptions),
@@ -201,62 +203,6 @@ pub enum Task {
         /// The shell.
         shell: clap_complete::Shell,
     },
-}
-
-/// Options of `dev`.
-#[derive(Debug, Args)]
-pub struct DevOptions {
-    /// Number of nodes of a new cluster, 1 to 5 [default: 3].
-    #[arg(long)]
-    pub nodes: Option<usize>,
-    /// Directory for the data of all nodes.
-    #[arg(long, default_value = "quorate-data")]
-    pub data_dir: PathBuf,
-    /// Number added to every port of a new cluster. Above 3000, some ports may be in use by
-    /// outgoing connections.
-    #[arg(long)]
-    pub offset: Option<u16>,
-    /// Spread the nodes of a new cluster over this many regions, with a delay between them.
-    #[arg(long)]
-    pub regions: Option<usize>,
-    /// Round-trip time between two regions, at most 300ms [default: 80ms].
-    #[arg(long, value_parser = chaos_options::parse_delay)]
-    pub region_delay: Option<std::time::Duration>,
-    /// Print a line of JSON for each node that is ready, then {"ready":true}.
-    #[arg(long)]
-    pub json: bool,
-    /// Restart nodes that exit.
-    #[arg(long)]
-    pub restart: bool,
-    /// Use TLS and authentication. The certificates and the password of the user root are created
-    /// in the data directory; the password is also shown.
-    #[arg(long)]
-    pub secure: bool,
-    /// Serve a page that breaks the cluster, and let `quorate chaos` inject faults into the nodes
-    /// through their admin ports.
-    #[arg(long, conflicts_with = "etcd_binary")]
-    pub enable_faults: bool,
-    /// Back up continuously to s3://BUCKET/PREFIX or a directory.
-    #[arg(long, value_name = "LOCATION", conflicts_with = "etcd_binary")]
-    pub archive: Option<String>,
-    /// Retention time of the archive: a duration such as 36h or 30d, or forever [default: 14d].
-    #[arg(long, value_name = "DURATION")]
-    pub archive_keep: Option<String>,
-    /// Restore an archive or a backup file into a clone of one node, on free ports. Nothing expires
-    /// in it until `quorate thaw`.
-    #[arg(long, value_name = "LOCATION", conflicts_with_all = [
-        "nodes", "offset", "regions", "region_delay", "secure", "enable_faults", "etcd_binary",
-        "archive", "archive_keep",
-    ])]
-    pub from: Option<PathBuf>,
-    /// Clone only these services, such as tables,files. Users and etcd keys are always included.
-    #[arg(long, value_name = "SERVICES", value_delimiter = ',', requires = "from")]
-    pub only: Vec<String>,
-    #[command(flatten)]
-    pub source: RestoreSource,
-    /// Run the etcd servers of this binary instead of Quorate.
-    #[arg(long, hide = true)]
-    pub etcd_binary: Option<PathBuf>,
 }
 
 /// Options of `sequence`.

@@ -63,6 +63,8 @@ enum Failure {
     Removed(String),
     /// The command failed, and its output says why.
     Told,
+    /// The user's own command has ended with this exit code.
+    OfCommand(u8),
 }
 
 impl From<UsageError> for Failure {
@@ -80,6 +82,16 @@ impl From<CommandError> for Failure {
 /// Prints a line. If the reader has gone (a closed pipe), that is no failure.
 fn say(line: impl Display) {
     let _gone = writeln!(std::io::stdout(), "{line}");
+}
+
+/// Answers a command whose object exists already.
+fn exists_already(object: &str, if_not_exists: bool) -> Result<(), Failure> {
+    let sentence = format!("{object} exists already");
+    if !if_not_exists {
+        return Err(Failure::Failed(sentence));
+    }
+    say(sentence);
+    Ok(())
 }
 
 /// For commands whose speed matters. They call it once their options are valid.
@@ -100,6 +112,7 @@ pub fn run(binary: &'static dyn Binary) -> ExitCode {
             return ExitCode::from(2);
         }
     };
+    let arguments = dev::service_container::translate(arguments, |name| std::env::var_os(name));
     let (arguments, note) = client_variables::add(arguments, |name| std::env::var_os(name));
     if let Some(note) = note {
         eprintln!("quorate: {note}");
@@ -124,6 +137,7 @@ pub fn run(binary: &'static dyn Binary) -> ExitCode {
             ExitCode::from(3)
         }
         Err(Failure::Told) => ExitCode::FAILURE,
+        Err(Failure::OfCommand(code)) => ExitCode::from(code),
     }
 }
 

@@ -5,12 +5,15 @@
 //! texts of its hints (`dev_guide`).
 
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::io::{ErrorKind, Write as _};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use admin::accounts::Accounts;
 use admin::status_report::{self, MemberStatus, StatusReport};
+use admin::target_cluster::TargetCluster;
 use clients::local_certificates::{DEV_DIRECTORY, LocalCertificates};
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
@@ -18,14 +21,16 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::address_table::address_table;
 use crate::break_it::{BreakIt, Cast, ForeignPageCheck, Order};
+use crate::client_environment::ClientEnvironment;
 use crate::cluster_users;
 use crate::dev_directory::{self, Layout};
 use crate::dev_guide::Guide;
 use crate::dev_regions::DevRegions;
-use crate::directory_owner::Owner;
+use crate::init_script;
 use crate::local_cluster::LocalCluster;
 use crate::local_member::LocalMember;
 use crate::member_process::{MemberSpec, Output, Server};
+use crate::outside_listeners::OutsideListeners;
 use crate::port_plan::{self, MemberAddresses};
 use crate::regions::{self, Regions};
 use crate::running_process::{RunningProcess, port_is_taken, runs_on};
@@ -48,9 +53,6 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 /// Pause before a member that ended is started again.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
-/// Lines of a member's log that are shown if it does not start.
-const LOG_LINES_SHOWN: usize = 5;
-
 /// Options of `quorate dev`.
 #[derive(Debug, Clone)]
 pub struct DevPlan {
@@ -71,6 +73,12 @@ pub struct DevPlan {
     /// If set, the page that breaks the cluster is served behind this check. The members must
     /// have `--enable-faults`.
     pub break_it: Option<ForeignPageCheck>,
+    /// Where clients are served besides the loopback interface.
+    pub outside: Option<OutsideListeners>,
+    /// Seeds a new cluster.
+    pub init: Option<OsString>,
+    /// Whether the cluster was restored just now.
+    pub is_restored: bool,
 }
 
 /// One line of the output with `--json`.
@@ -108,11 +116,17 @@ pub async fn run(plan: &DevPlan) -> Result<(), String> {
              a smaller --offset avoids that",
         );
     }
+    if layout.is_new(&directory) || plan.is_restored {
+        init_script::set_pending(&directory, plan.init.is_some())?;
+    }
     layout.record(&directory)?;
     regions::record(&directory, plan.regions).map_err(|error| error.to_string())?;
     layout.left_out.iter().for_each(|sentence| complain(sentence));
     let members = specs.len();
-    let mut cluster = LocalCluster::of(finalizing(&plan.server), specs, Output::LogFile);
+    let mut cluster = LocalCluster::of(plan.server.clone(), specs, Output::LogFile);
+    for member in 0..members {
+        cluster.run_as(member, server_for(plan, &cluster.spec(member).addresses));
+    }
     let tls = directory.join(DEV_DIRECTORY);
     if matches!(plan.server, Server::Etcd { .. }) {
         // Otherwise the member would keep its ports if this process were killed.
@@ -145,10 +159,11 @@ pub async fn run(plan: &DevPlan) -> Result<(), String> {
 }
 
 /// A cluster for trying things out uses all features of its build, also on older data.
-fn finalizing(server: &Server) -> Server {
-    let mut server = server.clone();
+fn server_for(plan: &DevPlan, member: &MemberAddresses) -> Server {
+    let mut server = plan.server.clone();
     if let Server::Quorate { options, .. } = &mut server {
         options.push("--auto-finalize=true".to_owned());
+        options.extend(plan.outside.iter().flat_map(|outside| outside.options(member)));
     }
     server
 }
@@ -204,7 +219,7 @@ fn say(line: &str) {
 }
 
 /// Prints a problem to standard error, with the same rule.
-fn complain(line: &str) {
+pub(crate) fn complain(line: &str) {
     drop(writeln!(std::io::stderr(), "{line}"));
 }
 
@@ -288,6 +303,7 @@ impl DevCluster<'_> {
             }
         }
         if self.cluster.spec(0).is_clone() {
+            self.finish_start().await?;
             self.announce_clone().await;
             return self.watch_over().await;
         }
@@ -298,6 +314,7 @@ impl DevCluster<'_> {
         if let (Some(password), [address, ..]) = (&self.root_password, &*self.endpoints()) {
             cluster_users::enable(self.cluster.access(), address, password).await?;
         }
+        self.finish_start().await?;
         if self.plan.json {
             say("{\"ready\":true}");
         } else {
@@ -308,6 +325,31 @@ impl DevCluster<'_> {
             say(&self.hints(&report));
         }
         self.watch_over().await
+    }
+
+    /// Runs the init script if it is due, and says who can reach the cluster.
+    async fn finish_start(&self) -> Result<(), String> {
+        let directory = &self.plan.data_dir;
+        if let Some(script) = self.plan.init.as_ref().filter(|_| init_script::is_pending(directory))
+        {
+            let running = (0..self.cluster.len()).filter(|member| self.runs(*member));
+            let members: Vec<_> =
+                running.map(|it| self.cluster.spec(it).addresses.clone()).collect();
+            let first = members.first().ok_or("no node runs")?;
+            let mut environment = ClientEnvironment::new(first, &members);
+            let certificates = self.cluster.spec(0).certificates.as_ref();
+            if let Some((files, password)) = certificates.zip(self.root_password.as_ref()) {
+                environment = environment.secured(&files.authority, password);
+            }
+            init_script::run(script, &environment).await?;
+            init_script::set_pending(directory, false)?;
+        }
+        if let Some(outside) = &self.plan.outside {
+            let cluster =
+                TargetCluster { access: self.cluster.access(), endpoints: &self.endpoints() };
+            complain(&outside.announcement(Accounts::is_enabled(cluster).await == Ok(true)));
+        }
+        Ok(())
     }
 
     /// A clone has the users of its source, so this process cannot log in.
@@ -342,12 +384,8 @@ impl DevCluster<'_> {
         }
     }
 
-    /// After a member's first run, its directory lists the members. Before that, the layout does.
     fn start(&mut self, member: usize) -> Result<(), String> {
-        let spec = self.cluster.spec_mut(member);
-        if Owner::read(&spec.data_dir).is_some_and(|owner| owner.knows_the_members()) {
-            spec.initial_cluster.clear();
-        }
+        self.cluster.spec_mut(member).forget_founders_if_known();
         self.cluster.start(member)?;
         self.tell_proxies();
         Ok(())
@@ -376,7 +414,7 @@ impl DevCluster<'_> {
             // The member was removed while it was down, and learned that from the others.
             Err(_) if self.cluster.spec(member).is_removed() => self.note_removal(member)?,
             Err(error) => {
-                let error = self.with_log(member, error);
+                let error = self.cluster.with_log(member, error);
                 if self.cluster.is_running(member) || !self.any_runs() {
                     return Err(error);
                 }
@@ -516,7 +554,7 @@ impl DevCluster<'_> {
         let mut end = format!("{} ended with {how}", self.cluster.describe(member));
         // A member that ended by itself has logged the reason.
         if !how.starts_with("signal") {
-            end = self.with_log(member, end);
+            end = self.cluster.with_log(member, end);
         }
         if self.plan.restart {
             complain(&format!("{end}; it is started again"));
@@ -634,17 +672,6 @@ impl DevCluster<'_> {
         let member = members.find(|member| self.cluster.spec(*member).name == leader.name)?;
         let by_hand = self.by_hand[member].as_ref().map(|process| process.id);
         self.cluster.process_ids()[member].or(by_hand)
-    }
-
-    /// Adds the last lines of the member's log, which may have the reason.
-    fn with_log(&self, member: usize, error: String) -> String {
-        let path = self.cluster.spec(member).data_dir.with_extension("log");
-        let log = std::fs::read_to_string(path).unwrap_or_default();
-        let lines: Vec<&str> = log.lines().collect();
-        let knew = lines.last().is_some_and(|line| line.starts_with("quorate: "));
-        let shown = if knew { 1 } else { LOG_LINES_SHOWN };
-        let last = &lines[lines.len().saturating_sub(shown)..];
-        last.iter().fold(error, |text, line| format!("{text}\n  {line}"))
     }
 
     /// Prints how to start the cluster again.

@@ -14,15 +14,21 @@ pub mod member_process;
 pub mod port_plan;
 pub mod proxy_ports;
 pub mod regions;
+pub mod test_cluster;
 
 mod address_table;
 mod break_it;
+mod client_environment;
 mod dev_guide;
 mod dev_regions;
 mod directory_owner;
+mod init_script;
 mod local_cluster;
+mod outside_listeners;
 mod running_process;
 
 pub use crate::break_it::ForeignPageCheck;
+pub use crate::client_environment::chaos_variables;
 pub use crate::dev_guide::shell_word;
 pub use crate::local_cluster::LocalCluster;
+pub use crate::outside_listeners::OutsideListeners;

@@ -25,6 +25,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Time limit of one such check.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Lines of a member's log that are shown if it does not start.
+const LOG_LINES_SHOWN: usize = 5;
+
 /// The members, numbered from 0. A member that is down keeps its number.
 #[derive(Debug)]
 pub struct LocalCluster {
@@ -300,7 +303,7 @@ impl LocalCluster {
             let readiness = match self.servers[member] {
                 Server::Lab { .. } => is_lab_ready(address).await,
                 // Its passwords are not known here, and the admin port needs none.
-                _ if self.specs[member].is_clone() => {
+                _ if self.specs[member].is_isolated() => {
                     has_caught_up(&self.specs[member].addresses.admin).await
                 }
                 _ => is_ready(&self.access, address, self.running()).await,
@@ -375,6 +378,17 @@ impl LocalCluster {
             }
         }
         newest.map(|(_, member)| member)
+    }
+
+    /// Adds the last lines of the member's log, which may have the reason.
+    pub(crate) fn with_log(&self, member: usize, error: String) -> String {
+        let path = self.spec(member).data_dir.with_extension("log");
+        let log = std::fs::read_to_string(path).unwrap_or_default();
+        let lines: Vec<&str> = log.lines().collect();
+        let knew = lines.last().is_some_and(|line| line.starts_with("quorate: "));
+        let shown = if knew { 1 } else { LOG_LINES_SHOWN };
+        let last = &lines[lines.len().saturating_sub(shown)..];
+        last.iter().fold(error, |text, line| format!("{text}\n  {line}"))
     }
 
     /// The member's name, and the path of its log if it has one.

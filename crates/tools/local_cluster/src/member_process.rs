@@ -15,13 +15,18 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 
 use crate::clone_directory::is_clone;
+use crate::directory_owner::Owner;
 use crate::port_plan::MemberAddresses;
+use crate::test_cluster::is_temporary;
 
 /// How long a member may take to stop before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The option that makes a member stop when its standard input ends.
 pub(crate) const STOP_WITH_STDIN: &str = "--stop-with-stdin";
+
+/// Begins the variables that stand for options of `quorate dev`. They are no settings of a node.
+pub const DEV_VARIABLES: &str = "QUORATE_DEV_";
 
 /// The program of a member.
 #[derive(Debug, Clone)]
@@ -78,6 +83,19 @@ impl MemberSpec {
     /// Whether `quorate dev --from` has made its cluster.
     pub(crate) fn is_clone(&self) -> bool {
         self.data_dir.parent().is_some_and(|cluster| is_clone(cluster) == Ok(true))
+    }
+
+    /// Whether it is a clone or serves one command. It then takes no settings from the environment,
+    /// and may have passwords that are not known here.
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.is_clone() || self.data_dir.parent().is_some_and(is_temporary)
+    }
+
+    /// After a member's first run, its directory lists the members.
+    pub(crate) fn forget_founders_if_known(&mut self) {
+        if Owner::read(&self.data_dir).is_some_and(|owner| owner.knows_the_members()) {
+            self.initial_cluster.clear();
+        }
     }
 
     /// The program and its arguments.
@@ -200,9 +218,12 @@ impl MemberProcess {
         // Give the child its own process group. Ctrl-C in the terminal then reaches only this
         // process, which stops the members in good order.
         command.args(arguments).stdin(Stdio::piped()).kill_on_drop(true).process_group(0);
-        if spec.is_clone() {
+        let is_isolated = spec.is_isolated();
+        for (name, _) in std::env::vars_os() {
             // The variables may be production's, with its archive and its advertised addresses.
-            for (name, _) in std::env::vars_os().filter(|(name, _)| is_setting(name)) {
+            if (is_isolated && is_setting(&name))
+                || name.to_string_lossy().starts_with(DEV_VARIABLES)
+            {
                 command.env_remove(name);
             }
         }

@@ -63,12 +63,17 @@ impl MemberAddresses {
 
     /// The address for the clients of Redis Cluster, if the member serves them.
     pub fn redis_cluster(&self) -> Option<&str> {
-        self.by_name().find_map(|(name, address)| (name == "redis-cluster").then_some(address))
+        self.of("redis-cluster")
     }
 
     /// The address of the console, if the member serves it.
     pub fn web(&self) -> Option<&str> {
-        self.by_name().find_map(|(name, address)| (name == "web").then_some(address))
+        self.of("web")
+    }
+
+    /// The address of the listener with this name, if the member has it.
+    pub fn of(&self, listener: &str) -> Option<&str> {
+        self.by_name().find_map(|(name, address)| (name == listener).then_some(address))
     }
 
     /// All addresses with their names, those for clients first. The names are also options of

@@ -93,7 +93,7 @@ fn listening(table: &str, port: u16) -> Vec<String> {
     rows.filter_map(|row| Some(format!("socket:[{}]", row.get(9)?))).collect()
 }
 
-fn processes() -> impl Iterator<Item = u32> {
+pub(crate) fn processes() -> impl Iterator<Item = u32> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }

@@ -210,7 +210,10 @@ impl DataDirectory {
     }
 
     /// Removes that mark durably, if it is there.
-    pub(crate) fn thaw(path: &Path) -> Result<(), String> {
+    ///
+    /// # Errors
+    /// One sentence: the directory cannot be written.
+    pub fn thaw(path: &Path) -> Result<(), String> {
         let mark = path.join(FROZEN);
         let removed = match std::fs::remove_file(&mark) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),

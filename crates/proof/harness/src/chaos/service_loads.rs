@@ -9,7 +9,6 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use clients::client_protocols::CLIENT_PROTOCOLS;
 use local_cluster::port_plan::MemberAddresses;
 
 use crate::chaos::chaos_plan::{Application, ChaosPlan, Fault, Target, Workload};
@@ -151,17 +150,13 @@ async fn start_application(
     let directory = plan.directory.join(APPLICATION_DIRECTORY);
     let absolute = std::path::absolute(&directory).map_err(|error| error.to_string())?;
     let mut variables: BTreeMap<&str, OsString> = BTreeMap::new();
-    let listeners = CLIENT_PROTOCOLS.iter().map(|protocol| protocol.name).chain(["admin"]);
-    variables.extend(listeners.map(|name| (name, addresses(members, name).join(",").into())));
-    variables.extend([("dir", absolute.into()), ("seed", plan.seed.to_string().into())]);
+    variables
+        .extend([("CHAOS_DIR", absolute.into()), ("CHAOS_SEED", plan.seed.to_string().into())]);
     if let Target::Quorate { binary, .. } = &plan.target {
-        variables.insert("quorate", binary.into());
+        variables.insert("CHAOS_QUORATE", binary.into());
     }
-    // Variables that begin with QUORATE_ are settings.
-    let named = |(name, value): (&str, OsString)| {
-        (format!("CHAOS_{}", name.to_uppercase().replace('-', "_")), value)
-    };
-    let variables = variables.into_iter().map(named).collect();
+    let own = variables.into_iter().map(|(name, value)| (name.to_owned(), value));
+    let variables = own.chain(local_cluster::chaos_variables(members)).collect();
     let errors = directory.join("load.err");
     let around = Surroundings { load: Rc::clone(load), log: Rc::clone(log), directory, variables };
     let started = ApplicationLoad::start(commands, around).await;

@@ -14,9 +14,17 @@ pub struct BucketOptions {
     pub contact: Contact,
 }
 
-/// Commands for buckets. S3's clients create and delete them.
+/// Commands for buckets. S3's clients delete them.
 #[derive(Debug, Subcommand)]
 pub enum BucketTask {
+    /// Create a bucket.
+    Create {
+        /// The bucket.
+        bucket: String,
+        /// Succeed, and change nothing, if it exists already.
+        #[arg(long)]
+        if_not_exists: bool,
+    },
     /// Limit the total size of a bucket's objects and incomplete multipart uploads.
     Quota {
         /// The bucket.

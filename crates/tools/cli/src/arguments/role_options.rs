@@ -21,6 +21,9 @@ pub enum RoleTask {
     Add {
         /// The role.
         role: String,
+        /// Succeed, and change nothing, if it exists already.
+        #[arg(long)]
+        if_not_exists: bool,
     },
     /// Delete a role. Its users lose it.
     Delete {

@@ -24,6 +24,9 @@ pub struct CreateOptions {
     /// A setting as in Kafka, such as retention.ms=3600000. Can be repeated.
     #[arg(long = "setting", value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub settings: Vec<(String, String)>,
+    /// Succeed, and change nothing, if it exists already.
+    #[arg(long)]
+    pub if_not_exists: bool,
     #[command(flatten)]
     pub kafka: KafkaOptions,
 }

@@ -24,6 +24,9 @@ pub enum UserTask {
         /// The user logs in by a client certificate only.
         #[arg(long)]
         no_password: bool,
+        /// Succeed, and change nothing, if it exists already.
+        #[arg(long)]
+        if_not_exists: bool,
     },
     /// Delete a user.
     Delete {

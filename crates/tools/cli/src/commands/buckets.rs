@@ -3,7 +3,7 @@
 use admin::buckets::{self, size};
 use admin::target_cluster::TargetCluster;
 
-use super::{Failure, at_cluster, say};
+use super::{Failure, at_cluster, exists_already, say};
 use crate::arguments::{AccessKeyOptions, AccessKeyTask, BucketOptions, BucketTask, Quota};
 use crate::password_input;
 
@@ -11,6 +11,12 @@ pub(super) fn run(options: &BucketOptions) -> Result<(), Failure> {
     at_cluster(&options.contact, async |cluster| {
         match &options.task {
             None => say(buckets::list(cluster).await?.trim_end()),
+            Some(BucketTask::Create { bucket, if_not_exists }) => {
+                match buckets::create(cluster, bucket).await? {
+                    true => say(format!("created {bucket}")),
+                    false => exists_already(&format!("bucket {bucket}"), *if_not_exists)?,
+                }
+            }
             Some(BucketTask::Quota { bucket, bytes: Quota(bytes) }) => {
                 buckets::set_quota(cluster, bucket, *bytes).await?;
                 say(match bytes {

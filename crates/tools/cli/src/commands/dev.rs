@@ -1,16 +1,19 @@
 //! `quorate dev`: runs a local cluster of this binary. Also finds the settings of one of its
 //! members that is started by hand.
 
+pub(super) mod service_container;
+mod with_command;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use clients::local_certificates::LocalCertificates;
-use local_cluster::ForeignPageCheck;
 use local_cluster::clone_directory::is_clone;
 use local_cluster::dev_cluster::{self, DevPlan};
 use local_cluster::dev_directory;
 use local_cluster::local_member;
 use local_cluster::regions::WantedRegions;
+use local_cluster::{ForeignPageCheck, OutsideListeners};
 use node::{Settings, Surroundings, foreign_page_objection};
 
 use super::{Binary, Failure};
@@ -24,10 +27,19 @@ const FOREIGN_PAGES: ForeignPageCheck = |headers, uri| {
 
 /// Runs the cluster until it is told to stop.
 pub(super) fn run(binary: &dyn Binary, options: DevOptions) -> Result<(), Failure> {
-    if let Some(from) = &options.from {
-        super::clone::restore(binary, from, &options)?;
-    } else if options.source.at.is_some() || options.source.choice.cluster.is_some() {
+    let names_a_point = options.source.at.is_some() || options.source.choice.cluster.is_some();
+    if names_a_point && options.from.is_none() {
         return Err(Failure::Usage("--at and --cluster need --from".to_owned()));
+    }
+    if !options.command.is_empty() {
+        return with_command::run(binary, &options);
+    }
+    if let Some(from) = &options.from {
+        if options.nodes.is_some_and(|nodes| nodes != 1) {
+            let why = "--from cannot be used with --nodes, unless a command follows --";
+            return Err(Failure::Usage(why.to_owned()));
+        }
+        super::clone::restore(binary, from, &options)?;
     }
     if is_clone(&options.data_dir).map_err(Failure::Usage)? && options.secure {
         return Err(Failure::Usage("a clone keeps its source's users: leave --secure out".into()));
@@ -43,6 +55,10 @@ pub(super) fn run(binary: &dyn Binary, options: DevOptions) -> Result<(), Failur
         layout,
         regions: regions.map_err(|error| Failure::Usage(error.to_string()))?,
         server: super::server(options.etcd_binary.as_deref(), node_options(&options))?,
+        outside: { options.listen }
+            .map(|address| OutsideListeners { address, advertised_host: options.advertise_host }),
+        init: options.init,
+        is_restored: options.from.is_some(),
         data_dir: options.data_dir,
         json: options.json,
         restart: options.restart,

@@ -86,7 +86,7 @@ pub(super) fn restore_into(
 }
 
 /// The location of an archive, unless this is the path of a file.
-fn archive_at(from: &Path) -> Option<&str> {
+pub(super) fn archive_at(from: &Path) -> Option<&str> {
     from.to_str().filter(|text| from.is_dir() || text.contains("://") && !from.exists())
 }
 

@@ -10,9 +10,14 @@ use crate::arguments::{GrantOptions, RoleOptions, RoleTask, WantedRight};
 pub(super) fn run(options: RoleOptions) -> Result<(), Failure> {
     at_cluster(&options.contact, async |cluster| {
         match options.task {
-            RoleTask::Add { role } => {
-                Accounts::of(cluster).await?.add_role(&role).await?;
-                say(format!("added role {role}"));
+            RoleTask::Add { role, if_not_exists } => {
+                match Accounts::of(cluster).await?.add_role(&role).await {
+                    Ok(()) => say(format!("added role {role}")),
+                    Err(error) if if_not_exists && error.is_duplicate() => {
+                        say(format!("role {role} exists already"));
+                    }
+                    Err(error) => return Err(error.into()),
+                }
             }
             RoleTask::Delete { role } => {
                 Accounts::of(cluster).await?.delete_role(&role).await?;

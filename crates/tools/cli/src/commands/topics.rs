@@ -10,7 +10,7 @@ use admin::topic_contact::Whereabouts;
 use admin::{group_offsets, shard_lists, topic_lists};
 use clients::client_access::ClientAccess;
 
-use super::{Failure, on_one_thread, say};
+use super::{Failure, exists_already, on_one_thread, say};
 use crate::arguments::{
     AlterOptions, ConsumeOptions, CreateOptions, DeleteOptions, GroupOptions, GroupTask, ListTask,
     ProduceOptions, ResetOptions, TopicOptions, TopicTask, ViewOptions,
@@ -46,7 +46,9 @@ fn change(task: &TopicTask, access: &ClientAccess, endpoints: &[String]) -> Resu
                 settings: options.settings.clone(),
             };
             let created = topic_changes::create(at, &topic);
-            let Created { partitions, replicas, warning } = on_one_thread(created)?;
+            let Some(Created { partitions, replicas, warning }) = on_one_thread(created)? else {
+                return exists_already(&format!("topic {}", topic.name), options.if_not_exists);
+            };
             say(format!("created {}: partitions {partitions}, replicas {replicas}", topic.name));
             warn(warning);
         }

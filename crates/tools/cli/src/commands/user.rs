@@ -10,7 +10,7 @@ pub(super) fn run(options: UserOptions) -> Result<(), Failure> {
     at_cluster(&options.contact, async |cluster| {
         let accounts = async || Accounts::of(cluster).await;
         match options.task {
-            UserTask::Add { name, no_password } => {
+            UserTask::Add { name, no_password, if_not_exists } => {
                 let (name, password) = match name.split_once(':') {
                     _ if no_password => (name.as_str(), None),
                     None | Some((_, "")) => {
@@ -19,8 +19,13 @@ pub(super) fn run(options: UserOptions) -> Result<(), Failure> {
                     }
                     Some((name, password)) => (name, Some(password.to_owned())),
                 };
-                accounts().await?.add_user(name, password).await?;
-                say(format!("added user {name}"));
+                match accounts().await?.add_user(name, password).await {
+                    Ok(()) => say(format!("added user {name}")),
+                    Err(error) if if_not_exists && error.is_duplicate() => {
+                        say(format!("user {name} exists already"));
+                    }
+                    Err(error) => return Err(error.into()),
+                }
             }
             UserTask::Delete { name } => {
                 accounts().await?.delete_user(&name).await?;

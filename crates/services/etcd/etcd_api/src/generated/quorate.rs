@@ -502,6 +502,16 @@ pub struct BucketUsage {
     pub part_bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateBucketRequest {
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateBucketResponse {
+    #[prost(bool, tag = "1")]
+    pub existed: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetQuotaRequest {
     #[prost(string, tag = "1")]
     pub bucket: ::prost::alloc::string::String,
@@ -703,6 +713,31 @@ pub mod buckets_client {
                 .insert(GrpcMethod::new("quorate.Buckets", "ListBuckets"));
             self.inner.unary(req, path, codec).await
         }
+        /// Succeeds if the bucket exists.
+        pub async fn create_bucket(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateBucketRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateBucketResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.Buckets/CreateBucket",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.Buckets", "CreateBucket"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn set_quota(
             &mut self,
             request: impl tonic::IntoRequest<super::SetQuotaRequest>,
@@ -770,6 +805,14 @@ pub mod buckets_server {
             request: tonic::Request<super::ListBucketsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListBucketsResponse>,
+            tonic::Status,
+        >;
+        /// Succeeds if the bucket exists.
+        async fn create_bucket(
+            &self,
+            request: tonic::Request<super::CreateBucketRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateBucketResponse>,
             tonic::Status,
         >;
         async fn set_quota(
@@ -894,6 +937,51 @@ pub mod buckets_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListBucketsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.Buckets/CreateBucket" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateBucketSvc<T: Buckets>(pub Arc<T>);
+                    impl<
+                        T: Buckets,
+                    > tonic::server::UnaryService<super::CreateBucketRequest>
+                    for CreateBucketSvc<T> {
+                        type Response = super::CreateBucketResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateBucketRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Buckets>::create_bucket(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateBucketSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

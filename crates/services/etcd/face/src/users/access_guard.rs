@@ -80,6 +80,7 @@ pub(crate) const GUARDS: [(&str, Guard); 80] = [
     ("/quorate.Budgets/ListBudgets", Guard::Root),
     ("/quorate.Budgets/SetBudget", Guard::Root),
     ("/quorate.Buckets/ListBuckets", Guard::User),
+    ("/quorate.Buckets/CreateBucket", Guard::User),
     ("/quorate.Buckets/SetQuota", Guard::Root),
     ("/quorate.Buckets/CheckBucket", Guard::User),
     ("/quorate.Topics/Describe", Guard::User),
