@@ -68,12 +68,15 @@ impl Buckets for BucketService {
         let caller = Admitted::of(&request).caller();
         let CreateBucketRequest { bucket } = request.into_inner();
         if !Bucket::allows_name(&bucket) {
-            let text = "the name of a bucket has 3 to 63 small letters, digits, dots and hyphens";
+            let text =
+                "quorate: a bucket's name has 3 to 63 small letters, digits, dots and hyphens";
             return Err(Status::invalid_argument(text));
         }
         let resource = format!("bucket:{bucket}");
         if self.handle.may_use(caller.as_ref(), &resource, PermissionKind::Write).is_err() {
-            return Err(Status::permission_denied(format!("this needs to write {resource}")));
+            return Err(Status::permission_denied(format!(
+                "quorate: this needs to write {resource}"
+            )));
         }
         let all = self.store.read_all(Reader::buckets).await.map_err(status)?.unwrap_or_default();
         let existed = all.iter().any(|known| known.name == bucket);
