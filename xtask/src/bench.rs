@@ -1,7 +1,7 @@
 //! `cargo xtask bench etcd`: Quorate and etcd in turns on this machine, beside the null baseline.
 //! `cargo xtask bench raft`: the Raft core alone, beside raft-rs.
-//! `cargo xtask bench batch`, `instructions`, `kafka`, `postgres`, `redis`, `scale`, `sql` and
-//! `workflows`: see their modules.
+//! `cargo xtask bench batch`, `instructions`, `kafka`, `postgres`, `redis`, `scale`, `sql`,
+//! `startup` and `workflows`: see their modules.
 //!
 //! Invariant: every cell of the plan is in the report, with numbers or with why there are none.
 //! Not here: the load itself, which is `quorate bench` for both servers.
@@ -34,6 +34,7 @@ mod results;
 mod rows;
 mod scale;
 mod sql;
+mod startup;
 mod statistics;
 mod targets;
 mod turns;
@@ -97,6 +98,9 @@ pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str
     }
     if let ["sql", words @ ..] = words {
         return sql::TURNS.run(context, words);
+    }
+    if let ["startup", words @ ..] = words {
+        return startup::run(context, words);
     }
     if let ["workflows", words @ ..] = words {
         return workflows::TURNS.run(context, words);

@@ -58,7 +58,7 @@ fn usage() -> ExitCode {
     eprintln!("       cargo xtask bench bulk|sql [--quick] [--rounds N]");
     eprintln!("       cargo xtask bench instructions [--quorate-binary PATH]");
     eprintln!("       cargo xtask bench batch [--quick | --rounds N]");
-    eprintln!("       cargo xtask bench files|scale [--quick]");
+    eprintln!("       cargo xtask bench files|scale|startup [--quick]");
     eprintln!("       cargo xtask bench bounds [--quick] [scenario…]");
     eprintln!("steps of ci: {}", GATE.step_names().join(", "));
     for (name, suite) in &DEEP {

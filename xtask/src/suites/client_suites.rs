@@ -15,6 +15,7 @@ pub(super) mod kubernetes;
 pub(super) mod one_address;
 pub(super) mod oracle;
 pub(super) mod rehearsal;
+pub(crate) mod test_clusters;
 pub(super) mod upgrade;
 
 use std::path::{Path, PathBuf};

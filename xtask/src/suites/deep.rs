@@ -245,6 +245,8 @@ pub(super) const DOCS: &[Step] = &[
     ("lab", lab_steps::build),
     ("session", readme_session::run),
     ("samples", page_samples::all),
+    ("test-suites", |context, tally| client_suites::test_clusters::run(context, tally, "samples")),
+    ("at-once", |context, tally| client_suites::test_clusters::run(context, tally, "at-once")),
 ];
 
 /// What is installed elsewhere.

@@ -1,0 +1,1 @@
+"""Tests of Django's own users and groups."""
