@@ -10,6 +10,7 @@
 
 mod chain_verifier;
 pub mod der;
+mod description;
 mod elliptic_curves;
 mod legible_certificate;
 mod own_certificate;
@@ -18,6 +19,7 @@ mod signature_algorithms;
 mod tests;
 
 pub use chain_verifier::{ChainVerifier, is_valid_for};
+pub use description::{Description, end_point_hash};
 pub use elliptic_curves::{Curve, CurveKey, P521Key, p521_verifies_fixed};
 pub use own_certificate::{certificates, own_certificate, private_key, public_key_bits};
 pub use signature_algorithms::provider;

@@ -267,3 +267,24 @@ proptest::proptest! {
         proptest::prop_assert!(!is_valid_for(&certificate, "localhost"));
     }
 }
+
+#[test]
+fn a_certificate_is_described_and_hashed_as_its_signature_says() {
+    let files = Files::new();
+    let read = |name: &str| {
+        let pem = std::fs::read(files.0.path().join(format!("{name}.pem"))).expect("a file");
+        certificates(&pem).expect("a certificate").remove(0)
+    };
+    files.self_signed("ca", P256, &["-sha384"]);
+    files.self_signed("edwards", &["-newkey", "ed25519"], &[]);
+    let serial = "340282366920938463463374607431768211457";
+    files.signed("ann", "ca", P256, HOST, &["-set_serial", serial]);
+    let (subject, issuer) = ("/CN=ann".to_owned(), "/CN=ca".to_owned());
+    let ann = read("ann");
+    assert_eq!(Description::of(&ann), Some(Description { subject, issuer, serial: serial.into() }));
+    let lengths = ["ann", "ca", "edwards"].map(|name| Some(end_point_hash(&read(name))?.len()));
+    assert_eq!(lengths, [Some(32), Some(48), None]);
+    for cut in (0..ann.len()).map(|length| &ann[..length]) {
+        assert_eq!((Description::of(cut), end_point_hash(cut)), (None, None));
+    }
+}

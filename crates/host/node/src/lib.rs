@@ -47,11 +47,13 @@ pub use clients::client_port::{ClientConnection, ClientPort, tune};
 pub use clients::connection_limit::ConnectionLimit;
 pub use clients::foreign_pages::{Surroundings, foreign_page_objection};
 pub use clients::scram::{
-    Mechanism, ScramError, ScramExchange, ScramProof, ScramVerifier, verifiers as scram_verifiers,
+    ChannelBinding, Mechanism, ScramError, ScramExchange, ScramProof, ScramVerifier,
+    verifiers as scram_verifiers,
 };
 pub use clients::seal::{Opened, SEAL_BYTES, Seal};
 pub use clients::tls::{
-    AcceptError, Acceptor, OwnCertificate, Purpose, SecureStream, TlsHandshaker, TlsPort, Versions,
+    AcceptError, Acceptor, CertificateDescription, Cipher, OwnCertificate, Purpose, SecureStream,
+    TlsHandshaker, TlsPort, Versions,
 };
 pub use clients::watch_streams::{WatchDelivery, WatchReceiver, WatchSender, Wording};
 pub use config::{

@@ -9,7 +9,7 @@
 
 use crate::NodeHandle;
 use crate::clients::connection_limit::ConnectionLimit;
-use crate::clients::tls::{AcceptError, Acceptor, SecureStream};
+use crate::clients::tls::{AcceptError, Acceptor, SecureStream, canonical};
 use crate::metrics::log_throttle::LogThrottle;
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
@@ -73,7 +73,7 @@ impl ClientPort {
                 () = &mut stopping => break,
             };
             let (stream, from) = match accepted {
-                Ok(accepted) => accepted,
+                Ok((stream, from)) => (stream, canonical(from)),
                 // The socket no longer listens: the node is about to stop.
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => break,
                 // File descriptors are short, or this client has gone. Other clients can still be

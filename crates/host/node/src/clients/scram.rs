@@ -46,13 +46,38 @@ impl Mechanism {
     }
 }
 
+/// Channel binding: the proof covers the server's certificate, so that it is worthless to a proxy
+/// that has shown the client another one (RFC 5802, section 6).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChannelBinding<'a> {
+    NotOffered,
+    /// It was offered, and the client has chosen the mechanism without it.
+    Declined,
+    /// The client has chosen the mechanism with `-PLUS`. Holds the `tls-server-end-point`.
+    Chosen(&'a [u8]),
+}
+
+impl ChannelBinding<'_> {
+    /// What the client's last message must repeat after this header.
+    fn expected(self, header: &str) -> Result<String, ScramError> {
+        let data = match (self, header.split(',').next()) {
+            (ChannelBinding::Chosen(data), Some("p=tls-server-end-point")) => data,
+            // With `y`, the client has seen no offer. If there was one, it was removed on the way.
+            (ChannelBinding::NotOffered, Some("n" | "y"))
+            | (ChannelBinding::Declined, Some("n")) => &[],
+            _ => return Err(ScramError::ChannelBinding),
+        };
+        Ok(STANDARD.encode([header.as_bytes(), data].concat()))
+    }
+}
+
 /// A login between the server's first message and the client's last one.
 pub struct ScramExchange {
     user: String,
     verifier: ScramVerifier,
     /// Of the accounts that the verifier comes from.
     revision: u64,
-    /// The header of the client's first message, as its last message must repeat it.
+    /// The header of the client's first message and the channel binding, for its last message.
     binding: String,
     /// The messages so far, which the proof covers.
     said: String,
@@ -75,7 +100,7 @@ pub struct ScramProof {
 pub enum ScramError {
     /// The message does not follow RFC 5802.
     Malformed,
-    /// The client insists on channel binding, which is not offered.
+    /// The client's header contradicts the offer of channel binding, or its own choice.
     ChannelBinding,
     /// The system has no random numbers.
     NoRandomNumbers,
@@ -96,8 +121,22 @@ impl ScramExchange {
         mechanism: Mechanism,
         first: &[u8],
     ) -> Result<(ScramExchange, String), ScramError> {
+        ScramExchange::begin_bound(accounts, user, mechanism, ChannelBinding::NotOffered, first)
+    }
+
+    /// As [`ScramExchange::begin`], for a protocol with channel binding.
+    ///
+    /// # Errors
+    /// Any but [`ScramError::Refused`].
+    pub fn begin_bound(
+        accounts: &impl Access,
+        user: Option<&str>,
+        mechanism: Mechanism,
+        binding: ChannelBinding<'_>,
+        first: &[u8],
+    ) -> Result<(ScramExchange, String), ScramError> {
         let ours = random_bytes::<NONCE_BYTES>().map_err(|_| ScramError::NoRandomNumbers)?;
-        ScramExchange::answer(accounts, user, mechanism, first, &STANDARD.encode(ours))
+        ScramExchange::answer(accounts, user, mechanism, binding, first, &STANDARD.encode(ours))
     }
 
     /// `ours` is the server's part of the nonce.
@@ -105,10 +144,12 @@ impl ScramExchange {
         accounts: &impl Access,
         user: Option<&str>,
         mechanism: Mechanism,
+        binding: ChannelBinding<'_>,
         first: &[u8],
         ours: &str,
     ) -> Result<(ScramExchange, String), ScramError> {
         let first = ClientFirst::read(first)?;
+        let binding = binding.expected(first.header)?;
         let user = user.map(str::to_owned).or_else(|| first.user());
         let user = user.ok_or(ScramError::Malformed)?;
         let found = accounts.verifier(&user, mechanism);
@@ -119,7 +160,6 @@ impl ScramExchange {
         let salt = STANDARD.encode(verifier.salt);
         let answer = format!("r={nonce},s={salt},i={}", verifier.iterations);
         let said = format!("{},{answer}", first.bare);
-        let binding = STANDARD.encode(first.header);
         Ok((ScramExchange { user, verifier, revision, binding, said, nonce, hint }, answer))
     }
 
@@ -157,8 +197,8 @@ impl ScramExchange {
 
 /// The client's first message (RFC 5802, section 7: `client-first-message`).
 struct ClientFirst<'a> {
-    /// `n,,` or `y,,`, perhaps with a name between the commas: the client has no channel binding,
-    /// or has seen that the server offers none.
+    /// `n,,`, `y,,` or `p=KIND,,`, perhaps with a name between the commas: the client has no
+    /// channel binding, has seen no offer, or uses that kind.
     header: &'a str,
     /// The rest, which the proof covers.
     bare: &'a str,
@@ -170,9 +210,6 @@ impl ClientFirst<'_> {
         let message = std::str::from_utf8(message).map_err(|_| ScramError::Malformed)?;
         let bare = message.splitn(3, ',').nth(2).ok_or(ScramError::Malformed)?;
         let header = &message[..message.len() - bare.len()];
-        if !header.starts_with("n,") && !header.starts_with("y,") {
-            return Err(ScramError::ChannelBinding);
-        }
         let nonce = attribute(bare, "r=").filter(|nonce| !nonce.is_empty());
         Ok(ClientFirst { header, bare, nonce: nonce.ok_or(ScramError::Malformed)? })
     }
@@ -358,7 +395,35 @@ mod tests {
     }
 
     fn begin(user: Option<&str>, first: &str) -> Result<(ScramExchange, String), ScramError> {
-        ScramExchange::answer(&Accounts, user, Mechanism::Sha256, first.as_bytes(), OURS)
+        begin_bound(user, ChannelBinding::NotOffered, first)
+    }
+
+    fn begin_bound(
+        user: Option<&str>,
+        binding: ChannelBinding<'_>,
+        first: &str,
+    ) -> Result<(ScramExchange, String), ScramError> {
+        ScramExchange::answer(&Accounts, user, Mechanism::Sha256, binding, first.as_bytes(), OURS)
+    }
+
+    #[test]
+    fn a_bound_proof_holds_only_for_the_certificate_that_the_client_saw() {
+        let attempt = |binding, header: &str, seen: &str| {
+            let first = format!("{header}n=user,r=a");
+            let (exchange, answer) = begin_bound(None, binding, &first)?;
+            let last = last_message(&first, &answer, "pencil", &format!("{header}{seen}"));
+            exchange.finish(last.as_bytes()).map(drop)
+        };
+        let (chosen, header) = (ChannelBinding::Chosen(b"ours"), "p=tls-server-end-point,,");
+        assert_eq!(attempt(chosen, header, "ours"), Ok(()));
+        assert_eq!(attempt(chosen, header, "another"), Err(ScramError::Refused));
+        assert_eq!(attempt(ChannelBinding::Declined, "n,,", ""), Ok(()));
+        let declined = ChannelBinding::Declined;
+        for (binding, header) in
+            [(declined, "y,,"), (declined, header), (chosen, "n,,"), (chosen, "p=tls-unique,,")]
+        {
+            assert_eq!(attempt(binding, header, ""), Err(ScramError::ChannelBinding), "{header}");
+        }
     }
 
     fn repeating_its_nonce(first: &str, answer: &str) -> String {

@@ -23,8 +23,10 @@ mod tests;
 pub use acceptor::{AcceptError, Acceptor, TlsHandshaker};
 pub(crate) use certificate_names::common_name;
 pub(crate) use certificate_rotation::CertificateRotation;
+pub use certificates::Description as CertificateDescription;
 pub(crate) use certificates::is_valid_for;
-pub use secure_stream::SecureStream;
+pub(crate) use secure_stream::canonical;
+pub use secure_stream::{Cipher, SecureStream};
 pub(crate) use self_signed::make_self_signed;
 
 use std::path::PathBuf;

@@ -5,9 +5,15 @@
 //! ([`ScramExchange`]).
 
 use bytes::{Buf, Bytes};
-use node::{Mechanism, NodeHandle, ScramError, ScramExchange};
+use node::{ChannelBinding, Mechanism, NodeHandle, ScramError, ScramExchange};
 
-pub(crate) const SCRAM: &str = "SCRAM-SHA-256";
+const SCRAM: &str = "SCRAM-SHA-256";
+const SCRAM_PLUS: &str = "SCRAM-SHA-256-PLUS";
+
+/// The mechanisms for a connection with this channel binding, the preferred one first.
+pub(crate) fn mechanisms(end_point: Option<&[u8]>) -> &'static [&'static str] {
+    if end_point.is_some() { &[SCRAM_PLUS, SCRAM] } else { &[SCRAM] }
+}
 
 /// The exchange after the server's first message.
 pub(crate) struct Exchange(ScramExchange);
@@ -22,19 +28,24 @@ impl Exchange {
     pub(crate) fn begin(
         node: &NodeHandle,
         user: &str,
+        end_point: Option<&[u8]>,
         mut chosen: Bytes,
     ) -> Result<(Exchange, String), Failed> {
         let end = chosen.iter().position(|byte| *byte == 0).ok_or(MALFORMED)?;
-        if chosen.split_to(end) != SCRAM.as_bytes() {
-            return Err(Failed(Some("the client selected an invalid SASL mechanism")));
-        }
+        let binding = match (str::from_utf8(&chosen.split_to(end)), end_point) {
+            (Ok(SCRAM), None) => ChannelBinding::NotOffered,
+            (Ok(SCRAM), Some(_)) => ChannelBinding::Declined,
+            (Ok(SCRAM_PLUS), Some(end_point)) => ChannelBinding::Chosen(end_point),
+            _ => return Err(Failed(Some("the client selected an invalid SASL mechanism"))),
+        };
         chosen.advance(1);
         let length = chosen.try_get_i32().map_err(|_| MALFORMED)?;
         if usize::try_from(length) != Ok(chosen.len()) {
             return Err(MALFORMED);
         }
         // The user is the one of the startup packet; clients send any name here.
-        let begun = ScramExchange::begin(node, Some(user), Mechanism::Sha256, &chosen);
+        let begun =
+            ScramExchange::begin_bound(node, Some(user), Mechanism::Sha256, binding, &chosen);
         begun.map(|(exchange, answer)| (Exchange(exchange), answer)).map_err(Failed::from)
     }
 
@@ -50,7 +61,7 @@ impl From<ScramError> for Failed {
     fn from(error: ScramError) -> Failed {
         match error {
             ScramError::Malformed | ScramError::NoRandomNumbers => MALFORMED,
-            ScramError::ChannelBinding => Failed(Some("SCRAM channel binding is not supported")),
+            ScramError::ChannelBinding => Failed(Some("SCRAM channel binding negotiation error")),
             ScramError::Refused => Failed(None),
         }
     }

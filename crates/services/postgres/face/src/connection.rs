@@ -57,6 +57,8 @@ pub(crate) struct Connection {
     host: SharedHost,
     shared: Arc<Shared>,
     stream: SecureStream,
+    /// The channel binding of its TLS handshake, until the login.
+    end_point: Option<Arc<[u8]>>,
     reader: MessageReader,
     out: BytesMut,
     registration: Registration,
@@ -98,6 +100,7 @@ impl Connection {
             host,
             shared,
             stream,
+            end_point: None,
             reader,
             out: BytesMut::new(),
             registration,
@@ -113,6 +116,10 @@ impl Connection {
             left_at: None,
             trace_parent: None,
         })
+    }
+
+    pub(crate) fn with_end_point(self, end_point: Option<Arc<[u8]>>) -> Connection {
+        Connection { end_point, ..self }
     }
 
     /// Serves the client until it leaves. `certified` is the user of its TLS certificate.

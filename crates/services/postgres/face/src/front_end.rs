@@ -239,9 +239,10 @@ async fn serve(
             }
             Ok(())
         }
-        Ok(Arrival::Session { stream, startup }) => {
+        Ok(Arrival::Session { stream, end_point, startup }) => {
             let certified = acceptor.user(&stream);
-            Connection::new(node, shared, stream)?.serve(startup, certified).await
+            let mut connection = Connection::new(node, shared, stream)?.with_end_point(end_point);
+            connection.serve(startup, certified).await
         }
         Err(Dismissal::Silent) => Ok(()),
         Err(Dismissal::Because(why)) => Err(Ended(why)),

@@ -7,9 +7,10 @@
 use crate::front_end::Shared;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::NodeId;
-use sql::{Activity, ClusterActivity};
+use sql::{Activity, ClusterActivity, Encryption, TlsDetails};
 use sql_transactions::{LockName, SessionLock, locks_overlap};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 use store::DecodeError;
 use store::codec::{get_bytes, get_flags, get_u8, get_u32, get_u64, put_bytes, put_count};
@@ -230,16 +231,58 @@ fn encode_answer(answer: &ClusterActivity) -> Bytes {
         out.put_u8(lock.is_exclusive.into());
         out.put_u8(lock.is_granted.into());
     }
+    // Older versions neither send nor read this part.
+    answer.sessions.iter().for_each(|session| put_encryption(&mut out, &session.encryption));
     out.freeze()
 }
 
+fn put_encryption(out: &mut BytesMut, encryption: &Encryption) {
+    match encryption {
+        Encryption::Unknown => out.put_u8(0),
+        Encryption::Plain => out.put_u8(1),
+        Encryption::Tls(tls) => {
+            out.put_u8(2);
+            out.put_u32(tls.bits);
+            let TlsDetails { version, cipher, client_dn, client_serial, issuer_dn, .. } = &**tls;
+            for text in [version, cipher, client_dn, client_serial, issuer_dn] {
+                put_bytes(out, text.as_bytes());
+            }
+        }
+    }
+}
+
+fn get_encryption(input: &mut Bytes) -> Reading<Encryption> {
+    Ok(match get_u8(input)? {
+        0 => Encryption::Unknown,
+        1 => Encryption::Plain,
+        2 => Encryption::Tls(Arc::new(TlsDetails {
+            bits: get_u32(input)?,
+            version: text(input)?,
+            cipher: text(input)?,
+            client_dn: text(input)?,
+            client_serial: text(input)?,
+            issuer_dn: text(input)?,
+        })),
+        _ => return Err(DecodeError("the encryption is unknown")),
+    })
+}
+
+fn text(input: &mut Bytes) -> Reading<String> {
+    Ok(String::from_utf8_lossy(&get_bytes(input)?).into_owned())
+}
+
 fn decode_answer(mut bytes: Bytes) -> Reading<ClusterActivity> {
-    let (sessions, locks) = (get_list(&mut bytes, get_session)?, get_list(&mut bytes, get_lock)?);
+    let mut sessions: Vec<Activity> = get_list(&mut bytes, get_session)?;
+    let locks = get_list(&mut bytes, get_lock)?;
+    if !bytes.is_empty() {
+        for session in &mut sessions {
+            session.encryption = get_encryption(&mut bytes)?;
+        }
+    }
     Ok(ClusterActivity { sessions, locks, silent_nodes: Vec::new() })
 }
 
 fn get_session(input: &mut Bytes) -> Reading<Activity> {
-    let text = |input: &mut Bytes| Ok(String::from_utf8_lossy(&get_bytes(input)?).into_owned());
     let time = |input: &mut Bytes| get_u64(input).map(u64::cast_signed);
     Ok(Activity {
         process_id: get_u32(input)?.cast_signed(),
@@ -248,6 +291,7 @@ fn get_session(input: &mut Bytes) -> Reading<Activity> {
         database: text(input)?,
         application: text(input)?,
         client: text(input)?.parse().ok(),
+        encryption: Encryption::Unknown,
         connected_at: time(input)?,
         transaction_since: Some(time(input)?).filter(|since| *since != 0),
         statement_since: Some(time(input)?).filter(|since| *since != 0),

@@ -7,6 +7,7 @@ use crate::wire::startup_packet::{Startup, StartupPacket};
 use bytes::Bytes;
 use node::{Acceptor, SecureStream};
 use std::io;
+use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -15,8 +16,16 @@ const NO: u8 = b'N';
 
 /// What a client came for.
 pub(crate) enum Arrival {
-    Session { stream: SecureStream, startup: Startup },
-    Cancel { process_id: i32, secret: Bytes },
+    /// `end_point` is the channel binding of the TLS handshake.
+    Session {
+        stream: SecureStream,
+        end_point: Option<Arc<[u8]>>,
+        startup: Startup,
+    },
+    Cancel {
+        process_id: i32,
+        secret: Bytes,
+    },
 }
 
 /// Why a connection ends before its login.
@@ -64,7 +73,8 @@ pub(crate) async fn receive(
                 return Err(Dismissal::Told { stream: SecureStream::Plain(stream), why });
             }
             Ok(StartupPacket::Startup(startup)) => {
-                return Ok(Arrival::Session { stream: SecureStream::Plain(stream), startup });
+                let stream = SecureStream::Plain(stream);
+                return Ok(Arrival::Session { stream, end_point: None, startup });
             }
             Err(Malformed(why)) => {
                 return Err(Dismissal::Told { stream: SecureStream::Plain(stream), why });
@@ -74,10 +84,11 @@ pub(crate) async fn receive(
 }
 
 async fn over_tls(stream: TcpStream, acceptor: &Acceptor) -> Result<Arrival, Dismissal> {
-    let accepted = acceptor.accept(stream).await;
-    let mut stream = accepted.map_err(|error| Dismissal::Because(error.to_string()))?;
+    let accepted = acceptor.accept_with_end_point(stream).await;
+    let (mut stream, end_point) =
+        accepted.map_err(|error| Dismissal::Because(error.to_string()))?;
     match packet(&mut stream).await? {
-        Ok(StartupPacket::Startup(startup)) => Ok(Arrival::Session { stream, startup }),
+        Ok(StartupPacket::Startup(startup)) => Ok(Arrival::Session { stream, end_point, startup }),
         Ok(StartupPacket::Cancel { process_id, secret }) => {
             Ok(Arrival::Cancel { process_id, secret })
         }

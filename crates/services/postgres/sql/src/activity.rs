@@ -16,6 +16,7 @@ pub struct Activity {
     pub application: String,
     /// Where the client is.
     pub client: Option<std::net::SocketAddr>,
+    pub encryption: Encryption,
     pub connected_at: i64,
     /// `None` outside a transaction.
     pub transaction_since: Option<i64>,
@@ -30,6 +31,27 @@ pub struct Activity {
     pub text: Arc<str>,
     /// `None` if it is hidden.
     pub progress: Option<Arc<Progress>>,
+}
+
+/// What protects the connection of a session.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Encryption {
+    /// It is hidden, or its node runs a version that does not tell.
+    Unknown,
+    Plain,
+    Tls(Arc<TlsDetails>),
+}
+
+/// The columns of `pg_stat_ssl`. The last three are empty without a client certificate.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TlsDetails {
+    pub version: String,
+    pub cipher: String,
+    pub bits: u32,
+    pub client_dn: String,
+    /// In decimal.
+    pub client_serial: String,
+    pub issuer_dn: String,
 }
 
 /// The sessions of all nodes.
@@ -85,7 +107,7 @@ impl Activity {
     /// Keeps what everybody may know.
     pub fn hide(&mut self) {
         self.text = Arc::from("<insufficient privilege>");
-        (self.client, self.progress) = (None, None);
+        (self.client, self.encryption, self.progress) = (None, Encryption::Unknown, None);
     }
 
     /// Cuts the text off before the password of a role, which opens all protocols.

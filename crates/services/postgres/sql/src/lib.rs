@@ -87,7 +87,7 @@ mod temporary;
 mod write;
 
 pub use access::{Account, AccountChange, Accounts, Password, ScramSecret};
-pub use activity::{Activity, ClusterActivity, StatementCost};
+pub use activity::{Activity, ClusterActivity, Encryption, StatementCost, TlsDetails};
 pub use changefeeds::CopyStep;
 pub use context::Clock;
 pub use effects::{Outside, Reach, StoredStart, WorkflowStart};

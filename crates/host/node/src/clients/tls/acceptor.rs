@@ -31,6 +31,8 @@ const WRONG_LANGUAGE: &[u8] =
 /// Most bytes that are read from a client without TLS.
 const WRONG_LANGUAGE_READ: usize = 4 << 10;
 
+type Accepted = (SecureStream, Option<Arc<[u8]>>);
+
 /// How a port accepts connections; clones share it.
 #[derive(Clone)]
 pub enum Acceptor {
@@ -121,12 +123,21 @@ impl Acceptor {
     /// # Errors
     /// The reason why the connection is not served.
     pub async fn accept(&self, stream: TcpStream) -> Result<SecureStream, AcceptError> {
+        self.accept_with_end_point(stream).await.map(|(stream, _)| stream)
+    }
+
+    /// Also returns the channel binding `tls-server-end-point` of the certificate that this client
+    /// has seen. Later clients may see another one.
+    ///
+    /// # Errors
+    /// See [`Acceptor::accept`].
+    pub async fn accept_with_end_point(&self, stream: TcpStream) -> Result<Accepted, AcceptError> {
         let is_tls = first_byte(&stream).await? == TLS_FIRST_BYTE;
         match self {
             Acceptor::Plain if is_tls => {
                 Err(because("it speaks TLS, but this port does not: say http:// there"))
             }
-            Acceptor::Plain => Ok(SecureStream::Plain(stream)),
+            Acceptor::Plain => Ok((SecureStream::Plain(stream), None)),
             Acceptor::Tls(_) if !is_tls => {
                 tell(&stream);
                 Err(because("it does not speak TLS, but this port does: say https:// there"))
@@ -179,7 +190,7 @@ impl TlsHandshaker {
         let _ = self.waiting.subscribe().wait_for(|waiting| *waiting > 0).await;
     }
 
-    async fn shake_hands(&self, stream: TcpStream) -> Result<SecureStream, AcceptError> {
+    async fn shake_hands(&self, stream: TcpStream) -> Result<Accepted, AcceptError> {
         let in_use = self.rotation.in_use();
         let server = if (self.is_waived)() { &in_use.server_for_anyone } else { &in_use.server };
         let acceptor = TlsAcceptor::from(Arc::clone(server));
@@ -187,7 +198,7 @@ impl TlsHandshaker {
         let stream = stream.map_err(|error| because(format!("TLS handshake: {error}")))?;
         let stream = SecureStream::Tls(Box::new(TlsStream::Server(stream)));
         self.rotation.check(stream.certificate()).map_err(because)?;
-        Ok(stream)
+        Ok((stream, in_use.end_point.clone()))
     }
 }
 

@@ -60,6 +60,8 @@ pub(crate) struct InUse {
     pub(crate) server_for_anyone: Arc<ServerConfig>,
     /// The port's own certificates.
     pub(crate) chain: Vec<CertificateDer<'static>>,
+    /// The channel binding `tls-server-end-point` of its own certificate, if that has one.
+    pub(crate) end_point: Option<Arc<[u8]>>,
     /// For connections to other members.
     pub(crate) client: Option<Arc<ClientConfig>>,
 }
@@ -179,7 +181,8 @@ fn read(port: &TlsPort, certificate: &Path, key: &Path) -> Result<InUse, String>
             Some(Arc::new(client))
         }
     };
-    Ok(InUse { server, server_for_anyone, chain, client })
+    let end_point = chain.first().and_then(|own| certificates::end_point_hash(own)).map(Arc::from);
+    Ok(InUse { server, server_for_anyone, chain, end_point, client })
 }
 
 /// Without a CA, members use self-signed certificates. Then only one thing can be verified: that

@@ -1,5 +1,6 @@
 //! A connection with or without TLS. Its users need not know which.
 
+use certificates::Description;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -9,6 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 use tokio_rustls::TlsStream;
+use tokio_rustls::rustls::ProtocolVersion;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 /// How often a connection with unread bytes is looked at for its end.
@@ -20,6 +22,20 @@ pub enum SecureStream {
     Plain(TcpStream),
     /// With TLS. Written data may stay in a buffer until the next flush.
     Tls(Box<TlsStream<TcpStream>>),
+}
+
+/// What a TLS handshake has agreed on, under OpenSSL's names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cipher {
+    pub version: &'static str,
+    pub suite: String,
+    pub key_bits: u32,
+}
+
+/// A listener on all addresses reports IPv4 clients as `::ffff:10.0.0.1`. This undoes that.
+pub(crate) fn canonical(mut address: SocketAddr) -> SocketAddr {
+    address.set_ip(address.ip().to_canonical());
+    address
 }
 
 impl SecureStream {
@@ -54,13 +70,13 @@ impl SecureStream {
     /// The address of the other side, unless the connection has broken.
     #[must_use]
     pub fn peer(&self) -> Option<SocketAddr> {
-        self.tcp().peer_addr().ok()
+        self.tcp().peer_addr().ok().map(canonical)
     }
 
     /// The address on this side, unless the connection has broken.
     #[must_use]
     pub fn local(&self) -> Option<SocketAddr> {
-        self.tcp().local_addr().ok()
+        self.tcp().local_addr().ok().map(canonical)
     }
 
     /// Returns soon after the other side has left, or has said that it sends nothing more. What it
@@ -72,6 +88,28 @@ impl SecureStream {
                 _ => return,
             }
         }
+    }
+
+    /// `None` without TLS.
+    #[must_use]
+    pub fn cipher(&self) -> Option<Cipher> {
+        let SecureStream::Tls(stream) = self else { return None };
+        let state = stream.get_ref().1;
+        let name = state.negotiated_cipher_suite()?.suite().as_str()?;
+        let key_bits = if name.contains("AES_128") { 128 } else { 256 };
+        if state.protocol_version()? == ProtocolVersion::TLSv1_3 {
+            let suite = name.replace("TLS13_", "TLS_");
+            return Some(Cipher { version: "TLSv1.3", suite, key_bits });
+        }
+        let suite = name.trim_start_matches("TLS_").replace("WITH_", "").replace("AES_", "AES");
+        let suite = suite.replace("POLY1305_SHA256", "POLY1305").replace('_', "-");
+        Some(Cipher { version: "TLSv1.2", suite, key_bits })
+    }
+
+    /// The names and the number of the other side's certificate, if it presented one.
+    #[must_use]
+    pub fn certificate_description(&self) -> Option<Description> {
+        Description::of(self.certificate()?)
     }
 
     /// The other side's certificate, if it presented one. Its chain was verified.

@@ -2,7 +2,7 @@
 
 use super::{Connection, Ended};
 use crate::accounts::NodeAccounts;
-use crate::authentication::{Exchange, Failed, SCRAM};
+use crate::authentication::{Exchange, Failed, mechanisms};
 use crate::cancellation::Registration;
 use crate::connection::turns::now_micros;
 use crate::limits::{LOGIN_BYTES_MAX, NEW_ACCOUNTS_WAIT};
@@ -115,9 +115,10 @@ impl Connection {
 
     /// Returns the revision of the accounts that the password was checked against.
     async fn prove_password(&mut self, user: &str) -> Result<u64, Ended> {
-        backend::put_sasl_mechanisms(&mut self.out, &[SCRAM]);
+        let end_point = self.end_point.take();
+        backend::put_sasl_mechanisms(&mut self.out, mechanisms(end_point.as_deref()));
         let chosen = self.password_message().await?;
-        let proved = match Exchange::begin(&self.node, user, chosen) {
+        let proved = match Exchange::begin(&self.node, user, end_point.as_deref(), chosen) {
             Ok((exchange, answer)) => {
                 backend::put_sasl_continue(&mut self.out, &answer);
                 exchange.finish(&self.password_message().await?)

@@ -2,13 +2,23 @@
 
 use super::Connection;
 use crate::connection::turns::now_micros;
-use node::{CallSummary, CallTrace, TraceParent};
-use sql::{Activity, Request, Session, SqlState, TransactionStatus};
+use node::{CallSummary, CallTrace, SecureStream, TraceParent};
+use sql::{Activity, Encryption, Request, Session, SqlState, TlsDetails, TransactionStatus};
 use std::sync::Arc;
 use std::time::Instant;
 
 /// No verb with metrics of its own is so long.
 const VERB_BYTES: usize = 16;
+
+fn encryption(stream: &SecureStream) -> Encryption {
+    let Some(cipher) = stream.cipher() else { return Encryption::Plain };
+    let certificate = stream.certificate_description();
+    let (client_dn, client_serial, issuer_dn) =
+        certificate.map(|it| (it.subject, it.serial, it.issuer)).unwrap_or_default();
+    let (version, bits, cipher) = (cipher.version.to_owned(), cipher.key_bits, cipher.suite);
+    let details = TlsDetails { version, cipher, bits, client_dn, client_serial, issuer_dn };
+    Encryption::Tls(Arc::new(details))
+}
 
 impl Connection {
     /// From now on the session is listed.
@@ -21,6 +31,7 @@ impl Connection {
             database: self.database.clone(),
             application: String::new(),
             client: self.stream.peer(),
+            encryption: encryption(&self.stream),
             connected_at: now,
             transaction_since: None,
             statement_since: None,

@@ -179,6 +179,7 @@ fn rows(
             }
         }
         "pg_stat_activity" => activity::sessions(context, &mut table)?,
+        "pg_stat_ssl" => activity::encryption(context, &mut table)?,
         "pg_locks" => locks::rows(context, &catalog, &mut table)?,
         "pg_timezone_names" => server::time_zones(context, &mut table),
         "pg_timezone_abbrevs" => server::abbreviations(context, &mut table),

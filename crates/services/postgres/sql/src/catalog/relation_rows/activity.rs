@@ -2,8 +2,10 @@
 
 use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
 use sql_types::value::datum::Datum;
+use sql_types::value::numeric::Numeric;
 
 use super::{Table, number};
+use crate::activity::Encryption;
 use crate::catalog::databases::Databases;
 use crate::context::Context;
 use crate::outcome::Result;
@@ -44,6 +46,33 @@ pub(super) fn sessions(context: &mut Context, table: &mut Table) -> Result<()> {
             values.push(("wait_event", Datum::text(event)));
         }
         table.add(&values);
+    }
+    Ok(())
+}
+
+/// Of `pg_stat_ssl`. As in PostgreSQL, a hidden session has no row.
+pub(super) fn encryption(context: &mut Context, table: &mut Table) -> Result<()> {
+    let activity = context.cluster_activity()?;
+    for session in context.concealed(activity.sessions.clone()) {
+        let pid = ("pid", Datum::Int(i64::from(session.process_id)));
+        let text = |text: &str| if text.is_empty() { Datum::Null } else { Datum::text(text) };
+        match &session.encryption {
+            Encryption::Unknown => {}
+            Encryption::Plain => table.add(&[pid, ("ssl", Datum::Bool(false))]),
+            Encryption::Tls(tls) => {
+                let serial = Numeric::parse(&tls.client_serial).transpose()?.map(Box::new);
+                table.add(&[
+                    pid,
+                    ("ssl", Datum::Bool(true)),
+                    ("version", text(&tls.version)),
+                    ("cipher", text(&tls.cipher)),
+                    ("bits", Datum::Int(i64::from(tls.bits))),
+                    ("client_dn", text(&tls.client_dn)),
+                    ("client_serial", serial.map_or(Datum::Null, Datum::Numeric)),
+                    ("issuer_dn", text(&tls.issuer_dn)),
+                ]);
+            }
+        }
     }
     Ok(())
 }
