@@ -85,6 +85,7 @@ pub struct StatusReport {
 ///
 /// An error is one sentence: no endpoint answered.
 pub async fn collect(access: &ClientAccess, endpoints: &[String]) -> Result<StatusReport, String> {
+    let access = &access.without_need_of_majority();
     let (_, listed) = first_answering(access, endpoints, TIMEOUT).await?;
     let mut asking = JoinSet::new();
     for member in listed {

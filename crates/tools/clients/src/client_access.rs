@@ -55,9 +55,12 @@ struct ClientTls {
     has_certificate: bool,
 }
 
+#[derive(Clone)]
 struct User {
     name: String,
     password: String,
+    /// Whether a member without a majority may check the password against its own copy.
+    accepts_own_copy: bool,
 }
 
 impl std::fmt::Debug for User {
@@ -132,8 +135,16 @@ impl ClientAccess {
     /// The same settings with this user.
     #[must_use]
     pub fn as_user(&self, name: &str, password: &str) -> ClientAccess {
-        let user = User { name: name.to_owned(), password: password.to_owned() };
+        let (name, password) = (name.to_owned(), password.to_owned());
+        let user = User { name, password, accepts_own_copy: false };
         ClientAccess { tls: self.tls.clone(), user: Some(Arc::new(user)) }
+    }
+
+    /// The same settings, with a login that also works at a member without a majority.
+    #[must_use]
+    pub fn without_need_of_majority(&self) -> ClientAccess {
+        let user = self.user.as_deref().map(|user| User { accepts_own_copy: true, ..user.clone() });
+        ClientAccess { tls: self.tls.clone(), user: user.map(Arc::new) }
     }
 
     /// The same settings without a user.
@@ -463,6 +474,10 @@ async fn authenticate(
     user: &User,
 ) -> Result<Option<MetadataValue<Ascii>>, ConnectError> {
     let request = AuthenticateRequest { name: user.name.clone(), password: user.password.clone() };
+    let mut request = Request::new(request);
+    if user.accepts_own_copy {
+        request.metadata_mut().insert("quorate-login", MetadataValue::from_static("own-copy"));
+    }
     let reply = match AuthClient::new(channel).authenticate(request).await {
         Ok(reply) => reply.into_inner(),
         Err(status) if status.message().ends_with("authentication is not enabled") => {

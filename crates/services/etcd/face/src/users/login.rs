@@ -18,10 +18,14 @@ use node::NodeHandle;
 use replica::RequestError;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 use tonic::codegen::BoxFuture;
 use tonic::metadata::MetadataMap;
 use tonic::server::UnaryService;
 use tonic::{Request, Response, Status};
+
+/// How long a login that can do without a majority waits for one.
+const OWN_COPY_PATIENCE: Duration = Duration::from_millis(400);
 
 /// How a user logs in.
 #[derive(Clone, PartialEq, Eq)]
@@ -31,6 +35,31 @@ pub enum Secret {
     Hashed(String),
     /// No password: the user is named by a client certificate.
     Nothing,
+}
+
+/// Which accounts a password may be checked against.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    /// Only those that a majority confirms, as in etcd.
+    Majority,
+    /// Without a majority, this member's own, as on the other ports. `quorate status` asks for it.
+    /// A member that knows a newer password refuses the token.
+    OwnCopy,
+}
+
+impl Source {
+    fn of(metadata: &MetadataMap) -> Source {
+        let is_asked = metadata.get("quorate-login").is_some_and(|value| value == "own-copy");
+        if is_asked { Source::OwnCopy } else { Source::Majority }
+    }
+
+    /// How long to wait for a majority.
+    fn deadline(self, mut deadline: Deadline) -> Deadline {
+        if self == Source::OwnCopy {
+            deadline.timeout = deadline.timeout.min(OWN_COPY_PATIENCE);
+        }
+        deadline
+    }
 }
 
 /// Checks and hashes passwords for the calls of one runtime.
@@ -66,7 +95,8 @@ impl Login {
         let (metadata, extensions, message) = request.into_parts();
         let from = extensions.get::<ClientAddress>().map(|from| from.0);
         let deadline = Deadline::of(&metadata, &self.handle);
-        let token = self.exchange(deadline, from, &message.name, message.password).await?;
+        let source = Source::of(&metadata);
+        let token = self.exchange(deadline, source, from, &message.name, message.password).await?;
         Ok(Response::new(pb::AuthenticateResponse { header: self.header()?, token }))
     }
 
@@ -118,6 +148,7 @@ impl Login {
     async fn exchange(
         &self,
         deadline: Deadline,
+        source: Source,
         from: Option<SocketAddr>,
         name: &str,
         password: String,
@@ -130,7 +161,13 @@ impl Login {
         if name.len() > ACCOUNT_NAME_BYTES_MAX || password.len() > LOGIN_PASSWORD_BYTES_MAX {
             return Err(wrong());
         }
-        let accounts = self.current(deadline).await?;
+        let deadline_of_log = source.deadline(deadline);
+        let accounts = match self.current(deadline_of_log).await {
+            Err(_) if source == Source::OwnCopy && !self.handle.has_old_rights() => {
+                self.handle.accounts()
+            }
+            current => current?,
+        };
         if !accounts.is_enabled() {
             return Err(refusal::status(AUTH_NOT_ENABLED));
         }
@@ -145,8 +182,13 @@ impl Login {
         if !in_time(deadline, right).await.map_err(refusal::status)? {
             return Err(wrong());
         }
-        self.keep_proofs(deadline, name, hash.unwrap_or_default(), Secret::Password(password))
-            .await;
+        self.keep_proofs(
+            deadline_of_log,
+            name,
+            hash.unwrap_or_default(),
+            Secret::Password(password),
+        )
+        .await;
         let token = self.authentication.tokens.issue(&accounts, name);
         token.map_err(refusal::status)
     }
