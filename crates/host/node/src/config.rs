@@ -165,6 +165,8 @@ pub struct Settings {
     pub auth_token_ttl: Option<u64>,
     /// Work factor of password hashes, 4 to 31; each step doubles it.
     pub bcrypt_cost: Option<u32>,
+    /// File with root's first password. No client is served before authentication is on.
+    pub initial_root_password_file: Option<PathBuf>,
     /// Cache of the storage engine, in MiB.
     pub cache_mib: Option<u64>,
     /// Free disk space below which writes are refused, in MiB.
@@ -372,6 +374,8 @@ pub struct LoginConfig {
     pub token_ttl_s: Option<u64>,
     /// Work factor of password hashes.
     pub bcrypt_cost: Option<u32>,
+    /// File with root's first password.
+    pub initial_root_password_file: Option<PathBuf>,
 }
 
 /// One address that the node serves.
@@ -441,7 +445,7 @@ impl Settings {
             files_window_mib backup_files s3_domains non_voting_copies
             archive archive_key archive_keep archive_endpoint archive_credentials
             standby_of standby_cluster standby_endpoint
-            auth_token auth_token_ttl bcrypt_cost
+            auth_token auth_token_ttl bcrypt_cost initial_root_password_file
             heartbeat_ms election_ms lease_ms cache_mib reserve_mib clients_mib front_ends appliers
             log_level
             cert_file key_file trusted_ca_file client_cert_auth client_crl_file
@@ -517,6 +521,7 @@ impl Settings {
                 token: self.auth_token,
                 token_ttl_s: self.auth_token_ttl,
                 bcrypt_cost: self.bcrypt_cost,
+                initial_root_password_file: self.initial_root_password_file,
             },
             front_ends: self.front_ends.unwrap_or_else(default_front_ends),
             appliers: self.appliers.unwrap_or_else(default_appliers),

@@ -80,6 +80,7 @@ impl DetachedNode {
             compacted: watch::Sender::new(0),
             accounts: watch::Sender::default(),
             is_guarded: AtomicBool::new(false),
+            is_gated: watch::Sender::new(false),
             stopping: watch::Sender::new(false),
             disconnecting: watch::Sender::new(false),
             member_list: watch::Sender::default(),

@@ -136,6 +136,8 @@ pub(crate) struct Shared {
     pub(crate) accounts: watch::Sender<Arc<Accounts>>,
     /// Whether those have authentication on. Each request asks, on every port.
     pub(crate) is_guarded: AtomicBool,
+    /// Whether the client ports wait for those (`authentication_gate`).
+    pub(crate) is_gated: watch::Sender<bool>,
     /// Compaction has removed every version that was superseded at or before this revision.
     pub(crate) compacted: watch::Sender<Revision>,
     /// True once the node is stopping.

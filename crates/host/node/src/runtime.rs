@@ -12,6 +12,7 @@
 
 pub(crate) mod applier_queues;
 mod appliers;
+mod authentication_gate;
 pub(crate) mod auto_compaction;
 pub(crate) mod boot_clock;
 pub(crate) mod buffer_sizes;
@@ -23,6 +24,7 @@ pub(crate) mod injected_faults;
 pub(crate) mod listeners;
 mod log_observer;
 mod member_directory;
+mod open_ports;
 mod parking;
 mod round_trips;
 mod shared_parts;
@@ -61,6 +63,7 @@ use crate::storage::log_disk::{LogDisk, OnCompletion, disk_sentence};
 use crate::storage::lsm_engine::LsmEngine;
 use crate::storage::repair::{self, Healer, Others, Outcome, Scrub};
 use appliers::{Appliers, Threads, flush_engine};
+use authentication_gate::Gate;
 use axum::Router;
 use clocks::GroupId;
 use cluster::{FaceAddress, RACK, REGION};
@@ -69,6 +72,7 @@ use core_threads::{Ending, LogTask};
 use first_start::Standing;
 use keyspace::WatchLimits;
 use listeners::{BoundFace, Listeners, TlsPorts};
+use open_ports::OpenPorts;
 use replica::{AppliedState, CoreConfig, LogEvent, LogMachine};
 use start_and_stop::LastCut;
 use std::collections::BTreeMap;
@@ -172,6 +176,9 @@ impl NodeSeat {
     ) -> Result<(Listeners, TlsPorts, BTreeMap<&'static str, BoundFace>), String> {
         let recorded = directory.identity().and_then(DirectoryIdentity::own_address);
         // Everything that can refuse the start comes before a new cluster is forced.
+        if directory.identity().is_none() {
+            authentication_gate::check_password(config)?;
+        }
         let listeners = Listeners::bind(config, recorded)?;
         let faces = listeners::bind_faces(config)?;
         let ports = TlsPorts::load(config, &directory.fixtures())?;
@@ -305,6 +312,8 @@ impl Node {
             has_ended: false,
             directory: Arc::new(directory),
         };
+        let gate = Gate::set_up(config, identity, &node.handle);
+        let guards = (gate, OpenPorts::of(config, &listeners, &bound));
         opened.into_iter().try_for_each(|(kind, applier)| appliers.start_pool(kind, applier))?;
         let contacts = known.iter().map(|member| member.id).collect();
         let log_task = LogTask::new(machine, disk, appliers, contacts, node.directory.log());
@@ -313,7 +322,7 @@ impl Node {
         node.start_reads(network, asked)?;
         node.start_repair(engine, others)?;
         let addresses = bound.iter().map(|(face, bound)| bound.address(face)).collect();
-        node.start_operators(config, listeners.admin, (&faces, addresses), exporter)?;
+        node.start_operators(config, listeners.admin, (&faces, addresses), guards, exporter)?;
         node.start_tasks(&faces, &owners, reporters)?;
         node.start_faces(config, faces, (&listeners.etcd, &bound), (&ports.clients, &limit))?;
         Ok(node)
@@ -462,6 +471,7 @@ impl Node {
         config: &NodeConfig,
         admins: Vec<TcpListener>,
         (faces, mut addresses): (&Faces, Vec<FaceAddress>),
+        guards: (Gate, OpenPorts),
         exporter: Option<TraceExporter>,
     ) -> Result<(), String> {
         let free_space = FreeSpace::of(config);
@@ -489,6 +499,7 @@ impl Node {
             if let Some(retention) = retention {
                 spawn_own(&handle, move |node| compact_while_leading(node, retention));
             }
+            spawn_own(&handle, move |node| authentication_gate::keep(node, guards.clone()));
             spawn_own(&handle, readiness::tell);
             spawn_own(&handle, parking::hand_over_parked_groups);
             let exporting = exporter.map(|exporter| {
@@ -573,7 +584,7 @@ impl Node {
             let ports = ports.map_err(unshared)?;
             let (face, handle) = (Arc::clone(face), self.handle.clone());
             self.outer.push(self.runtime(FRONT_END, async move {
-                if !handle.has_state(&ports).await {
+                if !handle.has_state(&ports).await || !handle.passes_gate().await {
                     return Ok(());
                 }
                 let serve = |port| face.serve(handle.clone(), port);

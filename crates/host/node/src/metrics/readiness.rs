@@ -57,7 +57,7 @@ pub(crate) async fn tell(handle: NodeHandle) {
         }
         tokio::time::sleep(LOOK_INTERVAL).await;
     }
-    if !handle.has_state(&[]).await {
+    if !handle.has_state(&[]).await || !handle.passes_gate().await {
         return;
     }
     tracing::info!("ready to serve client requests");

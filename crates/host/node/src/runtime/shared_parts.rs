@@ -91,6 +91,7 @@ pub(super) fn shared(
         compacted: watch::channel(0).0,
         accounts: watch::Sender::default(),
         is_guarded: AtomicBool::new(false),
+        is_gated: watch::Sender::new(false),
         stopping: watch::Sender::new(false),
         disconnecting: watch::Sender::new(false),
         member_list: watch::Sender::default(),

@@ -61,6 +61,9 @@ impl Probe {
     /// Runs the check. The error says what is wrong.
     pub(super) async fn ask(self, handle: &NodeHandle) -> Result<(), String> {
         match self {
+            Probe::LinearizableRead | Probe::CaughtUp if handle.is_gated() => {
+                Err("this member waits for the cluster's users".to_owned())
+            }
             // A member whose state differs from a majority's stops. This check is for states
             // without a majority.
             Probe::DataCorruption => match handle.status(STATUS_PATIENCE).await {
