@@ -16,6 +16,7 @@ mod dev_again;
 mod disaster_recovery;
 mod etcd_settings;
 mod failover;
+mod init;
 mod keys;
 mod member_commands;
 mod membership;

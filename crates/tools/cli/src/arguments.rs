@@ -15,6 +15,7 @@ mod dev_options;
 mod etcd_options;
 mod face_options;
 mod import_options;
+mod init_options;
 mod key_options;
 mod list_options;
 mod member_options;
@@ -50,6 +51,7 @@ pub use dev_options::DevOptions;
 pub use etcd_options::EtcdOptions;
 pub use face_options::FaceOptions;
 pub use import_options::{ImportOptions, ImportTask, PostgresImport, RedisImport};
+pub use init_options::InitOptions;
 pub use key_options::{CompactOptions, GetOptions, KeyOptions, PutOptions};
 pub use list_options::{GroupOptions, GroupTask, ListTask, TopicOptions, TopicTask, ViewOptions};
 pub use member_options::{MemberOptions, MemberTask};
@@ -89,6 +91,9 @@ pub struct Arguments {
 /// One task of the binary.
 #[derive(Debug, Subcommand)]
 pub enum Task {
+    /// Write the settings, certificates and root password of a secure cluster: a folder for each
+    /// host. Also adds hosts and renews certificates.
+    Init(InitOptions),
     /// Run one node.
     Start(Box<StartOptions>),
     /// Add a new node to a running cluster, and run it.

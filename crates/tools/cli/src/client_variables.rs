@@ -143,9 +143,10 @@ mod tests {
     }
 
     /// Commands that run nodes, read files, or get their cluster in another way.
-    const NO_CLIENTS: [&str; 19] = [
+    const NO_CLIENTS: [&str; 20] = [
         "import postgres",
         "import redis",
+        "init",
         "start",
         "join",
         "dev",
@@ -183,7 +184,8 @@ mod tests {
             let mut whole = words.clone();
             let is_needed = |option: &&clap::Arg| {
                 option.is_required_set()
-                    || ["revision", "partitions", "to_offset"].contains(&option.get_id().as_str())
+                    || ["revision", "partitions", "to_offset", "hosts"]
+                        .contains(&option.get_id().as_str())
             };
             for option in below.get_arguments().filter(is_needed) {
                 let flag = option.get_long().map(|long| format!("--{long}=")).unwrap_or_default();

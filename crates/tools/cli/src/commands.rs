@@ -12,10 +12,12 @@ mod budget;
 mod chaos;
 mod clone;
 mod completions;
+mod config_directory;
 mod dev;
 mod failover;
 mod home_directory;
 mod imports;
+mod init;
 mod join;
 mod key_history;
 mod keys;
@@ -147,6 +149,7 @@ fn run_task(binary: &'static dyn Binary, task: Task, notes: Vec<String>) -> Resu
         binary.prepare_allocator();
     }
     match task {
+        Task::Init(options) => init::run(binary, &options),
         Task::Start(options) => start::run(binary, *options, notes),
         Task::Join(options) => join::run(binary, *options),
         Task::Dev(options) => dev::run(binary, *options),

@@ -1,9 +1,10 @@
-//! Connections to a cluster in each protocol, with TLS and login, and the certificates of local
+//! Connections to a cluster in each protocol, with TLS and login, and the certificates of
 //! clusters.
 //!
 //! It uses only the clients' protocols, so it also reaches a stock etcd. Not here: what to ask
 //! (`admin`).
 
+pub mod certificate_authority;
 pub mod client_access;
 pub mod client_protocols;
 pub mod committed_records;

@@ -6,10 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
-};
+use crate::certificate_authority::{AUTHORITY_DAYS, CertificateAuthority, Keys, Subject};
 
 /// Host names and addresses of all members of local clusters, and of their S3 buckets.
 const HOSTS: [&str; 5] = ["localhost", "127.0.0.1", "::1", "s3.localhost", "*.s3.localhost"];
@@ -45,7 +42,7 @@ impl LocalCertificates {
         };
         std::fs::create_dir_all(directory)
             .map_err(|error| format!("cannot make {}: {error}", directory.display()))?;
-        let signed = sign().map_err(|error| format!("cannot make certificates: {error}"))?;
+        let signed = sign()?;
         let paths = [&files.member_key, &files.member, &files.authority];
         for (path, text) in paths.into_iter().zip(signed) {
             write_secret(path, &text)?;
@@ -81,21 +78,12 @@ impl LocalCertificates {
 }
 
 /// Creates a private key for the members, their certificate, and that of the CA.
-fn sign() -> Result<[String; 3], rcgen::Error> {
-    let mut authority = CertificateParams::new(Vec::new())?;
-    authority.distinguished_name.push(DnType::CommonName, "quorate dev");
-    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    let authority_key = KeyPair::generate()?;
-    let authority_pem = authority.self_signed(&authority_key)?.pem();
-    let issuer = Issuer::new(authority, authority_key);
-    let mut member = CertificateParams::new(HOSTS.map(str::to_owned).to_vec())?;
-    member.distinguished_name.push(DnType::CommonName, "member");
-    member.extended_key_usages =
-        vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let member_key = KeyPair::generate()?;
-    let member_pem = member.signed_by(&member_key, &issuer)?.pem();
-    Ok([member_key.serialize_pem(), member_pem, authority_pem])
+fn sign() -> Result<[String; 3], String> {
+    let (authority, keys) = (CertificateAuthority::create("quorate dev")?, Keys::generate()?);
+    let (hosts, days) = (&HOSTS.map(str::to_owned), AUTHORITY_DAYS);
+    let member = Subject { name: "member", hosts, public_key: &keys.public, days };
+    let certificate = authority.issue(&member)?;
+    Ok([keys.private, certificate, authority.certificate().to_owned()])
 }
 
 /// Writes a file that only this user can read.

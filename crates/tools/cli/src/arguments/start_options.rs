@@ -14,7 +14,8 @@ use super::{AccessOptions, EtcdOptions, FaceOptions, ObservationOptions, TlsOpti
 /// (--listen-client-urls, ETCD_DATA_DIR).
 #[derive(Debug, Args)]
 pub struct StartOptions {
-    /// Configuration file (TOML). Settings have the names of these flags.
+    /// Configuration file (TOML). Settings have the names of these flags. In paths of data and keys,
+    /// $CONFIG_DIR is the folder of this file.
     #[arg(long)]
     pub config: Option<PathBuf>,
     /// Name of this node, unique in its cluster [default: default].
@@ -144,6 +145,10 @@ pub struct StartOptions {
     /// Cost of password hashes, 4 to 31; each step doubles the time [default: 10].
     #[arg(long)]
     pub bcrypt_cost: Option<u32>,
+    /// File with the password for a new user root. The node turns authentication on, if it is off,
+    /// before it serves any client.
+    #[arg(long, value_name = "FILE")]
+    pub initial_root_password_file: Option<PathBuf>,
     /// Size of the storage engine's cache in MiB [default: 128, at most an eighth of the memory].
     #[arg(long)]
     pub cache_mib: Option<u64>,

@@ -82,6 +82,12 @@ pub(super) fn serve(node: Node, config: &NodeConfig, stop_with_stdin: bool) -> R
     let Addresses { etcd, peer, admin } = node.addresses();
     let name = &config.name;
     eprintln!("{name} serves etcd clients on {etcd}, members on {peer}, operators on {admin}");
+    let others = config.faces.iter().flat_map(|face| {
+        face.listen.iter().map(|listen| format!("{} on {}", face.face, listen.address))
+    });
+    if !config.faces.is_empty() {
+        eprintln!("{name} also serves {}", others.collect::<Vec<_>>().join(", "));
+    }
     let (stopper, told) = (node.stopper(), node.stopper());
     stop_when_told(move || told.stop(), stop_with_stdin)?;
     let ended = node.wait();
@@ -158,7 +164,10 @@ pub(super) fn settings(
     notes: Vec<String>,
 ) -> Result<Settings, String> {
     let protocols = binary.protocols();
-    let toml = |text: &str, origin: &str| Settings::from_file(text, origin, &protocols);
+    let toml = |text: &str, origin: &str| {
+        let settings = Settings::from_file(text, origin, &protocols)?;
+        Ok(super::config_directory::expand(settings, Path::new(origin)))
+    };
     let file = from_file(options.config.as_deref(), toml)?;
     let etcds_file = from_file(options.etcds.config_file.as_deref(), Settings::from_etcd_file)?;
     let mut variables = environment()?;
@@ -237,6 +246,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         auth_token: options.auth_token,
         auth_token_ttl: options.auth_token_ttl,
         bcrypt_cost: options.bcrypt_cost,
+        initial_root_password_file: options.initial_root_password_file,
         cache_mib: options.cache_mib,
         reserve_mib: options.reserve_mib,
         clients_mib: options.clients_mib,

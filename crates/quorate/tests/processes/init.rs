@@ -1,0 +1,119 @@
+//! `quorate init`, and the clusters that start from its folders.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use crate::running::{Running, Scratch};
+use crate::terminal::Terminal;
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
+/// Each node has an address of its own.
+const HOSTS: &str = "127.0.8.1 127.0.8.2 127.0.8.3";
+
+/// The exit code, and all that it printed.
+fn run(program: &str, directory: &Path, line: &str) -> (Option<i32>, String) {
+    let done = Command::new(program).args(line.split(' ')).current_dir(directory).output();
+    let done = done.expect("it runs");
+    (done.status.code(), String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into())
+}
+
+fn init(directory: &Path, line: &str) {
+    let (code, said) = run(QUORATE, directory, &format!("init --dir . {line}"));
+    assert_eq!(code, Some(0), "{said}");
+}
+
+/// The checks that Python makes from 3.13 on.
+fn verify_strictly(directory: &Path, authority: &str, certificate: &str) {
+    let line = format!("verify -x509_strict -purpose sslserver -CAfile {authority} {certificate}");
+    let (code, said) = run("openssl", directory, &line);
+    assert_eq!(code, Some(0), "{said}");
+}
+
+/// Its log is its standard output.
+fn start(arguments: &[&str]) -> Running {
+    let mut command = Command::new(QUORATE);
+    command.args(["start", "--log-outputs", "stdout", "--bcrypt-cost", "4"]).args(arguments);
+    Running::spawn(command.stderr(Stdio::null()))
+}
+
+#[test]
+fn keys_are_private_and_never_overwritten_and_certificates_are_strict() {
+    let scratch = Scratch::new("init-files");
+    let here = scratch.0.as_path();
+    let read = |file: &str| std::fs::read_to_string(here.join(file)).expect("it was written");
+    let secrets = ["operator/ca-key.pem", "operator/root-password", "n1/node-key.pem"];
+    init(here, "a.example 10.0.0.2");
+    let (before, old) = (secrets.map(read), read("n1/node.pem"));
+    for secret in secrets {
+        let mode = here.join(secret).metadata().expect("it exists").permissions().mode();
+        assert_eq!(mode & 0o077, 0, "{secret}");
+    }
+    std::fs::create_dir(here.join("taken")).expect("it is writable");
+    for line in ["b.example", "--add a.example", "--add n1=c", "--add d taken=e"] {
+        assert_eq!(run(QUORATE, here, &format!("init --dir . {line}")).0, Some(2), "{line}");
+    }
+    assert!(!here.join("n3").exists(), "a refused command writes nothing");
+    init(here, "--add fd00::3");
+    std::fs::remove_dir_all(here.join("n2")).expect("it has gone to its host");
+    init(here, "--renew --san lb.example");
+    assert!(secrets.map(read) == before && read("n1/node.pem") != old);
+    verify_strictly(here, "n1/ca.pem", "-verify_hostname lb.example n1/node.pem");
+    verify_strictly(here, "n1/ca.pem", "-verify_ip 10.0.0.2 n2/node.pem");
+    verify_strictly(here, "n1/ca.pem", "-verify_ip fd00::3 n3/node.pem");
+
+    clients::local_certificates::LocalCertificates::make(&here.join("dev")).expect("certificates");
+    verify_strictly(here, "dev/ca.pem", "dev/member.pem");
+    std::fs::copy(here.join("dev/ca.pem"), here.join("operator/ca.pem")).expect("it is writable");
+    assert_eq!(run(QUORATE, here, "init --dir . --renew").0, Some(2), "it is another key's");
+}
+
+#[test]
+#[ignore = "processes"]
+fn a_cluster_begins_closed_keeps_a_new_password_and_tells_its_status_without_a_majority() {
+    let scratch = Scratch::new("init-cluster");
+    let here = scratch.0.as_path();
+    init(here, &format!("--offset 1711 {HOSTS}"));
+    let start = |name: &str| {
+        start(&["--config", &here.join(name).join("quorate.toml").display().to_string()])
+    };
+    let access = format!("--cacert {}", here.join("operator/ca.pem").display());
+    let (anonymous, status) = (Terminal::at("127.0.8.1:4090"), format!("status {access}"));
+    let password = std::fs::read_to_string(here.join("operator/root-password")).expect("a file");
+    let first = start("n1");
+    // Without the gate, this command would be answered from the empty state.
+    let mut early = Command::new("sh");
+    let read = "until openssl s_client -quiet -connect 127.0.8.1:8090 2>/dev/null < $0 | grep .; \
+                do sleep 0.02; done";
+    std::fs::write(here.join("ping"), "ping\r\nquit\r\n").expect("it is writable");
+    let mut early = Running::spawn(early.args(["-c", read]).arg(here.join("ping")));
+    let others = [start("n2"), start("n3")];
+    assert!(early.line_with("").starts_with("-NOAUTH"));
+    let root = anonymous.as_user("root", password.trim_end());
+    root.eventually(&status);
+    root.fed(&format!("user passwd root {access}"), "changed\n");
+
+    drop(first);
+    std::fs::remove_file(here.join("n1/root-password")).expect("it is not needed any more");
+    let _first = start("n1");
+    let changed = anonymous.as_user("root", "changed");
+    changed.eventually(&status);
+    drop(others);
+    let give_up = std::time::Instant::now() + crate::running::PATIENCE;
+    while !String::from_utf8_lossy(&changed.run(&status, "").stdout).contains("start n2, n3") {
+        assert!(std::time::Instant::now() < give_up, "status does not name the missing nodes");
+    }
+    root.refused(&status, "authentication failed");
+}
+
+#[test]
+#[ignore = "processes"]
+fn a_node_without_authentication_names_its_open_ports() {
+    let scratch = Scratch::new("init-open");
+    let data_dir = scratch.0.display().to_string();
+    let local = ["--etcd", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--admin", "127.0.0.1:0"];
+    let open =
+        ["--redis", "0.0.0.0:0", "--advertise-redis", "127.0.0.1:1", "--data-dir", &data_dir];
+    let warning = start(&[local, open].concat()).line_with("open to the network");
+    assert!(warning.contains("redis 0.0.0.0:") && !warning.contains("etcd"), "{warning}");
+}
