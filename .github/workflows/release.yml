@@ -11,8 +11,14 @@ env:
   RUSTUP_TOOLCHAIN: "1.95"
 
 jobs:
+  gate:
+    uses: ./.github/workflows/ci.yml
+
   package:
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     # The binaries need at least the C library that they were built with.
     container: rust:1.95-bookworm
     timeout-minutes: 180
@@ -25,14 +31,42 @@ jobs:
       - run: cargo xtask package
       - uses: actions/upload-artifact@v4
         with:
-          name: packages
+          name: packages-${{ matrix.runner }}
           path: |
             target/package/*.tar.gz
             target/package/*.deb
           if-no-files-found: error
 
-  release:
+  image:
     needs: package
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages-${{ matrix.runner }}
+          path: packages
+      - name: Build and try the image
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          mkdir context
+          tar -xzf packages/*.tar.gz -C context --strip-components 1
+          docker build -f packaging/Dockerfile -t "quorate:$version" context
+          docker run --rm "quorate:$version" --version
+          docker save -o "quorate-image-$version-$(uname -m).tar" "quorate:$version"
+          gzip quorate-image-*.tar
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-${{ matrix.runner }}
+          path: quorate-image-*.tar.gz
+          if-no-files-found: error
+
+  release:
+    needs: [gate, image]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:
@@ -40,7 +74,7 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with:
-          name: packages
+          merge-multiple: true
       - run: sha256sum quorate* > SHA256SUMS
       - name: Attach the files to a draft release
         env:

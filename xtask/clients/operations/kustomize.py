@@ -146,10 +146,32 @@ def objects_are_accepted(pods: list[Pod]) -> None:
         for folder in sorted(FOLDER.iterdir()):
             taken = kubectl("apply", "--namespace", NAMESPACE, "--dry-run=server",
                             "--validate=strict", "--kustomize", folder)
-            equal(taken.count("created (server dry run)"), 3 if folder.name == "proxy" else 4)
+            equal(taken.count("created (server dry run)"), {"proxy": 3, "secure": 5}.get(folder.name, 4))
     finally:
         server.kill()
         server.wait()
+
+
+def secure_pods_need_a_password() -> None:
+    """With the Secret that docs/operate/containers.md makes."""
+    made = DIRECTORY / "quorate-cluster"
+    said(QUORATE, "init", "--dir", made, f"quorate.{NAMESPACE}.svc",
+         "--san", f"*.quorate-members.{NAMESPACE}.svc")
+    login = ("--user", "root:" + (made / "n1/root-password").read_text().strip())
+    for number in range(3):
+        shutil.rmtree(DIRECTORY / f"quorate-{number}", ignore_errors=True)
+    pods = pods_of(list(yaml.safe_load_all(said("kubectl", "kustomize", FOLDER / "secure"))))
+    with contextlib.ExitStack() as stack:
+        for pod in pods:
+            shutil.copytree(made / "n1", pod.moved("/etc/quorate"), dirs_exist_ok=True)
+            stack.enter_context(pod)
+        for pod in pods:
+            pod.await_ready()
+        status = [QUORATE, "status", "--endpoints", pods[0].at["etcd"], "--cacert",
+                  made / "n1/ca.pem"]
+        assert "3 of 3" in said(*status, *login)
+        refusal = subprocess.run(status, capture_output=True, text=True, check=False).stderr
+        assert "user name is empty" in refusal, refusal
 
 
 def main() -> None:
@@ -165,7 +187,8 @@ def main() -> None:
             ("the API server takes all objects under the restricted policy",
              lambda: objects_are_accepted(pods)),
         ]
-        sys.exit(not all(holds(name, check) for name, check in checks))
+        has_held = all(holds(name, check) for name, check in checks)
+    sys.exit(not (has_held and holds("the secure pods need a password", secure_pods_need_a_password)))
 
 
 if __name__ == "__main__":
