@@ -222,6 +222,8 @@ pub(crate) const DEEP: [(&str, Suite); 44] = [
     ("break-it", Suite::deep(operations_steps::BREAK_IT)),
     ("alerts", Suite::deep(operations_steps::ALERTS)),
     ("deploy", Suite::deep(operations_steps::DEPLOY)),
+    ("secure", Suite::deep(operations_steps::SECURE)),
+    ("image", Suite::deep(operations_steps::IMAGE)),
     ("docs", Suite::deep(deep::DOCS)),
     ("package", Suite { steps: deep::PACKAGE, profile: "dist", lanes: &[] }),
 ];

@@ -1,7 +1,8 @@
 //! What operators get beside the binary: alert rules, the dashboard and the files in `deploy`; and
 //! the page that breaks a local cluster.
 //!
-//! The programs are in `xtask/clients/operations`. No container engine is needed.
+//! The programs are in `xtask/clients/operations` and `xtask/clients/secure`. Only the step
+//! `image` needs a container engine.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -27,6 +28,41 @@ pub(super) const DEPLOY: &[Step] = &[
     ("kustomize", kustomize),
     ("small-nodes", small_nodes),
 ];
+
+pub(super) const SECURE: &[Step] = &[("build", deep::build), ("install", secure_install)];
+
+pub(super) const IMAGE: &[Step] = &[("build", deep::build), ("image", image)];
+
+/// Follows the page on security, on hosts that are network namespaces.
+fn secure_install(context: &Context, tally: &mut Tally) {
+    let programs = [
+        ("ip", "iproute2"),
+        ("chromium", "chromium"),
+        ("certutil", "libnss3-tools"),
+        ("etcdctl", "etcd-client"),
+        ("kcat", "kcat"),
+        ("psql", "postgresql-client"),
+        ("redis-cli", "redis-tools"),
+    ];
+    let installed = programs.iter().try_for_each(|(name, package)| ensure_installed(name, package));
+    let result = installed.and_then(|()| {
+        let mut checks = python_program(context, "secure", "checks.py")?;
+        told(tally, "secure", checks.arg(context.binary()).arg(context.scratch("secure")?))
+    });
+    if let Err(why) = result {
+        tally.fail("secure: the checks run to their end", &why);
+    }
+}
+
+fn image(context: &Context, tally: &mut Tally) {
+    tally.check("the image is built on a new base, and serves", || {
+        ensure_installed("buildah", "buildah")?;
+        ensure_installed("/usr/sbin/debootstrap", "debootstrap")?;
+        let mut script = Command::new("sh");
+        script.arg(context.root.join("xtask/clients/operations/image.sh"));
+        run_to_end(script.arg(context.binary()).arg(context.scratch("image")?))
+    });
+}
 
 fn break_it(context: &Context, tally: &mut Tally) {
     let result = ensure_installed("chromium", "chromium")
