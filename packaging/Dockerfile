@@ -13,8 +13,9 @@ RUN useradd --system --home-dir /var/lib/quorate quorate && \
     install -d -o quorate -g quorate -m 700 /var/lib/quorate
 COPY --chmod=755 quorate /usr/bin/quorate
 USER quorate
+WORKDIR /var/lib/quorate
 VOLUME /var/lib/quorate
 ENV QUORATE_DATA_DIR=/var/lib/quorate QUORATE_ETCD=0.0.0.0:2379
-EXPOSE 2379 2380 2385 5432 6379 7000 7233 9000 9092 26379
+EXPOSE 2379 2380 2385 5432 5433 6379 7000 7233 9000 9092 26379
 ENTRYPOINT ["/usr/bin/quorate"]
 CMD ["start"]
