@@ -1,11 +1,23 @@
-//! The log of a node: its filter and its outputs.
+//! The log of a node: its filter, its format and its outputs.
+//!
+//! Invariant: each event is one line, so no client's text can pass for another event.
+
+mod json_format;
 
 use std::fs::OpenOptions;
 use std::io::{IsTerminal, Write};
-use std::sync::Mutex;
+use std::os::unix::fs::OpenOptionsExt;
+use std::sync::{Mutex, PoisonError};
 
-use node::LogOutput;
+use json_format::JsonFormat;
+use node::{LogConfig, LogFormat, LogOutput, audit};
+use tracing::Metadata;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::MakeWriter;
+
+/// A new audit file can be read by its owner and group only.
+const AUDIT_FILE_MODE: u32 = 0o640;
+const LOG_FILE_MODE: u32 = 0o666;
 
 /// The crates that log and have their service as a prefix. Filters may leave the prefix out.
 const PREFIXED_CRATES: [(&str, &str); 4] = [
@@ -15,20 +27,26 @@ const PREFIXED_CRATES: [(&str, &str); 4] = [
     ("s3_", "file_tasks"),
 ];
 
-/// Starts logging. The filter is `QUORATE_LOG`, or else the configured level.
-pub(crate) fn start(outputs: &[LogOutput], level: Option<&str>) -> Result<(), String> {
+/// Starts logging. The filter is `QUORATE_LOG`, or else the configured level. It does not apply to
+/// audit events.
+pub(crate) fn start(config: &LogConfig, level: Option<&str>) -> Result<(), String> {
     let filter = std::env::var("QUORATE_LOG");
     let filter = filter.unwrap_or_else(|_| level.unwrap_or("info").to_owned());
-    let filter = EnvFilter::try_new(with_full_crate_names(&filter))
+    let audited = if config.audit_outputs.is_empty() { "off" } else { "info" };
+    let full = format!("{},{}={audited}", with_full_crate_names(&filter), audit::TARGET);
+    let filter = EnvFilter::try_new(full.trim_start_matches(','))
         .map_err(|error| format!("QUORATE_LOG is {filter:?}: {error}"))?;
-    let terminal = outputs.iter().all(|output| match output {
+    let terminal = config.outputs.iter().chain(&config.audit_outputs).all(|output| match output {
         LogOutput::StandardError => std::io::stderr().is_terminal(),
         LogOutput::StandardOutput => std::io::stdout().is_terminal(),
         LogOutput::File(_) => false,
     });
-    let writers = ToAll(outputs.iter().map(writer).collect());
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(terminal);
-    log.with_writer(Mutex::new(writers)).init();
+    let log = log.with_writer(Outputs::open(config)?);
+    match config.format {
+        LogFormat::Text => log.init(),
+        LogFormat::Json => log.event_format(JsonFormat).init(),
+    }
     Ok(())
 }
 
@@ -46,30 +64,67 @@ fn with_full_crate_names(filter: &str) -> String {
     full
 }
 
-/// If the log file cannot be opened, the log goes to standard error and the node still serves.
-fn writer(output: &LogOutput) -> Box<dyn Write + Send> {
-    match output {
-        LogOutput::StandardError => Box::new(std::io::stderr()),
-        LogOutput::StandardOutput => Box::new(std::io::stdout()),
-        LogOutput::File(path) => match OpenOptions::new().append(true).create(true).open(path) {
-            Ok(file) => Box::new(file),
-            Err(error) => {
-                eprintln!("quorate: cannot write the log to {}: {error}", path.display());
+struct Outputs {
+    log: ToAll,
+    /// `None`: audit events go to the log.
+    audit: Option<ToAll>,
+}
+
+impl Outputs {
+    /// If a log file cannot be opened, the log goes to standard error and the node still serves.
+    /// A file that is named for audit events must work.
+    fn open(config: &LogConfig) -> Result<Outputs, String> {
+        let or_stderr = |output| {
+            writer(output, LOG_FILE_MODE).unwrap_or_else(|error| {
+                eprintln!("quorate: cannot write the log to {error}");
                 Box::new(std::io::stderr())
-            }
-        },
+            })
+        };
+        let log = ToAll(Mutex::new(config.outputs.iter().map(or_stderr).collect()));
+        if config.audit_outputs == config.outputs {
+            return Ok(Outputs { log, audit: None });
+        }
+        let audit = config.audit_outputs.iter().map(|output| writer(output, AUDIT_FILE_MODE));
+        let audit = audit.collect::<Result<_, _>>();
+        let audit = audit.map_err(|error| format!("cannot write the audit log to {error}"))?;
+        Ok(Outputs { log, audit: Some(ToAll(Mutex::new(audit))) })
     }
 }
 
-/// Writes the log to several outputs. If one fails, the others still get every line.
-struct ToAll(Vec<Box<dyn Write + Send>>);
+impl<'a> MakeWriter<'a> for Outputs {
+    type Writer = &'a ToAll;
 
-impl Write for ToAll {
-    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
-        for output in &mut self.0 {
-            let _lost = output.write_all(line).and_then(|()| output.flush());
+    fn make_writer(&'a self) -> &'a ToAll {
+        &self.log
+    }
+
+    fn make_writer_for(&'a self, event: &Metadata<'_>) -> &'a ToAll {
+        self.audit.as_ref().filter(|_| event.target() == audit::TARGET).unwrap_or(&self.log)
+    }
+}
+
+/// The error has the file and the cause.
+fn writer(output: &LogOutput, mode: u32) -> Result<Box<dyn Write + Send>, String> {
+    Ok(match output {
+        LogOutput::StandardError => Box::new(std::io::stderr()),
+        LogOutput::StandardOutput => Box::new(std::io::stdout()),
+        LogOutput::File(path) => {
+            let file = OpenOptions::new().append(true).create(true).mode(mode).open(path);
+            Box::new(file.map_err(|error| format!("{}: {error}", path.display()))?)
         }
-        Ok(line.len())
+    })
+}
+
+/// Writes the log to several outputs. If one fails, the others still get every line.
+struct ToAll(Mutex<Vec<Box<dyn Write + Send>>>);
+
+impl Write for &ToAll {
+    fn write(&mut self, event: &[u8]) -> std::io::Result<usize> {
+        let line = as_one_line(event);
+        for output in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
+            let _lost = output.write_all(line.as_bytes()).and_then(|()| output.flush());
+        }
+        Ok(event.len())
     }
 
     fn flush(&mut self) -> std::io::Result<()> {
@@ -77,9 +132,30 @@ impl Write for ToAll {
     }
 }
 
+/// Escapes all that some reader takes for the end of a line. The escapes are valid in JSON too.
+fn as_one_line(event: &[u8]) -> String {
+    let event = String::from_utf8_lossy(event);
+    let mut line = String::with_capacity(event.len());
+    for letter in event.strip_suffix('\n').unwrap_or(&event).chars() {
+        match letter {
+            '\n' => line.push_str("\\n"),
+            '\x0b'..='\r' | '\x1c'..='\x1e' | '\u{85}' | '\u{2028}' | '\u{2029}' => {
+                line.push_str(&format!("\\u{:04x}", u32::from(letter)));
+            }
+            _ => line.push(letter),
+        }
+    }
+    line + "\n"
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_event_is_one_line() {
+        assert_eq!(as_one_line("a\nb\rc\u{2028}é\n".as_bytes()), "a\\nb\\u000dc\\u2028é\n");
+    }
 
     #[test]
     fn a_filter_may_name_a_crate_without_its_service() {

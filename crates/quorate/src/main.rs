@@ -9,7 +9,7 @@ mod small_memory;
 use std::process::ExitCode;
 
 use cli::arguments::StartDevOptions;
-use node::{LogOutput, NodeConfig, Protocol, Service};
+use node::{LogConfig, NodeConfig, Protocol, Service};
 
 /// The version, with the commit of the build if it was a git checkout (`build.rs`).
 const VERSION: &str = if mutants::COMPILED_IN {
@@ -35,7 +35,9 @@ fn main() -> ExitCode {
         let named = mutants::Bug::OF_SCHEDULES.into_iter().find(|bug| format!("{bug:?}") == name);
         assert!(named.is_some_and(mutants::plant_in_process), "{name} is no bug of schedules");
     }
-    cli::run(&Quorate)
+    let code = cli::run(&Quorate);
+    node::audit::flush();
+    code
 }
 
 struct Quorate;
@@ -73,8 +75,8 @@ impl cli::Binary for Quorate {
         services::for_backups()
     }
 
-    fn start_logging(&self, outputs: &[LogOutput], level: Option<&str>) -> Result<(), String> {
-        logging::start(outputs, level)
+    fn start_logging(&self, log: &LogConfig, level: Option<&str>) -> Result<(), String> {
+        logging::start(log, level)
     }
 
     fn prepare_allocator(&self) {

@@ -31,7 +31,7 @@ pub use etcd_flags::{Translated, translate};
 pub use face_listeners::{FaceListen, FaceSettings, Protocol};
 pub use file_settings::FileConfig;
 pub use initial_cluster::{ClusterIdentity, ClusterState, InitialMember};
-pub use observation::{LogOutput, ObservationConfig, OtlpConfig};
+pub use observation::{LogConfig, LogFormat, LogOutput, ObservationConfig, OtlpConfig};
 pub use request_limits::{REQUEST_BYTES_MOST, RequestLimits, TRANSACTION_OPERATIONS_MOST};
 pub use spread::SpreadConfig;
 pub use tls_settings::TlsConfig;
@@ -247,6 +247,10 @@ pub struct Settings {
     pub log_level: Option<String>,
     /// Where the log goes: `stderr`, `stdout` or files, separated by commas.
     pub log_outputs: Option<String>,
+    /// `text` or `json`.
+    pub log_format: Option<String>,
+    /// Where audit events go instead of the log, as in `log-outputs`; or `off`.
+    pub audit_log: Option<String>,
     /// Milliseconds after which a request counts as slow; 0: never.
     pub slow_request_ms: Option<u64>,
     /// etcd's form of `slow-request-ms`: a duration such as 300ms.
@@ -462,7 +466,7 @@ impl Settings {
             slow_request_ms otlp_endpoint otlp_samples_per_million
             warning_unary_request_duration enable_distributed_tracing distributed_tracing_address
             distributed_tracing_sampling_rate
-            listen_client_http_urls log_outputs
+            listen_client_http_urls log_outputs log_format audit_log
             max_request_bytes max_txn_ops max_concurrent_streams strict_reconfig_check
         }
     }

@@ -8,6 +8,7 @@
 //! which the simulator runs without this crate.
 #![forbid(unsafe_code)]
 
+pub mod audit;
 mod backup;
 mod budgets;
 mod clients;
@@ -58,10 +59,10 @@ pub use clients::tls::{
 pub use clients::watch_streams::{WatchDelivery, WatchReceiver, WatchSender, Wording};
 pub use config::{
     ArchiveConfig, ClusterIdentity, ClusterState, FaceListen, FaceSettings, FileConfig,
-    InitialMember, Listen, LogOutput, LoginConfig, NodeConfig, ObservationConfig, OtlpConfig,
-    Protocol, REQUEST_BYTES_MOST, RequestLimits, Settings, SpreadConfig, StandbyConfig,
-    TRANSACTION_OPERATIONS_MOST, TlsConfig, Translated, Transport, WebConfig, WebPart,
-    archive_keys, long_duration, translate,
+    InitialMember, Listen, LogConfig, LogFormat, LogOutput, LoginConfig, NodeConfig,
+    ObservationConfig, OtlpConfig, Protocol, REQUEST_BYTES_MOST, RequestLimits, Settings,
+    SpreadConfig, StandbyConfig, TRANSACTION_OPERATIONS_MOST, TlsConfig, Translated, Transport,
+    WebConfig, WebPart, archive_keys, long_duration, translate,
 };
 pub use console::gathering::{Answers, MemberAnswer, MissingAnswer, shown_name};
 pub use console::{
@@ -77,7 +78,7 @@ pub use leaderless_state::{ANSWER_BYTES_MAX, BackupPart, LeaderlessState, Releas
 pub use metrics::call_meters::{CallCounts, CallMeters, CallTotals};
 pub use metrics::call_traces::{CallSummary, CallTrace, TraceParent};
 pub use metrics::labelled_gauges::LabelledGauge;
-pub use metrics::log_throttle::{LogThrottle, warn_of_wrong_password};
+pub use metrics::log_throttle::LogThrottle;
 pub use metrics::meters::{Counter, Gauge, Histogram, Meters, PeerMeters};
 pub use metrics::process_gauges::process_gauges;
 pub use metrics::request_trace::{Course, RangeLengths, Subject};

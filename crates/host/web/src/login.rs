@@ -15,6 +15,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::Response;
 use clocks::WallTime;
 use keyspace::command::TokenSecret;
+use node::audit::Actor;
 use node::{Access, Mechanism, NodeHandle, ScramVerifier, Seal, wall_now};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -25,9 +26,13 @@ use store::Caller;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-const NO_TOKEN: Refusal = Refusal::NotLoggedIn("log in first");
+/// The name of this port in the audit log.
+pub(crate) const PROTOCOL: &str = "web";
+
+pub(crate) const NO_TOKEN: Refusal = Refusal::NotLoggedIn("log in first");
 const VOID_TOKEN: Refusal = Refusal::NotLoggedIn("the login has ended; log in again");
-const WRONG: Refusal = Refusal::NotLoggedIn("there is no user with this name and password");
+pub(crate) const WRONG: Refusal =
+    Refusal::NotLoggedIn("there is no user with this name and password");
 
 /// Bulkhead for passwords, whose check takes some milliseconds of a core.
 pub(crate) struct Logins {
@@ -74,10 +79,12 @@ impl Logins {
         // The time of a login does not reveal whether the user exists.
         let unknown = |_| (ScramVerifier::of_unknown_user(&name, Mechanism::Sha256), 0);
         let (verifier, revision) = node.verifier(&name, Mechanism::Sha256).unwrap_or_else(unknown);
+        let actor = Actor::new(PROTOCOL, &name, Some(from));
         if !self.check(from.ip(), move || verifier.is_password(&password)).await? {
-            node::warn_of_wrong_password(&name, Some(from));
+            actor.wrong_password();
             return Err(WRONG);
         }
+        actor.logged_in("login");
         let token = Token { user: name, revision, issued_ms: wall_now().0 };
         Ok(json(&json!({ "token": token.seal(accounts.secret()) })))
     }

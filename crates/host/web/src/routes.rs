@@ -9,9 +9,12 @@ use crate::guard::Pages;
 use crate::refusal::{Refusal, json, json_response, json_text};
 use crate::visibility::{Rights, Viewer, Visible};
 use crate::{files, guard, login, query};
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::Method;
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
+use node::audit::Actor;
 use node::{Answered, Answers, NodeHandle, Page, Question, WebConfig, WebPart};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -68,13 +71,38 @@ const ROUTES: [(Method, &str, Right, Handler); 8] = [
 
 /// Answers any request.
 pub(crate) async fn answer(State(visit): State<Visit>, request: Request) -> Response {
-    let mut response = serve(&visit, request).await.into_response();
+    let (head, body) = request.into_parts();
+    let (method, uri, mut caller) = (head.method.clone(), head.uri.clone(), None);
+    let served = serve(&visit, head, body, &mut caller).await;
+    if let Some(reason) = served.as_ref().err().and_then(|refusal| denial(refusal, uri.path())) {
+        // The query may have a ticket.
+        let actor = Actor::of(login::PROTOCOL, caller.as_ref(), Some(visit.from));
+        actor.denied(&format!("{method} {}", uri.path()), reason);
+    }
+    let mut response = served.into_response();
     guard::add_headers(response.headers_mut());
     response
 }
 
-async fn serve(visit: &Visit, request: Request) -> Result<Response, Refusal> {
-    let (head, body) = request.into_parts();
+/// The reason for the audit log. A login has its own event, and the console asks for its session
+/// to learn whether it needs one.
+fn denial<'a>(refusal: &'a Refusal, path: &str) -> Option<&'a str> {
+    match refusal {
+        _ if *refusal == login::WRONG => None,
+        _ if *refusal == login::NO_TOKEN && path == "/api/session" => None,
+        Refusal::NotLoggedIn(reason) => Some(reason),
+        Refusal::Forbidden(reason) => Some(reason),
+        Refusal::Invalid(_) | Refusal::NotFound(_) | Refusal::Unavailable(_) => None,
+    }
+}
+
+/// Leaves the user in `identified`, once it is known.
+async fn serve(
+    visit: &Visit,
+    head: Parts,
+    body: Body,
+    identified: &mut Option<Caller>,
+) -> Result<Response, Refusal> {
     let method = if head.method == Method::HEAD { Method::GET } else { head.method.clone() };
     let routed = route(&visit.port.config, &method, head.uri.path());
     let is_socket = matches!(routed, Ok((Right::Ticket, ..)));
@@ -84,6 +112,7 @@ async fn serve(visit: &Visit, request: Request) -> Result<Response, Refusal> {
         Right::Anyone | Right::Ticket => None,
         Right::User => login::caller(&visit.node, &head.headers)?,
     };
+    identified.clone_from(&caller);
     match handler {
         Handler::Frame => Ok(files::frame()),
         Handler::File => files::named(&visit.node, rest),

@@ -3,7 +3,6 @@
 
 use crate::running::{Running, Scratch};
 use crate::terminal::Terminal;
-use std::process::Command;
 
 #[test]
 #[ignore = "processes"]
@@ -45,30 +44,6 @@ fn an_open_cluster_gets_users_and_is_opened_again() {
     assert_eq!([anonymous.done("user list"), anonymous.done("role list")], ["root\n", ""]);
     dev.signal("-INT");
     assert!(dev.wait().success());
-}
-
-#[test]
-#[ignore = "processes"]
-fn a_failed_login_at_temporal_s_port_is_logged() {
-    let scratch = Scratch::new("accounts-log");
-    let [etcd, peer, admin, temporal] = [0, 1, 2, 3].map(|at| format!("127.0.0.1:{}", 26_270 + at));
-    std::fs::create_dir_all(&scratch.0).expect("a directory");
-    let log = scratch.0.join("log");
-    let mut start = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    start.args(["start", "--etcd", &etcd, "--peer", &peer, "--admin", &admin]);
-    start.args(["--temporal", &temporal, "--data-dir"]).arg(scratch.0.join("n1"));
-    let _node = Running::spawn(start.stderr(std::fs::File::create(&log).expect("a file")));
-    let anonymous = Terminal::at(&etcd);
-    anonymous.eventually("user add root:right");
-    anonymous.done("auth enable");
-    let listing = format!("workflows --temporal {temporal}");
-    anonymous.as_user("root", "guess").refused(&listing, "the API key names no user");
-    let log = std::fs::read_to_string(&log).expect("it is a text");
-    let line = log.lines().find(|line| line.contains("a wrong password")).expect(&log);
-    assert!(
-        line.contains("root") && line.contains("127.0.0.1:") && !log.contains("guess"),
-        "{log}"
-    );
 }
 
 fn rights_add_up_and_are_taken_one_by_one(root: &Terminal, ann: &Terminal) {

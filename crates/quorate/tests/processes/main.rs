@@ -3,6 +3,7 @@
 //! Each test has ports and a directory of its own.
 
 mod accounts;
+mod audit_log;
 mod available;
 mod available_views;
 mod backups;

@@ -3,7 +3,7 @@
 //! `release` compiles this crate without optimisation. Generic and `async` functions are compiled
 //! in the crate that calls them, so code that requests pass is reached only through this trait.
 
-use node::{LogOutput, NodeConfig, Protocol, Service};
+use node::{LogConfig, NodeConfig, Protocol, Service};
 
 use crate::arguments::StartDevOptions;
 
@@ -35,7 +35,7 @@ pub trait Binary: Sync {
     fn backup_services(&self) -> Vec<Service>;
 
     /// Starts logging. The filter is `QUORATE_LOG`, or else `level`.
-    fn start_logging(&self, outputs: &[LogOutput], level: Option<&str>) -> Result<(), String>;
+    fn start_logging(&self, log: &LogConfig, level: Option<&str>) -> Result<(), String>;
 
     /// Adapts the allocator to the node's memory. Call it before the node's threads start.
     fn prepare_allocator(&self);

@@ -1,4 +1,4 @@
-//! The archive at a node: its task, its health, and the destructive events that faces report.
+//! The archive at a node: its task and its health.
 //!
 //! Not here: what is uploaded and when (`archive`).
 
@@ -8,7 +8,6 @@ use crate::service::all_kinds;
 use crate::{ArchiveConfig, LabelledGauge, NodeHandle, monotonic_now};
 use archive::{Archive, Archiver, Damage, Error, Extent, Limits, Note, ObjectStore, Settings};
 use archive_store::Location;
-use clocks::WallTime;
 use diagnosis::ArchiveReport;
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::DirBuilderExt;
@@ -22,8 +21,6 @@ use tasks::Pending;
 const GATHER_PATIENCE: Duration = Duration::from_millis(500);
 /// The newest marks that an overview lists.
 const SHOWN_MARKS: usize = 20;
-/// Characters of an event in the log.
-const LOGGED_CHARS_MAX: usize = 500;
 
 /// In the data directory: the location that this node has last archived to.
 const LAST_LOCATION: &str = "archive-location";
@@ -121,14 +118,6 @@ impl NodeHandle {
     #[must_use]
     pub fn archiver(&self) -> Option<&Archiver> {
         self.shared.archiver.as_deref()
-    }
-
-    /// Logs and archives an operation that has destroyed data. `began` is from before it could take
-    /// effect, since operators restore the last cut before that. `user` is empty if it is unknown.
-    pub fn report_destructive(&self, began: WallTime, user: &str, what: &str) {
-        let shown: String = what.chars().take(LOGGED_CHARS_MAX).collect();
-        tracing::info!(user, "{}", shown.replace(char::is_control, " "));
-        self.archiver().iter().for_each(|archiver| archiver.note_event(began.0, user, what));
     }
 
     #[must_use]

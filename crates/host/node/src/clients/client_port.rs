@@ -8,6 +8,7 @@
 //! Not here: the TLS handshake (`tls`), and what clients say (the faces).
 
 use crate::NodeHandle;
+use crate::audit::Actor;
 use crate::clients::connection_limit::ConnectionLimit;
 use crate::clients::tls::{AcceptError, Acceptor, SecureStream, canonical};
 use crate::metrics::log_throttle::LogThrottle;
@@ -129,9 +130,16 @@ async fn accept(
         return None;
     }
     match acceptor.accept(stream).await {
-        Ok(stream) => Some(ClientConnection { user: acceptor.user(&stream), stream, from }),
+        Ok(stream) => {
+            let user = acceptor.user(&stream);
+            if let Some(user) = &user {
+                Actor::new("tls", user, Some(from)).logged_in("login by certificate");
+            }
+            Some(ClientConnection { user, stream, from })
+        }
         Err(AcceptError::Silent) => None,
         Err(AcceptError::Because(reason)) => {
+            Actor::new("tls", "", Some(from)).login_denied(&reason);
             // The client's fault, and possibly frequent.
             if throttle.may_log() {
                 tracing::warn!(%from, "refused a client: {reason}");

@@ -40,7 +40,6 @@ const CHECKED: &str = "replicas are compared all the time, whatever is set";
 const LEASES: &str = "leases survive a change of leader, whatever is set";
 const NO_V2: &str = "there is no v2 API and no v2 store";
 const TRACES: &str = "traces name the member";
-const AS_TEXT: &str = "the log is text";
 const ROTATION: &str = "have logrotate do it, with copytruncate";
 const NO_PROXY: &str = "there is no proxy mode";
 const ONE_CERTIFICATE: &str =
@@ -146,8 +145,8 @@ const FLAGS: &[(&str, Form, Meaning)] = &[
     ("wait-cluster-ready-timeout", Value, Ignored("a member serves once there is a leader")),
     ("debug", Switch, Ignored("say log-level")),
     ("log-package-levels", Value, Ignored("say log-level")),
-    ("logger", Value, Ignored(AS_TEXT)),
-    ("log-format", Value, Ignored(AS_TEXT)),
+    ("logger", Value, Ignored("say log-format")),
+    ("log-format", Value, Same),
     ("log-outputs", Value, Same),
     ("enable-log-rotation", Switch, Ignored(ROTATION)),
     ("log-rotation-config-json", Value, Ignored(ROTATION)),

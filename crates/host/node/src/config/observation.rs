@@ -13,12 +13,28 @@ const DEFAULT_SAMPLES_PER_MILLION: u32 = 10_000;
 /// Settings for logging and tracing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObservationConfig {
-    /// Every destination of the log; not empty.
-    pub log_outputs: Vec<LogOutput>,
+    pub log: LogConfig,
     /// Requests that take at least this long are slow; `None`: no request is.
     pub slow_request: Option<Duration>,
     /// The trace collector; `None`: tracing is off.
     pub otlp: Option<OtlpConfig>,
+}
+
+/// Where the log goes, and in which form.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogConfig {
+    /// Not empty.
+    pub outputs: Vec<LogOutput>,
+    /// The destinations of audit events. Empty: there is no audit log.
+    pub audit_outputs: Vec<LogOutput>,
+    pub format: LogFormat,
+}
+
+/// The form of each line of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogFormat {
+    Text,
+    Json,
 }
 
 /// One destination of the log.
@@ -57,20 +73,47 @@ impl ObservationConfig {
             return Err("otlp-samples-per-million must be at most 1000000".to_owned());
         }
         let slow_request = Some(slow_request(settings)?).filter(|duration| !duration.is_zero());
-        let log_outputs = log_outputs(settings.log_outputs.as_deref())?;
-        Ok(ObservationConfig { log_outputs, slow_request, otlp })
+        Ok(ObservationConfig { log: LogConfig::of(settings)?, slow_request, otlp })
+    }
+}
+
+impl LogConfig {
+    /// For commands that have no settings of the log.
+    #[must_use]
+    pub fn of_terminal() -> LogConfig {
+        let outputs = vec![LogOutput::StandardError];
+        LogConfig { outputs, audit_outputs: Vec::new(), format: LogFormat::Text }
+    }
+
+    fn of(settings: &Settings) -> Result<LogConfig, String> {
+        let listed = settings.log_outputs.as_deref().unwrap_or("stderr");
+        let outputs = log_outputs("log-outputs", listed)?;
+        let audit_outputs = match settings.audit_log.as_deref() {
+            None => outputs.clone(),
+            Some("off") => Vec::new(),
+            Some(listed) => log_outputs("audit-log", listed)?,
+        };
+        let format = match settings.log_format.as_deref() {
+            // `console` is etcd's word.
+            None | Some("" | "text" | "console") => LogFormat::Text,
+            Some("json") => LogFormat::Json,
+            Some(other) => {
+                return Err(format!("log-format is {other:?}; it should be text or json"));
+            }
+        };
+        Ok(LogConfig { outputs, audit_outputs, format })
     }
 }
 
 /// Accepts etcd's values. Under a service manager, both streams reach the journal.
-fn log_outputs(list: Option<&str>) -> Result<Vec<LogOutput>, String> {
+fn log_outputs(setting: &str, list: &str) -> Result<Vec<LogOutput>, String> {
     let output = |name: &str| match name.trim() {
-        "" => Err("log-outputs should be stderr, stdout or files, separated by commas".to_owned()),
+        "" => Err(format!("{setting} should be stderr, stdout or files, separated by commas")),
         "default" | "stderr" | "systemd/journal" => Ok(LogOutput::StandardError),
         "stdout" => Ok(LogOutput::StandardOutput),
         file => Ok(LogOutput::File(file.into())),
     };
-    list.unwrap_or("stderr").split(',').map(output).collect()
+    list.split(',').map(output).collect()
 }
 
 fn slow_request(settings: &Settings) -> Result<Duration, String> {
@@ -139,11 +182,20 @@ mod tests {
 
     #[test]
     fn the_log_goes_where_etcds_would() {
-        let outputs = |text: &str| observation(text).map(|observation| observation.log_outputs);
+        let outputs = |text: &str| observation(text).map(|observation| observation.log.outputs);
         assert_eq!(outputs(""), Ok(vec![LogOutput::StandardError]));
         let both = vec![LogOutput::StandardOutput, LogOutput::File("/var/log/q.log".into())];
         assert_eq!(outputs("log-outputs = 'stdout, /var/log/q.log'"), Ok(both));
         assert!(outputs("log-outputs = 'stdout,'").is_err());
+    }
+
+    #[test]
+    fn audit_events_follow_the_log_unless_they_have_outputs_of_their_own() {
+        let audited = |text: &str| observation(text).expect("sound").log.audit_outputs;
+        assert_eq!(audited("log-outputs = 'stdout'"), [LogOutput::StandardOutput]);
+        assert_eq!(audited("audit-log = 'a.log'"), [LogOutput::File("a.log".into())]);
+        assert_eq!(audited("audit-log = 'off'"), []);
+        assert!(observation("log-format = 'xml'").expect_err("refused").contains("xml"));
     }
 
     #[test]

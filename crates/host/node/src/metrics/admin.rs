@@ -3,6 +3,7 @@
 //! runs inject faults. No route that changes something obeys a foreign web page.
 
 use crate::NodeHandle;
+use crate::audit::{Actor, Outcome};
 use crate::clients::foreign_pages::{Surroundings, foreign_page_objection};
 use crate::runtime::boot_clock::real_monotonic_now;
 use crate::runtime::injected_faults::{InjectedFaults, PretendedFaults};
@@ -122,10 +123,18 @@ async fn refuse_foreign_pages(
         advertised: &handle.identity().client_urls,
     };
     let objection = foreign_page_objection(request.headers(), request.uri(), &around);
-    match objection.filter(|_| !request.method().is_safe()) {
-        Some(sentence) => (StatusCode::FORBIDDEN, sentence).into_response(),
-        None => next.run(request).await,
+    if request.method().is_safe() {
+        return next.run(request).await;
     }
+    let action = format!("{} {}", request.method(), request.uri().path());
+    let attempt = Actor::new("admin", "", Some(from)).attempts(&action);
+    if let Some(sentence) = objection {
+        attempt.end(Outcome::Denied, sentence);
+        return (StatusCode::FORBIDDEN, sentence).into_response();
+    }
+    let response = next.run(request).await;
+    attempt.end(if response.status().is_success() { Outcome::Ok } else { Outcome::Failed }, "");
+    response
 }
 
 async fn scrub(State(handle): State<NodeHandle>) -> (StatusCode, &'static str) {

@@ -1,6 +1,5 @@
 //! Log Throttle: limits the lines in the log about clients, so that no client can fill the log.
 
-use std::net::SocketAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -26,19 +25,6 @@ impl LogThrottle {
             *last = Some(now);
         }
         may
-    }
-}
-
-/// Bytes of a user's name that the log shows after a failed login, which may contain any text.
-const SHOWN_NAME_BYTES_MAX: usize = 64;
-
-/// Tells the operator of a failed login, whatever the protocol: at most once a second.
-pub fn warn_of_wrong_password(user: &str, from: Option<SocketAddr>) {
-    static THROTTLE: LogThrottle = LogThrottle { last: Mutex::new(None) };
-    if THROTTLE.may_log() {
-        let user = &user[..user.floor_char_boundary(SHOWN_NAME_BYTES_MAX)];
-        let from = from.map_or_else(|| "unknown".to_owned(), |from| from.to_string());
-        tracing::warn!(?user, from, "a wrong password, or none of our users");
     }
 }
 

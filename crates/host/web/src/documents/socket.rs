@@ -139,7 +139,7 @@ async fn send_rest(outbox: &Outbox, socket: &mut WebSocket) -> Option<Closing> {
 }
 
 async fn begin(
-    Visit { node, port, .. }: &Visit,
+    Visit { node, port, from, .. }: &Visit,
     address: Address,
 ) -> Result<Conversation, Closing> {
     let database = match &address {
@@ -151,7 +151,8 @@ async fn begin(
             "documents need an available database: CONFIG SET database-{database} \"available w=1\""
         )));
     }
-    let (rooms, gate) = (port.documents.rooms(node), Box::new(TicketGate(node.clone())));
+    let (rooms, gate) =
+        (port.documents.rooms(node), Box::new(TicketGate { node: node.clone(), from: *from }));
     Ok(match address {
         Address::YWebsocket { document, ticket } => {
             Conversation::y_websocket(rooms, gate, document, ticket)

@@ -11,9 +11,11 @@ use axum::response::Response;
 use crdt_documents::limits::NAME_BYTES_MAX;
 use crdt_documents::{Admission, Closing, DocumentId, Gate, Reason, wire};
 use keyspace::command::PermissionKind;
+use node::audit::Actor;
 use node::{Access, NodeHandle, Seal, wall_now};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use std::net::SocketAddr;
 use std::time::Duration;
 use store::Caller;
 use tokio::time::timeout;
@@ -99,11 +101,20 @@ impl Ticket {
 }
 
 /// While authentication is off, it admits every client to write.
-pub(super) struct TicketGate(pub(super) NodeHandle);
+pub(super) struct TicketGate {
+    pub(super) node: NodeHandle,
+    pub(super) from: SocketAddr,
+}
 
 impl Gate for TicketGate {
     fn admit(&self, document: &DocumentId, sealed: &str) -> Result<Admission, Closing> {
-        let (node, accounts) = (&self.0, self.0.accounts());
+        let (node, accounts) = (&self.node, self.node.accounts());
+        let deny = |user: &str, reason: Reason, why: &str| {
+            let action =
+                format!("open document {} in database {}", document.name, document.database);
+            Actor::new(crate::login::PROTOCOL, user, Some(self.from)).denied(&action, why);
+            reason.because(why)
+        };
         if !accounts.is_enabled() {
             return Ok(Admission { access: wire::Access::Write, time_left: Duration::MAX });
         }
@@ -112,14 +123,18 @@ impl Gate for TicketGate {
         }
         let opened = Seal::DocumentTicket.open(accounts.secret(), sealed);
         let ticket = opened.and_then(|opened| serde_json::from_slice(&opened.content).ok());
-        let ticket: Ticket =
-            ticket.ok_or_else(|| Reason::NoTicket.because("a ticket of this cluster is needed"))?;
+        let ticket: Ticket = ticket
+            .ok_or_else(|| deny("", Reason::NoTicket, "a ticket of this cluster is needed"))?;
         let time_left = Duration::from_millis(ticket.expires_ms.saturating_sub(wall_now().0));
         if time_left.is_zero() {
-            return Err(Reason::NoTicket.because("the ticket has expired"));
+            return Err(deny(&ticket.user, Reason::NoTicket, "the ticket has expired"));
         }
         if (ticket.database, &ticket.document) != (document.database, &document.name) {
-            return Err(Reason::Forbidden.because("the ticket is for another document"));
+            return Err(deny(
+                &ticket.user,
+                Reason::Forbidden,
+                "the ticket is for another document",
+            ));
         }
         if accounts.revision() < ticket.granted.max(ticket.revision) && !ticket.is_backed(node) {
             return Err(
@@ -127,7 +142,8 @@ impl Gate for TicketGate {
             );
         }
         if !ticket.is_backed(node) {
-            return Err(Reason::Forbidden.because("the ticket's user has lost the right to it"));
+            let why = "the ticket's user has lost the right to it";
+            return Err(deny(&ticket.user, Reason::Forbidden, why));
         }
         let access = match ticket.access {
             Right::Read => wire::Access::Read,

@@ -17,13 +17,15 @@ use crate::deadline::Deadline;
 use crate::refusal;
 use crate::users::access_guard::Guard;
 use crate::users::authentication::Authentication;
-use crate::users::client_common_name::ClientCommonName;
+use crate::users::client_common_name::{ClientAddress, ClientCommonName};
 use crate::wire::ProtocolError;
 use crate::wire::errors::{INVALID_AUTH_TOKEN, USER_EMPTY};
 use clocks::GroupId;
 use keyspace::reply::{AuthError, KeyspaceError};
 use keyspace::{Accounts, Reader, Standing};
 use node::NodeHandle;
+use node::audit::Actor;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use store::Caller;
@@ -40,6 +42,7 @@ pub(super) struct Admission {
 #[derive(Clone)]
 pub struct Admitted {
     caller: Option<Caller>,
+    from: Option<SocketAddr>,
     /// Needed to check the caller again during a stream.
     asked: Option<Arc<Asked>>,
 }
@@ -83,11 +86,11 @@ impl Admission {
         headers: &HeaderMap,
         extensions: &Extensions,
     ) -> Result<Admitted, Status> {
-        let guard = Guard::of(path);
+        let (guard, from) = (Guard::of(path), extensions.get::<ClientAddress>().map(|it| it.0));
         let accounts = self.handle.accounts();
         let asks_again = matches!(guard, Guard::EachMessage | Guard::UserOrRoot | Guard::Root);
         if guard == Guard::Open || !(asks_again || accounts.is_enabled()) {
-            return Ok(Admitted { caller: None, asked: None });
+            return Ok(Admitted { caller: None, from, asked: None });
         }
         let credentials = Credentials::of(headers, extensions);
         let asked = asks_again.then(|| {
@@ -95,7 +98,7 @@ impl Admission {
             Arc::new(Asked { admission: Arc::clone(self), credentials })
         });
         if guard == Guard::EachMessage || !accounts.is_enabled() {
-            return Ok(Admitted { caller: None, asked });
+            return Ok(Admitted { caller: None, from, asked });
         }
         let caller = self.caller(&accounts, &credentials).map_err(refusal::status)?;
         match guard {
@@ -105,7 +108,12 @@ impl Admission {
             Guard::Root => accounts.require_root(caller.as_ref()).map_err(refused)?,
             _ => {}
         }
-        Ok(Admitted { caller, asked })
+        Ok(Admitted { caller, from, asked })
+    }
+
+    /// The user of a call that was refused, if it has proved one.
+    pub(super) fn identify(&self, headers: &HeaderMap, extensions: &Extensions) -> Option<Caller> {
+        self.caller(&self.handle.accounts(), &Credentials::of(headers, extensions)).ok().flatten()
     }
 
     /// The user that these credentials name; `None` without credentials.
@@ -132,13 +140,28 @@ impl Admitted {
     /// The admission of this request. A request that did not pass the dispatch has no caller.
     pub fn of<T>(request: &Request<T>) -> Admitted {
         let admitted = request.extensions().get::<Admitted>().cloned();
-        admitted.unwrap_or(Admitted { caller: None, asked: None })
+        admitted.unwrap_or(Admitted { caller: None, from: None, asked: None })
     }
 
     /// The user on whose behalf the call acts.
     #[must_use]
     pub fn caller(&self) -> Option<Caller> {
         self.caller.clone()
+    }
+
+    /// Empty for an anonymous caller.
+    pub(super) fn user(&self) -> &str {
+        node::user_name(self.caller.as_ref())
+    }
+
+    pub(super) fn actor(&self) -> Actor {
+        Actor::new(crate::audit::PROTOCOL, self.user(), self.from)
+    }
+
+    /// Writes an audit event if this answer to a message of a stream is a denial.
+    pub(super) fn note_refusal(&self, call: &str, status: &Status) {
+        let actor = self.again().map_or_else(|_| self.actor(), |now| now.actor());
+        crate::audit::note_status(&actor, call, status);
     }
 
     /// Identifies the caller again. Tokens expire and users change while a stream is open.
@@ -149,7 +172,7 @@ impl Admitted {
         let Some(asked) = &self.asked else { return Ok(self.clone()) };
         let accounts = asked.admission.handle.accounts();
         let caller = asked.admission.caller(&accounts, &asked.credentials)?;
-        Ok(Admitted { caller, asked: self.asked.clone() })
+        Ok(Admitted { caller, from: self.from, asked: self.asked.clone() })
     }
 
     /// Requires the role root, according to this member's accounts.

@@ -8,8 +8,8 @@ use http_body::{Frame, SizeHint};
 use node::{CallCounts, CallTotals, Histogram};
 use std::fmt::Write;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 use tonic::body::Body as ReplyBody;
@@ -84,6 +84,17 @@ impl Method {
     /// The method at this path, if it is counted.
     pub(super) fn at(path: &str) -> Option<Method> {
         GUARDS.iter().position(|(known, _)| *known == path).map(Method)
+    }
+
+    pub(super) fn path(self) -> &'static str {
+        GUARDS[self.0].0
+    }
+
+    /// Whether each call of it has an audit event.
+    pub(super) fn is_administrative(self) -> bool {
+        static ALL: LazyLock<[bool; GUARDS.len()]> =
+            LazyLock::new(|| GUARDS.map(|(path, _)| crate::audit::is_administrative(path)));
+        ALL[self.0]
     }
 
     /// The path, if the method is unary.

@@ -4,7 +4,8 @@
 //! who the caller is and whether it may make the call, and how etcd answers invalid metadata and
 //! messages. It also selects the compression of the answer.
 
-use crate::admission::Admission;
+use crate::admission::{Admission, Admitted};
+use crate::audit::{self, AuditedCall};
 use crate::call_meters::{CallMeters, Method};
 use crate::health_service::HealthService;
 use crate::http_endpoints;
@@ -36,6 +37,7 @@ use etcd_api::health::health_server::HealthServer;
 use etcd_api::v3electionpb::election_server::ElectionServer;
 use etcd_api::v3lockpb::lock_server::LockServer;
 use memory::Pool;
+use node::audit::Actor;
 use node::{Access, CallSummary, CallTrace, NodeHandle, TraceParent};
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -60,6 +62,8 @@ pub(super) struct Dispatch {
     caller: Option<ClientCommonName>,
     /// The client's address; `None` until there is a client.
     from: Option<ClientAddress>,
+    /// Who made the last call. A denial finds it here, so no call has to copy its user.
+    actor: Arc<Actor>,
     admission: Arc<Admission>,
     keyspace: KvServer<KeyspaceService>,
     watch: WatchServer<WatchService>,
@@ -103,12 +107,29 @@ impl Dispatch {
             meters,
             caller: None,
             from: None,
+            actor: Arc::new(Actor::new(audit::PROTOCOL, "", None)),
         }
     }
 
     /// Sets who sends all further requests, and from where.
     pub(super) fn set_client(&mut self, caller: Option<ClientCommonName>, from: SocketAddr) {
         (self.caller, self.from) = (caller, Some(ClientAddress(from)));
+        self.actor = Arc::new(Actor::new(audit::PROTOCOL, "", Some(from)));
+    }
+
+    /// Writes the audit event of a gateway's request that is refused before its call.
+    pub(super) fn note_refusal(&self, path: &str, parts: &Parts, status: &Status) {
+        let caller =
+            self.admission.identify(&json_gateway::metadata(&parts.headers), &parts.extensions);
+        let actor = Actor::of(audit::PROTOCOL, caller.as_ref(), self.from.map(|from| from.0));
+        audit::note_status(&actor, path, status);
+    }
+
+    fn actor_for(&mut self, user: &str) -> Arc<Actor> {
+        if self.actor.user() != user {
+            self.actor = Arc::new(Actor::new(audit::PROTOCOL, user, self.from.map(|from| from.0)));
+        }
+        Arc::clone(&self.actor)
     }
 
     /// Checks the caller of a gateway's request before its body is read.
@@ -162,12 +183,30 @@ impl Dispatch {
         let trace = path.map_or(CallTrace::NONE, |_| self.handle.begin_trace(parent));
         let checked =
             grpc::answer_in_kind(request.headers_mut()).and_then(|()| self.check(&mut request));
+        let actor = match &checked {
+            Ok(admitted) => self.actor_for(admitted.user()),
+            Err(_) => {
+                let caller = self.admission.identify(request.headers(), request.extensions());
+                self.actor_for(node::user_name(caller.as_ref()))
+            }
+        };
+        let audited = method.filter(|method| method.is_administrative());
+        let audited = audited
+            .map(|method| AuditedCall::begin(Arc::clone(&actor), method.path(), &mut request));
         let reply = match checked {
-            Ok(()) => self.call_grpc(request),
+            Ok(admitted) => {
+                request.extensions_mut().insert(admitted);
+                self.call_grpc(request)
+            }
             Err(status) => refuse(status),
         };
         Box::pin(async move {
             let reply = trace.follow(std::pin::pin!(reply)).await?;
+            match (audited, method) {
+                (Some(audited), _) => audited.end(reply.headers()),
+                (None, Some(method)) => audit::note_reply(&actor, method.path(), reply.headers()),
+                (None, None) => {}
+            }
             let reply = match (in_etcds_words(reply), takes_parts) {
                 (reply, true) => reply,
                 (reply, false) => large_reply::send(&memory, reply).await,
@@ -181,7 +220,7 @@ impl Dispatch {
     }
 
     /// Refuses calls that no service should see.
-    fn check(&self, request: &mut Request<RequestBody>) -> Result<(), Status> {
+    fn check(&self, request: &mut Request<RequestBody>) -> Result<Admitted, Status> {
         let (path, headers) = (request.uri().path(), request.headers());
         let version = headers.get("client-api-version").map(|value| value.as_bytes());
         if version.is_some_and(|version| str::from_utf8(version).is_err()) {
@@ -199,9 +238,8 @@ impl Dispatch {
             return Err(refusal::status(NO_LEADER));
         }
         let admitted = self.admission.admit(path, headers, request.extensions())?;
-        request.extensions_mut().insert(admitted);
         forget_large_metadata(request.headers_mut());
-        Ok(())
+        Ok(admitted)
     }
 
     fn call_grpc(&mut self, request: Request<RequestBody>) -> BoxFuture<Reply, Infallible> {
@@ -300,7 +338,7 @@ fn refuse(status: Status) -> BoxFuture<Reply, Infallible> {
 }
 
 /// The status of a call that was refused before its first message; `Ok` for all others.
-fn early_code(headers: &HeaderMap) -> Code {
+pub(super) fn early_code(headers: &HeaderMap) -> Code {
     headers.get("grpc-status").map_or(Code::Ok, |value| Code::from_bytes(value.as_bytes()))
 }
 

@@ -135,6 +135,7 @@ pub(super) async fn serve(
     if !is_small(&parts.headers)
         && let Some(status) = dispatch.admits(&call, &parts, &headers)
     {
+        dispatch.note_refusal(&call, &parts, &status);
         return refused(&status);
     }
     // JSON is longer than the message itself, because of base64 and field names.
@@ -146,7 +147,9 @@ pub(super) async fn serve(
     };
     // The connection can go on, since the whole request was read.
     if let Some(why) = dispatch.objection(&parts.headers, &parts.uri) {
-        return refused(&Status::permission_denied(why));
+        let status = Status::permission_denied(why);
+        dispatch.note_refusal(&call, &parts, &status);
+        return refused(&status);
     }
     let frames = match messages(&method, &body) {
         Ok(frames) => frames,
@@ -242,7 +245,7 @@ fn is_small(headers: &HeaderMap) -> bool {
 }
 
 /// Selects the request's headers that become metadata of the call.
-fn metadata(headers: &HeaderMap) -> HeaderMap {
+pub(super) fn metadata(headers: &HeaderMap) -> HeaderMap {
     let mut metadata = HeaderMap::new();
     for (name, value) in headers {
         let name = match name.as_str() {

@@ -73,10 +73,10 @@ impl KeyspaceService {
     ) -> Result<Outcome, Status> {
         let deadline = Deadline::of(metadata, &self.handle);
         let (caller, group) = (admitted.caller(), GroupId::KEYSPACE);
-        let deletions = RangeDeletions::of(&command);
+        let deletions = RangeDeletions::of(&command, admitted);
         let outcome = self.handle.write_as(caller, group, command, deadline.timeout).await;
-        if let (Some(deletions), Ok(outcome)) = (deletions, &outcome) {
-            deletions.report(&self.handle, node::user_name(admitted.caller().as_ref()), outcome);
+        if let Some(deletions) = deletions {
+            deletions.end(&self.handle, admitted, &outcome);
         }
         outcome.map_err(|error| match error {
             RequestError::NoSpace => refusal::no_space(&self.handle),

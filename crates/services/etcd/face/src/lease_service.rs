@@ -279,10 +279,12 @@ impl KeepAliveSession {
     /// Identifies the caller. As in etcd, any user may renew any lease. One stream carries all
     /// leases of a client, so an error about one lease must not end it.
     fn identify(&self) -> Result<(), Status> {
-        let admitted = self.admitted.again().map_err(refusal::status)?;
-        let accounts = self.handle.accounts();
-        let standing = accounts.standing(admitted.caller().as_ref());
-        standing.map(drop).map_err(|error| refusal::status(error.into()))
+        let known = self.admitted.again().and_then(|admitted| {
+            let accounts = self.handle.accounts();
+            accounts.standing(admitted.caller().as_ref()).map(drop).map_err(Into::into)
+        });
+        let note = |status: &Status| self.admitted.note_refusal("Lease/LeaseKeepAlive", status);
+        known.map_err(refusal::status).inspect_err(note)
     }
 
     async fn answer(&self, mut waiting: mpsc::Receiver<Asked>, replies: &Replies) {

@@ -15,6 +15,7 @@
 #![forbid(unsafe_code)]
 
 mod admission;
+mod audit;
 mod call_meters;
 mod connection_settings;
 mod deadline;
@@ -59,5 +60,6 @@ pub use key_pages::CONSOLE;
 pub use operator_routes::{OperatorRoutes, Route, Routes};
 pub use request_body::RequestBody;
 pub use tokens::TokenSettings;
+pub use users::access_guard::guarded_calls;
 pub use users::authentication::{AuthSettings, Authentication};
 pub use users::login::{Login, Secret};

@@ -102,7 +102,11 @@ impl Session {
                 Ok(Some(request)) => match watch::ask(request) {
                     Some(WatchAsk::Create(request)) => match self.permit(&request.keys).await {
                         Ok(caller) => self.sender.create(caller, request).await,
-                        Err(refusal) => self.refuse(&refusal).await,
+                        Err(refusal) => {
+                            let status = refusal::status(refusal.clone());
+                            self.admitted.note_refusal("Watch/Watch", &status);
+                            self.refuse(&refusal).await;
+                        }
                     },
                     Some(WatchAsk::Refuse(refusal)) => self.refuse(&refusal).await,
                     Some(WatchAsk::Cancel { watch_id }) => self.sender.cancel(watch_id).await,

@@ -1,5 +1,6 @@
 //! Creates, grows and deletes topics.
 
+use crate::audit;
 use crate::directory::Directory;
 use crate::dispatch::{Dispatch, Identity};
 use crate::error_code::ErrorCode;
@@ -56,6 +57,11 @@ impl Dispatch {
             } else {
                 self.create_topic(&asked, request.validate_only, who).await
             };
+            if !request.validate_only {
+                let action =
+                    format!("CreateTopics {}{}", asked.name, audit::named_values(&asked.configs));
+                self.audit_change(who, &action, created.as_ref().err().map(|(error, _)| *error));
+            }
             topics.push(match created {
                 Ok(created) => created,
                 Err((error, why)) => CreatedTopic {
@@ -204,7 +210,7 @@ impl Dispatch {
                     let deleted = self.change_topic(TopicCommand::Delete { id: topic.id }).await;
                     if deleted.is_ok() {
                         let what = format!("DeleteTopics {}", topic.name);
-                        self.node.report_destructive(began, node::user_name(who.as_ref()), &what);
+                        self.report_destructive(began, who, &what);
                     }
                     deleted.err().map_or(ErrorCode::None, |error| ErrorCode::of_change(&error))
                 }
@@ -227,7 +233,12 @@ impl Dispatch {
         let mut topics = Vec::with_capacity(request.topics.len());
         for asked in request.topics {
             let grown = self.grow(&asked, request.validate_only, who).await;
-            let error = grown.as_ref().err().map_or(ErrorCode::None, |(error, _)| *error);
+            let error = grown.as_ref().err().map(|(error, _)| *error);
+            if !request.validate_only {
+                let action = format!("CreatePartitions {} count={}", asked.name, asked.count);
+                self.audit_change(who, &action, error);
+            }
+            let error = error.unwrap_or(ErrorCode::None);
             topics.push(NamedError {
                 name: asked.name,
                 error_code: error.into(),

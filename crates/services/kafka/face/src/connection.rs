@@ -69,7 +69,7 @@ impl Connection {
         from: SocketAddr,
         certified: Option<String>,
     ) -> Connection {
-        let dispatch = Arc::new(Dispatch::new(node.clone(), Arc::clone(&shared)));
+        let dispatch = Arc::new(Dispatch::new(node.clone(), Arc::clone(&shared), from));
         let caller = Caller::new(&node, from, certified);
         let (received, paused_until) = (BytesMut::new(), Instant::now());
         Connection { node, shared, dispatch, caller, received, paused_until }

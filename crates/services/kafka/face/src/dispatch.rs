@@ -1,6 +1,7 @@
 //! From a request's bytes to the service that answers it, and back.
 
 use crate::api::{self, Api};
+use crate::audit;
 use crate::connection::Answer;
 use crate::directory::Directory;
 use crate::error_code::ErrorCode;
@@ -24,7 +25,7 @@ use node::{Access, CallSummary, NodeHandle};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 /// A request whose header was read.
@@ -143,15 +144,18 @@ fn is_inquiry(key: i16, code: i16) -> bool {
         || key == api::METADATA && is(ErrorCode::UnknownTopicOrPartition)
 }
 
-/// The services of one runtime.
+/// The services of one connection.
 pub(crate) struct Dispatch {
     pub(crate) node: NodeHandle,
     pub(crate) shared: Arc<Shared>,
+    pub(crate) from: SocketAddr,
+    /// The last topic that the client lacked a permission on, for the audit log.
+    pub(crate) denied_topic: Mutex<String>,
 }
 
 impl Dispatch {
-    pub(crate) fn new(node: NodeHandle, shared: Arc<Shared>) -> Dispatch {
-        Dispatch { node, shared }
+    pub(crate) fn new(node: NodeHandle, shared: Arc<Shared>, from: SocketAddr) -> Dispatch {
+        Dispatch { node, shared, from, denied_topic: Mutex::default() }
     }
 
     pub(crate) fn directory(&self) -> Arc<Directory> {
@@ -163,7 +167,11 @@ impl Dispatch {
     }
 
     pub(crate) fn may_use(&self, who: &Identity, topic: &str, kind: PermissionKind) -> bool {
-        self.node.may_use(who.as_ref(), &format!("topic:{topic}"), kind).is_ok()
+        let may = self.node.may_use(who.as_ref(), &format!("topic:{topic}"), kind).is_ok();
+        if !may {
+            topic.clone_into(&mut self.denied_topic.lock().unwrap_or_else(PoisonError::into_inner));
+        }
+        may
     }
 
     /// A topic that the caller may use. The right is checked first, so that the answer does not
@@ -237,7 +245,12 @@ impl Dispatch {
         let mut response = trace.follow(pin!(self.append(produce, findings, &who))).await;
         response.throttle_time_ms = response.throttle_time_ms.max(pause.as_millis() as i32);
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-        let failed = partitions.map(|one| one.error_code).find(|code| *code != 0);
+        let codes = partitions.map(|one| one.error_code);
+        let failed = codes.clone().find(|code| *code != 0);
+        if failed.is_some() {
+            let denied = codes.filter(|code| audit::denial(*code).is_some()).take(1);
+            denied.for_each(|code| self.audit_failure(&who, api::PRODUCE, code));
+        }
         self.shared.calls.add("Produce", begun.elapsed(), failed.is_some());
         trace.end(|| summary("Produce", failed.map(|code| code.to_string())));
         match failed {
@@ -295,6 +308,9 @@ impl Dispatch {
             Ok(answer) => answer.failure.filter(|code| !is_inquiry(key, *code)).map(Ok),
             Err(error) => Some(Err(error.kind())),
         };
+        if let Some(Ok(code)) = failure {
+            self.audit_failure(&caller.identity, key, code);
+        }
         self.shared.calls.add(name, begun.elapsed(), failure.is_some());
         let text = |failure: Result<i16, io::ErrorKind>| {
             failure.map_or_else(|kind| kind.to_string(), |code| code.to_string())
@@ -323,6 +339,7 @@ impl Dispatch {
         if !caller.is_let_in(&self.node) {
             // Kafka closes the connection, too. A stranger learns no names and addresses.
             let why = "a request came before the login";
+            self.actor(&None).denied(&audit::call_name(request.key), why);
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         }
         // Otherwise topics would seem not to exist. The client asks another broker.

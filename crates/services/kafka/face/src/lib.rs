@@ -14,6 +14,7 @@
 mod access_lists;
 mod admin_service;
 mod api;
+mod audit;
 mod authorized_operations;
 mod backup_rules;
 mod connection;

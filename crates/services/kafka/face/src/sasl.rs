@@ -3,12 +3,14 @@
 //! Users and passwords are those of etcd's calls. While authentication is off, every login
 //! succeeds.
 
+use crate::audit::PROTOCOL;
 use crate::dispatch::Identity;
 use crate::error_code::ErrorCode;
 use crate::wire::group_messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use bytes::Bytes;
+use node::audit::Actor;
 use node::{Access, Mechanism, NoVerifier, NodeHandle, ScramError, ScramExchange, ScramVerifier};
 use std::net::SocketAddr;
 
@@ -85,12 +87,18 @@ impl Sasl {
         };
         match answered {
             Ok(auth_bytes) => {
+                if self.proved.is_some() {
+                    Actor::of(PROTOCOL, self.proved.as_ref(), Some(from)).logged_in("login");
+                }
                 self.is_bare &= self.exchange.is_some();
                 SaslAuthenticateResponse { auth_bytes, ..SaslAuthenticateResponse::default() }
             }
             Err((error, why)) => {
+                let actor = Actor::new(PROTOCOL, &self.tried, Some(from));
                 if why == WRONG {
-                    node::warn_of_wrong_password(&self.tried, Some(from));
+                    actor.wrong_password()
+                } else {
+                    actor.login_denied(&why)
                 }
                 SaslAuthenticateResponse {
                     error_code: error.into(),

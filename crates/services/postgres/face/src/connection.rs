@@ -148,6 +148,7 @@ impl Connection {
     /// Tells the client that the connection ends, and why.
     pub(crate) async fn dismiss(&mut self, code: SqlState, why: &str) -> Ended {
         let error = Error::new(code, why);
+        self.audit_dismissal(&error);
         backend::put_error(&mut self.out, Severity::Fatal, &error);
         drop(Box::pin(self.flush()).await);
         Ended(why.to_owned())

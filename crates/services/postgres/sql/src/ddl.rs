@@ -92,6 +92,7 @@ pub(crate) fn run(context: &mut Context, definition: &Definition) -> Result<Stri
                 })?;
         }
     }
+    access::note_for_audit(context, definition);
     Ok(written.map_or_else(|| definition.tag().to_owned(), |rows| format!("SELECT {rows}")))
 }
 

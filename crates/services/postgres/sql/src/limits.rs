@@ -180,6 +180,10 @@ pub const SHAPE_BYTES: usize = 4096;
 
 /// Destructive operations of one transaction that are reported. One more stands for the rest.
 pub const DESTRUCTIVE_OPERATIONS: usize = 100;
+/// The same for statements in the audit log. A dump has one or two for each object.
+pub const ADMINISTRATIVE_OPERATIONS: usize = 50_000;
+/// A longer list of names in such a statement is cut.
+pub const AUDITED_LIST_BYTES: usize = 400;
 
 /// Of all roles, memberships and grants on databases, as they are stored: about 10,000 roles.
 pub const ROLES_BYTES: usize = 1 << 20;

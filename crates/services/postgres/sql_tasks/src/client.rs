@@ -127,7 +127,10 @@ pub trait Client: Send {
     }
 
     /// A commit that was sent after `began` has, or may have, carried out this operation.
-    fn report_destructive(&self, _began: WallTime, _operation: &str) {}
+    fn report_destructive(&self, _began: WallTime, _operation: &str, _: Certainty) {}
+
+    /// A commit has, or may have, changed roles, privileges, databases or their settings so.
+    fn report_administrative(&self, _operation: &str, _: Certainty) {}
 
     /// Returns once the session was interrupted, because its client has cancelled or left.
     fn interrupted(&mut self, interrupter: &Interrupter) -> impl Future<Output = ()> + Send;
@@ -139,4 +142,11 @@ pub trait Client: Send {
 
     /// Shows other sessions whether this one waits.
     fn show_waiting(&self, waits: bool);
+}
+
+/// What is known of a commit that was not refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Certainty {
+    Committed,
+    Unknown,
 }

@@ -18,7 +18,7 @@ mod runner;
 mod shared_locks;
 mod table_answers;
 
-pub use client::{Client, Right, Turn};
+pub use client::{Certainty, Client, Right, Turn};
 pub use feed_copier::{BudgetCheck, FeedCopier};
 pub use own_session::OwnSession;
 pub use runner::{Answered, SessionRunner, passed};

@@ -1,6 +1,7 @@
 //! Commands for those who look after a server: ACL, SLOWLOG, LATENCY, and others that have little
 //! to do here.
 
+mod audit;
 mod flushes;
 pub(crate) mod maxmemory;
 pub(crate) mod replica_counts;

@@ -320,8 +320,9 @@ impl Connection {
         if self.shared.slots.is_some() {
             checked = checked.and_then(|()| self.check_route(command, arguments));
         }
-        if checked.is_err() {
+        if let Err(why) = &checked {
             self.shared.calls.reject(command.name);
+            self.audit_error(command.name, why);
         }
         checked
     }
@@ -435,13 +436,13 @@ impl Connection {
             self.share = share_for(&self.node, &mut ending);
         }
         self.count(run, begun..Instant::now(), &ending);
-        if let Ok(Ending::Done(answers)) = &mut ending
-            && !run.only_reads
-            && run.has(|command| !command.is_plain())
-        {
-            self.report_flushes(&run.calls, answers, begun);
-            self.count_receivers(&run.calls, answers).await;
-            Box::pin(self.declare_databases(&run.calls, answers)).await;
+        if !run.only_reads && run.has(|command| !command.is_plain()) {
+            if let Ok(Ending::Done(answers)) = &mut ending {
+                self.report_flushes(&run.calls, answers, begun);
+                self.count_receivers(&run.calls, answers).await;
+                Box::pin(self.declare_databases(&run.calls, answers)).await;
+            }
+            self.audit_calls(&run.calls, &ending);
         }
         match ending {
             Ok(Ending::TooLarge) if run.calls.len() > 1 => Box::pin(self.run_each(run)).await?,
@@ -462,6 +463,7 @@ impl Connection {
                 self.report_flushes(&alone.calls, answers, begun);
             }
             Box::pin(self.configure_budget(&alone.calls, &mut ending)).await;
+            self.audit_calls(&alone.calls, &ending);
             if only_reads {
                 self.share = share_for(&self.node, &mut ending);
             }

@@ -7,7 +7,7 @@ use node::{Access, Mechanism, NodeHandle, ScramVerifier};
 use store::Caller;
 
 /// The user of clients that send only a password.
-const DEFAULT_USER: &str = "default";
+pub(crate) const DEFAULT_USER: &str = "default";
 
 pub(crate) const NOT_LOGGED_IN: &str = "NOAUTH Authentication required.";
 /// Client libraries know this text, and go on without a login.
@@ -42,6 +42,10 @@ impl Login {
 
     pub(crate) fn is_stranger(&self, node: &NodeHandle) -> bool {
         self.proved.is_none() && node.is_guarded()
+    }
+
+    pub(crate) fn caller(&self) -> Option<&Caller> {
+        self.proved.as_ref()
     }
 
     pub(crate) fn user(&self) -> &str {

@@ -8,7 +8,7 @@ use crate::information::{self, Facts};
 use crate::limits::{
     LOGIN_TIMEOUT, NAMED_COMMANDS_MAX, OWN_ANSWER_BYTES_MAX, WATCHED_BYTES_MAX, WATCHED_MAX,
 };
-use crate::login::{Login, NOT_LOGGED_IN, WRONG};
+use crate::login::{DEFAULT_USER, Login, NOT_LOGGED_IN, WRONG};
 use crate::own_table::{Flag, OwnCommand};
 use crate::structure_group::{self, wall_ms};
 use crate::subscribing::is_subscription;
@@ -49,11 +49,14 @@ impl Connection {
         if is_subscription(&name) && is_right && may_now {
             let subscribed = self.subscribe(&name, &arguments[1..]).await;
             self.show(known.map_or("", |known| known.name));
-            return subscribed.err().map(error);
+            return subscribed.err().inspect(|why| self.audit_error(&name, why)).map(error);
         }
         let (begun, trace) = (Instant::now(), self.node.begin_trace(|| None));
         let answer = trace.follow(std::pin::pin!(self.own_answer(arguments))).await;
         let counted_as = known.map_or("other", |known| known.name);
+        if let Answer::Error(why) = &answer {
+            self.audit_error(counted_as, why);
+        }
         trace.end(|| crate::call_spans::of_command(counted_as, self.session.database, &answer));
         self.show(known.map_or("", |known| known.name));
         self.shared.statistics.count(1, Instant::now().into_std());
@@ -220,6 +223,7 @@ impl Connection {
                 self.report_flushes(&queued.calls, &answers, begun);
                 self.count_receivers(&queued.calls, &mut answers).await;
                 self.declare_databases(&queued.calls, &mut answers).await;
+                self.audit_answers(&queued.calls, &answers);
                 answers
             }
             Ok(Ending::Changed) => return Answer::NullList,
@@ -231,7 +235,10 @@ impl Connection {
                 return Answer::NullList;
             }
             Ok(Ending::TooLarge) => return error(TOO_LARGE),
-            Err(why) => return error(why),
+            Err(why) => {
+                self.audit_calls(&queued.calls, &Err(why.clone()));
+                return error(why);
+            }
         };
         let mut all = Vec::with_capacity(answers.len() + queued.own.len());
         let mut answers = answers.into_iter();
@@ -341,13 +348,16 @@ impl Connection {
 
     async fn log_in(&mut self, user: Option<&Bytes>, password: &[u8]) -> Answer {
         match self.session.login.prove(&self.node, user.map(|user| &user[..]), password).await {
-            Ok(()) => Answer::OK,
+            Ok(()) => {
+                if self.session.login.caller().is_some() {
+                    self.actor().logged_in("login");
+                }
+                Answer::OK
+            }
             Err(why) => {
                 if why == WRONG {
-                    let user = user.map_or_else(String::new, |user| {
-                        String::from_utf8_lossy(user).into_owned()
-                    });
-                    node::warn_of_wrong_password(&user, self.stream.peer());
+                    let user = user.map_or(DEFAULT_USER.as_bytes(), |user| user);
+                    self.claimed_actor(user).wrong_password();
                 }
                 error(why)
             }

@@ -11,6 +11,7 @@ use crate::wire::dates;
 use crate::wire::head::{Head, decode, escape_path};
 use crate::wire::signature::ChunkSigner;
 use clocks::WallTime;
+use node::audit::Outcome;
 use s3_file_tasks::FileStore;
 use s3_files::exchange::{self, Answer, Path};
 use s3_files::limits::NAME_BYTES_MAX;
@@ -77,8 +78,8 @@ impl Call<'_> {
     }
 
     pub(crate) fn report_destructive(&self, began: WallTime, what: &str) {
-        let node = &self.connection.node;
-        node.report_destructive(began, &self.login.user(node), what);
+        let actor = self.connection.actor(&self.login);
+        self.connection.node.report_destructive(began, &actor, what, Outcome::Ok);
     }
 
     /// A linearizable read of the names.

@@ -6,7 +6,7 @@ use crate::form_service::{self, Form};
 use crate::front_end::Connection;
 use crate::incoming::RequestBody;
 use crate::limits::ACCOUNTS_TIMEOUT;
-use crate::login::{Login, Permission, warn_of_failed_login};
+use crate::login::{Login, Permission};
 use crate::operations::{Operation, Row};
 use crate::outgoing::{Reply, ReplyBody};
 use crate::refusal::{Refusal, Result, refuse};
@@ -14,8 +14,8 @@ use crate::virtual_host::{Addressing, check_undeclared};
 use crate::wire::head::Head;
 use crate::wire::signature::{ChunkSigner, Claim};
 use crate::{
-    bucket_service, download_service, health, listing_service, object_service, setting_service,
-    unset_settings, upload_service,
+    audit, bucket_service, download_service, health, listing_service, object_service,
+    setting_service, unset_settings, upload_service,
 };
 use clocks::GroupId;
 use hyper::body::Incoming;
@@ -32,6 +32,8 @@ struct Seen {
     name: &'static str,
     page: Option<CrossOrigin>,
     is_welcome: bool,
+    /// Whether a denial has its audit event.
+    is_audited: bool,
 }
 
 /// Who calls.
@@ -49,10 +51,13 @@ pub(crate) async fn answer(
     let (begun, node, (parts, body)) = (Instant::now(), &connection.node, request.into_parts());
     let (version, expects) = (parts.version, parts.headers.contains_key("expect"));
     let trace = node.begin_trace(|| TraceParent::of_headers(&parts.headers));
-    let (mut body, mut seen) =
-        (RequestBody::new(body, expects), Seen { name: "other", page: None, is_welcome: false });
+    let mut body = RequestBody::new(body, expects);
+    let mut seen = Seen { name: "other", page: None, is_welcome: false, is_audited: false };
     let served = trace.follow(pin!(serve(&connection, parts, &mut body, &mut seen))).await;
-    let Seen { name, page, is_welcome } = seen;
+    let Seen { name, page, is_welcome, is_audited } = seen;
+    if let Some(denial) = served.as_ref().err().filter(|it| !is_audited && audit::is_denial(it)) {
+        connection.audit_denial(&Login::default(), name, denial);
+    }
     let failure = served.as_ref().err().filter(|it| it.is_failure()).map(|refusal| refusal.code);
     connection.shared.calls.add(name, begun.elapsed(), failure.is_some());
     trace.end(|| {
@@ -102,17 +107,24 @@ async fn serve(
         claim = Claim::of_form(&form.insert(Form::read(&mut head, body).await?).fields)?;
     }
     let permission = row.permission(&head);
+    seen.is_audited = true;
     let Caller { login, signer, denial } =
         identify(connection, &head, &addressing, claim.as_ref(), &permission).await?;
+    let deny = |denial: Refusal| {
+        if audit::is_denial(&denial) {
+            connection.audit_denial(&login, &audit::action(row.name, &head), &denial);
+        }
+        denial
+    };
     let visit = match (denial, row.public_read(&head)) {
         (None, _) => None,
         (Some(denial), Some(read)) => Some(Visit { read, denial }),
-        (Some(denial), None) => return Err(denial),
+        (Some(denial), None) => return Err(deny(denial)),
     };
     if let Addressing::Undeclared(host) = &addressing {
         // The refusal names a bucket that exists.
         let hidden = |refusal| visit.as_ref().map_or(refusal, |visit| visit.denial.clone());
-        check_undeclared(connection, host, &head.bucket).await.map_err(hidden)?;
+        check_undeclared(connection, host, &head.bucket).await.map_err(hidden).map_err(deny)?;
     }
     row.check(&head)?;
     if ![Operation::ListBuckets, Operation::CreateBucket].contains(&row.operation) {
@@ -120,7 +132,7 @@ async fn serve(
     }
     check_service_budget(connection, row.operation, &head)?;
     let mut call = Call { connection, head, body, login, permission, signer, visit, form };
-    let served = run(row.operation, &mut call).await;
+    let served = run_audited(row, &mut call).await;
     if served.as_ref().is_err_and(|refusal| refusal.code == "QuotaExceeded") {
         connection.node.count_budget_rejection(&format!("bucket:{}", call.head.bucket));
     }
@@ -149,7 +161,28 @@ async fn identify(
         let _ = node.read_barrier(GroupId::KEYSPACE, ACCOUNTS_TIMEOUT).await;
         caller = attempt();
     }
-    caller.inspect_err(|refusal| warn_of_failed_login(refusal, claim, connection.from))
+    match (&caller, claim) {
+        (Ok(caller), _) => connection.audit_login(&caller.login),
+        (Err(refusal), Some(claim)) => connection.audit_failed_login(claim, refusal),
+        (Err(refusal), None) => connection.audit_denial(&Login::default(), "other", refusal),
+    }
+    caller
+}
+
+async fn run_audited(row: &Row, call: &mut Call<'_>) -> Result<Reply> {
+    let (connection, action) = (call.connection, |head: &Head| audit::action(row.name, head));
+    let is_administrative = row.is_administrative();
+    let attempt =
+        is_administrative.then(|| connection.actor(&call.login).attempts(&action(&call.head)));
+    let served = run(row.operation, call).await;
+    match (attempt, served.as_ref().err()) {
+        (Some(attempt), refusal) => audit::end(attempt, refusal),
+        (None, Some(denial)) if audit::is_denial(denial) => {
+            connection.audit_denial(&call.login, &action(&call.head), denial);
+        }
+        (None, _) => {}
+    }
+    served
 }
 
 /// The budget of a bucket is not checked here: the leader does so exactly.

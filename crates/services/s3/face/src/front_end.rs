@@ -55,6 +55,8 @@ pub(crate) struct Connection {
     pub(crate) shared: Arc<Shared>,
     pub(crate) from: SocketAddr,
     pub(crate) has_tls: bool,
+    /// The access key of the last signed request.
+    pub(crate) last_key: Arc<std::sync::Mutex<String>>,
     /// Ends the connection. Each clone of it stands for a call that is under way.
     pub(crate) disconnect: Arc<Notify>,
 }
@@ -102,8 +104,9 @@ impl Face for S3Face {
                 let (disconnect, has_tls) =
                     (Arc::default(), matches!(stream, SecureStream::Tls(_)));
                 stream.limit_unsent(SOCKET_UNSENT_BYTES);
+                let last_key = Arc::default();
                 converse(
-                    Connection { node: handle, store, shared, from, has_tls, disconnect },
+                    Connection { node: handle, store, shared, from, has_tls, last_key, disconnect },
                     stream,
                 )
             });

@@ -10,6 +10,7 @@
 //! Not here: the rules for names (`s3_files`), and other protocols.
 #![forbid(unsafe_code)]
 
+mod audit;
 mod backup_rules;
 mod browsers;
 mod bucket_service;

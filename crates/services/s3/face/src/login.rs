@@ -1,12 +1,10 @@
 //! Who signed a request, and what that user may do. While authentication is off, any key passes.
 
-use crate::limits::LOGGED_KEY_BYTES_MAX;
 use crate::operations::Right;
 use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::signature::{ChunkSigner, Claim};
 use keyspace::command::PermissionKind;
 use node::{Access, NodeHandle};
-use std::net::SocketAddr;
 
 /// The key of a request. Each check looks it up again, so a key that is removed stops long
 /// transfers too.
@@ -56,6 +54,10 @@ impl Login {
         Ok((Login { key_id: Some(claim.key_id.clone()) }, signer))
     }
 
+    pub(crate) fn key_id(&self) -> Option<&str> {
+        self.key_id.as_deref()
+    }
+
     /// The owner of the access key. Empty if there is none.
     pub(crate) fn user(&self, node: &NodeHandle) -> String {
         let accounts = node.accounts();
@@ -97,15 +99,6 @@ impl Login {
             return Ok(());
         }
         refuse("AccessDenied", format!("this needs to {verb} bucket:{bucket:.100}"))
-    }
-}
-
-/// Logs a refusal if it is about an unknown key or a wrong secret.
-pub(crate) fn warn_of_failed_login(refusal: &Refusal, claim: Option<&Claim>, from: SocketAddr) {
-    let is_wrong = ["InvalidAccessKeyId", "SignatureDoesNotMatch"].contains(&refusal.code);
-    if let Some(Claim { key_id, .. }) = claim.filter(|_| is_wrong) {
-        let shown = if key_id.len() > LOGGED_KEY_BYTES_MAX { "(too long)" } else { key_id };
-        node::warn_of_wrong_password(shown, Some(from));
     }
 }
 

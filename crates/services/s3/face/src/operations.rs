@@ -204,6 +204,12 @@ const SNOWBALL: &str = "x-amz-meta-snowball-auto-extract";
 const EXTRACT: &str = "x-minio-extract";
 
 impl Row {
+    /// Whether the call creates, deletes or configures a bucket, or sets who may read a file.
+    pub(crate) fn is_administrative(&self) -> bool {
+        self.level == Bucket && ["PUT", "DELETE"].contains(&self.method)
+            || self.operation == Operation::PutObjectAcl
+    }
+
     pub(crate) fn of(head: &Head) -> Result<&'static Row> {
         let level = match (head.bucket.is_empty(), head.name.is_empty()) {
             (true, true) => Service,

@@ -6,6 +6,7 @@ use crate::refusals::of_read;
 use crate::shared::Shared;
 use bytes::Bytes;
 use node::NodeHandle;
+use node::audit::Outcome;
 use prost::Message;
 use structures::Reader;
 use temporal_api::workflowservice::v1::{
@@ -44,7 +45,7 @@ pub(crate) async fn start(
     let began = node::wall_now();
     let answer = shared.ask(node, Call::StartBatch, request, Ask::default()).await?;
     let what = format!("StartBatchOperation {job_id} in namespace {namespace}");
-    node.report_destructive(began, node::user_name(client.caller.as_ref()), &what);
+    node.report_destructive(began, &client.actor(), &what, Outcome::Ok);
     Ok(answer.message)
 }
 

@@ -14,8 +14,10 @@ use crate::workers;
 use bytes::Bytes;
 use keyspace::command::PermissionKind::{self, Read, Write};
 use node::NodeHandle;
+use node::audit::{Actor, Outcome};
 use prost::Message;
 use prost::encoding::{self, DecodeContext, WireType, decode_key, skip_field, string};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use store::Caller;
 use structures::Reader;
@@ -166,9 +168,16 @@ pub(crate) const OWN_CALLS: [Served; 3] = [
 /// What a call knows of its client.
 pub(crate) struct Client {
     pub(crate) caller: Option<Caller>,
+    pub(crate) from: Option<SocketAddr>,
     /// Whether it is an SDK, and no person's tool.
     pub(crate) is_worker: bool,
     pub(crate) deadline: Option<Instant>,
+}
+
+impl Client {
+    pub(crate) fn actor(&self) -> Actor {
+        Actor::of(login::PROTOCOL, self.caller.as_ref(), self.from)
+    }
 }
 
 /// The text in a field of an encoded message. If it is there twice, the last one counts, as it does
@@ -198,6 +207,29 @@ impl Served {
         self.right == Some(Read)
     }
 
+    /// Whether it changes settings, or destroys what applications have stored.
+    fn is_administrative(&self) -> bool {
+        use Call::*;
+        matches!(
+            self.by,
+            By::Leader(
+                RegisterNamespace
+                    | UpdateNamespace
+                    | DeleteNamespace
+                    | AddSearchAttributes
+                    | RemoveSearchAttributes
+                    | SetQueue
+                    | SetCurrentVersion
+                    | SetRampingVersion
+                    | SetDeploymentManager
+                    | StartBatch
+                    | StopBatch
+                    | DeleteSchedule
+                    | Delete
+            )
+        )
+    }
+
     fn check(&self, node: &NodeHandle, client: &Client, request: &Bytes) -> Result<(), Status> {
         let Some(right) = self.right else { return Ok(()) };
         let mut namespace =
@@ -205,7 +237,8 @@ impl Served {
         if namespace.is_empty() && self.namespace != 0 {
             "default".clone_into(&mut namespace);
         }
-        login::check(node, client.caller.as_ref(), &namespace, right)?;
+        let note = |status: &Status| client.actor().denied(self.name, status.message());
+        login::check(node, client.caller.as_ref(), &namespace, right).inspect_err(note)?;
         let grows = match self.by {
             By::Leader(call) | By::Update(call) => adds_work(call),
             by => matches!(by, By::Start),
@@ -224,6 +257,23 @@ impl Served {
         request: Bytes,
     ) -> Result<Bytes, Status> {
         self.check(node, &client, &request)?;
+        let attempt = self.is_administrative().then(|| {
+            // Calls that need a right on all namespaces name theirs in the first field.
+            let namespace = text(request.clone(), self.namespace.max(1));
+            client.actor().attempts(&format!("{} in namespace {namespace}", self.name))
+        });
+        let answered = self.run(node, shared, client, request).await;
+        attempt.into_iter().for_each(|attempt| attempt.end_with_status(answered.as_ref().err()));
+        answered
+    }
+
+    async fn run(
+        &self,
+        node: &NodeHandle,
+        shared: &Arc<Shared>,
+        client: Client,
+        request: Bytes,
+    ) -> Result<Bytes, Status> {
         match self.by {
             By::Leader(Call::DeleteSchedule) => {
                 delete_schedule(node, shared, client, request).await
@@ -301,7 +351,7 @@ async fn delete_namespace(
     let answer = shared.ask(node, Call::DeleteNamespace, request, Ask::default()).await?;
     if let Ok(response) = DeleteNamespaceResponse::decode(answer.message.clone()) {
         let what = format!("DeleteNamespace {}", response.deleted_namespace);
-        node.report_destructive(began, node::user_name(client.caller.as_ref()), &what);
+        node.report_destructive(began, &client.actor(), &what, Outcome::Ok);
     }
     Ok(answer.message)
 }
@@ -316,7 +366,7 @@ async fn delete_schedule(
     let answer = shared.ask(node, Call::DeleteSchedule, request.clone(), Ask::default()).await?;
     if let Ok(DeleteScheduleRequest { namespace, schedule_id, .. }) = Message::decode(request) {
         let what = format!("DeleteSchedule {schedule_id} in namespace {namespace}");
-        node.report_destructive(began, node::user_name(client.caller.as_ref()), &what);
+        node.report_destructive(began, &client.actor(), &what, Outcome::Ok);
     }
     Ok(answer.message)
 }

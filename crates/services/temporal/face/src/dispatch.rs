@@ -8,6 +8,7 @@ use crate::limits::{
 use crate::raw_codec::RawCodec;
 use crate::shared::Shared;
 use bytes::Bytes;
+use node::audit::Actor;
 use node::{CallSummary, NodeHandle, TraceParent};
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -98,7 +99,13 @@ impl Call {
         let Dispatch { node, shared, certified, from } = &self.dispatch;
         let (served, begun) = (self.served.clone()?, Instant::now());
         let caller = shared.logins.caller(node, certified.as_deref(), *from, &self.headers).await;
-        caller.map(drop).inspect_err(|_| shared.calls.add(served.name, begun.elapsed(), true))
+        caller.map(drop).inspect_err(|status| {
+            shared.calls.add(served.name, begun.elapsed(), true);
+            // A wrong key has the event of its login.
+            if self.headers.get("authorization").is_none_or(|key| key.to_str().is_err()) {
+                Actor::new(crate::login::PROTOCOL, "", *from).denied(served.name, status.message());
+            }
+        })
     }
 }
 
@@ -122,8 +129,8 @@ impl UnaryService<Bytes> for Call {
             let answered = async {
                 let caller =
                     shared.logins.caller(&node, certified.as_deref(), from, &headers).await?;
-                let client =
-                    Client { caller, is_worker: is_worker(&headers), deadline: deadline(&headers) };
+                let (is_worker, deadline) = (is_worker(&headers), deadline(&headers));
+                let client = Client { caller, from, is_worker, deadline };
                 served.answer(&node, &shared, client, request.into_inner()).await
             };
             let answered = trace.follow(pin!(answered)).await;

@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use keyspace::command::PermissionKind;
 use keyspace::reply::AuthError;
+use node::audit::Actor;
 use node::{Access, Mechanism, NodeHandle, ScramVerifier};
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -14,6 +15,9 @@ use std::time::Instant;
 use store::Caller;
 use tonic::Status;
 use tonic::codegen::http::HeaderMap;
+
+/// The name of this port in the audit log.
+pub(crate) const PROTOCOL: &str = "temporal";
 
 const NOT_LOGGED_IN: &str =
     "authentication is on: set the client's API key to USER:PASSWORD, or use a certificate";
@@ -64,7 +68,7 @@ impl Logins {
         }
         let Some((user, password)) = credentials(header) else {
             // The whole key may be a secret.
-            node::warn_of_wrong_password("", from);
+            Actor::new(PROTOCOL, "", from).wrong_password();
             return Err(Status::unauthenticated(NOT_LOGGED_IN));
         };
         let unknown = || (ScramVerifier::of_unknown_user(&user, Mechanism::Sha256), 0);
@@ -73,9 +77,10 @@ impl Logins {
         // It takes some milliseconds, for unknown users too.
         let checked = tokio::task::spawn_blocking(move || verifier.is_password(&password)).await;
         if !checked.is_ok_and(|is_right| is_right) {
-            node::warn_of_wrong_password(&user, from);
+            Actor::new(PROTOCOL, &user, from).wrong_password();
             return Err(Status::unauthenticated("the API key names no user with this password"));
         }
+        Actor::new(PROTOCOL, &user, from).logged_in("login");
         let caller = node.proved(&user, revision);
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if known.len() >= LOGINS_MAX {

@@ -33,6 +33,12 @@ pub struct EtcdOptions {
     /// Log outputs: stderr, stdout or files, separated by commas [default: stderr].
     #[arg(long)]
     log_outputs: Option<String>,
+    /// Log format: text or json [default: text].
+    #[arg(long)]
+    log_format: Option<String>,
+    /// Outputs of the audit log, as in --log-outputs, or off [default: those of the log].
+    #[arg(long)]
+    audit_log: Option<String>,
     /// As --slow-request-ms, with a unit, such as 300ms.
     #[arg(long)]
     warning_unary_request_duration: Option<String>,
@@ -57,6 +63,8 @@ impl EtcdOptions {
             strict_reconfig_check: self.strict_reconfig_check,
             listen_client_http_urls: self.listen_client_http_urls,
             log_outputs: self.log_outputs,
+            log_format: self.log_format,
+            audit_log: self.audit_log,
             warning_unary_request_duration: self.warning_unary_request_duration,
             enable_distributed_tracing: self.enable_distributed_tracing,
             distributed_tracing_address: self.distributed_tracing_address,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use node::{Addresses, DataDirectory, LogOutput, Node, NodeConfig, Protocol, Service, Settings};
+use node::{Addresses, DataDirectory, LogConfig, Node, NodeConfig, Protocol, Service, Settings};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 
@@ -27,7 +27,7 @@ pub(super) fn run(
     let settings = settings.map_err(Failure::Usage)?;
     let config = settings.resolve().map_err(Failure::Usage)?;
     binary
-        .start_logging(&config.observation.log_outputs, config.log_level.as_deref())
+        .start_logging(&config.observation.log, config.log_level.as_deref())
         .map_err(Failure::Usage)?;
     let services = binary.services(&config).map_err(Failure::Usage)?;
     if node::is_standby(&config) {
@@ -119,7 +119,7 @@ pub(super) fn failure(config: &NodeConfig, sentence: String) -> Failure {
 
 /// Starts logging to standard error.
 pub(super) fn log_to_stderr(binary: &dyn Binary, level: Option<&str>) -> Result<(), String> {
-    binary.start_logging(&[LogOutput::StandardError], level)
+    binary.start_logging(&LogConfig::of_terminal(), level)
 }
 
 /// Stops the node in good order on SIGINT and SIGTERM.

@@ -118,6 +118,11 @@ impl Guard {
     }
 }
 
+/// The paths of all calls that need a login while authentication is on.
+pub fn guarded_calls() -> impl Iterator<Item = &'static str> {
+    GUARDS.iter().filter(|(_, guard)| *guard != Guard::Open).map(|(path, _)| *path)
+}
+
 /// All calls in the protocol files, by path, with two flags: whether the client sends a stream, and
 /// whether the server does.
 #[cfg(test)]

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use clocks::GroupId;
 use keyspace::Accounts;
 use node::NodeHandle;
+use node::audit::Actor;
 use replica::RequestError;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -153,8 +154,9 @@ impl Login {
         name: &str,
         password: String,
     ) -> Result<String, Status> {
+        let actor = Actor::new(crate::audit::PROTOCOL, name, from);
         let wrong = || {
-            node::warn_of_wrong_password(name, from);
+            actor.wrong_password();
             refusal::status(AUTH_FAILED)
         };
         // No such name or password can exist, so save the work.
@@ -173,6 +175,7 @@ impl Login {
         }
         let user = accounts.user(name);
         if user.is_some_and(|user| user.no_password) {
+            actor.login_denied("the user has no password");
             // etcd's text.
             let text = "auth: authentication failed, password was given for no password user";
             return Err(refusal::status(ProtocolError::of(Code::Unknown, text)));
@@ -190,7 +193,7 @@ impl Login {
         )
         .await;
         let token = self.authentication.tokens.issue(&accounts, name);
-        token.map_err(refusal::status)
+        token.inspect(|_| actor.logged_in("login")).map_err(refusal::status)
     }
 
     /// Stores the verifiers that other protocols (SCRAM) need, while the password is known.

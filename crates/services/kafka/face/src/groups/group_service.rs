@@ -534,7 +534,7 @@ impl Dispatch {
         let forget = Command::Keep { term, name: GroupRecord::name(&group), record: None };
         let clear = Command::CommitOffsets { term, group, offsets, producer: None };
         self.write_fenced(at, clear).await?;
-        self.node.report_destructive(began, node::user_name(who.as_ref()), &what);
+        self.report_destructive(began, who, &what);
         self.write_fenced(at, forget).await
     }
 
@@ -588,8 +588,12 @@ impl Dispatch {
             let partitions = asked.partitions.into_iter().map(&mut delete).collect();
             topics.push(PartitionErrors { name: asked.name, partitions });
         }
+        let action = format!("OffsetDelete of {} offsets in group {group}", offsets.len());
         let command = Command::CommitOffsets { term, group, offsets, producer: None };
         let error = self.write_fenced(at, command).await.err().unwrap_or(ErrorCode::None);
+        if error == ErrorCode::None {
+            self.audit_change(who, &action, None);
+        }
         OffsetDeleteResponse { error_code: error.into(), throttle_time_ms: 0, topics }
     }
 }

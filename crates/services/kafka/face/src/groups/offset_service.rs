@@ -209,7 +209,7 @@ impl Dispatch {
                 .collect();
             if !trimmed.is_empty() {
                 let what = format!("DeleteRecords in topic {}: {}", asked.name, trimmed.join(", "));
-                self.node.report_destructive(began, node::user_name(who.as_ref()), &what);
+                self.report_destructive(began, who, &what);
             }
             topics.push(DeletedRecordsTopic { name: asked.name, partitions });
         }

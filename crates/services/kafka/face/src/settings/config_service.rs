@@ -12,6 +12,7 @@ use crate::wire::messages::{
     DescribeConfigsResponse, DescribedResource, IncrementalAlterConfigsRequest, IncrementalConfig,
     ResourceConfig, ResourceConfigs, ResourceError,
 };
+use crate::{api, audit};
 use cluster::TopicCommand;
 use keyspace::command::PermissionKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -99,6 +100,10 @@ impl Dispatch {
             };
             let resource = (asked.resource_type, asked.resource_name.as_str());
             let changed = self.change(resource, changes, request.validate_only, who).await;
+            if !request.validate_only {
+                let settings = audit::named_values(&asked.configs);
+                self.audit_settings(who, api::ALTER_CONFIGS, resource, &settings, &changed);
+            }
             resources.push(outcome(resource, changed));
         }
         AlterConfigsResponse { throttle_time_ms: 0, resources }
@@ -120,9 +125,33 @@ impl Dispatch {
             };
             let resource = (asked.resource_type, asked.resource_name.as_str());
             let changed = self.change(resource, changes, request.validate_only, who).await;
+            if !request.validate_only {
+                let settings =
+                    audit::settings(asked.configs.iter().map(|one| (&one.name, &one.value)));
+                self.audit_settings(
+                    who,
+                    api::INCREMENTAL_ALTER_CONFIGS,
+                    resource,
+                    &settings,
+                    &changed,
+                );
+            }
             resources.push(outcome(resource, changed));
         }
         AlterConfigsResponse { throttle_time_ms: 0, resources }
+    }
+
+    fn audit_settings(
+        &self,
+        who: &Identity,
+        key: i16,
+        (kind, name): (i8, &str),
+        settings: &str,
+        changed: &Result<(), Refused>,
+    ) {
+        let kind = if kind == TOPIC { "topic" } else { "broker" };
+        let action = format!("{} {kind}:{name}{settings}", audit::call_name(key));
+        self.audit_change(who, &action, changed.as_ref().err().map(|(error, _)| *error));
     }
 
     async fn change(

@@ -35,6 +35,18 @@ fn counted_as(who: &Identity) -> &str {
     Some(user_name(who)).filter(|name| !name.is_empty()).unwrap_or(ANONYMOUS)
 }
 
+fn describe_change(asked: &AlteredQuota) -> String {
+    let mut action = "AlterClientQuotas".to_owned();
+    for part in &asked.entity {
+        action += &format!(" {}={}", part.entity_type, part.name.as_deref().unwrap_or("(default)"));
+    }
+    for change in &asked.changes {
+        let value = if change.remove { "(none)".to_owned() } else { change.value.to_string() };
+        action += &format!(" {}={value}", change.key);
+    }
+    action
+}
+
 impl Dispatch {
     /// Counts what a client has written or read. Returns how long it has to wait.
     pub(crate) fn throttle(
@@ -115,7 +127,11 @@ impl Dispatch {
                 Ok(()) => self.alter_quota(&asked, request.validate_only).await,
                 Err(refused) => Err(refused),
             };
-            let error = altered.as_ref().err().map_or(ErrorCode::None, |(error, _)| *error);
+            let error = altered.as_ref().err().map(|(error, _)| *error);
+            if !request.validate_only {
+                self.audit_change(who, &describe_change(&asked), error);
+            }
+            let error = error.unwrap_or(ErrorCode::None);
             entries.push(QuotaError {
                 error_code: error.into(),
                 error_message: altered.err().map(|(_, why)| why),

@@ -77,6 +77,9 @@ impl Dispatch {
             at_ms: node::wall_now().0 as i64,
         });
         let written = self.node.write(place.group, abort, CALL_TIMEOUT).await;
-        written.map(drop).map_err(|error| ErrorCode::from(&error))
+        written.map_err(|error| ErrorCode::from(&error))?;
+        let action = format!("WriteTxnMarkers {}: abort of producer {}", topic.0, known.id);
+        self.audit_change(who, &action, None);
+        Ok(())
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct Output {
     pub(crate) is_flexible: bool,
     /// Where batches of records are.
     pub(crate) batches: Vec<Range<usize>>,
-    /// The first error code in it that is no ordinary step of the protocol.
+    /// The first error code in it that is no ordinary step of the protocol. A denial replaces it.
     pub(crate) failure: Option<i16>,
 }
 
@@ -105,7 +105,11 @@ impl Output {
     /// The field that was written last is an error code.
     pub(crate) fn note_error_code(&mut self) {
         let code = self.bytes.last_chunk().map(|code| i16::from_be_bytes(*code));
-        self.failure = self.failure.or(code.filter(|code| ErrorCode::is_failure(*code)));
+        if let Some(code) = code.filter(|code| ErrorCode::is_failure(*code))
+            && (self.failure.is_none() || crate::audit::denial(code).is_some())
+        {
+            self.failure = Some(code);
+        }
     }
 
     fn varint(&mut self, mut number: u32) {

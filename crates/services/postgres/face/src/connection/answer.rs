@@ -15,8 +15,9 @@ use crate::wire::frontend::FrontendMessage;
 use bytes::BytesMut;
 use clocks::{Monotonic, WallTime};
 use keyspace::command::PermissionKind;
+use node::audit::Outcome;
 use sql::{Error, Interrupt, Interrupter, Request, Session, SqlState, TransactionStatus, state};
-use sql_tasks::{Answered, Client, Right, SessionRunner, Turn, passed};
+use sql_tasks::{Answered, Certainty, Client, Right, SessionRunner, Turn, passed};
 use std::hash::{DefaultHasher, Hasher};
 use std::pin::pin;
 use std::sync::Arc;
@@ -75,6 +76,7 @@ impl Connection {
             if error.code == state::ADMIN_SHUTDOWN {
                 return Err(self.dismiss(error.code, &error.message).await);
             }
+            self.audit_error("statement", error);
             backend::put_error(&mut self.out, Severity::Error, error);
         }
         Ok((session, result.err().map(|error| error.code)))
@@ -185,7 +187,11 @@ impl Client for Connection {
 
     async fn change_accounts(&mut self, changes: Vec<sql::AccountChange>) -> Result<(), Error> {
         for change in changes {
-            self.shared.accounts.apply(&self.node, &self.user, &change).await?;
+            if let Err(error) = self.shared.accounts.apply(&self.node, &self.user, &change).await {
+                let action = "change the users of the committed roles";
+                self.actor().administered(action, Outcome::Unknown, &error.message);
+                return Err(error);
+            }
             // A new password ends the user's other sessions, but not the one that has set it.
             if matches!(change, sql::AccountChange::SetPassword { name, .. } if name == self.user) {
                 let accounts = self.node.accounts();
@@ -207,8 +213,12 @@ impl Client for Connection {
         self.node.check_growth(NAME, Some(&self.database), bytes).map_err(budget_error)
     }
 
-    fn report_destructive(&self, began: WallTime, operation: &str) {
-        self.node.report_destructive(began, &self.user, operation);
+    fn report_destructive(&self, began: WallTime, operation: &str, certainty: Certainty) {
+        self.node.report_destructive(began, &self.actor(), operation, outcome_of(certainty));
+    }
+
+    fn report_administrative(&self, operation: &str, certainty: Certainty) {
+        self.actor().administered(operation, outcome_of(certainty), "");
     }
 
     async fn interrupted(&mut self, interrupter: &Interrupter) {
@@ -227,5 +237,12 @@ impl Client for Connection {
 
     fn show_waiting(&self, waits: bool) {
         self.registration.show(|shown| shown.iter_mut().for_each(|shown| shown.waits = waits));
+    }
+}
+
+fn outcome_of(certainty: Certainty) -> Outcome {
+    match certainty {
+        Certainty::Committed => Outcome::Ok,
+        Certainty::Unknown => Outcome::Unknown,
     }
 }

@@ -15,7 +15,8 @@ use bytes::Bytes;
 use clocks::GroupId;
 use keyspace::command::PermissionKind;
 use node::Access;
-use sql::{Login, Session, SqlState, TransactionStatus, state};
+use node::audit::Actor;
+use sql::{Error, Login, Session, SqlState, TransactionStatus, state};
 use sql_tasks::{Answered, SessionRunner};
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ impl Connection {
         if startup.minor_version > 0 || !startup.protocol_options.is_empty() {
             backend::put_negotiate_version(&mut self.out, &startup.protocol_options);
         }
+        self.user.clone_from(&startup.user);
         if self.node.is_guarded() {
             // Without a leader, the users that this node knows can still log in.
             let _ = self.node.read_barrier(GroupId::KEYSPACE, NEW_ACCOUNTS_WAIT).await;
@@ -73,6 +75,9 @@ impl Connection {
         if let Err(error) = result {
             return Err(self.dismiss(error.code, &error.message).await);
         }
+        if self.caller.is_some() {
+            self.actor().logged_in(&format!("login to database {}", self.database));
+        }
         backend::put_authentication_ok(&mut self.out);
         for (name, value) in session.reported_settings() {
             backend::put_setting(&mut self.out, name, &value);
@@ -84,6 +89,26 @@ impl Connection {
         Ok(session)
     }
 
+    pub(super) fn actor(&self) -> Actor {
+        Actor::new("postgres", &self.user, self.stream.peer())
+    }
+
+    /// Writes an audit event if an error for the client is a denial.
+    pub(super) fn audit_error(&self, what: &str, error: &Error) {
+        if error.code == state::INSUFFICIENT_PRIVILEGE {
+            self.actor().denied(&format!("{what} in database {}", self.database), &error.message);
+        }
+    }
+
+    /// Writes an audit event if the error that ends a connection is a denial.
+    pub(super) fn audit_dismissal(&self, error: &Error) {
+        match error.code {
+            WRONG_PASSWORD => self.actor().wrong_password(),
+            code if code.0.starts_with("28") => self.actor().login_denied(&error.message),
+            _ => self.audit_error("session", error),
+        }
+    }
+
     /// Gives a new session the node's accounts, memory, files and views.
     fn attach(&mut self, session: &mut Session, user: String) {
         let (node, caller) = (self.node.clone(), Arc::clone(&self.shared_caller));
@@ -92,7 +117,6 @@ impl Connection {
         session.set_catalogs(Arc::clone(&self.shared.catalogs));
         session.set_statistics(Arc::clone(&self.shared.statistics));
         let shared = Arc::clone(&self.shared);
-        self.user.clone_from(&user);
         self.show_login(&user, session);
         let (number, inbox) = (self.registration.number, Arc::clone(&self.inbox));
         let runtime = tokio::runtime::Handle::current();
@@ -132,7 +156,6 @@ impl Connection {
             }
             Err(Failed(Some(why))) => Err(self.dismiss(state::PROTOCOL_VIOLATION, why).await),
             Err(Failed(None)) => {
-                node::warn_of_wrong_password(user, self.stream.peer());
                 let why = format!("password authentication failed for user \"{user}\"");
                 Err(self.dismiss(WRONG_PASSWORD, &why).await)
             }

@@ -15,6 +15,7 @@ pub(crate) struct Savepoint {
     deferred: DeferredMark,
     new_keys: usize,
     destructive: usize,
+    administrative: usize,
     account_changes: usize,
 }
 
@@ -45,6 +46,7 @@ impl Context {
             deferred: self.transaction.deferred.mark(),
             new_keys: self.transaction.row_sets.new_keys,
             destructive: self.transaction.destructive.len(),
+            administrative: self.transaction.administrative.len(),
             account_changes: self.transaction.account_changes.len(),
         }
     }
@@ -64,6 +66,7 @@ impl Context {
         self.transaction.deferred.go_back_to(&savepoint.deferred);
         self.transaction.row_sets.new_keys = savepoint.new_keys;
         self.transaction.destructive.truncate(savepoint.destructive);
+        self.transaction.administrative.truncate(savepoint.administrative);
         self.transaction.account_changes.truncate(savepoint.account_changes);
     }
 

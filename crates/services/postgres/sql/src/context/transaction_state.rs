@@ -45,6 +45,8 @@ pub(crate) struct TransactionState {
     pub(crate) deletes: bool,
     /// Descriptions of what it drops or empties.
     pub(crate) destructive: Vec<String>,
+    /// Descriptions of its statements for the audit log.
+    pub(crate) administrative: Vec<String>,
     /// Others may import one of its snapshots.
     pub(crate) has_exported: bool,
     /// The host has staged its bulk.

@@ -2,6 +2,7 @@
 //!
 //! Not here: what a role may do (`crate::access`).
 
+mod audit;
 mod authorize;
 mod default_privileges;
 mod grants;
@@ -15,6 +16,7 @@ use sql_syntax::definition::{AccessChange, AccessStatement, ObjectRef, RoleChang
 use sql_syntax::tree::Name;
 use sql_types::error::{Error, state};
 
+pub(super) use self::audit::note_for_audit;
 pub(crate) use self::authorize::{authorize, authorize_lock, require_drop};
 pub(super) use self::new_objects::is_protected_from;
 pub(crate) use self::new_objects::settle;

@@ -31,6 +31,11 @@ impl Session {
         if self.is_on_errand() { &[] } else { &self.context.transaction.destructive }
     }
 
+    /// Describes how the last [`Need::Commit`] changes roles, privileges and databases.
+    pub fn administrative_operations(&self) -> &[String] {
+        if self.is_on_errand() { &[] } else { &self.context.transaction.administrative }
+    }
+
     /// What the host must do once the last [`Need::Commit`] is committed.
     pub fn account_changes(&self) -> &[crate::AccountChange] {
         if self.is_on_errand() { &[] } else { &self.context.transaction.account_changes }

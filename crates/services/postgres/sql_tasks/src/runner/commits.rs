@@ -7,7 +7,7 @@
 
 use super::SessionRunner;
 use super::waits::Limits;
-use crate::client::{Client, Right};
+use crate::client::{Certainty, Client, Right};
 use crate::limits::{DEADLOCK_LOOKS, DEADLOCK_PAUSE, LOCK_WAIT, REFUSALS_UNSHARED};
 use crate::table_answers;
 use bytes::Bytes;
@@ -96,10 +96,16 @@ impl SessionRunner {
                 self.history.spoil();
             }
         }
-        if let (Some(began), Outcome::Committed(_) | Outcome::Unknown) = (began, &outcome) {
-            let doubt = if outcome == Outcome::Unknown { " (outcome unknown)" } else { "" };
-            for operation in session.destructive_operations() {
-                client.report_destructive(began, &format!("{operation}{doubt}"));
+        if let Outcome::Committed(_) | Outcome::Unknown = outcome {
+            let is_unknown = outcome == Outcome::Unknown;
+            let certainty = if is_unknown { Certainty::Unknown } else { Certainty::Committed };
+            for operation in session.administrative_operations() {
+                client.report_administrative(operation, certainty);
+            }
+            if let Some(began) = began {
+                for operation in session.destructive_operations() {
+                    client.report_destructive(began, operation, certainty);
+                }
             }
         }
         if matches!(outcome, Outcome::Committed(_)) && !session.account_changes().is_empty() {

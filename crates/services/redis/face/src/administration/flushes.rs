@@ -2,6 +2,7 @@
 
 use crate::connection::Connection;
 use clocks::WallTime;
+use node::audit::Outcome;
 use redis_commands::{Answer, Call};
 use tokio::time::Instant;
 
@@ -15,12 +16,12 @@ impl Connection {
                 // Rounded towards the past. Other calls are spared a look at the wall clock.
                 let (now, took_ms) = (node::wall_now(), begun.elapsed().as_millis() as u64 + 1);
                 let began = WallTime(now.0.saturating_sub(took_ms));
-                self.node.report_destructive(began, self.session.login.user(), &what);
+                self.node.report_destructive(began, &self.actor(), &what, Outcome::Ok);
             }
         }
     }
 
-    fn describe_flush(&self, call: &Call) -> Option<String> {
+    pub(super) fn describe_flush(&self, call: &Call) -> Option<String> {
         let is_called = |name: &&str| call.arguments[0].eq_ignore_ascii_case(name.as_bytes());
         let name = ["FLUSHDB", "FLUSHALL", "SWAPDB"].into_iter().find(is_called)?;
         Some(match (name, &call.arguments[1..]) {

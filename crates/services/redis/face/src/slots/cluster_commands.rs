@@ -65,10 +65,16 @@ impl Connection {
             Right::Read => may((true, false)),
             Right::Root => self.session.login.check_root(&self.node),
         };
-        match allowed {
-            Ok(()) => answer_of(self.run_subcommand(&name, rest).await),
-            Err(why) => error(why),
+        if let Err(why) = allowed {
+            return error(why);
         }
+        let answer = answer_of(self.run_subcommand(&name, rest).await);
+        if let Right::Root = right {
+            let numbers = rest.iter().filter_map(number).map(|number| format!(" {number}"));
+            let action = format!("CLUSTER {}{}", name.to_uppercase(), String::from_iter(numbers));
+            self.audit_change(&action, &answer);
+        }
+        answer
     }
 
     async fn run_subcommand(&self, name: &str, rest: &[Bytes]) -> Served {
