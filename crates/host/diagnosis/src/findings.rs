@@ -31,6 +31,8 @@ pub enum Problem {
     /// A member names an error in etcd's status.
     Alarm,
     Behind,
+    /// A wall clock is far from the majority's time.
+    ClockSkew,
     /// A background task has panicked lately.
     TaskPanic,
     /// The continuous backup fails or lags.
@@ -46,7 +48,12 @@ const KEEP_OTHERS: &str = "restart no other member now";
 const TASK_PANIC_SECONDS: u64 = 600;
 
 impl Finding {
-    fn about(problem: Problem, members: &[&Member], cause: String, remedy: &str) -> Finding {
+    pub(crate) fn about(
+        problem: Problem,
+        members: &[&Member],
+        cause: String,
+        remedy: &str,
+    ) -> Finding {
         let members = members.iter().map(|member| member.name.clone()).collect();
         Finding { problem, members, cause, remedy: remedy.to_owned() }
     }
@@ -60,6 +67,7 @@ pub(crate) fn of(members: &[Member], groups: &[GroupState]) -> Vec<Finding> {
         findings.extend(members[place + 1..].iter().filter_map(|other| link(member, other)));
     }
     findings.extend(crate::archive::finding(members));
+    findings.extend(crate::clock_skew::findings(members));
     findings.extend(unreported(members));
     findings.sort_by_key(|finding| finding.problem);
     findings

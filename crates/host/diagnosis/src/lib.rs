@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod archive;
+mod clock_skew;
 mod findings;
 mod groups;
 mod hold;
@@ -24,6 +25,7 @@ mod upgrade;
 mod verdict;
 
 pub use archive::ArchiveReport;
+pub use clock_skew::ClockReport;
 pub use findings::{Finding, Problem};
 pub use groups::{AVAILABLE, GroupState, Lag};
 pub use hold::{HeldSnapshot, OldestHold};

@@ -2,6 +2,7 @@
 //! so fields are only added. It holds no data of clients. Ids are hexadecimal.
 
 use crate::archive::ArchiveReport;
+use crate::clock_skew::ClockReport;
 use crate::hold::HeldSnapshot;
 use crate::panics::Panics;
 use crate::throttles::GroupThrottle;
@@ -42,6 +43,9 @@ pub struct Report {
     pub throttles: Vec<GroupThrottle>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveReport>,
+    /// `None` unless it has compared its clock with those of a majority.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock: Option<ClockReport>,
 }
 
 /// The versions of formats that a member uses and could use.

@@ -12,6 +12,7 @@ pub mod audit;
 mod backup;
 mod budgets;
 mod clients;
+mod cluster_time;
 mod config;
 mod console;
 pub mod data_page;
@@ -86,7 +87,9 @@ pub use metrics::size_histogram::SizeHistogram;
 pub use metrics::slow_requests::SlowRequest;
 pub use peers::member_list::MemberList;
 pub use runtime::auto_compaction::{Retention, go_duration};
-pub use runtime::boot_clock::{monotonic_now, processor_time, run_queue_time, wall_now};
+pub use runtime::boot_clock::{
+    monotonic_now, processor_time, run_queue_time, wall_now, wall_since_epoch,
+};
 pub use runtime::{Addresses, BLOCKING_THREADS, Node, NodeSeat, Stopper};
 pub use service::{Metrics, Service, all_kinds};
 pub use service_repair::{RepairReport, RepairRequest};

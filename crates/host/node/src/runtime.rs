@@ -42,6 +42,7 @@ use crate::clients::client_port::ClientPort;
 use crate::clients::connection_limit::ConnectionLimit;
 use crate::clients::face_addresses;
 use crate::clients::tls::Acceptor;
+use crate::cluster_time;
 use crate::config::{Listen, NodeConfig, Transport};
 use crate::console::report_queue::Reporters;
 use crate::face::Face;
@@ -479,6 +480,7 @@ impl Node {
             self.handle.shared.quota.note_shared();
         }
         let retention = config.retention;
+        let offset_file = cluster_time::OffsetFile::resume(&config.data_dir);
         let faults = config.enable_faults.then(injected_faults::enable);
         let for_operators = faces.iter().map(|face| face.operators(self.handle.clone()));
         let for_operators = for_operators.fold(Router::new(), Router::merge);
@@ -493,6 +495,7 @@ impl Node {
             addresses.extend(place.as_ref().map(named));
         }
         self.outer.push(self.runtime("admin", async move {
+            spawn_own(&handle, move |node| cluster_time::run(node, offset_file.clone()));
             spawn_own(&handle, accountant::run);
             spawn_own(&handle, move |node| free_space.clone().watch(node));
             spawn_own(&handle, move |node| face_addresses::register(node, addresses.clone()));

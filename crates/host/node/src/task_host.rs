@@ -35,6 +35,8 @@ pub(crate) enum CallKind {
     Usage = 130,
     /// A step of a cut or of the archive.
     Backup = archive::CALL,
+    /// What the machine's wall clock shows.
+    Clock = 135,
 }
 
 impl NodeHandle {
@@ -85,6 +87,9 @@ impl NodeHandle {
             }
             (Some((kind, rest)), _) if *kind == CallKind::Usage as u8 => {
                 Box::pin(std::future::ready(self.on_usage_call(rest)))
+            }
+            (Some((kind, _)), _) if *kind == CallKind::Clock as u8 => {
+                Box::pin(std::future::ready(Some(self.on_clock_call())))
             }
             (Some((kind, _)), _) if *kind == CallKind::Backup as u8 => {
                 archive::answer(Arc::new(self.clone()), self.shared.archiver.clone(), content)

@@ -61,6 +61,7 @@ const PROBLEMS = {
   link_down: "link down",
   alarm: "alarm",
   behind: "behind",
+  clock_skew: "wrong clock",
   archive: "archive",
   joining: "joining",
   unreported: "no report",

@@ -166,8 +166,8 @@ fn ask_slots(cluster: &Cluster, command: &str) -> String {
 fn keys_that_have_expired_since_the_backup_stay_expired_at_all_restored_members() {
     const HOUR_MS: u64 = 3_600_000;
     let mut cluster = Cluster::start_serving("backups-ttl", 26_800);
-    // With its date two hours back, the backup is that old when it is restored.
-    cluster.inject(0, serde_json::json!({ "wall_offset_ms": -2 * HOUR_MS as i64 }));
+    // With the date two hours back, the backup is that old when it is restored.
+    cluster.shift_all_clocks(-2 * HOUR_MS as i64);
     let writes = ["set token old ex 3600", "set session old ex 10800"];
     for write in writes {
         [0, 8].into_iter().for_each(|database| cluster.set(1, database, write));

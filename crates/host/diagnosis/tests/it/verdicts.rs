@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, KEYS, TOPICS, id};
 use diagnosis::Progress::{Behind, Unconfirmed};
-use diagnosis::{Contact, FeatureLevels, Problem, Shortage, lost_majority};
+use diagnosis::{ClockReport, Contact, FeatureLevels, Problem, Shortage, lost_majority};
 
 fn three() -> Cluster {
     Cluster::of(3)
@@ -19,6 +19,19 @@ fn check(cluster: Cluster, restarts: &str, verdict: &str) {
 fn check_but(cluster: Cluster, restarts: &str, rest: &str) {
     let all = cluster.0.len();
     check(cluster, restarts, &format!("{all} of {all} serve, leader n2, but {rest}"));
+}
+
+#[test]
+fn a_wrong_clock_is_named_and_prevents_no_restart() {
+    let with = |cluster: Cluster, number, offset_ms, disagreement_ms| {
+        cluster.report(number, |it| it.clock = Some(ClockReport { offset_ms, disagreement_ms }))
+    };
+    let remedy = "synchronize the clocks, for example with chrony";
+    check(with(three(), 3, 1000, 0), "yyy", "healthy: 3 of 3, leader n2");
+    let behind = format!("the clock of n3 is 3600.0 s behind the majority's; {remedy}");
+    check_but(with(three(), 3, -3_600_000, 0), "yyy", &behind);
+    let apart = format!("the clocks of n1, n2 differ by 5.0 s, and no majority agrees; {remedy}");
+    check_but(with(with(Cluster::of(2), 1, 0, 5000), 2, 0, 4990), "nn", &apart);
 }
 
 #[test]

@@ -122,6 +122,7 @@ impl NodeHandle {
         let mut services = self.shared.services.iter();
         Ok(Report {
             archive: self.archive_report(),
+            clock: self.clock_report(),
             held_snapshot: services.find_map(|service| service.held_snapshot.as_ref()?(self)),
             feature_levels: Some(FeatureLevels {
                 in_force,

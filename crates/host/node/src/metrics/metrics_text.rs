@@ -45,6 +45,7 @@ impl NodeHandle {
         self.render_space(&status, &mut text);
         self.render_budgets(&mut text);
         self.render_certificates(&mut text);
+        self.render_clock(&mut text);
         render_peers(&status, &mut text);
         self.render_traces(&mut text);
         for metrics in self.shared.services.iter().filter_map(|service| service.metrics.as_ref()) {

@@ -1,7 +1,8 @@
 //! The clocks of a real node.
 //!
 //! The monotonic clock is CLOCK_BOOTTIME: it cannot be set, and runs on while the machine sleeps.
-//! The wall clock takes part in no decision. Chaos runs can falsify both (`injected_faults`).
+//! The wall clock is corrected by the majority's (`cluster_time`). Chaos runs can falsify both
+//! (`injected_faults`).
 
 use crate::runtime::injected_faults::injected;
 use clocks::{Monotonic, WallTime};
@@ -40,12 +41,24 @@ fn read(clock: ClockId) -> Monotonic {
     Monotonic(seconds * 1_000_000_000 + nanos)
 }
 
-/// The time of the wall clock; times before 1970 count as 1970.
+/// The date: this machine's, unless that is far from the time of a majority of members.
 #[must_use]
 pub fn wall_now() -> WallTime {
-    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let real = WallTime(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
-    injected().map_or(real, |faults| faults.wall(real, real_monotonic_now()))
+    WallTime(u64::try_from(wall_since_epoch().as_millis()).unwrap_or(u64::MAX))
+}
+
+/// As [`wall_now`], with fractions of milliseconds.
+#[must_use]
+pub fn wall_since_epoch() -> Duration {
+    crate::cluster_time::corrected(machine_wall_now())
+}
+
+/// The time since 1970 by this machine's clock; earlier times count as 1970.
+pub(crate) fn machine_wall_now() -> Duration {
+    let real = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let Some(faults) = injected() else { return real };
+    let shown = faults.wall(WallTime(real.as_millis() as u64), real_monotonic_now());
+    Duration::from_millis(shown.0) + Duration::from_nanos((real.subsec_nanos() % 1_000_000).into())
 }
 
 #[cfg(test)]

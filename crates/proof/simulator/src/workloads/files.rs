@@ -117,7 +117,7 @@ impl Workload for Files {
             world
                 .begin_background(slot, Box::pin(store.clone().collect_garbage(move || slot == 2)));
             if world.swarm.features.contains(&Feature::LIFECYCLE) {
-                world.begin_background(slot, Box::pin(store.clone().expire(|| false)));
+                world.begin_background(slot, Box::pin(store.clone().expire(|| false, || u64::MAX)));
             }
             world.begin_background(slot, Box::pin(store.sweep_chunks()));
         }

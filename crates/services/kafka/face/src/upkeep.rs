@@ -68,14 +68,15 @@ async fn keep_up(
     }
     if let Some(defaults) = defaults {
         let topics = (directory, defaults);
+        let date_ms = node.expiry_date().0 as i64;
         // A state that cannot be read stops the node by itself.
-        let starts = retention.expired(node, directory, defaults, led, now_ms).unwrap_or_default();
+        let starts = retention.expired(node, directory, defaults, led, date_ms).unwrap_or_default();
         for (group, starts) in starts {
             for starts in starts.chunks(PARTITIONS_AT_ONCE) {
                 node.write(group, Command::Trim(starts.to_vec()), CALL_TIMEOUT).await?;
             }
         }
-        log_compaction::compact(node, topics, led, now_ms).await?;
+        log_compaction::compact(node, topics, led, date_ms).await?;
     }
     for (group, since_ms) in searched {
         node.write(group, Command::ForgetProducers { since_ms }, CALL_TIMEOUT).await?;

@@ -16,7 +16,6 @@ use replica::RequestError;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
 use store::{Proposable, StoreFailure};
 use structures::frame::Stopped;
 use structures::{Reader, Request};
@@ -362,5 +361,5 @@ pub(crate) fn wall_ms() -> u64 {
 
 /// The wall clock. It only turns dates into durations, and back.
 pub(crate) fn now() -> std::time::Duration {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+    node::wall_since_epoch()
 }

@@ -118,9 +118,12 @@ impl Face for S3Face {
 
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
         let (store, handle, clone) = (self.shared.store(&node), node.clone(), node.clone());
+        let dated = node.clone();
         vec![
             Box::pin(store.clone().collect_garbage(move || handle.own_shortage() > Shortage::None)),
-            Box::pin(store.clone().expire(move || clone.is_frozen())),
+            Box::pin(
+                store.clone().expire(move || clone.is_frozen(), move || dated.expiry_date().0),
+            ),
             Box::pin(store.sweep_chunks()),
             Box::pin(file_metrics::follow(node, Arc::clone(&self.shared))),
         ]

@@ -1,6 +1,6 @@
 //! Expiry: scans buckets for the files and uploads that their lifecycle rules have made due.
 //!
-//! The leader of the names does the work, by its own wall clock. A scan only proposes
+//! The leader of the names does the work, by its wall clock. A scan only proposes
 //! (`s3_files::Lifecycle`), so it can end anywhere and a new leader begins again.
 //!
 //! A scan reads all keys under the rules' prefixes. The pause after it grows with the keys that it
@@ -24,14 +24,16 @@ type BucketRules = (String, u32);
 struct Scan<'a> {
     store: &'a FileStore,
     bucket: &'a str,
+    latest_ms: u64,
     lifecycle: Arc<Lifecycle>,
     examined: u64,
     expired: u64,
 }
 
 impl FileStore {
-    /// Applies lifecycle rules for ever, but not while this member is a frozen clone.
-    pub async fn expire(self, is_frozen: impl Fn() -> bool) {
+    /// Applies lifecycle rules for ever, but not while this member is a frozen clone. Nothing is
+    /// due after `latest_ms`, whatever this member's clock shows.
+    pub async fn expire(self, is_frozen: impl Fn() -> bool, latest_ms: impl Fn() -> u64) {
         let interval = self.limits().expiry_interval;
         let mut next_scans = BTreeMap::<BucketRules, Monotonic>::new();
         loop {
@@ -46,7 +48,7 @@ impl FileStore {
                     next_scans.insert(rules, later);
                     continue;
                 }
-                match self.scan(&rules.0).await {
+                match self.scan(&rules.0, latest_ms()).await {
                     Ok(left) => {
                         let intervals = (left / SCANNED_PER_INTERVAL).min(EXPIRY_INTERVALS_MAX);
                         next_scans
@@ -61,13 +63,14 @@ impl FileStore {
     }
 
     /// Returns the number of files and uploads that it has left.
-    async fn scan(&self, bucket: &str) -> Result<u64, Error> {
+    async fn scan(&self, bucket: &str, latest_ms: u64) -> Result<u64, Error> {
         let name = bucket.to_owned();
         let found = self.read_here(move |names| names.setting(&names.bucket(&name)?)).await?;
         let lifecycle: Arc<Lifecycle> = Arc::new(found.flatten().unwrap_or_default());
         let mut scan = Scan {
             store: self,
             bucket,
+            latest_ms,
             lifecycle: Arc::clone(&lifecycle),
             examined: 0,
             expired: 0,
@@ -148,6 +151,6 @@ impl Scan<'_> {
     }
 
     fn date_ms(&self) -> u64 {
-        self.store.host.wall_ms().max(0) as u64
+        self.latest_ms.min(self.store.host.wall_ms().max(0) as u64)
     }
 }

@@ -12,7 +12,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use store::Caller;
 
 /// No header of a request is longer.
@@ -135,7 +135,7 @@ fn read<T: for<'de> Deserialize<'de>>(part: &str) -> Option<T> {
 }
 
 fn wall_seconds() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+    node::wall_since_epoch().as_secs()
 }
 
 #[cfg(test)]

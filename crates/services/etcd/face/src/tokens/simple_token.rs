@@ -13,7 +13,7 @@ use keyspace::command::TokenSecret;
 use node::{Opened, SEAL_BYTES, Seal, monotonic_now, random_bytes};
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 use store::Caller;
 
 /// Tokens whose last use is remembered; up to twice as many.
@@ -96,7 +96,7 @@ impl Body<'_> {
 }
 
 fn wall_seconds() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+    node::wall_since_epoch().as_secs()
 }
 
 /// The last use of each token, in bounded memory. A token that is not used while many others are is

@@ -15,7 +15,6 @@ use clocks::Monotonic;
 use node::SecureStream;
 use sql::{Interrupt, Interrupter, Session};
 use sql_tasks::{Turn, passed};
-use std::time::SystemTime;
 use tokio::time::{Instant, sleep_until};
 
 impl Connection {
@@ -119,6 +118,5 @@ pub(super) async fn left(
 }
 
 pub(crate) fn now_micros() -> i64 {
-    let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    i64::try_from(since_1970.unwrap_or_default().as_micros()).unwrap_or(i64::MAX)
+    i64::try_from(node::wall_since_epoch().as_micros()).unwrap_or(i64::MAX)
 }
