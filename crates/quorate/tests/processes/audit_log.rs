@@ -105,6 +105,7 @@ impl Node {
             let channel = endpoint.expect("an address").connect().await.expect("it listens");
             let (mut client, mut request) = (Grpc::new(channel), tonic::Request::new(()));
             request.metadata_mut().insert("token", token.parse().expect("a text"));
+            request.set_timeout(PATIENCE);
             client.ready().await.expect("it is connected");
             let (path, codec) = (path.parse().expect("a path"), ProstCodec::<(), ()>::default());
             drop(client.server_streaming(request, path, codec).await);
@@ -138,8 +139,7 @@ fn each_administrative_call_in_the_table_of_permissions_has_an_event() {
 
     // An empty Alarm lists alarms.
     node.terminal().as_user("root", "hidden-root").done("disarm");
-    let token = node.token("root");
-    calls.iter().for_each(|path| node.call(path, &token));
+    calls.iter().for_each(|path| node.call(path, &node.token("root")));
     node.process.signal("-INT");
     node.process.wait();
 
