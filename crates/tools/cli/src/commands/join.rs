@@ -17,7 +17,8 @@ pub(super) fn run(binary: &dyn Binary, options: JoinOptions) -> Result<(), Failu
     let stop_with_stdin = start.stop_with_stdin;
     let settings = start::settings(binary, start, Vec::new()).map_err(Failure::Usage)?;
     let alone = alone(&settings).map_err(Failure::Usage)?;
-    start::log_to_stderr(binary, alone.log_level.as_deref()).map_err(Failure::Usage)?;
+    let logging = binary.start_logging(&alone.observation.log, alone.log_level.as_deref());
+    logging.map_err(Failure::Usage)?;
     let services = binary.services(&alone).map_err(Failure::Usage)?;
     let seat =
         NodeSeat::take(&alone, &services).map_err(|sentence| start::failure(&alone, sentence))?;
