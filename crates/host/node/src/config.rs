@@ -499,6 +499,7 @@ impl Settings {
             files: FileConfig::of(&self)?,
             archive: ArchiveConfig::of(&self)?,
             standby: StandbyConfig::of(&self)?,
+            login: self.login(),
             is_clone: false,
             rack: self.rack,
             region: self.region,
@@ -521,12 +522,6 @@ impl Settings {
             reserve_bytes: engine.reserve_bytes,
             clients_bytes: clients_bytes(self.clients_mib)?,
             engine,
-            login: LoginConfig {
-                token: self.auth_token,
-                token_ttl_s: self.auth_token_ttl,
-                bcrypt_cost: self.bcrypt_cost,
-                initial_root_password_file: self.initial_root_password_file,
-            },
             front_ends: self.front_ends.unwrap_or_else(default_front_ends),
             appliers: self.appliers.unwrap_or_else(default_appliers),
             force_new_cluster: self.force_new_cluster.unwrap_or(false),
@@ -547,6 +542,15 @@ impl Settings {
             notes: [self.notes, listeners.notes].concat(),
         };
         config.validate().map(|()| config)
+    }
+
+    fn login(&self) -> LoginConfig {
+        LoginConfig {
+            token: self.auth_token.clone(),
+            token_ttl_s: self.auth_token_ttl,
+            bcrypt_cost: self.bcrypt_cost,
+            initial_root_password_file: self.initial_root_password_file.clone(),
+        }
     }
 
     fn engine_limits(&self) -> Result<EngineLimits, String> {

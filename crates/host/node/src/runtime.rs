@@ -286,7 +286,6 @@ impl Node {
         shared.take_over(&opened, &applied);
         let (machine, disk) = recover_log(config, &core, &directory, &shared, &applied)?;
         directory.log_is_made()?;
-
         let known = directory.known_members();
         let network = network(config, identity, known.clone(), &shared, ports.members, &ending);
         let (flushes, flush_requests) = mpsc::channel();

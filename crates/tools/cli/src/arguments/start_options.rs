@@ -14,8 +14,8 @@ use super::{AccessOptions, EtcdOptions, FaceOptions, ObservationOptions, TlsOpti
 /// (--listen-client-urls, ETCD_DATA_DIR).
 #[derive(Debug, Args)]
 pub struct StartOptions {
-    /// Configuration file (TOML). Settings have the names of these flags. In paths of data and keys,
-    /// $CONFIG_DIR is the folder of this file.
+    /// Configuration file (TOML). Settings have the names of these flags. In paths of data and
+    /// keys, $CONFIG_DIR is the folder of this file.
     #[arg(long)]
     pub config: Option<PathBuf>,
     /// Name of this node, unique in its cluster [default: default].

@@ -5,8 +5,8 @@
 //! DIR/NAME/      quorate.toml  ca.pem  node.pem  node-key.pem  root-password
 //! DIR/operator/  env  cluster.json  ca.pem  ca-key.pem  root-password
 //! ```
-//! Invariants: a key or password is written only to a file that did not exist. Everything is checked
-//! and signed before the first file is written.
+//! Invariants: a key or password is written only to a file that did not exist. Everything is
+//! checked and signed before the first file is written.
 
 mod inventory;
 mod texts;

@@ -83,8 +83,8 @@ pub(super) fn client_variables(inventory: &Inventory, operator: &Path) -> String
     let path = |name: &str| quoted(&operator.join(name).display().to_string());
     let s3 = inventory.hosts.first().map(|host| inventory.endpoint(&host.address, S3_PORT));
     format!(
-        "# Makes quorate, etcdctl and psql connect as root, and gives redis-cli its password and S3\n\
-         # clients their endpoint. Read it with the shell's dot command. quorate init rewrites it.\n\
+        "# Makes quorate, etcdctl and psql connect as root. Also gives redis-cli its\n\
+         # password and S3 clients their endpoint. quorate init rewrites this file.\n\
          QUORATE_PASSWORD=$(cat {password})\n\
          export QUORATE_USER=root QUORATE_PASSWORD\n\
          export QUORATE_ENDPOINTS={endpoints}\n\
