@@ -1,5 +1,5 @@
-//! The host's part in non-voting copies: it tells the log machine which of them fit on the disk, and
-//! wakes tasks that follow a copy when readers leave it.
+//! The host's part in non-voting copies: it tells the log machine which of them fit on the disk,
+//! and wakes tasks that follow a copy when readers leave it.
 //!
 //! Not here: adding, dropping and watching copies (`replica`).
 
