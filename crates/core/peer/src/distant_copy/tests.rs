@@ -125,7 +125,10 @@ proptest! {
     #[test]
     fn announcements_change_no_result(
         takes_batches: bool,
-        steps in prop::collection::vec((0..5, 0..300_u16, 0..300_u16, 1..99_u32, any::<bool>()), 60),
+        steps in prop::collection::vec(
+            (0..5, 0..300_u16, 0..300_u16, 1..99_u32, any::<bool>()),
+            60,
+        ),
     ) {
         let (member, copy) = member(takes_batches, 1);
         let (own, view) = (member.engine.snapshot(), copy.snapshot());

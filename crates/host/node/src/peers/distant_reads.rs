@@ -1,7 +1,8 @@
 //! Distant reads: readers of a group that this node has no copy of use the state of another member.
 //!
 //! Each view of a group is a snapshot at one member. Readers block their thread while they wait, as
-//! for a disk, so no front end may be one. Invariant: a view includes everything that this node has told its clients.
+//! for a disk, so no front end may be one. Invariant: a view includes everything that this node
+//! has told its clients.
 //!
 //! Not here: the messages and the batches (`peer`), and which members have a copy (`replica`).
 

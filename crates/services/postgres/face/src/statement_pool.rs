@@ -3,8 +3,8 @@
 //! They have a lower priority than the front ends, and the operating system divides the time among
 //! them. Statements beyond their number wait (`fair_queue`).
 //!
-//! Statements that wait for other members take little CPU time, so they count apart. Short ones have
-//! a pool of their own, and a long one gives its place to the next when it begins to wait.
+//! Statements that wait for other members take little CPU time, so they count apart. Short ones
+//! have a pool of their own, and a long one gives its place to the next when it begins to wait.
 
 use crate::fair_queue::{FairQueue, Place};
 use rustix::process::setpriority_process;

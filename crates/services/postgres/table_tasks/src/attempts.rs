@@ -12,9 +12,7 @@ use crate::waiting::look;
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
-use sql_rows::{
-    Command, Commit, Outcome, Read, Reader, Reservation, ShardCommand, Span, Timestamp,
-};
+use sql_rows::{Command, Commit, Outcome, Read, Reservation, ShardCommand, Span, Timestamp};
 use sql_transactions::{ReservationRequests, ReservedRows};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};

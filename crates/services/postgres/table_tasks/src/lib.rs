@@ -5,12 +5,10 @@
 //! cluster, others when rows are moved to them.
 #![forbid(unsafe_code)]
 
-mod advances;
 mod attempts;
 mod balancer;
 mod changefeeds;
 mod commit;
-mod group_heads;
 mod commit_notices;
 mod first_group;
 mod holds;
@@ -69,7 +67,7 @@ use commit::Finished;
 use newest_readers::NewestReaders;
 use outbox::Lane;
 use replica::RequestError;
-use snapshots::{Own, RouteCache, Snapshots};
+use snapshots::{Own, RouteCache, Snapshots, advances, group_heads};
 use sql_rows::{Command, Commit, DeletedRuns, Reader, RowCount, Timestamp, is_shared};
 use sql_transactions::{Route, Routes};
 use std::collections::{BTreeMap, BTreeSet};

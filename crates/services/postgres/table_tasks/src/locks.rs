@@ -527,7 +527,7 @@ impl Tables {
         if content.first() == Some(&sql_transactions::SequenceCall::KIND) {
             return self.on_sequence_call(host, content);
         }
-        if content.first() == Some(&crate::group_heads::KIND) {
+        if content.first() == Some(&crate::snapshots::group_heads::KIND) {
             return self.on_head_call(host, &content);
         }
         let answer = match LockCall::decode(content) {

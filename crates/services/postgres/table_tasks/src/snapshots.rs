@@ -4,7 +4,10 @@
 //! same at any later time, unless they have moved away meanwhile. Invariant: each reader has the
 //! shard table that the routes were made from.
 
-use crate::group_heads::Head;
+pub(crate) mod advances;
+pub(crate) mod group_heads;
+
+use self::group_heads::Head;
 use crate::limits::{COPY_TIMEOUT, OPENING_INTERVAL};
 use crate::waiting::apart;
 use crate::{Tables, lock};

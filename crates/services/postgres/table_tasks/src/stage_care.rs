@@ -12,9 +12,7 @@ use clocks::{GroupId, LogIndex, Monotonic};
 use mutants::Threshold;
 use replica::RequestError;
 use sql_rows::limits::{STAGED_BYTES, STAGED_KEYS};
-use sql_rows::{
-    Command, Outcome, Reader, StageCommand, StageHolder, StageState, StageStatus, Staged,
-};
+use sql_rows::{Command, Outcome, StageCommand, StageHolder, StageState, StageStatus, Staged};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use tasks::{Host, SharedHost};

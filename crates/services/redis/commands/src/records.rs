@@ -5,6 +5,7 @@ mod arena;
 pub(crate) mod counts;
 mod heads;
 pub(crate) mod key_reader;
+pub(crate) mod prefetch;
 pub(crate) mod sweep;
 pub(crate) mod tombstones;
 

@@ -1,6 +1,6 @@
 //! Prefetch: asks distant groups for the rows that a view is about to read, all groups at once.
 //!
-//! Invariant: it changes no result, and meets no obstacle. The reads that follow go the usual way,
+//! Invariant: it changes no result, and fails no statement. The reads that follow go the usual way,
 //! and find their records in the snapshots of those groups (`peer::DistantCopy`).
 
 use super::{Rows, SnapshotView};
@@ -81,9 +81,7 @@ impl SnapshotView {
 
     /// See `RowView::prefetch`.
     pub(super) fn announce_many(&self, spans: &[Span], direction: Direction, limit: usize) {
-        // If they have to be opened anew, the next read does that.
-        let is_ready = !self.needs_routes.load(Relaxed);
-        let Some(snapshots) = is_ready.then(|| self.snapshots().ok()).flatten() else { return };
+        let Ok(snapshots) = self.snapshots() else { return };
         let (mut all, mut lagging) = (ByGroup::new(), BTreeSet::new());
         let mut add = |route, rows: Rows<'_>| match route {
             Route::In(group) if self.missing.contains(&group) => {}

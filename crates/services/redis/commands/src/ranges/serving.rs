@@ -180,7 +180,7 @@ pub fn read(reader: &Reader, calls: &[SlotCall], beside: &Surroundings<'_>) -> C
     if reader.state().is_distant() {
         let number = |slot: Option<u16>| Some(state.database_of(range_of(slot?)).ok()?.number);
         let calls = calls.iter().filter_map(|one| Some((number(one.slot)?, &one.call)));
-        crate::prefetch::announce(reader.state(), calls);
+        crate::records::prefetch::announce(reader.state(), calls);
     }
     let run = |state: &mut State<'_>, call: &SlotCall| call_at(state, call, Bug::ReadIgnoresFence);
     let ending = read_each(&mut state, calls, beside, run)?;

@@ -4,8 +4,8 @@
 //! table. A view asks all groups at once, and opens a distant one only if it reads from it
 //! (`snapshots`). The statements of a member share these calls.
 //!
-//! Invariant: a statement uses only a call that was sent after it has asked. If anything is unusual,
-//! such as a move or a group that does not answer, the view opens all groups instead.
+//! Invariant: a statement uses only a call that was sent after it has asked. If anything is
+//! unusual, such as a move or a group that does not answer, the view opens all groups instead.
 
 use crate::latch::Latch;
 use crate::limits::{CLUSTER_TIMEOUT, HEAD_CALL, HEADS_LEVEL};
