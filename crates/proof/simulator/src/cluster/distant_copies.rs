@@ -3,7 +3,8 @@
 //!
 //! Such a read takes no time here, and no fault stops it while the other process runs. It sees the
 //! oldest state that it may, so that a bound which is too low shows. Not here: which members have a
-//! copy (`replica`), the reads of production (`node`).
+//! copy (`replica`), and the connections of production (`node`). Tasks do use its views and batches
+//! (`peer`).
 
 use crate::client::{Response, State};
 use crate::cluster::network::Slot;
@@ -13,10 +14,12 @@ use crate::faults::membership_nemesis::is_founded;
 use crate::feature::Feature;
 use crate::mark::Mark;
 use clocks::{GroupId, LogIndex, NodeId};
+use peer::{Awaited, BATCHES_LEVEL, DistantCopy, Holders, Read, answer_read};
 use replica::{AppliedState, CoreConfig, LogEvent};
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use store::{Engine, MemEngine, RoutedEngine, Shortage};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use store::{Engine, EngineError, MemEngine, RoutedEngine, Shortage, StateView};
 
 /// What a process knows about them.
 #[derive(Default)]
@@ -25,6 +28,76 @@ pub(crate) struct DistantCopies {
     members: BTreeMap<GroupId, Vec<NodeId>>,
     /// Readers must see at least these entries.
     seen: BTreeMap<GroupId, LogIndex>,
+    /// What tasks read these groups through.
+    engines: BTreeMap<GroupId, (Arc<Replicas>, Arc<dyn Engine>)>,
+    rounds: Arc<AtomicU64>,
+}
+
+/// The members that a process can read a group at. They answer at once.
+struct Replicas {
+    own: Arc<dyn Engine>,
+    rounds: Arc<AtomicU64>,
+    state: Mutex<Reachable>,
+}
+
+#[derive(Default)]
+struct Reachable {
+    /// The oldest state first.
+    engines: Vec<MemEngine>,
+    seen: LogIndex,
+    views: BTreeMap<u64, StateView>,
+    last_view: u64,
+}
+
+impl Replicas {
+    fn state(&self) -> MutexGuard<'_, Reachable> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Holders for Replicas {
+    /// They are named by their places in the list.
+    fn members(&self) -> Vec<NodeId> {
+        (0..self.state().engines.len() as u64).map(NodeId).collect()
+    }
+
+    fn least_index(&self) -> LogIndex {
+        self.state().seen
+    }
+
+    fn take_batches(&self) -> bool {
+        cluster::Reader::open(&self.own).is_ok_and(|core| core.feature_level() >= BATCHES_LEVEL)
+    }
+
+    fn new_view(&self) -> u64 {
+        let mut state = self.state();
+        state.last_view += 1;
+        state.last_view
+    }
+
+    fn send(&self, NodeId(place): NodeId, view: u64, read: Read) -> Awaited {
+        let mut state = self.state();
+        if let Some(((group, index), engine)) = read.opens().zip(state.engines.get(place as usize))
+            && let Ok(opened) = StateView::within(engine.snapshot().into(), group)
+            && opened.applied().index >= index.max(1)
+        {
+            state.views.insert(view, opened);
+        }
+        let Some(view) = state.views.get(&view) else {
+            return Box::new(|| Err(EngineError("the member is behind".to_owned())));
+        };
+        // Requests that are sent before the same wait share a round trip.
+        let (found, rounds) = (answer_read(view, read), Arc::clone(&self.rounds));
+        let round = rounds.load(Relaxed) + 1;
+        Box::new(move || {
+            rounds.fetch_max(round, Relaxed);
+            found
+        })
+    }
+
+    fn close(&self, _: NodeId, view: u64) {
+        self.state().views.remove(&view);
+    }
 }
 
 impl DistantCopies {
@@ -34,7 +107,13 @@ impl DistantCopies {
         let empty = applied.groups.iter().filter(|(_, applied)| applied.position.index == 0);
         let lacking = empty.map(|(group, _)| *group).filter(is_founded);
         let members = lacking.map(|group| (group, Vec::new())).collect();
-        DistantCopies { members, seen: BTreeMap::new() }
+        DistantCopies { members, ..DistantCopies::default() }
+    }
+
+    /// How often the tasks of this process have waited for reads at other members, one wait after
+    /// the other.
+    pub(crate) fn rounds(&self) -> u64 {
+        self.rounds.load(Relaxed)
     }
 
     pub(crate) fn read_at(&mut self, group: GroupId, members: Option<Vec<NodeId>>) {
@@ -107,10 +186,30 @@ impl World {
     pub(crate) fn copy_for(&self, slot: Slot, group: GroupId) -> Option<MemEngine> {
         let copies = &self.nodes[slot].process.as_ref()?.copies;
         let seen = copies.seen.get(&group).copied().unwrap_or_default();
-        self.copy_at(&copies.members[&group], group, seen)
+        self.copies_at(&copies.members[&group], group, seen).into_iter().next()
     }
 
-    fn copy_at(&self, members: &[NodeId], group: GroupId, seen: LogIndex) -> Option<MemEngine> {
+    /// The same for its tasks, which may ask for a later entry.
+    pub(crate) fn distant_engine(&mut self, slot: Slot, group: GroupId) -> Option<Arc<dyn Engine>> {
+        let copies = &self.nodes[slot].process.as_ref()?.copies;
+        let seen = copies.seen.get(&group).copied().unwrap_or_default();
+        let engines = self.copies_at(&copies.members[&group], group, seen);
+        if engines.is_empty() {
+            return None;
+        }
+        let process = self.process(slot);
+        let (own, copies) = (process.appliers.engine(), &mut process.copies);
+        let (replicas, engine) = copies.engines.entry(group).or_insert_with(|| {
+            let (own, rounds) = (Arc::new(own.clone()), Arc::clone(&copies.rounds));
+            let replicas = Arc::new(Replicas { own, rounds, state: Mutex::default() });
+            (Arc::clone(&replicas), Arc::new(DistantCopy::new(group, replicas)))
+        });
+        let mut state = replicas.state();
+        (state.engines, state.seen) = (engines, seen);
+        Some(Arc::clone(engine))
+    }
+
+    fn copies_at(&self, members: &[NodeId], group: GroupId, seen: LogIndex) -> Vec<MemEngine> {
         let slots = members.iter().filter_map(|member| self.slot_of(*member));
         let found = slots.filter(|slot| !self.nodes[*slot].paused).filter_map(|slot| {
             let process = self.nodes[slot].process.as_ref()?;
@@ -118,7 +217,9 @@ impl World {
             let is_there = !process.copies.lacks(group) && position.index >= seen.max(1);
             is_there.then(|| (position.index, process.appliers.engine()))
         });
-        found.min_by_key(|(index, _)| *index).map(|(_, engine)| engine.clone())
+        let mut found: Vec<_> = found.collect();
+        found.sort_by_key(|(index, _)| *index);
+        found.into_iter().map(|(_, engine)| engine.clone()).collect()
     }
 
     /// Shows a client what the readers of its member see.

@@ -452,16 +452,16 @@ impl World {
         let process = node.process.as_ref().expect("it runs");
         let mut visible = process.appliers.positions();
         let mut routes = Vec::new();
-        for (group, seen) in process.copies.lacking() {
-            let Some(copy) = self.copy_for(slot, group) else { return false };
+        let (now, wall) = (node.clock.monotonic(now), node.clock.wall(now));
+        for (group, seen) in process.copies.lacking().collect::<Vec<_>>() {
+            let Some(copy) = self.distant_engine(slot, group) else { return false };
             routes.push((group, copy));
             visible.insert(group, seen);
         }
-        let (now, wall) = (node.clock.monotonic(now), node.clock.wall(now));
         let tasks = &mut self.process(slot).tasks;
         let before = std::mem::take(&mut tasks.routed);
         for (group, copy) in routes {
-            tasks.host.engine.route(group, Some(Arc::new(copy)));
+            tasks.host.engine.route(group, Some(copy));
             tasks.routed.insert(group);
         }
         for group in before.difference(&tasks.routed) {

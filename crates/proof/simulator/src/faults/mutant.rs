@@ -136,6 +136,9 @@ impl Mutant {
                 | Bug::FirstClockRead
                 | Bug::DecisionForgotten,
             ) => &[Feature::TABLES, Feature::SHARDS],
+            Mutant::Core(
+                Bug::ClockBeforeBarrier | Bug::LateOpenUsesOldRoutes | Bug::FetchedRowOutlivesView,
+            ) => &[Feature::TABLES, Feature::SHARDS, Feature::LATE_OPENS],
             Mutant::Core(Bug::MergesUndoSplits) => &[Feature::TABLES, Feature::SIZE_SHARDS],
             Mutant::Core(Bug::DeliveryRepeated | Bug::FeedSkipsRows) => OUTBOX,
             Mutant::Core(bug) if !sql::features_of(bug).is_empty() => sql::features_of(bug),

@@ -43,6 +43,9 @@ impl Feature {
     pub const SHARDS: Feature = Feature::new(21, "Shards", 50);
     /// Tables, also those of SQL, split and merge by size if not all members have all groups.
     pub const SIZE_SHARDS: Feature = Feature::new(143, "SizeShards", 60).late();
+    /// Members without a copy ask its leader for a group's clock, and open the group late. With SQL
+    /// they always do.
+    pub const LATE_OPENS: Feature = Feature::new(194, "LateOpens", 75).late();
     /// Clients of tables add to the same few rows, and do nothing else.
     pub const HOT_ROWS: Feature = Feature::new(25, "HotRows", 30);
     /// Transactions on tables write keys and send records.
@@ -69,6 +72,7 @@ impl Workload for Tables {
             Feature::TABLES,
             Feature::SHARDS,
             Feature::SIZE_SHARDS,
+            Feature::LATE_OPENS,
             Feature::HOT_ROWS,
             Feature::EFFECTS,
         ]

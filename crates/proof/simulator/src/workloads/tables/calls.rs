@@ -153,4 +153,11 @@ pub(crate) fn begin_leader_tasks(world: &mut World, slot: Slot) {
     for task in table_tasks::leader_tasks(&process.tasks.host(), tables, families, spread) {
         world.begin_background(slot, task);
     }
+    // Only now, since these clients need none of the tasks that serve locks.
+    if world.swarm.features.contains(&Feature::LATE_OPENS) {
+        let id = world.nodes[slot].id;
+        let process = world.process(slot);
+        let tables = Arc::clone(process.workloads.of::<Arc<Tables>>());
+        process.tasks.answer_calls(id, move |host, content| tables.on_call(host, content));
+    }
 }
