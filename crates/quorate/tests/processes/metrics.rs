@@ -213,7 +213,7 @@ fn ask(address: &str, path: &str) -> (String, String) {
     (head.to_owned(), body.to_owned())
 }
 
-fn scrape(address: &str) -> String {
+pub(crate) fn scrape(address: &str) -> String {
     let (head, body) = ask(address, "/metrics");
     assert!(head.contains("version=0.0.4"), "{head}");
     assert!(!head.to_lowercase().contains("chunked"), "{head}");

@@ -2,6 +2,7 @@
 //! one member after the other.
 
 mod budgets;
+mod distant_reads;
 
 use std::path::PathBuf;
 use std::sync::Arc;
