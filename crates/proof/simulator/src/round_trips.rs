@@ -1,4 +1,4 @@
-//! Round Trips: counts how many a request waits for, one after the other, for the gate's cost table.
+//! Round Trips: counts how many a request waits for, one after the other, for the cost table.
 //!
 //! In this world only the network takes time, and always the same. So a request's latency is its
 //! number of round trips, to which its reads at other members are added (`distant_copies`). All

@@ -1,6 +1,6 @@
 //! First Group: reads of this member's own copy of the group whose leader keeps the locks.
 //!
-//! A statement at a follower finds its locks in a *stale view* of that copy, which needs no barrier.
+//! A statement at a follower finds its locks in a *stale view* of that copy, without a barrier.
 //! The leader confirms a read index after it has given the locks, and sends it with them. While the
 //! first group is the only one, that index replaces the barrier of the statement's real view. With
 //! several groups, the leader would have to ask the others, which takes as long as the barrier.

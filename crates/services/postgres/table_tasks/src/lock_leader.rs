@@ -483,7 +483,7 @@ impl Tables {
     }
 
     /// When rows were changed last, and the read index of the first group if that was confirmed.
-    /// All sessions that had these locks before have committed, so a read barrier is enough to know.
+    /// All sessions that had these locks before have committed, so a read barrier suffices.
     /// `None`: this member may not lead any more.
     async fn changed(
         &self,

@@ -481,22 +481,7 @@ impl Client {
                 self.session.interrupter().interrupt(Interrupt::TimedOut);
             }
             match self.session.next(self.now) {
-                Step::Need(Need::View) if self.guesses && self.session.may_guess_locks() => {
-                    let (store, obstacles) = (self.store.clone(), self.obstacles.clone());
-                    let view = View { store, at: self.last_view, obstacles };
-                    self.session.provide_stale_view(Arc::new(view));
-                }
-                Step::Need(Need::View) => {
-                    let at = Timestamp(self.store.lock().unwrap().clock);
-                    self.last_view = at;
-                    let (store, obstacles) = (self.store.clone(), self.obstacles.clone());
-                    self.session.provide_view(Arc::new(View { store, at, obstacles }));
-                    self.after_view.take().into_iter().for_each(|others| others());
-                    if self.overtakings > 0 {
-                        self.overtakings -= 1;
-                        self.store.lock().unwrap().touch_all();
-                    }
-                }
+                Step::Need(Need::View) => self.provide_view(),
                 Step::Need(Need::Snapshot(at)) => {
                     let is_reached = at.0 <= self.store.lock().unwrap().clock;
                     let (store, obstacles) = (self.store.clone(), self.obstacles.clone());
@@ -547,6 +532,21 @@ impl Client {
                 }
                 step => return Some(step),
             }
+        }
+    }
+
+    fn provide_view(&mut self) {
+        let (store, obstacles) = (self.store.clone(), self.obstacles.clone());
+        if self.guesses && self.session.may_guess_locks() {
+            let view = View { store, at: self.last_view, obstacles };
+            return self.session.provide_stale_view(Arc::new(view));
+        }
+        self.last_view = Timestamp(self.store.lock().unwrap().clock);
+        self.session.provide_view(Arc::new(View { store, at: self.last_view, obstacles }));
+        self.after_view.take().into_iter().for_each(|others| others());
+        if self.overtakings > 0 {
+            self.overtakings -= 1;
+            self.store.lock().unwrap().touch_all();
         }
     }
 
