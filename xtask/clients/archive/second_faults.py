@@ -90,6 +90,10 @@ class Scene:
             assert is_held.wait(PATIENCE), output.read_text()
             kill(process)
 
+    def verify_and_repair(self) -> None:
+        advises("quorate archive repair", ("archive", "verify", *self.archive.source))
+        self.primary.admin("archive", "repair")
+
     def audit_archive(self) -> None:
         copy = self.cluster(1, COPY_PORT)
         quorate(*copy.restore_command(copy.nodes[0], self.archive.source))
@@ -106,7 +110,7 @@ def kill(process: subprocess.Popen[bytes]) -> None:
 def advises(way_on: str, words: Words) -> None:
     done = attempt(*words)
     said = done.stdout + done.stderr
-    assert done.returncode and way_on in said, f"{words[0]} ends with {done.returncode}: {said}"
+    assert done.returncode and re.search(way_on, said), f"{words[0]}: {done.returncode}: {said}"
 
 
 def problems(standby: FullCluster) -> str:
@@ -156,7 +160,7 @@ def copy_from_archive(scene: Scene, fault: str, words: Words, data: pathlib.Path
         scene.primary.admin("archive", "repair")
     else:
         scene.kill_at("GET .*/log/", words)
-        advises("remove", words)
+        advises("needs an empty one|delete the directory|a new --data-dir", words)
         shutil.rmtree(data)
     return scene.spawn(words)
 
@@ -320,10 +324,9 @@ def revive(scene: Scene, fault: str) -> None:
             kill(process)
         quorate(*words, "--roll-back")
         scene.ledger.goes_on(node)
-    cluster.mark("revived")
     if fault == "missing":
-        advises("quorate archive repair", ("archive", "verify", *scene.archive.source))
-        cluster.admin("archive", "repair")
+        scene.verify_and_repair()
+    cluster.mark("revived")
     scene.audit_archive()
 
 
@@ -348,12 +351,11 @@ def key_rotation(scene: Scene, fault: str) -> None:
         else:
             restart(node)
         scene.ledger.goes_on(node)
+    if fault == "missing":
+        scene.verify_and_repair()
     scene.primary.mark("rotated")
     await_advice(west, "copy the primary's key file")
     shutil.copy(key, west_key)
-    if fault == "missing":
-        advises("quorate archive repair", ("archive", "verify", *scene.archive.source))
-        scene.primary.admin("archive", "repair")
     await_cut(scene, west, scene.primary)
     scene.audit_archive()
     quorate(*scene.promotion(west, "--planned"))
