@@ -29,16 +29,17 @@ fn requests_of_restore(model: &Model, keys: u64) -> u64 {
     model.state().reads.requests
 }
 
-/// With `ARCHIVE_WHOLE_WEEK` it runs for a week with the shipped limits, and else for a 1,000th of
-/// the time with a 1,000th of each limit. `cargo xtask deep archive week` sets that.
+/// It runs for a 1,000th of a week, with a 1,000th of each limit. With `ARCHIVE_SECONDS` it runs
+/// that long with the shipped limits; `cargo xtask deep archive week` sets a whole week.
 #[test]
 fn a_week_with_a_quiet_group_restores_in_few_requests() {
-    let scale = if std::env::var_os("ARCHIVE_WHOLE_WEEK").is_some() { 1 } else { 1_000 };
+    let asked = std::env::var("ARCHIVE_SECONDS").ok().map(|it| it.parse().unwrap());
+    let (seconds, scale): (u64, u64) = asked.map_or((604, 1_000), |seconds| (seconds, 1));
     let rebase_manifests = Limits::default().rebase_manifests / scale;
     let model = Model::new(None, Limits { rebase_manifests, ..Limits::default() });
     model.run(3);
     // The quiet group has too many spans to search for, and too few to weigh much.
-    let (step, mut most) = (7 * 86_400 / scale / 60, 0);
+    let (step, mut most) = (seconds / 60, 0);
     for end in (1..=60).map(|steps| steps * step) {
         run_busy(&model, end - step..end, 30);
         most = most.max(requests_of_restore(&model, end.div_ceil(30)));
