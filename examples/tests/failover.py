@@ -6,7 +6,7 @@ import time
 
 import psycopg
 
-connection = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
+connection = None
 
 
 def execute(statement, *values):
@@ -14,7 +14,7 @@ def execute(statement, *values):
     global connection
     while True:
         try:
-            if connection.closed:
+            if connection is None or connection.closed:
                 connection = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
             return connection.execute(statement, values)
         except psycopg.OperationalError:

@@ -103,6 +103,7 @@ const TEMPLATE: &str = "
 #[test]
 fn a_copy_has_all_that_its_template_had_and_shares_nothing_with_it() {
     let mut host = MemoryHost::default();
+    host.set_feature_level(7);
     let mut client = host.connect();
     run(&mut client, "create database app", "CREATE DATABASE");
     let mut app = host.connect_to("app").unwrap();
@@ -136,6 +137,7 @@ fn a_copy_has_all_that_its_template_had_and_shares_nothing_with_it() {
 #[test]
 fn only_its_owner_copies_a_database_unless_it_is_a_template() {
     let mut host = MemoryHost::default();
+    host.set_feature_level(7);
     let mut root = host.connect();
     run(&mut root, "create database app", "CREATE DATABASE");
     run(&mut root, "create user ann createdb", "CREATE ROLE");
