@@ -92,7 +92,9 @@ const TEMPLATE: &str = "
     create type mood as enum ('sad', 'fine');
     create table users (id serial primary key, name text unique, mood mood, photo text, tags int[]);
     create index on users using gin (tags);
-    create table orders (id int generated always as identity, who int references users, at regclass);
+    create table orders (
+        id int generated always as identity, who int references users, at regclass
+    );
     create view names as select name from users;
     create function shout(t text) returns text language sql as 'select upper(t)';
     insert into users (name, mood, photo, tags) values ('ann', 'fine', repeat('xy', 300000), '{4}');
@@ -119,7 +121,8 @@ fn a_copy_has_all_that_its_template_had_and_shares_nothing_with_it() {
     run(&mut copy, "insert into users (name) values ('bob') returning id", "id\n2\nINSERT 0 1");
     run(&mut app, "commit", "COMMIT");
     run(&mut copy, "select max(id), max(at::text) at from orders", "max|at\n450|users");
-    let ann = "select shout(name), mood, photo = repeat('xy', 300000) same from users where tags @> '{4}'";
+    let ann = "select shout(name), mood, photo = repeat('xy', 300000) same \
+               from users where tags @> '{4}'";
     run(&mut copy, ann, "shout|mood|same\nANN|fine|t");
     fails(&copy.query("insert into users (name) values ('ann')", ""), "23505");
     fails(&copy.query("delete from users", ""), "23503");

@@ -1,5 +1,5 @@
-//! `quorate dev -- COMMAND`: turns the options into the launcher or the supervisor of a cluster that
-//! lasts as long as the command.
+//! `quorate dev -- COMMAND`: turns the options into the launcher or the supervisor of a cluster
+//! that lasts as long as the command.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
