@@ -57,7 +57,7 @@ pub(crate) fn corrected(machine: Duration) -> Duration {
 }
 
 impl NodeHandle {
-    /// The date by which data may be deleted for its age: the clocks of a majority have come so far.
+    /// The date by which data is deleted for its age. The clocks of a majority have come so far.
     /// It lags while a member cannot tell whether its own clock is right.
     #[must_use]
     pub fn expiry_date(&self) -> WallTime {
