@@ -338,9 +338,7 @@ impl Dispatch {
         }
         if !caller.is_let_in(&self.node) {
             // Kafka closes the connection, too. A stranger learns no names and addresses.
-            let why = "a request came before the login";
-            self.actor(&None).denied(&audit::call_name(request.key), why);
-            return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
+            return Err(self.deny_stranger(request.key));
         }
         // Otherwise topics would seem not to exist. The client asks another broker.
         self.shared.directories.current(&self.node).map_err(io::Error::other)?;
@@ -389,6 +387,12 @@ impl Dispatch {
             api::DESCRIBE_CLUSTER => request.reply(&self.describe_cluster(&request.parse()?)),
             _ => return self.answer_operator(&request, &who).await,
         })
+    }
+
+    fn deny_stranger(&self, key: i16) -> io::Error {
+        let why = "a request came before the login";
+        self.actor(&None).denied(&audit::call_name(key), why);
+        io::Error::new(io::ErrorKind::PermissionDenied, why)
     }
 
     async fn answer_operator(&self, request: &Request, who: &Identity) -> io::Result<Answer> {
