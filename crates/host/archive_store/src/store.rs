@@ -142,7 +142,8 @@ impl Backend {
         let waited = attempts.since.get_or_insert_with(Instant::now).elapsed();
         if waited >= patience.limit {
             return Err(Error::Unavailable(format!(
-                "{error}; gave up after {} s: repeat the command when the store is back, or give                  it a longer --archive-wait",
+                "{error}; gave up after {} s: repeat the command when the store is back, or give \
+                 it a longer --archive-wait",
                 waited.as_secs()
             )));
         }

@@ -106,7 +106,8 @@ async fn restore_point(
     {
         let (number, time) = (next.cut.number, format_time(next.cut.time_ms));
         chosen += &format!(
-            "\nwrites just before the given time can be missing: the next cut has them, cut:{number} ({time})"
+            "\nwrites just before the given time can be missing: the next cut has them, \
+             cut:{number} ({time})"
         );
     }
     match restoration.config.is_clone {
