@@ -29,7 +29,7 @@ impl Feature {
 }
 
 /// What gives nodes their non-voting copies.
-const COPIES: &[Feature] = &[];
+const COPIES: &[Feature] = &[Feature::COPIES];
 const NODES: usize = 5;
 /// Nanoseconds of a round trip.
 const TRIP: u64 = 10 * MILLISECOND;

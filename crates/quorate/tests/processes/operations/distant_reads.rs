@@ -15,7 +15,7 @@ use crate::running::{PATIENCE, Scratch, talk};
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
 
-const OPTIONS: &[&str] = &["--spread-tables=false"];
+const OPTIONS: &[&str] = &["--spread-tables=false", "--non-voting-copies=false"];
 
 const SCHEMA: &str = "
     create table items (id int primary key, name text unique, tags int[]);
