@@ -1,7 +1,7 @@
 //! Spool: keeps the objects that a standby downloads until it has applied them.
 //!
-//! They lie in the engine, sealed as in the store. Batches become durable in order, so after a crash
-//! the spool has all that the copies had begun to apply. Most objects are deleted before a flush.
+//! They lie in the engine, sealed as in the store. Batches become durable in order, so after a
+//! crash the spool has all that the copies had begun to apply. Most objects never reach the disk.
 
 use crate::{Creation, Error, ObjectStore};
 use bytes::Bytes;

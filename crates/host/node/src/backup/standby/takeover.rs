@@ -1,4 +1,4 @@
-//! Takeover: makes a standby's directory that of a member, after a seal or by `--force-new-cluster`.
+//! Takeover: makes a standby's directory that of a member, after a seal or by force.
 //!
 //! Each step can be repeated, since the new ids follow from the cut and the settings.
 
