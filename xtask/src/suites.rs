@@ -179,7 +179,7 @@ enum Priority {
 pub(crate) const GATE: Suite = Suite { steps: gate::STEPS, profile: "debug", lanes: gate::LANES };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 44] = [
+pub(crate) const DEEP: [(&str, Suite); 46] = [
     ("core", Suite::deep(deep::CORE)),
     ("seeds", Suite::deep(deep::SEEDS)),
     ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
