@@ -30,7 +30,7 @@ const SCHEMA: &str = "
         from generate_series(1, 3000) g";
 
 /// Each reads or checks 100 rows or more.
-const STATEMENTS: [&str; 8] = [
+const STATEMENTS: [&str; 10] = [
     "select sum(item) from orders where total between 700 and 799",
     "select sum(total) from orders \
      where id = any (array(select g * 29 from generate_series(1, 100) g))",
@@ -41,9 +41,6 @@ const STATEMENTS: [&str; 8] = [
      from generate_series(1, 100) g",
     "insert into orders select -g * 37 % 101 - 1, g * 19, 5 from generate_series(1, 100) g",
     "update orders set item = item % 1999 + 1 where total between 900 and 999",
-];
-/// These still take a request or more for each row, so only their answers are checked.
-const UNBATCHED: [&str; 2] = [
     "select sum(total) from generate_series(1, 100) g join orders on item = g * 17",
     "delete from items where id in (select g * 19 from generate_series(1, 100) g)",
 ];
@@ -125,9 +122,6 @@ fn check_tables(members: &[Node]) {
     for statement in STATEMENTS {
         let answer = with_few_requests(other, statement, || rehearse(&mut far, statement));
         assert_eq!(answer, rehearse(&mut near, statement), "{statement}");
-    }
-    for statement in UNBATCHED {
-        assert_eq!(rehearse(&mut far, statement), rehearse(&mut near, statement), "{statement}");
     }
     // The row that fails lies behind the LIMIT.
     let limited = "select name from (select 9 / (5 - g) as n from generate_series(1, 9) g) s \

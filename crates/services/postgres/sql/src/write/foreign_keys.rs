@@ -16,7 +16,7 @@ use sql_types::value::text_form::to_text;
 
 use super::event::{Event, Subject};
 use super::keys::is_witnessed;
-use super::prefetch::{prefetch_from, prefetch_rows};
+use super::prefetch::{prefetch_from, prefetch_referring, prefetch_rows};
 use super::{Change, Queue, Queued, Referring, TableWriter, Window};
 use crate::access::{Privileges, denied};
 use crate::catalog::{
@@ -603,7 +603,7 @@ fn referring_rows(
     use_referring(table, TableUse::Write, context)?;
     for (position, check) in checks.items(0).enumerate() {
         let check = check?;
-        prefetch_from(checks, position, context, |check, spans| check.add_reads(context, spans));
+        prefetch_referring(table, checks, position, context);
         let visit = |mut row: Row, context: &mut Context| {
             if let Some(Datum::Bytes(key)) = row.pop() {
                 let key = Bytes::copy_from_slice(&key);

@@ -68,12 +68,43 @@ pub(super) fn prefetch_from<T: Queued>(
     context: &Context,
     add: impl Fn(&T, &mut Vec<Span>),
 ) {
-    if position.is_multiple_of(PREFETCHED_KEYS) && context.distant().is_some() {
+    if let Some(spans) = window_spans(queue, position, context, add) {
+        prefetch_spans(spans, context);
+    }
+}
+
+/// Announces the entries that the next checks search in a referring table, and then their rows.
+pub(super) fn prefetch_referring(
+    table: &Relation,
+    checks: &Queue<DeferredCheck>,
+    position: usize,
+    context: &Context,
+) {
+    let add = |check: &DeferredCheck, spans: &mut Vec<Span>| check.add_reads(context, spans);
+    let Some(mut spans) = window_spans(checks, position, context, add) else { return };
+    prefetch_spans(spans.clone(), context);
+    let Some(view) = context.distant().map(|transaction| transaction.view()) else { return };
+    spans.retain(|span| !span.start.starts_with(&table.storage.to_be_bytes()));
+    // The search meets the same failure.
+    let entries = spans.iter().map(|span| view.scan(span, Direction::Ascending, REFERRING_ROWS));
+    let entries = entries.map_while(Result::ok).flatten();
+    let keys: Vec<Bytes> = entries.map(|(_, place)| row_key(table, &place)).collect();
+    prefetch_rows(keys.into_iter(), context);
+}
+
+/// `None` unless a window begins at this position, and some rows are at other members.
+fn window_spans<T: Queued>(
+    queue: &Queue<T>,
+    position: usize,
+    context: &Context,
+    add: impl Fn(&T, &mut Vec<Span>),
+) -> Option<Vec<Span>> {
+    (position.is_multiple_of(PREFETCHED_KEYS) && context.distant().is_some()).then(|| {
         let mut spans = Vec::new();
         let items = queue.items(position).take(PREFETCHED_KEYS).map_while(Result::ok);
         items.for_each(|item| add(&item, &mut spans));
-        prefetch_spans(spans, context);
-    }
+        spans
+    })
 }
 
 pub(super) fn prefetch_spans(spans: Vec<Span>, context: &Context) {
