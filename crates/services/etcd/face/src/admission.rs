@@ -33,6 +33,10 @@ use store::StoreFailure;
 use tonic::codegen::http::{Extensions, HeaderMap};
 use tonic::{Request, Status};
 
+/// The calls that take a token from a login without a majority.
+const STATUS_CALLS: [&str; 2] =
+    ["/etcdserverpb.Cluster/MemberList", "/etcdserverpb.Maintenance/Status"];
+
 pub(super) struct Admission {
     handle: NodeHandle,
     authentication: Arc<Authentication>,
@@ -98,6 +102,12 @@ impl Admission {
             Arc::new(Asked { admission: Arc::clone(self), credentials })
         });
         if guard == Guard::EachMessage || !accounts.is_enabled() {
+            return Ok(Admitted { caller: None, from, asked });
+        }
+        if STATUS_CALLS.contains(&path)
+            && let Some(Some(token)) = &credentials.token
+            && self.authentication.tokens.is_for_status(&accounts, token)
+        {
             return Ok(Admitted { caller: None, from, asked });
         }
         let caller = self.caller(&accounts, &credentials).map_err(refusal::status)?;

@@ -23,6 +23,9 @@ use store::Caller;
 /// Default validity of a token.
 const TOKEN_TTL: Duration = Duration::from_secs(300);
 
+/// Precedes the name in a token that is only good for the status. So it names no user.
+const STATUS_MARK: &str = "\0status\0";
+
 /// The kind of tokens (etcd's `--auth-token`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenSettings {
@@ -113,6 +116,27 @@ impl Tokens {
             Tokens::Simple(tokens) => tokens.issue(accounts.secret(), name, accounts.revision()),
             Tokens::Jwt(tokens) => tokens.issue(name, accounts.revision()),
         }
+    }
+
+    /// Issues a token without rights, for a password that no majority has confirmed.
+    pub(super) fn issue_for_status(
+        &self,
+        accounts: &Accounts,
+        name: &str,
+    ) -> Result<String, ProtocolError> {
+        self.issue(accounts, &format!("{STATUS_MARK}{name}"))
+    }
+
+    /// Whether this is such a token, and its password still holds in these accounts.
+    pub(super) fn is_for_status(&self, accounts: &Accounts, token: &str) -> bool {
+        let caller = match self {
+            Tokens::Simple(tokens) => tokens.verify(accounts.secret(), token),
+            Tokens::Jwt(tokens) => tokens.verify(token),
+        };
+        let Some(Caller::User { name, revision }) = caller else { return false };
+        name.strip_prefix(STATUS_MARK).is_some_and(|name| {
+            accounts.standing(Some(&Caller::User { name: name.to_owned(), revision })).is_ok()
+        })
     }
 
     /// The user that a token names.

@@ -44,7 +44,7 @@ enum Source {
     /// Only those that a majority confirms, as in etcd.
     Majority,
     /// Without a majority, this member's own, as on the other ports. `quorate status` asks for it.
-    /// A member that knows a newer password refuses the token.
+    /// The password may be revoked, so the token is then good only for the status.
     OwnCopy,
 }
 
@@ -164,11 +164,11 @@ impl Login {
             return Err(wrong());
         }
         let deadline_of_log = source.deadline(deadline);
-        let accounts = match self.current(deadline_of_log).await {
+        let (accounts, is_confirmed) = match self.current(deadline_of_log).await {
             Err(_) if source == Source::OwnCopy && !self.handle.has_old_rights() => {
-                self.handle.accounts()
+                (self.handle.accounts(), false)
             }
-            current => current?,
+            current => (current?, true),
         };
         if !accounts.is_enabled() {
             return Err(refusal::status(AUTH_NOT_ENABLED));
@@ -192,8 +192,12 @@ impl Login {
             Secret::Password(password),
         )
         .await;
-        let token = self.authentication.tokens.issue(&accounts, name);
-        token.inspect(|_| actor.logged_in("login")).map_err(refusal::status)
+        let tokens = &self.authentication.tokens;
+        let (token, action) = match is_confirmed {
+            true => (tokens.issue(&accounts, name), "login"),
+            false => (tokens.issue_for_status(&accounts, name), "login without a majority"),
+        };
+        token.inspect(|_| actor.logged_in(action)).map_err(refusal::status)
     }
 
     /// Stores the verifiers that other protocols (SCRAM) need, while the password is known.
