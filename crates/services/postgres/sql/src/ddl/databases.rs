@@ -43,6 +43,7 @@ pub(super) fn run(context: &mut Context, change: &DatabaseChange) -> Result<()> 
         DatabaseChange::Rename { name, to } => {
             let oid = find(context, name)?;
             require_creator(context, "rename")?;
+            template::require_to_rename(context, oid, name, to)?;
             refuse_if_taken(&databases, to)?;
             databases.rename(oid, to);
             context.notify_of_rename(oid)?;

@@ -127,7 +127,12 @@ fn of_grant(grant: &Grant) -> String {
 fn of_database(change: &DatabaseChange) -> Option<String> {
     Some(match change {
         DatabaseChange::Drop { .. } => return None,
-        DatabaseChange::Create { name, .. } | DatabaseChange::Alter { name, .. } => name.clone(),
+        DatabaseChange::Create { name, options } | DatabaseChange::Alter { name, options } => {
+            let mut text = name.clone();
+            text.extend(options.template.as_ref().map(|source| format!(" TEMPLATE {source}")));
+            text.extend(options.is_template.map(|is_on| format!(" IS_TEMPLATE {is_on}")));
+            text
+        }
         DatabaseChange::Rename { name, to } => format!("{name} RENAME TO {to}"),
         DatabaseChange::Set { role: name, database, change } => {
             let whose = match (name, database) {

@@ -142,6 +142,28 @@ fn require_to_copy(context: &mut Context, source: u32, template: &str, name: &st
     refuse(state::INSUFFICIENT_PRIVILEGE, message)
 }
 
+/// A copy must not get by a rename the name that [`require_to_copy`] has refused.
+pub(super) fn require_to_rename(
+    context: &mut Context,
+    database: u32,
+    name: &str,
+    to: &str,
+) -> Result<()> {
+    let roles = context.roles()?;
+    let (before, after) = (roles.in_database(database, name), roles.in_database(database, to));
+    let gains_nothing = context.holds_for_all(|one| {
+        let now = before.principal(&one.name);
+        let reads_then = after.principal(&one.name).permissions.reads;
+        now.attributes.superuser || now.permissions.reads || !reads_then
+    })?;
+    if gains_nothing || catalog::load(context.transaction()?, database)?.origin.is_none() {
+        return Ok(());
+    }
+    let message = format!("permission denied to rename database \"{name}\"");
+    let hint = "It is a copy, and your permission on the new name would open all its tables.";
+    Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message).hint(hint.to_owned()).into())
+}
+
 /// Indexes are copied as they are, so their order must stay.
 fn refuse_other_locale(
     context: &mut Context,
