@@ -36,13 +36,21 @@ impl LocalCertificates {
     /// # Errors
     /// One sentence about a file that cannot be written.
     pub fn make(directory: &Path) -> Result<LocalCertificates, String> {
+        LocalCertificates::make_for(directory, &[])
+    }
+
+    /// Like [`LocalCertificates::make`], for members that are also reached at these hosts.
+    ///
+    /// # Errors
+    /// One sentence about a file that cannot be written.
+    pub fn make_for(directory: &Path, hosts: &[String]) -> Result<LocalCertificates, String> {
         let files = match LocalCertificates::in_directory(directory) {
             Ok(files) => return Ok(files),
             Err(files) => files,
         };
         std::fs::create_dir_all(directory)
             .map_err(|error| format!("cannot make {}: {error}", directory.display()))?;
-        let signed = sign()?;
+        let signed = sign(hosts)?;
         let paths = [&files.member_key, &files.member, &files.authority];
         for (path, text) in paths.into_iter().zip(signed) {
             write_secret(path, &text)?;
@@ -78,9 +86,9 @@ impl LocalCertificates {
 }
 
 /// Creates a private key for the members, their certificate, and that of the CA.
-fn sign() -> Result<[String; 3], String> {
+fn sign(more_hosts: &[String]) -> Result<[String; 3], String> {
     let (authority, keys) = (CertificateAuthority::create("quorate dev")?, Keys::generate()?);
-    let (hosts, days) = (&HOSTS.map(str::to_owned), AUTHORITY_DAYS);
+    let (hosts, days) = (&[&HOSTS.map(str::to_owned)[..], more_hosts].concat(), AUTHORITY_DAYS);
     let member = Subject { name: "member", hosts, public_key: &keys.public, days };
     let certificate = authority.issue(&member)?;
     Ok([keys.private, certificate, authority.certificate().to_owned()])

@@ -134,7 +134,8 @@ pub async fn run(plan: &DevPlan) -> Result<(), String> {
     }
     let mut root_password = None;
     if plan.secure || tls.exists() {
-        cluster = cluster.secured(&LocalCertificates::make(&tls)?)?;
+        let hosts: Vec<String> = plan.outside.iter().flat_map(|outside| outside.hosts()).collect();
+        cluster = cluster.secured(&LocalCertificates::make_for(&tls, &hosts)?)?;
         let password = cluster_users::root_password(&directory)?;
         cluster.be_user(cluster_users::ROOT, &password);
         root_password = Some(password);
@@ -164,6 +165,11 @@ fn server_for(plan: &DevPlan, member: &MemberAddresses) -> Server {
     if let Server::Quorate { options, .. } = &mut server {
         options.push("--auto-finalize=true".to_owned());
         options.extend(plan.outside.iter().flat_map(|outside| outside.options(member)));
+        if plan.secure && plan.outside.is_some() {
+            // Otherwise the network would be served before authentication is on.
+            let file = plan.data_dir.join(cluster_users::ROOT_PASSWORD_FILE);
+            options.push(format!("--initial-root-password-file={}", file.display()));
+        }
     }
     server
 }

@@ -58,10 +58,17 @@ fn command_for(script: &OsStr) -> Command {
         }
         // `sh` runs a file without `#!` itself.
         Some(mode) if mode & 0o111 != 0 => ("sh", &["-c", "exec \"$0\""]),
+        Some(_) if is_for_bash(&path) => ("bash", &["-e"]),
         Some(_) => ("sh", &["-e"]),
         None => ("sh", &["-e", "-c"]),
     };
     let mut command = Command::new(program);
     command.args(options).arg(if mode.is_some() { path.as_os_str() } else { script });
     command
+}
+
+/// `sh` would skip the lines that only bash understands, and still succeed.
+fn is_for_bash(script: &Path) -> bool {
+    let text = std::fs::read_to_string(script).unwrap_or_default();
+    text.lines().next().is_some_and(|first| first.starts_with("#!") && first.contains("bash"))
 }

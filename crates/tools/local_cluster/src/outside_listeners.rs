@@ -34,6 +34,12 @@ impl OutsideListeners {
         options
     }
 
+    /// The names and addresses at which clients expect a certificate to be valid.
+    pub(crate) fn hosts(&self) -> Vec<String> {
+        let own = (!self.address.is_unspecified()).then(|| self.address.to_string());
+        own.into_iter().chain(self.advertised_host.clone()).collect()
+    }
+
     /// A line for the user. `has_password` says whether clients must log in.
     pub(crate) fn announcement(&self, has_password: bool) -> String {
         let (address, host) = (self.address, self.host());
