@@ -157,6 +157,7 @@ groups:
           summary: "the archive has a problem: run quorate archive status"
           runbook: docs/operate/troubleshooting.md
 
+      # A restore of the newest cuts could fail until a repair has ended.
       - alert: QuorateArchiveDamaged
         expr: max(quorate_archive_damaged) > 0
         labels:
@@ -174,6 +175,7 @@ groups:
           summary: "a standby's data is over two minutes old: run quorate standby status"
           runbook: docs/operate/standby.md
 
+      # The standby cannot follow, so a promotion would lose more with each second.
       - alert: QuorateStandbyProblem
         expr: quorate_standby_problems > 0
         for: 5m
@@ -183,6 +185,7 @@ groups:
           summary: "a standby has a problem: run quorate standby status"
           runbook: docs/operate/standby.md
 
+      # A node corrects its time only while it reaches a majority, and its logs keep the wrong one.
       - alert: QuorateClockSkew
         expr: abs(quorate_clock_offset_seconds) > 2
         for: 1m

@@ -22,6 +22,9 @@ use std::sync::Arc;
 
 const WRONG_PASSWORD: SqlState = SqlState("28P01");
 
+/// How the server's own denials begin.
+const DENIALS: [&str; 4] = ["permission denied", "must be ", "must have ", "new row violates row-level"];
+
 impl Connection {
     pub(super) async fn log_in(
         &mut self,
@@ -96,7 +99,10 @@ impl Connection {
     /// Writes an audit event if an error for the client is a denial.
     pub(super) fn audit_error(&self, what: &str, error: &Error) {
         if error.code == state::INSUFFICIENT_PRIVILEGE {
-            self.actor().denied(&format!("{what} in database {}", self.database), &error.message);
+            // A function may raise it with any text, such as stored values.
+            let is_ours = DENIALS.iter().any(|beginning| error.message.starts_with(beginning));
+            let reason = if is_ours { &error.message } else { "insufficient privilege" };
+            self.actor().denied(&format!("{what} in database {}", self.database), reason);
         }
     }
 
