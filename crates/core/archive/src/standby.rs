@@ -209,6 +209,7 @@ impl<'a> Standby<'a> {
             return Ok(head);
         }
         if !self.is_continued_by(&head).await? {
+            self.check_replacement(&head)?;
             tracing::warn!("standby: the archive was replaced or set back, so all is copied again");
             self.record.copies.values_mut().for_each(|copy| *copy = None);
             (self.record.reached, self.record.target, self.checked) = (None, None, None);
@@ -231,6 +232,26 @@ impl<'a> Standby<'a> {
             // If it has expired, the hashes decide.
             Err(_) => Ok(target.manifest < head.number),
         }
+    }
+
+    /// The copies may be the last ones. They give way only to a later cut of the same cluster, or
+    /// to its seal.
+    fn check_replacement(&self, head: &Manifest) -> Result<(), Error> {
+        let Some(reached) = self.record.reached else { return Ok(()) };
+        let known = &self.record.directories;
+        let is_own = known.iter().any(|(id, it)| head.directories.get(id) == Some(it));
+        let is_older = head.last_cut.is_some_and(|cut| cut.time_ms < reached.time_ms);
+        let why = if !is_own && !known.is_empty() {
+            "now belongs to another cluster with the same id"
+        } else if is_older && head.seal().is_none() {
+            "has lost its newest cuts"
+        } else {
+            return Ok(());
+        };
+        Err(Error::Failed(format!(
+            "the archive {why}, so this node stays at {reached}: restart it with \
+             --force-new-cluster to take over there, or with an empty data directory to follow"
+        )))
     }
 
     /// Finishes a step that a crash has interrupted after its downloads.
@@ -261,6 +282,7 @@ impl<'a> Standby<'a> {
             self.clear_spool()?;
         }
         (self.record.target, self.record.whole_at, self.checked) = (Some(name), None, None);
+        self.record.directories.clone_from(&point.manifest.directories);
         self.record.write(&*self.engine)?;
         self.apply(point, name).await
     }

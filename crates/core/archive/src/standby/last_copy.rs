@@ -28,9 +28,11 @@ impl<'a> Standby<'a> {
         }
         let own = self.own_groups(&point)?;
         let held = self.record.copies.len();
+        // A node that has all groups by chance must not leave the others, which need it.
+        let is_spread = !self.placements(&point)?.is_empty();
         let takeover = match held == point.cut.groups.len() {
+            _ if is_spread && own.iter().eq(self.record.copies.keys()) => Takeover::Together,
             true => Takeover::Alone,
-            false if own.iter().eq(self.record.copies.keys()) => Takeover::Together,
             false => {
                 return Err(Error::Failed(format!(
                     "it has {held} of {} Raft groups: give it the --name and --initial-cluster \

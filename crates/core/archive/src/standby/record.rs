@@ -24,7 +24,7 @@ pub(super) struct Record {
     pub(super) copies: BTreeMap<u32, Option<Cursor>>,
     /// The copies are converted for the new cluster.
     pub(super) is_promoted: bool,
-    /// How. 0.6.0 does not write this field and the next two.
+    /// How. 0.6.0 does not write this field and the next three.
     #[serde(default)]
     pub(super) takeover: Option<Takeover>,
     /// The cut at which the engine has all copies. `None` while they change.
@@ -33,6 +33,9 @@ pub(super) struct Record {
     /// The spool has all that the copies need to reach `target`.
     #[serde(default)]
     pub(super) is_spooled: bool,
+    /// See `Manifest::directories`; those at `target`.
+    #[serde(default)]
+    pub(super) directories: BTreeMap<u64, u128>,
 }
 
 /// The place of a copy in its group's stream.

@@ -234,7 +234,9 @@ fn with_remedy(error: &Error) -> String {
             format!("{error}; run quorate archive repair at the primary, or {LOST}")
         }
         Error::Unavailable(_) => format!("{error}; restore access to the store, or {LOST}"),
-        Error::NoSuchPoint(_) => format!("{error}; run quorate archive status at the primary"),
+        Error::NoSuchPoint(_) => {
+            format!("{error}; run quorate archive status at the primary, or {LOST}")
+        }
         Error::Failed(_) => error.to_string(),
     }
 }

@@ -41,7 +41,7 @@ pub(super) async fn force(config: &NodeConfig, services: &[Service]) -> Result<(
     );
     if takeover == Takeover::Together && !config.drop_missing_groups {
         tracing::warn!(
-            "this node has only some Raft groups: start the standby's other nodes with \
+            "the Raft groups are spread: start the standby's other nodes with \
              --force-new-cluster too; those that are at cut:{} join it",
             last.cut.number
         );

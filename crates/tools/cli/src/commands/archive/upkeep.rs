@@ -108,7 +108,8 @@ pub(super) async fn expire(
             Failure::Failed(format!("{why}; in a full store, add --now"))
         }
         (Error::Unavailable(why), Deletion::Now) => Failure::Failed(format!(
-            "{why}; repeat the command, and if nothing more can be deleted, enlarge the store"
+            "{why}; old cuts may be deleted already: repeat the command, and if it fails again, \
+             enlarge the store"
         )),
         _ => error.into(),
     })?;
