@@ -123,6 +123,8 @@ fn check_tables(members: &[Node]) {
         let answer = with_few_requests(other, statement, || rehearse(&mut far, statement));
         assert_eq!(answer, rehearse(&mut near, statement), "{statement}");
     }
+    // The numbers for a new table are taken in a transaction of their own.
+    far.ask("create table notes (id serial primary key)").expect("it answers").expect("created");
     // The row that fails lies behind the LIMIT.
     let limited = "select name from (select 9 / (5 - g) as n from generate_series(1, 9) g) s \
                    join items on id = n where n > 2 and name <> 'item 3' limit 2";

@@ -17,7 +17,7 @@ use super::Session;
 use crate::catalog::{Relation, databases, descriptor_key, load_sequence};
 use crate::context::Context;
 use crate::limits::SINGLE_SEQUENCE_READS;
-use crate::outcome::{Fail, Result};
+use crate::outcome::{Fail, Pause, Result};
 use crate::sequences::{LeftOver, Source, new_epoch, next_block, read_row, sequence_key};
 use crate::step::{Need, Outcome, Step};
 
@@ -265,9 +265,11 @@ impl Session {
                 self.errand = None;
                 None
             }
-            Err(Fail::Pause(_)) => {
+            // It waits for a settlement, or for a thread that may read at another member.
+            Err(Fail::Pause(pause)) => {
                 errand.view = Some(view);
-                Some(Step::Need(Need::Settle))
+                let is_distant = matches!(pause, Pause::Host(Need::Thread));
+                Some(Step::Need(if is_distant { Need::Thread } else { Need::Settle }))
             }
             // The statement has ended, and loses nothing.
             Err(Fail::Error(_)) if matches!(errand.change, Change::GiveBack(_)) => {
