@@ -28,7 +28,7 @@ macro_rules! recorded {
             fn a_copy_that_counts_towards_the_quorum_is_caught() =
                 Mutant::Core(Bug::CopyCountsForQuorum), 0, AGREE;
             fn a_copy_that_answers_before_it_has_applied_is_caught() =
-                Mutant::Core(Bug::CopyAnswersEarly), 0, "a snapshot holds what was committed";
+                Mutant::Core(Bug::CopyAnswersEarly), 1, SERIALIZABLE;
             fn founders_that_vote_in_later_groups_are_caught() =
                 Mutant::Core(Bug::FoundersVote), 1, "healed members converge";
             fn a_correction_before_all_know_it_is_caught() = Mutant::CorrectedAtOnce, 0, AGREE;
