@@ -26,7 +26,7 @@ macro_rules! recorded {
             fn groups_that_stay_below_the_replication_factor_are_caught() =
                 Mutant::Core(Bug::PlacementNotGrown), 0, "healed members converge";
             fn a_copy_that_counts_towards_the_quorum_is_caught() =
-                Mutant::Core(Bug::CopyCountsForQuorum), 0, AGREE;
+                Mutant::Core(Bug::CopyCountsForQuorum), 1, AGREE;
             fn a_copy_that_answers_before_it_has_applied_is_caught() =
                 Mutant::Core(Bug::CopyAnswersEarly), 1, SERIALIZABLE;
             fn founders_that_vote_in_later_groups_are_caught() =
