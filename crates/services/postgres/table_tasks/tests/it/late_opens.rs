@@ -4,6 +4,7 @@ use crate::client::Client;
 use crate::cluster::{Cluster, FIRST, STORAGES, three_groups};
 use bytes::Bytes;
 use clocks::GroupId;
+use mutants::{Assertions, Bug, plant};
 use sql_rows::{Command, Span};
 use sql_transactions::{Direction, RowView, Unready};
 use table_tasks::without_waiting;
@@ -53,6 +54,24 @@ fn a_late_open_follows_rows_that_have_moved() {
     assert_eq!(early.0.get(&rows[1]), Err(Unready::Unsettled));
     assert_eq!(cluster.run(client.read_in(&early, &rows)).expect("it goes on").1, [1; 3]);
     assert_eq!(cluster.run(client.read(&rows)).1, [2; 3]);
+}
+
+#[test]
+fn a_late_open_by_old_routes_is_caught() {
+    let _planted = plant(Some(Bug::LateOpenUsesOldRoutes), Assertions::On);
+    assert!(std::panic::catch_unwind(a_late_open_follows_rows_that_have_moved).is_err());
+}
+
+/// The leader has not applied the write when it is asked for its clock.
+#[test]
+fn a_view_sees_a_write_that_another_member_has_acknowledged() {
+    for (bug, seen) in [(None, 2), (Some(Bug::ClockBeforeBarrier), 1)] {
+        let (mut cluster, rows, _, client) = with_first_group(7);
+        let writer = Client::of(&cluster, 1);
+        cluster.run(writer.add(&rows[1..2]));
+        let _planted = plant(bug, Assertions::On);
+        assert_eq!(cluster.run(client.read(&rows[1..2])).1, [seen], "{bug:?}");
+    }
 }
 
 #[test]
