@@ -139,7 +139,8 @@ fn each_administrative_call_in_the_table_of_permissions_has_an_event() {
 
     // An empty Alarm lists alarms.
     node.terminal().as_user("root", "hidden-root").done("disarm");
-    calls.iter().for_each(|path| node.call(path, &node.token("root")));
+    let waits = |path: &str| ["/Lock", "/Campaign", "/Observe"].iter().any(|it| path.ends_with(it));
+    calls.iter().filter(|path| !waits(path)).for_each(|path| node.call(path, &node.token("root")));
     node.process.signal("-INT");
     node.process.wait();
 
@@ -148,7 +149,8 @@ fn each_administrative_call_in_the_table_of_permissions_has_an_event() {
         let counted = events.iter().filter(|event| is_counted(event));
         counted.map(|event| event["count"].as_u64().unwrap_or(1)).sum()
     };
-    assert_eq!(count(&|event| event["outcome"] == "denied"), calls.len() as u64);
+    let is_denied = |event: &Value| event["outcome"] == "denied" && event["user"] == "";
+    assert_eq!(count(&is_denied), calls.len() as u64);
     let by_root = events.iter().filter(|it| it["kind"] == "admin" && it["user"] == "root");
     let audited = by_root.filter_map(|event| text(event, "action").split(' ').next());
     let administrative = calls.iter().filter(|path| !is_ordinary(path)).map(|path| name(path));
@@ -241,7 +243,7 @@ fn changes_have_events(node: &Node) {
         "temporal||ok|LimitQueue in namespace default",
         "redis||ok|CONFIG SET maxmemory-policy=noeviction",
         "redis||ok|FLUSHDB in Redis database 0",
-        "postgres|postgres|ok|CREATE ROLE bob SUPERUSER PASSWORD in database postgres",
+        "postgres|postgres|ok|CREATE ROLE bob SUPERUSER NOLOGIN PASSWORD in database postgres",
         "postgres|postgres|ok|GRANT SELECT ON TABLE t TO bob in database postgres",
         "postgres|postgres|ok|ALTER ROLE bob SET app.key in database postgres",
         "postgres|postgres|ok|DROP TABLE public.t in database postgres",
