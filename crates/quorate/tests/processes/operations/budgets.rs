@@ -335,7 +335,9 @@ fn before_finalization_the_quota_covers_redis() {
     // The quota counts compressed files, and `defrag` writes them.
     for key in 1..=10_u64 {
         let page: String = (0..2_000_u64).map(|at| (key * at).pow(4).to_string()).collect();
-        assert_eq!(node.redis(0, &format!("set {key} {page}")), "OK");
+        let answer = node.redis(0, &format!("set {key} {page}"));
+        // Four pages exceed the quota, and the node may measure at any time.
+        assert!(answer == "OK" || key > 4 && answer.starts_with("OOM"), "{key}: {answer}");
     }
     node.terminal.done("defrag");
     until(|| node.redis(0, "append log line").starts_with("OOM"));

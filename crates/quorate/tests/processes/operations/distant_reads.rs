@@ -162,11 +162,12 @@ fn a_node_without_a_copy_reads_in_batches_and_off_its_front_ends() {
         cluster.start_all().expect("started");
         cluster.await_all_ready(PATIENCE).await.expect("ready");
         cluster.await_all_capable(PATIENCE).await.expect("all know the feature level");
+        // The nodes end with the runtime.
+        check_tables(&members);
+        check_keys(&members);
+        for node in &members {
+            // One for each group that has left the node while it was read.
+            assert!(counter(node, "quorate_distant_reads_blocking_total") <= 2, "{}", node.name);
+        }
     });
-    check_tables(&members);
-    check_keys(&members);
-    for node in &members {
-        // One for each group that has left the node while it was read.
-        assert!(counter(node, "quorate_distant_reads_blocking_total") <= 2, "{}", node.name);
-    }
 }
