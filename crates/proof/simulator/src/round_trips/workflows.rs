@@ -127,7 +127,7 @@ impl Worker {
         Some(TaskQueue { name: self.number.to_string(), ..TaskQueue::default() })
     }
 
-    async fn decide(&self, call: Call, message: &(impl Message + Sync), ticket: u64) {
+    async fn decide(&self, call: Call, message: &impl Message, ticket: u64) {
         let ask = Ask {
             call: call as i32,
             message: message.encode_to_vec().into(),

@@ -253,7 +253,7 @@ macro_rules! recorded {
             fn a_move_without_the_last_changes_is_caught() =
                 Mutant::Core(Bug::LastChangesLeft), 0, SERIALIZABLE;
             fn merges_that_undo_splits_are_caught() =
-                Mutant::Core(Bug::MergesUndoSplits), 0, "ranges come to rest";
+                Mutant::Core(Bug::MergesUndoSplits), 1, "ranges come to rest";
             fn a_write_that_passes_the_fence_of_its_slot_is_caught() =
                 Mutant::Core(Bug::WritePassesFence), 0, "what is counted is counted once";
             fn a_read_that_ignores_the_fence_of_its_slot_is_caught() =
@@ -271,7 +271,7 @@ macro_rules! recorded {
             fn a_source_that_deletes_its_slots_early_is_caught() =
                 Mutant::Core(Bug::SourceDeletesEarly), 0, "a range has one owner, and moves whole";
             fn a_migration_without_its_check_is_caught() =
-                Mutant::Core(Bug::MigrationUnchecked), 3, "what SQL acknowledges is there once";
+                Mutant::Core(Bug::MigrationUnchecked), 9, "what SQL acknowledges is there once";
             fn row_locks_that_a_delegate_keeps_to_itself_are_caught() =
                 Mutant::Core(Bug::RowLocksNotHandedOver), 0, "one writer holds a row at a time";
             fn a_commit_that_is_not_checked_again_is_caught() =
