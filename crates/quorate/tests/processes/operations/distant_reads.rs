@@ -152,17 +152,19 @@ fn check_keys(members: &[Node]) {
 fn a_node_without_a_copy_reads_in_batches_and_off_its_front_ends() {
     let scratch = Scratch::new("distant-reads");
     std::fs::create_dir_all(&scratch.0).expect("the temporary directory is writable");
-    let binary = env!("CARGO_BIN_EXE_quorate").into();
-    let server =
-        Server::Quorate { binary, options: OPTIONS.iter().map(|it| (*it).into()).collect() };
+    let server = |node: &Node| {
+        let ports = ["--postgres", &node.postgres, "--redis", &node.redis];
+        let options = OPTIONS.iter().chain(&ports).map(|option| (*option).to_owned()).collect();
+        Server::Quorate { binary: env!("CARGO_BIN_EXE_quorate").into(), options }
+    };
     let addresses = port_plan::plan(4, 3_750).expect("four members fit");
     let members: Vec<Node> = addresses.iter().zip(1..).map(Node::of).collect();
-    let mut cluster = LocalCluster::new(server, addresses, &scratch.0, Output::LogFile);
+    let mut cluster = LocalCluster::new(server(&members[0]), addresses, &scratch.0, Output::LogFile);
+    members.iter().enumerate().for_each(|(member, node)| cluster.run_as(member, server(node)));
     talk(async {
         cluster.start_all().expect("started");
         cluster.await_all_ready(PATIENCE).await.expect("ready");
         cluster.await_all_capable(PATIENCE).await.expect("all know the feature level");
-        // The nodes end with the runtime.
         check_tables(&members);
         check_keys(&members);
         for node in &members {
