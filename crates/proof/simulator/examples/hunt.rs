@@ -1,10 +1,11 @@
 //! Which seed finds which planted bug, by which check, with the core's own assertions off.
 //!
-//! `cargo run --release -p simulator --example hunt [BUG] [SEEDS] [MODE]`: for
-//! every mutant whose name holds BUG, the seeds below SEEDS that find it. Mode `first` stops at the
-//! first; `control` leaves the bugs out, so that nothing may be found; `clients` believes clients
-//! alone. The numbers in docs/internals/testing.md come from this. The median is that of how many
-//! seeds it takes from each seed on to one that finds the bug; the first seed follows the last.
+//! `cargo run --release -p simulator --example hunt [BUG] [SEEDS] [MODE] [FIRST]`: for every mutant
+//! whose name holds BUG, the seeds from FIRST (0) to below SEEDS that find it. Mode `first` stops
+//! at the first; `control` leaves the bugs out, so that nothing may be found; `clients` believes
+//! clients alone. The numbers in docs/internals/testing.md come from this. The median is that of
+//! how many seeds it takes from each seed on to one that finds the bug; the first seed follows the
+//! last.
 
 use simulator::{Assertions, Mutant, Options, Plan, Witnesses, run_seed};
 use std::collections::BTreeMap;
@@ -16,13 +17,14 @@ fn main() {
     let wanted = arguments.next().unwrap_or_default();
     let seeds: u64 = arguments.next().and_then(|text| text.parse().ok()).unwrap_or(12);
     let mode = arguments.next().unwrap_or_default();
+    let first: u64 = arguments.next().and_then(|text| text.parse().ok()).unwrap_or(0);
     let (first_only, control) = (mode == "first", mode == "control");
     let witnesses = if mode == "clients" { Witnesses::Clients } else { Witnesses::All };
     let plan = Plan { safety: 30 * SECOND, liveness: 15 * SECOND, settle: 30 * SECOND };
     for mutant in Mutant::all().filter(|mutant| format!("{mutant:?}").contains(&wanted)) {
         let mut found: Vec<u64> = Vec::new();
         let mut by: BTreeMap<String, Vec<u64>> = BTreeMap::new();
-        for seed in 0..seeds {
+        for seed in first..seeds {
             let assertions = Assertions::Off;
             let bug = Some(mutant);
             let planted = Options { plan, mutant: bug, control, ..Options::default() };

@@ -1,7 +1,7 @@
 //! What `quorate status` says about real nodes with a slow disk, a cut link, or a stopped member.
 
-mod non_voting_copies;
 mod clock_skew;
+mod non_voting_copies;
 mod panics;
 
 use std::io::{Read, Write};

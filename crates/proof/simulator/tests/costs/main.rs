@@ -7,6 +7,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[test]
 #[ignore = "processes"]
+#[expect(clippy::disallowed_methods, reason = "each service has a world of its own")]
 fn round_trips_are_those_of_the_table() {
     let services: Vec<_> = round_trip_counts().map(std::thread::spawn).collect();
     let ended: Vec<_> = services.into_iter().map(|service| service.join()).collect();

@@ -111,7 +111,7 @@ macro_rules! recorded {
             fn a_commit_sent_again_as_another_is_caught() =
                 Mutant::Core(Bug::CommitRepeated), 0, SERIALIZABLE;
             fn a_decision_forgotten_too_early_is_caught() =
-                Mutant::Core(Bug::DecisionForgotten), 17, INDEX;
+                Mutant::Core(Bug::DecisionForgotten), 35, SUM;
             fn spans_that_are_not_checked_are_caught() =
                 Mutant::Core(Bug::SpansUnchecked), 0, SUM;
             fn a_check_that_misses_the_next_commit_is_caught() =

@@ -159,7 +159,8 @@ fn a_node_without_a_copy_reads_in_batches_and_off_its_front_ends() {
     };
     let addresses = port_plan::plan(4, 3_750).expect("four members fit");
     let members: Vec<Node> = addresses.iter().zip(1..).map(Node::of).collect();
-    let mut cluster = LocalCluster::new(server(&members[0]), addresses, &scratch.0, Output::LogFile);
+    let mut cluster =
+        LocalCluster::new(server(&members[0]), addresses, &scratch.0, Output::LogFile);
     members.iter().enumerate().for_each(|(member, node)| cluster.run_as(member, server(node)));
     talk(async {
         cluster.start_all().expect("started");

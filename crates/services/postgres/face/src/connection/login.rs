@@ -23,7 +23,8 @@ use std::sync::Arc;
 const WRONG_PASSWORD: SqlState = SqlState("28P01");
 
 /// How the server's own denials begin.
-const DENIALS: [&str; 4] = ["permission denied", "must be ", "must have ", "new row violates row-level"];
+const DENIALS: [&str; 4] =
+    ["permission denied", "must be ", "must have ", "new row violates row-level"];
 
 impl Connection {
     pub(super) async fn log_in(
