@@ -65,9 +65,13 @@ fn a_late_open_by_old_routes_is_caught() {
 /// The leader has not applied the write when it is asked for its clock.
 #[test]
 fn a_view_sees_a_write_that_another_member_has_acknowledged() {
-    for (bug, seen) in [(None, 2), (Some(Bug::ClockBeforeBarrier), 1)] {
-        let (mut cluster, rows, _, client) = with_first_group(7);
-        let writer = Client::of(&cluster, 1);
+    for (bug, seen) in [(None, 12), (Some(Bug::ClockBeforeBarrier), 11)] {
+        let (mut cluster, rows, writer, client) = with_first_group(7);
+        let leader = Client::of(&cluster, 1);
+        cluster.hand_over(1);
+        cluster.answer_calls(&leader, 1);
+        // The clock of this group gets ahead of the others, so the view takes its timestamp.
+        (0..10).for_each(|_| _ = cluster.run(leader.add(&rows[1..2])));
         cluster.run(writer.add(&rows[1..2]));
         let _planted = plant(bug, Assertions::On);
         assert_eq!(cluster.run(client.read(&rows[1..2])).1, [seen], "{bug:?}");
