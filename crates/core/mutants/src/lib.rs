@@ -389,8 +389,11 @@ impl Bug {
     pub const OF_SCHEDULES: [Bug; 3] =
         [Bug::CommitNotRechecked, Bug::RowSetsNotLocked, Bug::OpenChangeIgnored];
 
+    /// Those that scripted clusters of `table_tasks` catch. Random seeds rarely meet them.
+    pub const OF_VIEWS: [Bug; 2] = [Bug::ClockBeforeBarrier, Bug::LateOpenUsesOldRoutes];
+
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 132] = [
+    pub const ALL: [Bug; 130] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -519,8 +522,6 @@ impl Bug {
         Bug::NeededBaseExpired,
         Bug::CopyCountsForQuorum,
         Bug::CopyAnswersEarly,
-        Bug::ClockBeforeBarrier,
-        Bug::LateOpenUsesOldRoutes,
         Bug::FetchedRowOutlivesView,
         Bug::IndexBeforeGrant,
     ];

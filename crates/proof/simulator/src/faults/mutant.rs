@@ -137,7 +137,7 @@ impl Mutant {
                 | Bug::DecisionForgotten,
             ) => &[Feature::TABLES, Feature::SHARDS],
             Mutant::Core(
-                Bug::ClockBeforeBarrier | Bug::LateOpenUsesOldRoutes | Bug::FetchedRowOutlivesView,
+                Bug::FetchedRowOutlivesView
             ) => &[Feature::TABLES, Feature::SHARDS, Feature::LATE_OPENS],
             Mutant::Core(Bug::MergesUndoSplits) => &[Feature::TABLES, Feature::SIZE_SHARDS],
             Mutant::Core(Bug::DeliveryRepeated | Bug::FeedSkipsRows) => OUTBOX,

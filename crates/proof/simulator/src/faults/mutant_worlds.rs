@@ -226,12 +226,12 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
             swarm.clients.timeout = 200 * MILLISECOND;
             often(swarm, &[(FaultKind::Partition, 1_000), (FaultKind::Pause, 1_000)]);
         }
-        Bug::LateOpenUsesOldRoutes | Bug::FetchedRowOutlivesView => {
+        Bug::FetchedRowOutlivesView => {
             swarm.nodes = 5;
             swarm.faults.clear();
             often(swarm, &[(FaultKind::Pause, 2_000)]);
         }
-        Bug::CopyReadOld | Bug::ClockBeforeBarrier => {
+        Bug::CopyReadOld => {
             // Copies lag behind, and readers go from one to another.
             swarm.nodes = 5;
             swarm.disk.stall = Chance::percent(3);

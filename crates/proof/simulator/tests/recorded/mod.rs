@@ -130,10 +130,6 @@ macro_rules! recorded {
                 Mutant::Core(Bug::LeaverVotes), 10, KEPT;
             fn a_copy_that_is_read_however_old_is_caught() =
                 Mutant::Core(Bug::CopyReadOld), 3, "a snapshot holds what was committed";
-            fn a_clock_that_is_read_before_the_barrier_is_caught() =
-                Mutant::Core(Bug::ClockBeforeBarrier), 0, "a snapshot holds what was committed";
-            fn a_late_open_by_old_routes_is_caught() =
-                Mutant::Core(Bug::LateOpenUsesOldRoutes), 0, SUM;
             fn a_fetched_row_that_outlives_its_view_is_caught() =
                 Mutant::Core(Bug::FetchedRowOutlivesView), 1, "a snapshot does not change";
             fn a_decision_without_those_before_it_is_caught() =
