@@ -245,6 +245,15 @@ impl Stopper {
     }
 }
 
+impl Shared {
+    /// From now on, threads share it.
+    fn into_running(self, standing: Standing) -> Arc<Shared> {
+        self.learner.store(standing == Standing::Learner, std::sync::atomic::Ordering::Release);
+        self.note_members();
+        Arc::new(self)
+    }
+}
+
 impl Node {
     /// Starts a node with these services. Returns once it listens and has recovered its
     /// state; an election may still be under way.
@@ -279,9 +288,7 @@ impl Node {
         shared.certificates = ports.certificates;
         shared.archiver = archive.map(|it| it.into_archiver(&shared, directory.path()));
         start_and_stop::before_start(&shared, identity, directory.path());
-        let shared = Arc::new(shared);
-        shared.learner.store(standing == Standing::Learner, std::sync::atomic::Ordering::Release);
-        shared.note_members();
+        let shared = shared.into_running(standing);
         let ending = Ending::new(NodeHandle::new(Arc::clone(&shared)), directory.path());
         shared.take_over(&opened, &applied);
         let (machine, disk) = recover_log(config, &core, &directory, &shared, &applied)?;
@@ -312,8 +319,8 @@ impl Node {
             has_ended: false,
             directory: Arc::new(directory),
         };
-        let gate = Gate::set_up(config, identity, &node.handle);
-        let guards = (gate, OpenPorts::of(config, &listeners, &bound));
+        let open_ports = OpenPorts::of(config, &listeners, &bound);
+        let guards = (Gate::set_up(config, identity, &node.handle), open_ports);
         opened.into_iter().try_for_each(|(kind, applier)| appliers.start_pool(kind, applier))?;
         let contacts = known.iter().map(|member| member.id).collect();
         let log_task = LogTask::new(machine, disk, appliers, contacts, node.directory.log());

@@ -3,7 +3,6 @@
 //! Each test has ports and a directory of its own.
 
 mod accounts;
-mod audit_log;
 mod available;
 mod available_views;
 mod backups;
@@ -17,7 +16,6 @@ mod dev_again;
 mod disaster_recovery;
 mod etcd_settings;
 mod failover;
-mod init;
 mod keys;
 mod member_commands;
 mod membership;

@@ -1,8 +1,10 @@
 //! Operations on a running cluster with the built binary: quota, auto-compaction, and restarts of
 //! one member after the other.
 
+mod audit_log;
 mod budgets;
 mod distant_reads;
+mod init;
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -28,8 +28,8 @@ const PREVIEW_TIMEOUT: Duration = Duration::from_secs(3600);
 /// A repair may rebuild all indexes.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 const TABLES: &str = "tables";
-const CHOICE: &str = "run quorate revive --roll-back to discard these commits, or --keep-commits to \
-                      keep them and leave transactions half applied";
+const CHOICE: &str = "run quorate revive --roll-back to discard these commits, or --keep-commits \
+                      to keep them and leave transactions half applied";
 
 /// What becomes of SQL transactions that a revived group lacks a part of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -46,7 +46,7 @@ pub(in crate::suites) fn run(context: &Context, tally: &mut Tally, name: &str, f
 /// The shipped coordinator writes a manifest for each second of a simulated week.
 fn week(context: &Context, tally: &mut Tally) {
     let mut test = context.cargo(&["t", "simulator", "--profile", "slow"]);
-    test.args(["--test", "archive_scenarios", "a_week"]).env("ARCHIVE_SECONDS", "604800");
+    test.args(["--test", "archive_scenarios", "a_week", "--", "seconds=604800"]);
     let name = "archive: a week with a quiet group restores in under 20,000 requests";
     tally.check(name, || simulation_steps::some_pass(&mut test));
 }

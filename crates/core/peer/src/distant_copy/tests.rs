@@ -1,3 +1,5 @@
+//! Views of a distant copy, against a member that answers from memory.
+
 use super::*;
 use crate::{ReadAnswer, ReadRequest, answer_read, decode_frame};
 use bytes::BytesMut;

@@ -68,6 +68,8 @@ pub enum Mutant {
 const OUTBOX: &[Feature] = &[Feature::TABLES, Feature::EFFECTS];
 const COPIES: &[Feature] = &[Feature::TABLES, Feature::COPIES];
 const NEW_GROUPS: &[Feature] = &[Feature::MEMBERSHIP, Feature::FOUNDING];
+const LATE_OPENS: &[Feature] = &[Feature::TABLES, Feature::SHARDS, Feature::LATE_OPENS];
+const TRANSACTIONS: &[Feature] = &[Feature::TOPICS, Feature::TRANSACTIONS];
 const MOVED_TOPICS: &[Feature] = &[Feature::TOPICS, Feature::PARTITION_MOVES];
 const RESTORED_TOPICS: &[Feature] = &[Feature::TOPICS, Feature::RESTORES];
 
@@ -112,9 +114,8 @@ impl Mutant {
             | Mutant::Core(Bug::ProducersForgotten | Bug::SequenceUnchecked | Bug::TrimTooFar) => {
                 &[Feature::TOPICS]
             }
-            Mutant::Core(Bug::OldInstanceCounts | Bug::OutcomeNotKept | Bug::RecordsNotLoaded) => {
-                &[Feature::TOPICS, Feature::TRANSACTIONS]
-            }
+            Mutant::Core(Bug::OldInstanceCounts | Bug::OutcomeNotKept) => TRANSACTIONS,
+            Mutant::Core(Bug::RecordsNotLoaded) => TRANSACTIONS,
             Mutant::Core(Bug::PartitionLeftOpen | Bug::ProducersLeftBehind) => MOVED_TOPICS,
             Mutant::Core(
                 Bug::CommitRepeated
@@ -136,9 +137,7 @@ impl Mutant {
                 | Bug::FirstClockRead
                 | Bug::DecisionForgotten,
             ) => &[Feature::TABLES, Feature::SHARDS],
-            Mutant::Core(
-                Bug::FetchedRowOutlivesView
-            ) => &[Feature::TABLES, Feature::SHARDS, Feature::LATE_OPENS],
+            Mutant::Core(Bug::FetchedRowOutlivesView) => LATE_OPENS,
             Mutant::Core(Bug::MergesUndoSplits) => &[Feature::TABLES, Feature::SIZE_SHARDS],
             Mutant::Core(Bug::DeliveryRepeated | Bug::FeedSkipsRows) => OUTBOX,
             Mutant::Core(bug) if !sql::features_of(bug).is_empty() => sql::features_of(bug),

@@ -29,12 +29,11 @@ fn requests_of_restore(model: &Model, keys: u64) -> u64 {
     model.state().reads.requests
 }
 
-/// It runs for a 1,000th of a week, with a 1,000th of each limit. With `ARCHIVE_SECONDS` it runs
+/// It runs for a 1,000th of a week, with a 1,000th of each limit. With `seconds=N` it runs
 /// that long with the shipped limits; `cargo xtask deep archive week` sets a whole week.
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the deep step sets the length")]
 fn a_week_with_a_quiet_group_restores_in_few_requests() {
-    let asked = std::env::var("ARCHIVE_SECONDS").ok().map(|it| it.parse().unwrap());
+    let asked = std::env::args().find_map(|word| word.strip_prefix("seconds=")?.parse().ok());
     let (seconds, scale): (u64, u64) = asked.map_or((604, 1_000), |seconds| (seconds, 1));
     let rebase_manifests = Limits::default().rebase_manifests / scale;
     let model = Model::new(None, Limits { rebase_manifests, ..Limits::default() });

@@ -7,10 +7,11 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[test]
 #[ignore = "processes"]
-#[expect(clippy::disallowed_methods, reason = "each service has a world of its own")]
 fn round_trips_are_those_of_the_table() {
-    let services: Vec<_> = round_trip_counts().map(std::thread::spawn).collect();
-    let ended: Vec<_> = services.into_iter().map(|service| service.join()).collect();
+    let ended: Vec<_> = std::thread::scope(|scope| {
+        let services: Vec<_> = round_trip_counts().map(|count| scope.spawn(count)).collect();
+        services.into_iter().map(|service| service.join()).collect()
+    });
     let counted = ended.into_iter().flat_map(|service| service.expect("its requests succeed"));
     let counted = counted.map(|one| (one.request, one.counts));
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/costs/round_trips.txt");

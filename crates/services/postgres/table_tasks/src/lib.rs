@@ -40,6 +40,7 @@ mod undelivered;
 mod waiting;
 mod workflow_starts;
 
+pub use ::waiting::{WaitNotice, noticing_waits, without_waiting};
 pub use attempts::Attempts;
 pub use balancer::{Families, Family, SpreadLimits};
 pub use changefeeds::{CopyWork, NoTopic, create_feed_topic, feed_relay};
@@ -59,7 +60,6 @@ pub use snapshot_view::SnapshotView;
 pub use staging::{Staging, Unstaged};
 pub use topic_tasks::check_topic_name;
 pub use undelivered::{Undelivered, UndeliveredCounts};
-pub use waiting::{WaitNotice, noticing_waits, without_waiting};
 
 use crate::limits::{CLUSTER_TIMEOUT, PART_BYTES};
 use clocks::{GroupId, NodeId};

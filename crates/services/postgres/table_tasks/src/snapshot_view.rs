@@ -16,7 +16,6 @@ mod prefetch;
 use crate::limits::{COUNTED_ROWS, SNAPSHOT_LIFE};
 use crate::settlement::{MetObstacle, Obstacle};
 use crate::snapshots::{Moment, Snapshots};
-use crate::waiting::may_wait;
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
@@ -28,6 +27,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use store::StoreFailure;
 use tasks::SharedHost;
+use waiting::may_wait;
 
 /// What an error of this member's engine begins with if a file is damaged.
 const DAMAGED: &str = "damaged data: ";

@@ -1,74 +1,17 @@
-//! Which threads may wait for another member.
+//! Reads of tasks that may have to wait for another member.
 //!
 //! A read of a group without a copy here blocks its thread for a round trip. A thread that serves
 //! other clients must not block, so tasks read such a group through [`look`]. A statement cannot:
-//! its views fail on such a thread ([`without_waiting`]), and it runs again on another.
+//! its views fail on such a thread (crate `waiting`), and it runs again on another.
 
 use bytes::Bytes;
 use clocks::GroupId;
 use sql_rows::{Reader, Timestamp, wanted};
 use sql_transactions::{Route, Routes};
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::{Engine, EngineError, EngineSnapshot, StateView, StoreFailure};
 use tasks::Host;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Rule {
-    MayWait,
-    MustNotWait,
-    /// The same, after a read that would have.
-    HasRefused,
-}
-
-/// Is called before a thread waits for a member for the first time.
-pub type WaitNotice = Box<dyn FnOnce()>;
-
-thread_local! {
-    static RULE: Cell<Rule> = const { Cell::new(Rule::MayWait) };
-    static NOTICE: Cell<Option<WaitNotice>> = const { Cell::new(None) };
-}
-
-/// Restores the thread's rule, also after a panic.
-struct Restore(Rule);
-
-impl Drop for Restore {
-    fn drop(&mut self) {
-        RULE.set(self.0);
-    }
-}
-
-/// Runs work whose views must not wait for another member. Also returns whether one would have.
-pub fn without_waiting<T>(work: impl FnOnce() -> T) -> (T, bool) {
-    let _restore = Restore(RULE.replace(Rule::MustNotWait));
-    (work(), RULE.get() == Rule::HasRefused)
-}
-
-/// Runs work, and calls `notice` before a view waits for another member. It is dropped at the end.
-pub fn noticing_waits<T>(notice: WaitNotice, work: impl FnOnce() -> T) -> T {
-    struct Forget;
-    impl Drop for Forget {
-        fn drop(&mut self) {
-            NOTICE.set(None);
-        }
-    }
-    NOTICE.set(Some(notice));
-    let _forget = Forget;
-    work()
-}
-
-/// Must come before a view reads at another member.
-pub(crate) fn may_wait() -> bool {
-    if RULE.get() != Rule::MayWait {
-        RULE.set(Rule::HasRefused);
-        return false;
-    }
-    if let Some(notice) = NOTICE.take() {
-        notice();
-    }
-    true
-}
 
 /// Reads a group: at once, or on another thread if it has no copy here.
 pub(crate) async fn look<T: Send + 'static>(

@@ -1,5 +1,6 @@
 //! `quorate archive`: the key, the state, the marks and the upkeep of the continuous backup.
 
+pub(super) mod restore_progress;
 pub(super) mod standby;
 mod upkeep;
 

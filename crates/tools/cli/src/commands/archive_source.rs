@@ -8,7 +8,7 @@ use node::archive::{Archive, Error, Keys, Limits, Point, Target};
 use node::{ArchiveConfig, Patience, wall_now};
 
 use super::Failure;
-use super::restore_progress::check_interrupted;
+use super::archive::restore_progress::check_interrupted;
 use crate::arguments::{ArchiveAccess, ArchiveChoice, ArchiveSettings};
 
 /// Time between two lines that say that a command waits.

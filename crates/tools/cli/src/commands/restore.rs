@@ -8,7 +8,7 @@ use std::path::Path;
 use node::archive::{Target, format_time};
 use node::{BackupFile, NodeConfig, Refounded, Refounding, Restoration, Settings};
 
-use super::restore_progress::reporter;
+use super::archive::restore_progress::reporter;
 use super::snapshot::{date, quality, warn_of_flaws};
 use super::{Binary, Failure, archive_source, on_one_thread};
 use crate::arguments::{RestoreOptions, RestoreSource};

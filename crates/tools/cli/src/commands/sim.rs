@@ -3,6 +3,8 @@
 //! Each seed is an independent simulation, so threads share only the number of the next seed.
 //! Memory does not grow with the number of seeds. Not here: the simulation itself (`simulator`).
 
+mod progress;
+
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::ops::Range;
@@ -16,8 +18,8 @@ use simulator::{
     failure_page, run_seed, run_seed_heard, shrink, to_json,
 };
 
+use self::progress::Progress;
 use super::Failure;
-use super::sim_progress::Progress;
 use crate::Binary;
 use crate::arguments::SimOptions;
 

@@ -7,7 +7,6 @@ use super::{Rows, SnapshotView};
 use crate::limits::{KEPT_ANNOUNCEMENTS, LONG_SCAN_ROWS, PREFETCHED_RANGES, STEADY_ROWS};
 use crate::lock;
 use crate::snapshots::{LateGroup, Snapshots};
-use crate::waiting::may_wait;
 use clocks::GroupId;
 use sql_rows::{Reader, RowCount, Span, wanted};
 use sql_transactions::{Direction, Route, Unready};
@@ -15,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use store::Wanted;
+use waiting::may_wait;
 
 type ByGroup = BTreeMap<GroupId, Vec<Wanted>>;
 

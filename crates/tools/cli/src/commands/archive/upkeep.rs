@@ -7,10 +7,10 @@ use admin::buckets::size;
 use node::archive::{Damage, Error, Limits, Progress, Target, Verified};
 use node::{ArchiveOverview, Verification, long_duration};
 
+use super::restore_progress::{ProgressLines, check_interrupted, reporter};
 use super::{ask, random, show};
 use crate::arguments::{ArchiveChoice, ArchiveWait, Contact, RestoreSource};
 use crate::commands::archive_source::{find, open_waiting};
-use crate::commands::restore_progress::{ProgressLines, check_interrupted, reporter};
 use crate::commands::{Binary, Failure, say};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

@@ -13,14 +13,14 @@ const INTERVAL: Duration = Duration::from_secs(2);
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Prints a line now and then. Short work prints none.
-pub(super) struct ProgressLines(Instant);
+pub(in crate::commands) struct ProgressLines(Instant);
 
 impl ProgressLines {
-    pub(super) fn new() -> ProgressLines {
+    pub(in crate::commands) fn new() -> ProgressLines {
         ProgressLines(Instant::now())
     }
 
-    pub(super) fn offer(&mut self, line: impl FnOnce() -> String) {
+    pub(in crate::commands) fn offer(&mut self, line: impl FnOnce() -> String) {
         if self.0.elapsed() >= INTERVAL {
             eprintln!("{}", line());
             self.0 = Instant::now();
@@ -29,11 +29,11 @@ impl ProgressLines {
 }
 
 /// Fails after SIGINT or SIGTERM, so that the restore removes what it has written.
-pub(super) fn reporter() -> impl FnMut(Progress) -> Result<(), Error> {
+pub(in crate::commands) fn reporter() -> impl FnMut(Progress) -> Result<(), Error> {
     let mut lines = ProgressLines::new();
     // Without this thread, a signal ends the process, and the directory stays marked as unfinished.
     std::thread::spawn(move || {
-        super::on_one_thread(async move {
+        crate::commands::on_one_thread(async move {
             let listen = |kind| signal(kind).map_err(|error| error.to_string());
             let mut interrupt = listen(SignalKind::interrupt())?;
             let mut terminate = listen(SignalKind::terminate())?;
@@ -54,7 +54,7 @@ pub(super) fn reporter() -> impl FnMut(Progress) -> Result<(), Error> {
 }
 
 /// Fails once a [`reporter`] has caught a signal.
-pub(super) fn check_interrupted() -> Result<(), Error> {
+pub(in crate::commands) fn check_interrupted() -> Result<(), Error> {
     if IS_INTERRUPTED.load(Ordering::Relaxed) {
         return Err(Error::Failed("the command was interrupted".to_owned()));
     }
