@@ -389,11 +389,12 @@ impl Bug {
     pub const OF_SCHEDULES: [Bug; 3] =
         [Bug::CommitNotRechecked, Bug::RowSetsNotLocked, Bug::OpenChangeIgnored];
 
-    /// Those that scripted clusters of `table_tasks` catch. Random seeds rarely meet them.
-    pub const OF_VIEWS: [Bug; 2] = [Bug::ClockBeforeBarrier, Bug::LateOpenUsesOldRoutes];
+    /// Those that scripted tests of tables catch. Random seeds rarely meet them.
+    pub const OF_SCRIPTS: [Bug; 3] =
+        [Bug::AbortForgotten, Bug::ClockBeforeBarrier, Bug::LateOpenUsesOldRoutes];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 130] = [
+    pub const ALL: [Bug; 129] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -426,7 +427,6 @@ impl Bug {
         Bug::HorizonIgnored,
         Bug::ReadsRenewed,
         Bug::ResolvedWithoutClock,
-        Bug::AbortForgotten,
         Bug::HeldRowsRead,
         Bug::MovedRowsTaken,
         Bug::PartitionLeftOpen,

@@ -124,8 +124,6 @@ macro_rules! recorded {
                 Mutant::Core(Bug::ReadsRenewed), 0, SUM;
             fn a_group_that_learns_of_a_commit_and_keeps_its_clock_is_caught() =
                 Mutant::Core(Bug::ResolvedWithoutClock), 0, INDEX;
-            fn an_abort_that_is_not_recorded_is_caught() =
-                Mutant::Core(Bug::AbortForgotten), 24, INDEX;
             fn a_member_that_left_and_still_votes_is_caught() =
                 Mutant::Core(Bug::LeaverVotes), 10, KEPT;
             fn a_copy_that_is_read_however_old_is_caught() =

@@ -2,6 +2,7 @@
 
 use crate::support::{Group, key, read, write};
 use clocks::GroupId;
+use mutants::{Assertions, Bug, plant};
 use sql_rows::{
     Command, Commit, Direction, Holder, Outcome, Read, ReadError, Span, Timestamp, Write,
 };
@@ -63,6 +64,12 @@ fn a_prepared_part_holds_its_rows_until_it_is_resolved() {
         assert_eq!(group.commit(stale, vec![]), Outcome::Changed);
         assert_eq!(group.commit(vec![], blind(&read_row)), Outcome::Committed(Timestamp(10)));
     }
+}
+
+#[test]
+fn an_abort_that_is_not_recorded_is_caught() {
+    let _planted = plant(Some(Bug::AbortForgotten), Assertions::On);
+    assert!(std::panic::catch_unwind(the_first_decision_counts).is_err());
 }
 
 #[test]
