@@ -1,6 +1,6 @@
 //! Cluster Time: members read each other's wall clocks, so that one wrong clock decides nothing.
 //!
-//! Each member keeps the majority's time as an offset from its monotonic clock, which nobody can
+//! Each member keeps the majority's time as an offset from its monotonic clock, which cannot be
 //! set. [`crate::wall_now`] returns that time whenever the machine's clock is far from it, so a
 //! clock that jumps has no effect even before the next measurement. Without a majority, the last
 //! offset stays.

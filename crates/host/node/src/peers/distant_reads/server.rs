@@ -161,7 +161,7 @@ async fn answer(
             return;
         }
         (read, Some(Some(view))) => {
-            // If the connection has ended, nobody waits.
+            // If the connection has ended, no reader waits.
             let Ok(room) = answers.clone().reserve_owned().await else { return };
             tokio::spawn(async move {
                 room.send(ReadAnswer { id, found: read_apart(view, read).await });
