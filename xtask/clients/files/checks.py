@@ -191,7 +191,7 @@ def forged_requests_and_old_keys_are_refused() -> None:
     twice.request.headers.replace_header("Authorization", signature)
     equal(twice.send().code(), "AuthorizationHeaderMalformed")
     refused("SignatureDoesNotMatch", client(AT, (KEY[0], "wrong")).list_buckets)
-    assert f'none of our users user="{KEY[0]}"' in cluster.nodes[0].log.read_text()
+    assert f"SignatureDoesNotMatch for access key {KEY[0]}" in cluster.nodes[0].log.read_text()
     old = client(AT, cluster.user_with("gone"))
     old.list_buckets()
     cluster.admin("user", "delete", "gone")
