@@ -75,15 +75,15 @@ impl Reader {
     /// For reads of keys. Just after a restore, it has the time that the leader is about to log.
     #[must_use]
     pub fn advanced_if_restored(mut self, wall_clock: fn() -> WallTime) -> Reader {
-        let age_ms = self.restored_age_ms(wall_clock).unwrap_or(0);
+        let age_ms = self.restored.map_or(0, |date| wall_clock().0.saturating_sub(date.0));
         (self.progress.time_ms, self.restored) =
             (self.progress.time_ms.saturating_add(age_ms), None);
         self
     }
 
-    /// How far the time of a restored state has to advance. `None` for any other state.
-    pub(crate) fn restored_age_ms(&self, wall_clock: fn() -> WallTime) -> Option<u64> {
-        self.restored.map(|date| wall_clock().0.saturating_sub(date.0))
+    /// The date of a restored state whose time has yet to advance. `None` for any other state.
+    pub(crate) fn restored_date(&self) -> Option<WallTime> {
+        self.restored
     }
 
     /// For a caller that lays changes over these records, and burns fuel for what comes of that.

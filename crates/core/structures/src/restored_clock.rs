@@ -69,7 +69,8 @@ pub type OtherClocks = fn(&Reader, u64) -> Result<Vec<Change>, StoreFailure>;
 /// Advances the time of a restored group, and then leaves all requests to another decider.
 pub struct RestoredClock {
     decider: Box<dyn Decider>,
-    wall_clock: fn() -> WallTime,
+    /// `None` while the date is in doubt.
+    wall_clock: fn() -> Option<WallTime>,
     other_clocks: OtherClocks,
     is_advanced: bool,
 }
@@ -78,7 +79,7 @@ impl RestoredClock {
     #[must_use]
     pub fn before(
         decider: Box<dyn Decider>,
-        wall_clock: fn() -> WallTime,
+        wall_clock: fn() -> Option<WallTime>,
         other_clocks: OtherClocks,
     ) -> Box<dyn Decider> {
         Box::new(RestoredClock { decider, wall_clock, other_clocks, is_advanced: false })
@@ -108,7 +109,7 @@ impl Decider for RestoredClock {
             return self.decider.decide(state, request, now);
         }
         let reader = Reader::of(state)?;
-        let Some(age_ms) = reader.restored_age_ms(self.wall_clock) else {
+        let Some(date) = reader.restored_date() else {
             self.is_advanced = true;
             return self.decider.decide(state, request, now);
         };
@@ -116,7 +117,10 @@ impl Decider for RestoredClock {
         let (changes, answer) = (Vec::new(), Bytes::new());
         let mut decision = Decision { round: 0, number: 0, time_ms: 0, changes, answer };
         // The leader's side asks at once in a restored group.
-        if Input::decode(request) == Input::DueTimers {
+        if Input::decode(request) == Input::DueTimers
+            && let Some(now) = (self.wall_clock)()
+        {
+            let age_ms = now.0.saturating_sub(date.0);
             let Progress { number, lost, time_ms, .. } = reader.progress();
             (decision.round, decision.number) = (lost + 1, number + 1);
             decision.time_ms = time_ms.saturating_add(age_ms);

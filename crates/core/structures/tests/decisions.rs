@@ -282,8 +282,12 @@ fn restore(member: &mut Member, date: u64) {
 
 /// What a leader decides at the date 6,000.
 fn decide_later(leader: &Member, body: &'static str) -> Decision {
+    decide_at(leader, body, || Some(WallTime(6000)))
+}
+
+fn decide_at(leader: &Member, body: &'static str, date: fn() -> Option<WallTime>) -> Decision {
     let other_clocks = |_: &Reader, age_ms: u64| Ok(vec![put("age", &age_ms.to_string())]);
-    let mut decider = RestoredClock::before(Box::new(Unused), || WallTime(6000), other_clocks);
+    let mut decider = RestoredClock::before(Box::new(Unused), date, other_clocks);
     let request = Request { takes_space: false, body: body.into() }.to_bytes();
     let decided = decider.decide(&leader.machine.view(), request, Monotonic(0));
     match Command::decode(decided.expect("memory does not fail")) {
@@ -294,6 +298,15 @@ fn decide_later(leader: &Member, body: &'static str) -> Decision {
 
 fn time_read_later(member: &Member) -> u64 {
     member.reader().advanced_if_restored(|| WallTime(6000)).progress().time_ms
+}
+
+#[test]
+fn a_restored_group_keeps_its_time_until_the_leader_knows_the_date() {
+    let mut member = restored();
+    assert_eq!(member.apply(&decide_at(&member, "", || None)), Outcome::Lost);
+    assert!(member.has_told, "the leader asks again");
+    assert_eq!(member.apply(&decide_later(&member, "")), Outcome::Done(Bytes::new()));
+    assert_eq!(member.progress().time_ms, 5010);
 }
 
 #[test]

@@ -18,7 +18,7 @@ use clocks::{NodeId, WallTime};
 use diagnosis::ClockReport;
 use majority::{Majority, Reading};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 use tasks::join::all;
 
@@ -42,6 +42,8 @@ static EPOCH: AtomicI64 = AtomicI64::new(UNKNOWN);
 static REACHED_EPOCH: AtomicI64 = AtomicI64::new(UNKNOWN);
 /// See [`ClockReport::disagreement_ms`].
 static DISAGREEMENT_MS: AtomicI64 = AtomicI64::new(0);
+/// Whether there are other clocks to compare with, as of the last measurement.
+static IS_COMPARED: AtomicBool = AtomicBool::new(false);
 const UNKNOWN: i64 = i64::MIN;
 
 /// Takes and returns the time since 1970.
@@ -56,17 +58,26 @@ pub(crate) fn corrected(machine: Duration) -> Duration {
     if is_near { machine } else { majority }
 }
 
+/// A date that the clocks of a majority have reached. `None` until they have been read.
+#[must_use]
+pub fn agreed_date() -> Option<WallTime> {
+    if IS_COMPARED.load(Ordering::Relaxed) { reached_date() } else { Some(wall_now()) }
+}
+
+fn reached_date() -> Option<WallTime> {
+    let epoch = Some(REACHED_EPOCH.load(Ordering::Relaxed)).filter(|epoch| *epoch != UNKNOWN)?;
+    Some(wall_now().min(WallTime(epoch.saturating_add(monotonic_ms()).max(0).unsigned_abs())))
+}
+
 impl NodeHandle {
     /// The date by which data is deleted for its age. The clocks of a majority have come so far.
     /// It lags while a member cannot tell whether its own clock is right.
     #[must_use]
     pub fn expiry_date(&self) -> WallTime {
-        let reached = match REACHED_EPOCH.load(Ordering::Relaxed) {
-            _ if self.compared_voters().is_none() => return wall_now(),
-            UNKNOWN => 0,
-            epoch => epoch.saturating_add(monotonic_ms()).max(0).unsigned_abs(),
-        };
-        wall_now().min(WallTime(reached))
+        match self.compared_voters() {
+            Some(_) => reached_date().unwrap_or(WallTime(0)),
+            None => wall_now(),
+        }
     }
 
     pub(crate) fn on_clock_call(&self) -> Bytes {
@@ -107,7 +118,9 @@ impl NodeHandle {
     /// Returns false unless the time is settled: too few members have answered, their clocks
     /// disagree, or they cannot compare them yet.
     async fn measure_time(&self) -> bool {
-        let Some(voters) = self.compared_voters() else {
+        let voters = self.compared_voters();
+        IS_COMPARED.store(voters.is_some(), Ordering::Relaxed);
+        let Some(voters) = voters else {
             [&EPOCH, &REACHED_EPOCH].iter().for_each(|it| it.store(UNKNOWN, Ordering::Relaxed));
             return self.shared.member_list.borrow().feature_level >= FEATURE_LEVEL;
         };
@@ -178,6 +191,7 @@ pub(crate) async fn run(node: NodeHandle, mut file: OffsetFile) {
         // The first call to a member has to connect, so a second round follows at once.
         let is_starting = !is_measured && started.elapsed() < STARTING_TIME;
         is_measured |= node.measure_time().await;
+        let is_starting = is_starting || agreed_date().is_none();
         file.update();
         tokio::select! {
             () = tokio::time::sleep(if is_starting { STARTING_INTERVAL } else { INTERVAL }) => {}

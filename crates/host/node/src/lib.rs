@@ -58,6 +58,7 @@ pub use clients::tls::{
     TlsHandshaker, TlsPort, Versions,
 };
 pub use clients::watch_streams::{WatchDelivery, WatchReceiver, WatchSender, Wording};
+pub use cluster_time::agreed_date;
 pub use config::{
     ArchiveConfig, ClusterIdentity, ClusterState, FaceListen, FaceSettings, FileConfig,
     InitialMember, Listen, LogConfig, LogFormat, LogOutput, LoginConfig, NodeConfig,

@@ -7,8 +7,8 @@ use crate::front_end::RedisFace;
 use crate::sentinel::SentinelFace;
 use clocks::GroupId;
 use node::{
-    Agreement, BackupRules, NewCluster, Protocol, Service, Turn, monotonic_now, processor_time,
-    wall_now,
+    Agreement, BackupRules, NewCluster, Protocol, Service, Turn, agreed_date, monotonic_now,
+    processor_time,
 };
 use redis_commands::Clocks;
 use std::collections::BTreeMap;
@@ -50,7 +50,7 @@ pub fn service_with(AvailableDatabases(available): AvailableDatabases) -> Servic
 
 fn decider() -> Box<dyn Decider> {
     let clocks = Clocks { monotonic: monotonic_now, processor: processor_time };
-    RestoredClock::before(redis_commands::decider_with_clocks(clocks), wall_now, |_, _| {
+    RestoredClock::before(redis_commands::decider_with_clocks(clocks), agreed_date, |_, _| {
         Ok(Vec::new())
     })
 }

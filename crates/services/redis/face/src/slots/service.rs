@@ -8,7 +8,7 @@ use crate::front_end::{Port, Shared, serve_port};
 use node::data_page::{read_apart, unavailable};
 use node::{
     Answered, ClientPort, ConsolePart, Face, NodeHandle, Page, PageFile, Pending, Question,
-    QuestionRule, Reporting, Service, Serving, monotonic_now, processor_time, wall_now,
+    QuestionRule, Reporting, Service, Serving, agreed_date, monotonic_now, processor_time,
 };
 use redis_commands::{Clocks, ranges};
 use redis_slot_tasks::{FACE, PartSizes};
@@ -55,7 +55,7 @@ fn decider() -> Box<dyn Decider> {
     let clocks = Clocks { monotonic: monotonic_now, processor: processor_time };
     RestoredClock::before(
         redis_commands::range_decider(Some(clocks)),
-        wall_now,
+        agreed_date,
         |reader, age_ms| {
             let all = ranges::records(reader)?.into_iter();
             Ok(all
