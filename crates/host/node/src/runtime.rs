@@ -320,7 +320,7 @@ impl Node {
             directory: Arc::new(directory),
         };
         let open_ports = OpenPorts::of(config, &listeners, &bound);
-        let guards = (Gate::set_up(config, identity, &node.handle), open_ports);
+        let guards = (Gate::set_up(config, identity, &node.directory, &node.handle)?, open_ports);
         opened.into_iter().try_for_each(|(kind, applier)| appliers.start_pool(kind, applier))?;
         let contacts = known.iter().map(|member| member.id).collect();
         let log_task = LogTask::new(machine, disk, appliers, contacts, node.directory.log());

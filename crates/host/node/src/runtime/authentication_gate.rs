@@ -13,7 +13,7 @@ use crate::NodeHandle;
 use crate::clients::access::Access;
 use crate::clients::scram;
 use crate::config::NodeConfig;
-use crate::storage::data_directory::random_bytes;
+use crate::storage::data_directory::{DataDirectory, random_bytes};
 use crate::storage::directory_identity::DirectoryIdentity;
 use bytes::Bytes;
 use clocks::GroupId;
@@ -21,6 +21,7 @@ use keyspace::command::{AuthCommand, Command, TokenSecret};
 use keyspace::{Accounts, ROOT};
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -40,7 +41,7 @@ const COMPLAINT_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) enum Gate {
     Nothing,
     /// The cluster's current users.
-    Accounts,
+    Accounts(Arc<DataDirectory>),
     /// Authentication, which this node turns on unless another one does.
     Authentication(InitialRoot),
 }
@@ -64,22 +65,30 @@ impl Gate {
     pub(super) fn set_up(
         config: &NodeConfig,
         identity: &DirectoryIdentity,
+        directory: &Arc<DataDirectory>,
         node: &NodeHandle,
-    ) -> Gate {
+    ) -> Result<Gate, String> {
         let has_just_joined =
             identity.founders().is_empty() && node.applied(GroupId::KEYSPACE) == 0;
         let gate = match config.login.initial_root_password_file.clone() {
-            _ if node.is_guarded() => return Gate::Nothing,
+            _ if node.is_guarded() => {
+                directory.end_joining();
+                return Ok(Gate::Nothing);
+            }
             Some(password_file) => {
                 let cost = config.login.bcrypt_cost.filter(|cost| (4..=31).contains(cost));
                 let bcrypt_cost = cost.unwrap_or(DEFAULT_COST);
                 Gate::Authentication(InitialRoot { password_file, bcrypt_cost })
             }
-            None if has_just_joined => Gate::Accounts,
-            None => return Gate::Nothing,
+            // A crash may leave a state from before authentication was turned on.
+            None if has_just_joined || directory.is_joining() => {
+                directory.begin_joining()?;
+                Gate::Accounts(Arc::clone(directory))
+            }
+            None => return Ok(Gate::Nothing),
         };
         node.shared.is_gated.send_replace(true);
-        gate
+        Ok(gate)
     }
 
     /// Does what the ports wait for, and lets them serve.
@@ -87,6 +96,9 @@ impl Gate {
         let mut complaint_due = Instant::now() + COMPLAINT_INTERVAL;
         while node.is_gated() && !node.is_stopping() {
             let Err(why) = self.pass(node).await else {
+                if let Gate::Accounts(directory) = self {
+                    directory.end_joining();
+                }
                 node.shared.is_gated.send_replace(false);
                 return;
             };

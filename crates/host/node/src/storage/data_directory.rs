@@ -9,6 +9,7 @@
 //! promoted   empty; the member began as a standby, and now ignores `standby-of`
 //! removed    empty; the member was removed from its cluster
 //! frozen     empty; the node is a clone that expires nothing (`freeze`)
+//! joining    empty; the member has joined, and has not read the cluster's users yet
 //! members    the other members' addresses, for a start without a state (`damaged_state`)
 //! damaged    names damage for which the next start discards the state, if others can spare it
 //! scrubbed   empty; its time of change is the end of the last scrub
@@ -50,6 +51,7 @@ const LOG_MADE: &str = "log-made";
 /// Directory of self-signed certificates.
 const FIXTURES: &str = "fixtures";
 const FROZEN: &str = "frozen";
+const JOINING: &str = "joining";
 const REMOVED: &str = "removed";
 
 /// The identity file while it is being written.
@@ -201,6 +203,20 @@ impl DataDirectory {
     /// Marks the directory durably as that of a frozen clone.
     pub(crate) fn freeze(&self) -> Result<(), String> {
         mark(&self.path, FROZEN)
+    }
+
+    /// Records durably that the member has not read the cluster's users yet.
+    pub(crate) fn begin_joining(&self) -> Result<(), String> {
+        mark(&self.path, JOINING)
+    }
+
+    pub(crate) fn is_joining(&self) -> bool {
+        self.path.join(JOINING).exists()
+    }
+
+    /// A mark that stays only makes the next start wait for a majority.
+    pub(crate) fn end_joining(&self) {
+        _ = std::fs::remove_file(self.path.join(JOINING));
     }
 
     /// Whether the directory at `path` belongs to a frozen clone.
