@@ -234,6 +234,11 @@ fn changes_have_events(node: &Node) {
     ] {
         ask_postgres(&node.at("postgres"), statement);
     }
+    ask_postgres(&node.at("postgres"), "select pg_cancel_backend(pg_backend_pid())");
+    node.exchange("redis", "client kill type normal skipme no\r\n");
+    for action in ["pg_cancel_backend ", "CLIENT KILL id="] {
+        assert!(node.events().iter().any(|event| text(event, "action").starts_with(action)));
+    }
     node.http("admin", "POST /scrub", "");
     anybody.done("auth enable");
     for expected in [

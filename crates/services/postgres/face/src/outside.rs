@@ -9,6 +9,7 @@ use cluster::Topic;
 use keyspace::command::PermissionKind;
 use keyspace::limits::KEY_BYTES_MAX;
 use keyspace::range::KeyRange;
+use node::audit::{Actor, Outcome};
 use node::{Access, NodeHandle};
 use sql::{Activity, Error, Reach, StatementCost, StoredStart, WorkflowStart, state};
 use sql_rows::Timestamp;
@@ -345,6 +346,11 @@ impl sql::Outside for OutsideTables {
             let passing = async move { session_calls::pass_on(&node, &call).await };
             self.runtime.spawn(passing);
         }
+        let own = self.shared.sessions.activity().into_iter().find(|it| it.number == self.session);
+        let function = if ends_session { "pg_terminate_backend" } else { "pg_cancel_backend" };
+        let action = format!("{function} {} of user {}", session.process_id, session.user);
+        let actor = Actor::new("postgres", &self.user, own.and_then(|own| own.client));
+        actor.administered(&action, Outcome::Ok, "");
         Ok(true)
     }
 }

@@ -188,6 +188,7 @@ impl Connection {
 
     /// This client still gets its answer.
     fn kill(&mut self, client: &Arc<Client>) {
+        self.audit_change(&format!("CLIENT KILL id={}", client.id), &Answer::OK);
         match client.id == self.session.id {
             true => self.session.is_leaving = true,
             false => client.killed.notify_one(),
