@@ -37,6 +37,13 @@ fn start(arguments: &[&str]) -> Running {
     Running::spawn(command.stderr(Stdio::null()))
 }
 
+/// Prints the first answer of Redis' port. Without the gate, it would come from the empty state.
+fn ping_from_the_start(address: &str) -> Running {
+    let ping = "until printf 'ping\\r\\nquit\\r\\n' | openssl s_client -quiet -connect $0 2>/dev/null \
+                | grep .; do sleep 0.02; done";
+    Running::spawn(Command::new("sh").args(["-c", ping, address]))
+}
+
 #[test]
 fn keys_are_private_and_never_overwritten_and_certificates_are_strict() {
     let scratch = Scratch::new("init-files");
@@ -81,12 +88,7 @@ fn a_cluster_begins_closed_keeps_a_new_password_and_tells_its_status_without_a_m
     let (anonymous, status) = (Terminal::at("127.0.8.1:4090"), format!("status {access}"));
     let password = std::fs::read_to_string(here.join("operator/root-password")).expect("a file");
     let first = start("n1");
-    // Without the gate, this command would be answered from the empty state.
-    let mut early = Command::new("sh");
-    let read = "until openssl s_client -quiet -connect 127.0.8.1:8090 2>/dev/null < $0 | grep .; \
-                do sleep 0.02; done";
-    std::fs::write(here.join("ping"), "ping\r\nquit\r\n").expect("it is writable");
-    let mut early = Running::spawn(early.args(["-c", read]).arg(here.join("ping")));
+    let mut early = ping_from_the_start("127.0.8.1:8090");
     let others = [start("n2"), start("n3")];
     assert!(early.line_with("").starts_with("-NOAUTH"));
     let root = anonymous.as_user("root", password.trim_end());
@@ -104,6 +106,32 @@ fn a_cluster_begins_closed_keeps_a_new_password_and_tells_its_status_without_a_m
         assert!(std::time::Instant::now() < give_up, "status does not name the missing nodes");
     }
     root.refused(&status, "authentication failed");
+
+    // The password may have changed since, so this login is good for nothing else.
+    let post = |path: &str, header: &str, body: &str| {
+        let url = format!("https://127.0.8.1:4090/v3/{path}");
+        let line = format!("-s --cacert operator/ca.pem -H {header} -d {body} {url}");
+        run("curl", here, &line).1
+    };
+    let login = r#"{"name":"root","password":"changed"}"#;
+    let login = post("auth/authenticate", "quorate-login:own-copy", login);
+    let login: serde_json::Value = serde_json::from_str(&login).expect(&login);
+    let token = format!("authorization:{}", login["token"].as_str().expect("a token"));
+    assert!(post("maintenance/status", &token, "{}").contains("version"));
+    let read = post("kv/range", &token, r#"{"key":"YQ==","serializable":true}"#);
+    assert!(read.contains("etcdserver: ") && !read.contains("revision\":"), "{read}");
+}
+
+#[test]
+#[ignore = "processes"]
+fn a_secure_dev_cluster_that_listens_on_the_network_begins_closed() {
+    let scratch = Scratch::new("init-dev");
+    let mut early = ping_from_the_start("127.0.8.4:8869");
+    let line = "dev --secure --nodes=1 --offset=2490 --listen=127.0.8.4";
+    let mut dev = Running::start(&line.split(' ').collect::<Vec<_>>(), &scratch.0);
+    assert!(early.line_with("").starts_with("-NOAUTH"));
+    dev.signal("-INT");
+    dev.wait();
 }
 
 #[test]

@@ -192,3 +192,19 @@ fn a_listener_hears_nothing_from_a_database_after_its_rename() {
     open("bob", "archive").query("notify c, 'secret'");
     assert_eq!([bob.next().0, ann.next().0], *b"AE");
 }
+
+#[test]
+fn no_name_of_a_copy_opens_a_template_that_its_user_may_not_read() {
+    let server = Server::start();
+    let mut early = server.log_in();
+    early.query("create database shop is_template true");
+    guard(&server, &[("ann", "database:ann*")]);
+    let mut root = log_in(&server, "root", "postgres", "root").expect("it may");
+    root.query("create database ann");
+    assert_eq!(root.query("alter role ann createdb"), ["ALTER ROLE"]);
+    let mut ann = log_in(&server, "ann", "ann", "ann").expect("she may");
+    assert_eq!(ann.query("create database ann_2 template shop"), ["error 42501"]);
+    assert_eq!(ann.query("create database copy template shop"), ["CREATE DATABASE"]);
+    assert_eq!(ann.query("alter database copy rename to ann_2"), ["error 42501"]);
+    assert_eq!(ann.query("alter database copy rename to other"), ["ALTER DATABASE"]);
+}
