@@ -151,6 +151,11 @@ impl<'a> Standby<'a> {
         self.record.reached
     }
 
+    /// The nodes that hold each group at that cut. Empty if all nodes hold all groups.
+    pub fn holders(&self) -> Result<Placements, Error> {
+        self.record.whole_at.as_ref().map_or(Ok(Placements::new()), |cut| self.placements_at(cut))
+    }
+
     /// Applies the newest cut. Repeat it, also after an error.
     pub async fn step(&mut self) -> Result<Step, Error> {
         if self.is_forced() {
@@ -347,9 +352,13 @@ impl<'a> Standby<'a> {
         self.spool.remove(is_doubtful).err().unwrap_or(error)
     }
 
-    /// Groups count as one kind, so that a new one makes no node fetch another.
     fn placements(&self, point: &Point) -> Result<Placements, Error> {
-        let kinds = point.cut.groups.keys().map(|group| (GroupId(*group), 0)).collect();
+        self.placements_at(&point.cut)
+    }
+
+    /// Groups count as one kind, so that a new one makes no node fetch another.
+    fn placements_at(&self, cut: &crate::Cut) -> Result<Placements, Error> {
+        let kinds = cut.groups.keys().map(|group| (GroupId(*group), 0)).collect();
         Ok(placements(&cluster::Reader::open(&self.engine)?, &kinds, self.settings.members)?)
     }
 }

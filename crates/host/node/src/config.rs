@@ -181,6 +181,8 @@ pub struct Settings {
     pub force_new_cluster: Option<bool>,
     /// With `force_new_cluster`: go on without the groups that only lost members had.
     pub drop_missing_groups: Option<bool>,
+    /// With `force_new_cluster` at a standby whose groups are spread: `cut:N=NAME,…`.
+    pub takeover: Option<String>,
     /// Size of the state in bytes above which writes that add data are refused; 0 or less: no
     /// limit.
     pub quota_backend_bytes: Option<i64>,
@@ -341,6 +343,8 @@ pub struct NodeConfig {
     pub force_new_cluster: bool,
     /// Whether it may go on without the groups that this member has no copy of.
     pub drop_missing_groups: bool,
+    /// The cut and the nodes with which a standby takes over, if its groups are spread.
+    pub takeover: Option<String>,
     /// Size of the state above which writes that add data are refused; 0: no limit.
     pub quota_bytes: u64,
     /// How much history is kept; `None`: all of it.
@@ -458,7 +462,7 @@ impl Settings {
             peer_cert_allowed_cn peer_cert_allowed_hostname peer_auto_tls
             peer_skip_client_san_verification
             self_signed_cert_validity tls_min_version tls_max_version cipher_suites
-            force_new_cluster drop_missing_groups auto_finalize
+            force_new_cluster drop_missing_groups takeover auto_finalize
             quota_backend_bytes auto_compaction_mode auto_compaction_retention
             watch_progress_notify_interval
             test_power_loss test_no_sync test_free_space_file test_feature_level
@@ -526,6 +530,7 @@ impl Settings {
             appliers: self.appliers.unwrap_or_else(default_appliers),
             force_new_cluster: self.force_new_cluster.unwrap_or(false),
             drop_missing_groups: self.drop_missing_groups.unwrap_or(false),
+            takeover: self.takeover.clone(),
             quota_bytes: self.quota_backend_bytes.unwrap_or(0).try_into().unwrap_or(0),
             retention: Retention::parse(
                 self.auto_compaction_mode.as_deref(),

@@ -83,14 +83,21 @@ impl Plan {
     }
 
     /// Takes the placements of a standby, whose members had other ids before their last cut.
+    /// `founders` has those ids of the plan's members, in their order.
     pub(super) fn take_placements(
         &mut self,
         mut placements: Placements,
-        standby: &ClusterIdentity,
-    ) {
-        let new_ids: BTreeMap<_, _> = standby.ids.iter().zip(&self.cluster.ids).collect();
-        placements.values_mut().flatten().for_each(|member| *member = *new_ids[&*member]);
+        founders: &[clocks::NodeId],
+    ) -> Result<(), String> {
+        let new_ids: BTreeMap<_, _> = founders.iter().zip(&self.cluster.ids).collect();
+        for (group, members) in &mut placements {
+            *members = members.iter().filter_map(|old| new_ids.get(old).map(|id| **id)).collect();
+            if members.is_empty() {
+                return Err(format!("no node of --takeover has Raft group {}", group.0));
+            }
+        }
         self.placements = placements;
+        Ok(())
     }
 
     /// Leaves out the groups of other members. `core` has group 0.

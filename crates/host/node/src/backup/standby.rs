@@ -152,7 +152,8 @@ impl Follower<'_> {
             let mut standby = self.node.standby(&archive)?;
             self.status.on_opened(&standby, cluster);
             if let Some((last, takeover)) = self.follow(&mut standby, &mut keys).await {
-                return self.node.take_over(standby, cluster, (&last, takeover), directory);
+                let all = self.node.config.cluster.clone();
+                return self.node.take_over(standby, cluster, (&last, takeover), all, directory);
             }
         }
     }
@@ -198,7 +199,7 @@ impl Follower<'_> {
         while *keys == used {
             let begun = monotonic_now();
             let Some(step) = self.retried(standby.step().await, keys).await else { continue };
-            self.status.on_step(&step, standby.reached(), begun);
+            self.status.on_step(&step, standby, begun);
             match step {
                 Step::Chosen { last, seal } => return Some((last, Takeover::of(&seal))),
                 // A service manager would only start it again.

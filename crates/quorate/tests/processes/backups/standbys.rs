@@ -1,9 +1,16 @@
 //! A standby of one node follows a real node through a directory, and takes its place.
 
+use std::process::Command;
 use std::time::Instant;
 
+use crate::plain_clients::ask_redis;
 use crate::running::{PATIENCE, Running, Scratch};
 use crate::terminal::Terminal;
+
+fn stop(mut node: Running) {
+    node.signal("-TERM");
+    assert!(node.wait().success());
+}
 
 #[test]
 #[ignore = "processes"]
@@ -59,10 +66,6 @@ fn standbys_get_the_last_writes_and_a_new_key_and_take_over_with_or_without_the_
             path(&port.to_string())
         )))
     };
-    let stop = |mut node: Running| {
-        node.signal("-TERM");
-        assert!(node.wait().success());
-    };
     let (archiving, following) =
         (format!("--archive {archive}"), format!("--standby-of {archive}"));
     let [old, new] = ["standby-key", "key"].map(|name| {
@@ -101,4 +104,106 @@ fn standbys_get_the_last_writes_and_a_new_key_and_take_over_with_or_without_the_
     let _forced = start(2, "key", "--force-new-cluster");
     assert!(north.eventually("get last").contains("acknowledged"));
     north.done("put new 1");
+}
+
+#[test]
+#[ignore = "processes"]
+fn a_standby_keeps_its_copy_if_the_archive_is_set_back() {
+    let scratch = Scratch::new("standbys-set-back");
+    let path = |name: &str| scratch.0.join(name).display().to_string();
+    let (archive, older, key) = (path("archive"), path("older"), path("key"));
+    let (east, west) = (Terminal::at("127.0.0.1:28440"), Terminal::at("127.0.0.1:28442"));
+    let start = |port: u16, options: &str| {
+        Running::spawn(&mut east.command(&format!(
+            "start --etcd 127.0.0.1:{port} --admin 127.0.0.1:{} --peer 127.0.0.1:0 --data-dir {} \
+             --archive-key {key} {options}",
+            port + 1,
+            path(&port.to_string())
+        )))
+    };
+    let write = |value: &str| {
+        let primary = start(28_440, &format!("--archive {archive}"));
+        east.eventually(&format!("archive mark {value}"));
+        east.done(&format!("put last {value}"));
+        stop(primary);
+    };
+    let (following, status) =
+        (format!("--standby-of {archive}"), "standby status --admin 127.0.0.1:28443");
+    east.done(&format!("archive keygen {key}"));
+    write("older");
+    assert!(Command::new("cp").args(["-a", &archive, &older]).status().unwrap().success());
+    write("newer");
+    let standby = start(28_442, &following);
+    west.eventually(status);
+    stop(standby);
+
+    std::fs::remove_dir_all(&archive).unwrap();
+    std::fs::rename(&older, &archive).unwrap();
+    let (standby, begun) = (start(28_442, &following), Instant::now());
+    while !String::from_utf8_lossy(&west.run(status, "").stdout).contains("lost its newest cuts") {
+        assert!(begun.elapsed() < PATIENCE, "it does not notice");
+    }
+    stop(standby);
+    let _forced = start(28_442, &format!("{following} --force-new-cluster"));
+    assert!(west.eventually("get last").contains("newer"));
+}
+
+#[test]
+#[ignore = "processes"]
+fn a_spread_standby_at_two_cuts_takes_over_with_the_nodes_of_the_newer_one() {
+    let scratch = Scratch::new("standbys-spread");
+    let path = |name: &str| scratch.0.join(name).display().to_string();
+    let (archive, key) = (path("archive"), path("key"));
+    let at = |node: u16, port: u16| format!("127.0.0.1:{}", 28_420 + 4 * node + port);
+    let (east, west) = (Terminal::at(&at(4, 0)), Terminal::at(&at(0, 0)));
+    let line = |node: u16, options: &str| {
+        let [etcd, peer, admin, redis] = [0, 1, 2, 3].map(|port| at(node, port));
+        format!(
+            "start --name w{node} --etcd {etcd} --peer {peer} --admin {admin} --redis {redis} \
+             --data-dir {} --archive-key {key} {options}",
+            path(&node.to_string())
+        )
+    };
+    let members = [0, 1, 2, 3].map(|node| format!("w{node}={}", at(node, 1))).join(",");
+    let following = format!("--standby-of {archive} --initial-cluster {members}");
+    let start = |node, options: &str| Running::spawn(&mut east.command(&line(node, options)));
+    let status = |nodes: &[u16]| {
+        let admins: Vec<String> = nodes.iter().map(|node| at(*node, 2)).collect();
+        format!("standby status --admin {}", admins.join(","))
+    };
+    let write = |value: &str| {
+        let primary = start(4, &format!("--archive {archive}"));
+        east.eventually(&format!("archive mark {value}"));
+        assert_eq!(ask_redis(&at(4, 3), &format!("set last {value}")), "OK");
+        stop(primary);
+    };
+    east.done(&format!("archive keygen {key}"));
+    for (value, nodes) in [("older", [2, 3]), ("newer", [0, 1])] {
+        write(value);
+        let running = nodes.map(|node| start(node, &following));
+        west.eventually(&status(&nodes));
+        running.into_iter().for_each(stop);
+    }
+
+    std::fs::remove_dir_all(&archive).unwrap();
+    let (running, begun) = ([0, 1, 2, 3].map(|node| start(node, &following)), Instant::now());
+    let option = loop {
+        let said = String::from_utf8(west.run(&status(&[0, 1, 2, 3]), "").stdout).unwrap();
+        match said.split_once("--takeover ") {
+            Some((_, option)) if option.trim().ends_with("=w0,w1") => {
+                break option.trim().to_owned();
+            }
+            _ => assert!(begun.elapsed() < PATIENCE, "{said}"),
+        }
+    };
+    running.into_iter().for_each(stop);
+    let forcing = format!("{following} --force-new-cluster");
+    west.refused(&line(0, &forcing), "add the --takeover option");
+    let forcing = format!("{forcing} --takeover {option}");
+    west.refused(&line(2, &forcing), "not at cut:");
+    let _cluster = [0, 1].map(|node| start(node, &forcing));
+    west.eventually("put new 1");
+    for node in [0, 1] {
+        assert_eq!(ask_redis(&at(node, 3), "get last"), "newer");
+    }
 }

@@ -172,6 +172,10 @@ pub struct StartOptions {
     /// With --force-new-cluster: continue without the topics and rows that only lost nodes had.
     #[arg(long)]
     pub drop_missing_groups: Option<bool>,
+    /// With --force-new-cluster at a standby with more nodes than replicas: the cut and the nodes
+    /// of the new cluster, as quorate standby status prints them.
+    #[arg(long, value_name = "cut:N=NAMES")]
+    pub takeover: Option<String>,
     /// Largest size of etcd keys with their history, in bytes. Above it, puts and new leases are
     /// rejected. 0: no limit.
     #[arg(long, allow_negative_numbers = true)]

@@ -254,6 +254,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         appliers: options.appliers,
         force_new_cluster: options.force_new_cluster,
         drop_missing_groups: options.drop_missing_groups,
+        takeover: options.takeover,
         quota_backend_bytes: options.quota_backend_bytes,
         auto_compaction_mode: options.auto_compaction_mode,
         auto_compaction_retention: options.auto_compaction_retention,

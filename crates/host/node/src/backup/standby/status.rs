@@ -12,8 +12,9 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
-use clocks::Monotonic;
+use clocks::{Monotonic, NodeId};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -41,6 +42,9 @@ pub struct StandbyReport {
     /// The age of `cut`. 0.6.0 does not report it.
     #[serde(default)]
     pub cut_age_seconds: Option<f64>,
+    /// If the Raft groups are spread: the sets of nodes that hold a group at `cut`.
+    #[serde(default)]
+    pub holders: BTreeSet<BTreeSet<String>>,
 }
 
 impl StandbyReport {
@@ -76,11 +80,21 @@ pub(super) struct Status(Arc<Mutex<Known>>);
 
 struct Known {
     report: StandbyReport,
+    names: BTreeMap<NodeId, String>,
     caught_up: Monotonic,
     /// When the node has reached its cut, or has started with it.
     cut_since: Monotonic,
     /// With the node's peer address. No peer tries the certificate before the promotion.
     peer_tls: Option<(Arc<CertificateRotation>, String)>,
+}
+
+impl Known {
+    /// The next step reports an engine that cannot be read.
+    fn note_holders(&mut self, standby: &Standby<'_>) {
+        let names = |ids: Vec<NodeId>| ids.iter().map(|id| self.names[id].clone()).collect();
+        self.report.holders =
+            standby.holders().unwrap_or_default().into_values().map(names).collect();
+    }
 }
 
 impl Status {
@@ -97,11 +111,18 @@ impl Status {
         let members = &config.cluster.members;
         let own = members.iter().find(|member| member.name == name && members.len() > 1);
         let peer_tls = peer_tls.zip(own.map(|own| own.address.clone()));
-        let nodes = members.iter().map(|member| member.name.clone()).collect();
+        let nodes: Vec<_> = members.iter().map(|member| member.name.clone()).collect();
+        let names = config.cluster.ids.iter().copied().zip(nodes.clone()).collect();
         let report =
             StandbyReport { name, nodes, standby_of, endpoint, ..StandbyReport::default() };
         let now = monotonic_now();
-        Status(Arc::new(Mutex::new(Known { report, caught_up: now, cut_since: now, peer_tls })))
+        Status(Arc::new(Mutex::new(Known {
+            report,
+            names,
+            caught_up: now,
+            cut_since: now,
+            peer_tls,
+        })))
     }
 
     /// Serves until the process ends.
@@ -122,14 +143,16 @@ impl Status {
     }
 
     pub(super) fn on_opened(&self, standby: &Standby<'_>, cluster: u64) {
-        let report = &mut self.known().report;
+        let mut known = self.known();
+        known.note_holders(standby);
+        let report = &mut known.report;
         [report.standby, report.cluster] = [standby.id(), cluster].map(|id| format!("{id:016x}"));
         report.cut = standby.reached();
         let from = report.cut.map_or("its bases".to_owned(), |cut| cut.to_string());
         tracing::info!("standby {} follows cluster {} from {from}", report.standby, report.cluster);
     }
 
-    pub(super) fn on_step(&self, step: &Step, cut: Option<CutName>, begun: Monotonic) {
+    pub(super) fn on_step(&self, step: &Step, standby: &Standby<'_>, begun: Monotonic) {
         let state = match step {
             Step::Following => StandbyState::Following,
             Step::Chosen { .. } => StandbyState::Promoting,
@@ -141,8 +164,9 @@ impl Status {
                 StandbyState::Superseded
             }
         };
-        let mut known = self.known();
+        let (mut known, cut) = (self.known(), standby.reached());
         if known.report.cut != cut {
+            known.note_holders(standby);
             known.cut_since = monotonic_now();
         }
         (known.report.state, known.report.cut, known.caught_up) = (state, cut, begun);

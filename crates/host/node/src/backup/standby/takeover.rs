@@ -33,18 +33,22 @@ pub(super) async fn force(config: &NodeConfig, services: &[Service]) -> Result<(
         Error::WrongKey { .. } => refused(format!("{error}; keep --standby-of in its settings")),
         error => refused(error.to_string()),
     })?;
-    node.take_over(standby, cluster, (&last, takeover), &mut directory)?;
+    let founders = match takeover {
+        Takeover::Alone => only(config, &[&config.name]),
+        Takeover::Together if !config.drop_missing_groups => chosen(config, last.cut.number),
+        _ => Ok(config.cluster.clone()),
+    };
+    let founders = founders.map_err(refused)?;
+    let is_together = takeover == Takeover::Together && !config.drop_missing_groups;
+    let taken = node.take_over(standby, cluster, (&last, takeover), founders, &mut directory);
+    taken.map_err(refused)?;
     tracing::warn!(
         "forced a new cluster with the data of {}: later writes are lost; the archive is not \
          sealed, so the old primary must never start again",
         format_time(last.cut.time_ms)
     );
-    if takeover == Takeover::Together && !config.drop_missing_groups {
-        tracing::warn!(
-            "the Raft groups are spread: start the standby's other nodes with \
-             --force-new-cluster too; those that are at cut:{} join it",
-            last.cut.number
-        );
+    if is_together {
+        tracing::warn!("start the other nodes of --takeover with the same options");
     }
     std::mem::forget((node, directory));
     Ok(())
@@ -56,12 +60,13 @@ impl StandbyNode<'_> {
         standby: Standby<'_>,
         source: u64,
         (last, takeover): (&Point, Takeover),
+        cluster: ClusterIdentity,
         directory: &mut DataDirectory,
     ) -> Result<(), String> {
-        let mut config = self.config.clone();
-        if takeover == Takeover::Alone {
-            config.cluster = alone(&config)?;
-        }
+        let config = NodeConfig { cluster, ..self.config.clone() };
+        let members = &config.cluster.members;
+        let all = self.config.cluster.members.iter().zip(&self.config.cluster.ids);
+        let founding: Vec<_> = all.filter(|(it, _)| members.contains(it)).map(|it| *it.1).collect();
         // Watchers must start over if they may have seen writes that are lost.
         let mark_compacted = takeover != Takeover::HandedOver;
         let refounding = Refounding { bump_revision: REVISION_BUMP, mark_compacted };
@@ -70,7 +75,7 @@ impl StandbyNode<'_> {
         let mut plan = restoration.plan_promotion(source, last)?;
         let promoted = standby.promote(last, &mut |restore, placements| {
             if takeover != Takeover::Alone {
-                plan.take_placements(placements, &config.cluster);
+                plan.take_placements(placements, &founding).map_err(Error::Failed)?;
             }
             restoration.refound(&plan, restore.engine).map(drop).map_err(Error::Failed)
         });
@@ -90,9 +95,31 @@ impl StandbyNode<'_> {
     }
 }
 
-/// The standby without its other nodes. Each node gets another id for its cluster.
-fn alone(config: &NodeConfig) -> Result<ClusterIdentity, String> {
-    let ClusterIdentity { id, node, mut members, .. } = config.cluster.clone();
-    members.retain(|member| member.name == config.name);
-    ClusterIdentity { id, node, members, ids: vec![node] }.salted(&config.name, &node.to_string())
+/// The nodes that `takeover` names. Nodes at different cuts would each found a cluster without a
+/// majority, so the operator chooses one cut.
+fn chosen(config: &NodeConfig, cut: u64) -> Result<ClusterIdentity, String> {
+    const HOW: &str = "start all nodes as a standby, and add the --takeover option that quorate \
+                       standby status prints";
+    let choice = config.takeover.as_deref().and_then(|text| text.split_once('='));
+    let (at, names) = choice.ok_or_else(|| format!("its Raft groups are spread: {HOW}"))?;
+    let names: Vec<&str> = names.split(',').collect();
+    if at != format!("cut:{cut}") {
+        return Err(format!("it is at cut:{cut}, not at {at}: {HOW}"));
+    }
+    if !names.contains(&config.name.as_str()) {
+        return Err("--takeover does not name it: add it later, with an empty directory".to_owned());
+    }
+    only(config, &names)
+}
+
+/// The standby with only these nodes. Each choice gives other ids.
+fn only(config: &NodeConfig, names: &[&str]) -> Result<ClusterIdentity, String> {
+    let ClusterIdentity { id, node, members, ids } = config.cluster.clone();
+    if let Some(name) = names.iter().find(|name| members.iter().all(|it| it.name != **name)) {
+        return Err(format!("initial-cluster does not list {name:?}"));
+    }
+    let kept = members.into_iter().zip(ids).filter(|(it, _)| names.contains(&it.name.as_str()));
+    let (members, ids): (Vec<_>, Vec<_>) = kept.unzip();
+    let salt = ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+    ClusterIdentity { id, node, members, ids }.salted(&config.name, &salt)
 }

@@ -30,8 +30,9 @@ async fn status(nodes: &StandbyNodes) -> bool {
     let (reports, mut problems) = ask_all(nodes).await;
     problems.extend(disagreement(&reports).into_iter().chain(reports.iter().filter_map(objection)));
     problems.extend(staleness(&reports));
+    let takeover = takeover(&reports);
     if nodes.json {
-        say_json(&json!({ "nodes": reports, "problems": problems }));
+        say_json(&json!({ "nodes": reports, "problems": problems, "takeover": takeover }));
         return problems.is_empty();
     }
     if let Some(first) = reports.iter().find(|report| !report.cluster.is_empty()) {
@@ -49,7 +50,23 @@ async fn status(nodes: &StandbyNodes) -> bool {
         say(format!("{name:8} {state}, at {cut}, {lag_seconds:.1} s behind the archive"));
     }
     problems.iter().for_each(|problem| say(format!("problem  {problem}")));
+    if !problems.is_empty() && reports.iter().any(|report| !report.holders.is_empty()) {
+        say(takeover.map_or_else(
+            || "note     the nodes at no single cut have all Raft groups".to_owned(),
+            |it| format!("note     without the archive: --force-new-cluster --takeover {it}"),
+        ));
+    }
     problems.is_empty()
+}
+
+/// If the groups are spread: the newest cut whose nodes have all of them, with those nodes.
+fn takeover(reports: &[StandbyReport]) -> Option<String> {
+    let at = |cut| reports.iter().filter(move |it| it.cut == cut).map(|it| it.name.as_str());
+    let complete = reports.iter().filter(|StandbyReport { cut, holders, .. }| {
+        !holders.is_empty() && holders.iter().all(|set| at(*cut).any(|name| set.contains(name)))
+    });
+    let cut = complete.filter_map(|report| report.cut).max_by_key(|cut| cut.number)?;
+    Some(format!("cut:{}={}", cut.number, at(Some(cut)).collect::<Vec<_>>().join(",")))
 }
 
 /// The reports, and why the other nodes gave none.
