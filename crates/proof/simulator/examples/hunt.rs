@@ -3,9 +3,8 @@
 //! `cargo run --release -p simulator --example hunt [BUG] [SEEDS] [MODE] [FIRST]`: for every mutant
 //! whose name holds BUG, the seeds from FIRST (0) to below SEEDS that find it. Mode `first` stops
 //! at the first; `control` leaves the bugs out, so that nothing may be found; `clients` believes
-//! clients alone. The numbers in docs/internals/testing.md come from this. The median is that of
-//! how many seeds it takes from each seed on to one that finds the bug; the first seed follows the
-//! last.
+//! clients alone. The median is that of how many seeds it takes from each seed on to one that finds
+//! the bug; the first seed follows the last.
 
 use simulator::{Assertions, Mutant, Options, Plan, Witnesses, run_seed};
 use std::collections::BTreeMap;
