@@ -152,3 +152,11 @@ fn administrators_limit_silence_and_duration() {
     assert_eq!(client.query("alter role postgres reset all"), ["ALTER ROLE"]);
     assert_eq!(server.log_in().query("show statement_timeout"), ["0", "SHOW"]);
 }
+
+#[test]
+fn the_address_of_a_session_is_an_inet() {
+    let server = Server::start();
+    let own = "select client_addr, host(client_addr), client_addr = inet_client_addr() \
+               from pg_stat_activity";
+    assert_eq!(server.log_in().query(own)[0], "127.0.0.1|127.0.0.1|t");
+}

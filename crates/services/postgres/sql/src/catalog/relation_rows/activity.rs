@@ -1,8 +1,10 @@
 //! What the sessions do, and what statements have cost.
 
+use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
 use sql_types::value::datum::Datum;
 use sql_types::value::numeric::Numeric;
+use sql_types::value::text_form::input;
 
 use super::{Table, number};
 use crate::activity::Encryption;
@@ -34,7 +36,9 @@ pub(super) fn sessions(context: &mut Context, table: &mut Table) -> Result<()> {
         values.extend(databases.named(&session.database).map(|oid| ("datid", number(oid))));
         values.push(("usesysid", number(context.roles.known.oid(&session.user))));
         if let Some(client) = session.client {
-            values.push(("client_addr", Datum::text(client.ip().to_string())));
+            let address =
+                input(&client.ip().to_string(), DataType::plain(oid::INET), &context.forms())?;
+            values.push(("client_addr", address));
             values.push(("client_port", Datum::Int(i64::from(client.port()))));
         }
         values.extend(session.transaction_since.map(|since| ("xact_start", time(since))));
