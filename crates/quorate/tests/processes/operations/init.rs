@@ -39,8 +39,8 @@ fn start(arguments: &[&str]) -> Running {
 
 /// Prints the first answer of Redis' port. Without the gate, it would come from the empty state.
 fn ping_from_the_start(address: &str) -> Running {
-    let ping = "until printf 'ping\\r\\nquit\\r\\n' | openssl s_client -quiet -connect $0 2>/dev/null \
-                | grep .; do sleep 0.02; done";
+    let ping = "until printf 'ping\\r\\nquit\\r\\n' | openssl s_client -quiet -connect $0 \
+                2>/dev/null | grep .; do sleep 0.02; done";
     Running::spawn(Command::new("sh").args(["-c", ping, address]))
 }
 
@@ -114,7 +114,7 @@ fn a_cluster_begins_closed_keeps_a_new_password_and_tells_its_status_without_a_m
         run("curl", here, &line).1
     };
     let login = r#"{"name":"root","password":"changed"}"#;
-    let login = post("auth/authenticate", "quorate-login:own-copy", login);
+    let login = post("auth/authenticate", "grpc-metadata-quorate-login:own-copy", login);
     let login: serde_json::Value = serde_json::from_str(&login).expect(&login);
     let token = format!("authorization:{}", login["token"].as_str().expect("a token"));
     assert!(post("maintenance/status", &token, "{}").contains("version"));
