@@ -44,6 +44,8 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// The data is disposable, so a small temporary file system need not keep a gigabyte free.
 const NODE_OPTIONS: [&str; 2] = ["--auto-finalize=true", "--reserve-mib=16"];
+/// Services create their Raft groups one after the other, and each waits for a heartbeat.
+const SINGLE_NODE_OPTION: &str = "--heartbeat-ms=20";
 
 /// What happens once the nodes run.
 #[derive(Debug, Clone)]
@@ -85,7 +87,8 @@ impl TestCluster {
             initial_cluster: initial_cluster.clone(),
             certificates: None,
         });
-        let server = Server::Quorate { binary, options: NODE_OPTIONS.map(str::to_owned).into() };
+        let options = NODE_OPTIONS.into_iter().chain((nodes == 1).then_some(SINGLE_NODE_OPTION));
+        let server = Server::Quorate { binary, options: options.map(str::to_owned).collect() };
         let cluster = LocalCluster::of(server, specs.collect(), Output::LogFile);
         Ok(TestCluster { cluster, directory: directory.to_owned(), relay, _ports: ports })
     }
