@@ -6,6 +6,7 @@
 set -eu
 dockerfile=$(dirname "$0")/../../../packaging/Dockerfile
 directory=$2
+export BUILDAH_RUNTIME=/usr/sbin/runc
 
 engine() {
     buildah --root "$directory/store" --runroot "$directory/run" --storage-driver vfs "$@"

@@ -206,7 +206,7 @@ pub(super) const GROWTH: &[Step] = &[
     ("copies", shop_steps::growth),
     ("standby", |context, tally| client_suites::archive::run(context, tally, "standby", "1900")),
     ("second-faults", |context, tally| {
-        client_suites::archive::run(context, tally, "second_faults", "2000");
+        client_suites::archive::run(context, tally, "second_faults", "2800");
     }),
 ];
 

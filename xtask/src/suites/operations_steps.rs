@@ -56,6 +56,8 @@ fn secure_install(context: &Context, tally: &mut Tally) {
 
 fn image(context: &Context, tally: &mut Tally) {
     tally.check("the image is built on a new base, and serves", || {
+        // Debian's crun does not start on hosts with both versions of cgroups.
+        ensure_installed("/usr/sbin/runc", "runc")?;
         ensure_installed("buildah", "buildah")?;
         ensure_installed("/usr/sbin/debootstrap", "debootstrap")?;
         let mut script = Command::new("sh");
