@@ -7,7 +7,7 @@ use cli::arguments::StartDevOptions;
 use etcd::{AuthSettings, Authentication, EtcdFace};
 use node::{NodeConfig, Protocol, Service};
 use operator::Recording;
-use postgres::{HoldLimits, PostgresFace, SpreadLimits};
+use postgres::{HoldLimits, PostgresFace, PostgresVersion, SpreadLimits};
 use redis::AvailableDatabases;
 use temporal::InitialSetup;
 
@@ -50,6 +50,7 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     let mut holds = HoldLimits::default();
     holds.longest = config.longest_snapshot.unwrap_or(holds.longest);
     let tables = PostgresFace::new(spread, holds).with_bcrypt_cost(login.bcrypt_cost);
+    let tables = tables.with_version(postgres_version(config)?);
     let topics = kafka::configured_service(config);
     services.extend(beside_keys(topics, tables, workflows, available.clone()));
     services.push(s3::service(config));
@@ -68,6 +69,12 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     let console = operator::console(config, recording);
     services.push(web::service(config, console, move |node| available.at(node)));
     Ok(services)
+}
+
+fn postgres_version(config: &NodeConfig) -> Result<PostgresVersion, String> {
+    let Some(major) = config.postgres_version else { return Ok(PostgresVersion::default()) };
+    PostgresVersion::of_major(major)
+        .ok_or_else(|| format!("postgres-version is {major}; it should be 15 or 17"))
 }
 
 /// The services for commands that read or restore a backup, and serve no client.

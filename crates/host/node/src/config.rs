@@ -112,6 +112,8 @@ pub struct Settings {
     pub spread_seconds: Option<NonZeroU32>,
     /// How long a SQL transaction may keep replaced versions of rows.
     pub max_snapshot_hours: Option<u32>,
+    /// The major version of PostgreSQL that clients are told.
+    pub postgres_version: Option<u32>,
     /// Finalize an upgrade as soon as all members run the new version.
     pub auto_finalize: Option<bool>,
     /// MiB that all uploads of files at this node may have under way.
@@ -305,6 +307,8 @@ pub struct NodeConfig {
     pub spread_partitions: Option<SpreadConfig>,
     /// How long this node holds a snapshot of tables; `None` for the default.
     pub longest_snapshot: Option<Duration>,
+    /// The major version of PostgreSQL that clients are told; `None` for the default.
+    pub postgres_version: Option<u32>,
     /// Where to serve members; not empty.
     pub peer: Vec<Listen>,
     /// Whether the settings give this address. Otherwise the data directory does, once it has one.
@@ -450,7 +454,7 @@ impl Settings {
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
             advertise_etcd spread_tables max_snapshot_hours web_skip_client_cert temporal_ui
             spread_partitions spread_mib spread_seconds web_serves web_origins
-            files_window_mib backup_files s3_domains non_voting_copies
+            files_window_mib backup_files s3_domains non_voting_copies postgres_version
             archive archive_key archive_keep archive_endpoint archive_credentials
             standby_of standby_cluster standby_endpoint
             auth_token auth_token_ttl bcrypt_cost initial_root_password_file
@@ -511,6 +515,7 @@ impl Settings {
             etcd: listeners.etcd,
             faces: listeners.faces,
             longest_snapshot: self.max_snapshot_hours.map(hours),
+            postgres_version: self.postgres_version,
             peer: listeners.peer,
             peer_is_said,
             admin: listeners.admin,

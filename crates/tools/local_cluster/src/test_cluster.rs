@@ -68,11 +68,16 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
-    /// Starts no node yet. `directory` is the launcher's.
+    /// Starts no node yet. `options` are for each node, and `directory` is the launcher's.
     ///
     /// # Errors
     /// One sentence: the launcher has gone, or the system has no ports or threads left.
-    pub fn prepare(binary: PathBuf, directory: &Path, nodes: usize) -> Result<TestCluster, String> {
+    pub fn prepare(
+        binary: PathBuf,
+        mut options: Vec<String>,
+        directory: &Path,
+        nodes: usize,
+    ) -> Result<TestCluster, String> {
         descendants::adopt_orphans()?;
         let relay = SignalRelay::start(directory)?;
         let mut ports = ReservedPorts::default();
@@ -87,8 +92,9 @@ impl TestCluster {
             initial_cluster: initial_cluster.clone(),
             certificates: None,
         });
-        let options = NODE_OPTIONS.into_iter().chain((nodes == 1).then_some(SINGLE_NODE_OPTION));
-        let server = Server::Quorate { binary, options: options.map(str::to_owned).collect() };
+        let own = NODE_OPTIONS.into_iter().chain((nodes == 1).then_some(SINGLE_NODE_OPTION));
+        options.extend(own.map(str::to_owned));
+        let server = Server::Quorate { binary, options };
         let cluster = LocalCluster::of(server, specs.collect(), Output::LogFile);
         Ok(TestCluster { cluster, directory: directory.to_owned(), relay, _ports: ports })
     }

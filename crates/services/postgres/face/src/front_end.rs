@@ -19,7 +19,7 @@ use node::{
     Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question,
     Reporting, SecureStream, Serving,
 };
-use sql::{Session, SharedCatalogs, StatementCosts, Statistics, state};
+use sql::{PostgresVersion, Session, SharedCatalogs, StatementCosts, Statistics, state};
 use sql_tasks::{FeedCopier, SharedLocks};
 use std::collections::BTreeSet;
 use std::io;
@@ -43,6 +43,7 @@ pub struct PostgresFace {
 /// What the connections of a node have in common.
 pub(crate) struct Shared {
     pub(crate) tables: Arc<Tables>,
+    pub(crate) version: PostgresVersion,
     spread: Option<SpreadLimits>,
     pub(crate) locks: Arc<SharedLocks>,
     pub(crate) catalogs: Arc<SharedCatalogs>,
@@ -106,6 +107,16 @@ impl PostgresFace {
         self
     }
 
+    /// The version that clients are told.
+    ///
+    /// # Panics
+    /// If the face was cloned before.
+    #[must_use]
+    pub fn with_version(mut self, version: PostgresVersion) -> PostgresFace {
+        Arc::get_mut(&mut self.shared).expect("it has no clone yet").version = version;
+        self
+    }
+
     /// Runs at most so many long statements at once.
     #[must_use]
     pub fn with_threads(
@@ -118,6 +129,7 @@ impl PostgresFace {
         let shared = Shared {
             tables: Arc::new(Tables::default().with_holds(holds)),
             unused_indexes: Mutex::default(),
+            version: PostgresVersion::default(),
             spread,
             locks: Arc::new(SharedLocks::new(sessions.clone())),
             catalogs: Arc::default(),

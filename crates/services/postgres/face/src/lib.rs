@@ -36,4 +36,5 @@ mod wire;
 
 pub use front_end::PostgresFace;
 pub use service::{PROTOCOLS, service};
+pub use sql::PostgresVersion;
 pub use table_tasks::{HoldLimits, SpreadLimits};

@@ -78,7 +78,7 @@ use crate::outcome::{Result, refuse};
 use crate::plpgsql::Programs;
 use crate::sequences::Sequences;
 use crate::session::CatalogCache;
-use crate::settings::Settings;
+use crate::settings::{PostgresVersion, Settings};
 use crate::statistics::Tally;
 use crate::step::Notice;
 use crate::temporary::{self, TemporaryRows};
@@ -353,6 +353,10 @@ impl Context {
         }
         self.transaction.view_is_current = true;
         self.transaction.catalog_is_current = false;
+    }
+
+    pub(crate) fn version(&self) -> PostgresVersion {
+        self.settings.server.version
     }
 
     pub(crate) fn has_writes(&self) -> bool {

@@ -96,7 +96,7 @@ pub use notifications::RENAME_CHANNEL;
 pub use outcome::spill_error;
 pub use related_tables::{Family, families};
 pub use session::{Login, Session, SharedCatalogs};
-pub use settings::{SERVER_VERSION, Timeout};
+pub use settings::{PostgresVersion, Server, Timeout};
 pub use sql_types::error::{Error, ErrorFields, SqlState, state};
 pub use sql_types::work::{Interrupt, Interrupter};
 pub use statistics::{

@@ -45,7 +45,7 @@ use crate::locks::{LockAnswer, Locks};
 use crate::outcome::{Fail, Pause, Result};
 use crate::parser;
 use crate::prepared::{Command, PlanCache, Prepared};
-use crate::settings::{Settings, Timeout};
+use crate::settings::{Server, Settings, Timeout};
 use crate::step::{CommitKind, Need, Outcome, Request, Step, TransactionStatus};
 
 /// Who a session belongs to. The host has checked it.
@@ -172,6 +172,12 @@ impl Session {
             placeholders_before: LazySet::default(),
             offered_view: None,
         })
+    }
+
+    /// Must precede the first request. `port` is the one that the client has reached.
+    pub fn set_server(&mut self, server: Server, port: Option<u16>) {
+        self.context.settings.server = server;
+        port.into_iter().for_each(|port| self.context.settings.show_port(port));
     }
 
     /// Lets the session's functions do more than change tables.

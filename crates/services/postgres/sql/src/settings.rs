@@ -4,10 +4,12 @@
 //! change results are obeyed, rejected, or accepted with a warning.
 
 mod kilobytes;
+mod known;
+mod server;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use sql_types::collation::is_byte_order;
@@ -18,16 +20,12 @@ use sql_types::value::interval_text::IntervalStyle;
 use sql_types::value::text_form::Style;
 use sql_types::value::time_zone::Zone;
 
+use self::known::BY_NAME;
+pub(crate) use self::known::Known;
+pub use self::server::{PostgresVersion, Server};
 use crate::catalog::collations::Locale;
 use crate::context::Isolation;
 use crate::planner::PlanChoice;
-
-/// The version whose catalogs and answers clients find here.
-pub const SERVER_VERSION: &str = "15.18";
-
-/// Name, default and kind. Kinds: `b`ool, `i`nteger or duration, `k`ilobytes, `s`tring,
-/// `r`ead-only.
-const KNOWN: &str = include_str!("settings_known.txt");
 
 const SEARCH_LANGUAGE: &str = "default_text_search_config";
 
@@ -70,28 +68,13 @@ const REPORTED: [&str; 11] = [
     "standard_conforming_strings",
 ];
 
-struct Known {
-    name: &'static str,
-    default: &'static str,
-    kind: &'static str,
-}
-
-/// By lower-case name.
-static BY_NAME: LazyLock<BTreeMap<String, Known>> = LazyLock::new(|| {
-    let known = KNOWN.lines().filter_map(|line| {
-        let mut parts = line.split('|');
-        let known = Known { name: parts.next()?, default: parts.next()?, kind: parts.next()? };
-        Some((known.name.to_ascii_lowercase(), known))
-    });
-    known.collect()
-});
-
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     /// By lower-case name: what differs from the defaults.
     changed: Arc<BTreeMap<String, String>>,
     /// What a session starts with, and RESET returns to.
     initial: Arc<BTreeMap<String, String>>,
+    pub(crate) server: Server,
     pub(crate) style: Arc<Style>,
     pub(crate) search_path: Arc<[String]>,
     /// These two are not verified: see `Context::principal`.
@@ -132,6 +115,7 @@ impl Settings {
         let mut settings = Self {
             changed: initial.clone(),
             initial,
+            server: Server::default(),
             style,
             search_path: Arc::from([]),
             session_user: Arc::default(),
@@ -178,6 +162,11 @@ impl Settings {
         }
     }
 
+    /// Shows the port that the client has reached, which no client can set.
+    pub(crate) fn show_port(&mut self, port: u16) {
+        Arc::make_mut(&mut self.changed).insert("port".to_owned(), port.to_string());
+    }
+
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         let name = match name.bytes().any(|letter| letter.is_ascii_uppercase()) {
             true => Cow::Owned(name.to_ascii_lowercase()),
@@ -185,8 +174,12 @@ impl Settings {
         };
         match self.changed.get(&*name) {
             Some(value) => Some(value),
-            None => BY_NAME.get(&*name).map(|known| known.default),
+            None => BY_NAME.get(&*name).map(|known| self.default_of(known)),
         }
+    }
+
+    pub(crate) fn default_of(&self, known: &Known) -> &'static str {
+        self.server.setting(known.name).unwrap_or(known.default)
     }
 
     /// The name as it is shown.
@@ -199,7 +192,9 @@ impl Settings {
     pub(crate) fn all(&self) -> Vec<(String, String)> {
         let mut all: BTreeMap<String, (String, String)> = BY_NAME
             .iter()
-            .map(|(key, known)| (key.clone(), (known.name.to_owned(), known.default.to_owned())))
+            .map(|(key, known)| {
+                (key.clone(), (known.name.to_owned(), self.default_of(known).to_owned()))
+            })
             .collect();
         for (key, value) in self.changed.iter() {
             all.entry(key.clone()).or_insert_with(|| (key.clone(), String::new())).1 =
@@ -251,7 +246,7 @@ impl Settings {
     /// What RESET returns to.
     pub(crate) fn reset_value(&self, name: &str) -> &str {
         let key = name.to_ascii_lowercase();
-        let default = BY_NAME.get(&key).map_or("", |known| known.default);
+        let default = BY_NAME.get(&key).map_or("", |known| self.default_of(known));
         self.initial.get(&key).map_or(default, String::as_str)
     }
 
@@ -436,6 +431,8 @@ fn checked(known: &Known, value: &str, before: &str) -> Result<String, Error> {
             read_duration(value).map(|_| value.to_owned()).ok_or_else(|| invalid(name, value))
         }
         "k" => kilobytes::checked(name, value),
+        "n" => known.checked_number(value),
+        "e" => known.checked_label(value),
         _ => checked_text(name, value, before),
     }
 }

@@ -42,6 +42,11 @@ pub struct DevOptions {
     /// through their admin ports.
     #[arg(long, conflicts_with = "etcd_binary")]
     pub enable_faults: bool,
+    /// The version of PostgreSQL that clients are told, and whose catalogs they find [default: 15].
+    #[arg(
+        long, value_name = "VERSION", value_parser = ["15", "17"], conflicts_with = "etcd_binary"
+    )]
+    pub postgres_version: Option<String>,
     /// Back up continuously to s3://BUCKET/PREFIX or a directory.
     #[arg(long, value_name = "LOCATION", conflicts_with = "etcd_binary")]
     pub archive: Option<String>,

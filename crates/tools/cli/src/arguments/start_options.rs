@@ -99,6 +99,10 @@ pub struct StartOptions {
     /// on disk. An older one fails [default: 24].
     #[arg(long, value_name = "HOURS")]
     pub max_snapshot_hours: Option<u32>,
+    /// The version of PostgreSQL that clients are told, and whose catalogs they find: 15 or 17
+    /// [default: 15].
+    #[arg(long, value_name = "VERSION")]
+    pub postgres_version: Option<u32>,
     /// Finalize an upgrade as soon as all nodes run the new version with this setting. There is no
     /// rollback then [default: false].
     #[arg(long, value_name = "BOOL")]

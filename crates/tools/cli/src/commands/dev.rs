@@ -71,8 +71,9 @@ pub(super) fn run(binary: &dyn Binary, options: DevOptions) -> Result<(), Failur
 
 /// The options that `dev` passes on to its nodes.
 fn node_options(options: &DevOptions) -> Vec<String> {
+    let version = version_option(options);
     if options.from.is_some() {
-        return Vec::new();
+        return Vec::from_iter(version);
     }
     let access = &options.source.choice.access;
     let key = access.archive_key.as_ref().map(|file| file.display().to_string());
@@ -85,7 +86,14 @@ fn node_options(options: &DevOptions) -> Vec<String> {
     ];
     let given =
         archive.iter().filter_map(|(name, value)| Some(format!("--{name}={}", value.as_ref()?)));
-    given.chain(options.enable_faults.then(|| "--enable-faults".to_owned())).collect()
+    let faults = options.enable_faults.then(|| "--enable-faults".to_owned());
+    given.chain(faults).chain(version).collect()
+}
+
+/// Nodes of clones and of temporary clusters read no variables, so the variable becomes an option.
+fn version_option(options: &DevOptions) -> Option<String> {
+    let variable = || std::env::var("QUORATE_POSTGRES_VERSION").ok();
+    Some(format!("--postgres-version={}", options.postgres_version.clone().or_else(variable)?))
 }
 
 /// Completes the settings of `quorate start` for a member that `dev` or `join` created: name,

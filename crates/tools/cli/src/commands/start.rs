@@ -233,6 +233,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         spread_mib: options.spread_mib,
         spread_seconds: options.spread_seconds,
         max_snapshot_hours: options.max_snapshot_hours,
+        postgres_version: options.postgres_version,
         auto_finalize: options.auto_finalize,
         files_window_mib: options.files_window_mib,
         backup_files: options.backup_files,

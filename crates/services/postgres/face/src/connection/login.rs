@@ -16,7 +16,7 @@ use clocks::GroupId;
 use keyspace::command::PermissionKind;
 use node::Access;
 use node::audit::Actor;
-use sql::{Error, Login, Session, SqlState, TransactionStatus, state};
+use sql::{Error, Login, Server, Session, SqlState, TransactionStatus, state};
 use sql_tasks::{Answered, SessionRunner};
 use std::sync::Arc;
 
@@ -119,6 +119,9 @@ impl Connection {
     /// Gives a new session the node's accounts, memory, files and views.
     fn attach(&mut self, session: &mut Session, user: String) {
         let (node, caller) = (self.node.clone(), Arc::clone(&self.shared_caller));
+        let server =
+            Server { version: self.shared.version, has_tls: self.stream.cipher().is_some() };
+        session.set_server(server, self.stream.local().map(|address| address.port()));
         session.set_accounts(Arc::new(NodeAccounts(self.node.clone())));
         self.shared.equip(&self.node, session);
         session.set_catalogs(Arc::clone(&self.shared.catalogs));

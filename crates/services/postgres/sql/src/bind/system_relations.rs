@@ -18,12 +18,13 @@ impl Binder<'_> {
         &mut self,
         parts: &[&str],
     ) -> Result<Option<&'static SystemRelation>> {
-        if let Some(view) = parts.last().and_then(|name| system::of_extension(name)) {
+        let version = self.context.version();
+        if let Some(view) = parts.last().and_then(|name| system::of_extension(name, version)) {
             let found = self.catalog()?.find_relation(parts, &self.context.usable_path()?);
             return Ok((found == Some(view.oid)).then_some(view));
         }
         Ok(match parts {
-            [name] | ["pg_catalog", name] | [_, "pg_catalog", name] => system::named(name),
+            [name] | ["pg_catalog", name] | [_, "pg_catalog", name] => system::named(name, version),
             _ => None,
         })
     }

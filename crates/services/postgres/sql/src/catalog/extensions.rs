@@ -3,6 +3,7 @@
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::{builtins, element_of, oid};
 
+use crate::settings::PostgresVersion;
 use super::{Catalog, Extension, PG_CATALOG, operator_classes};
 
 #[derive(Debug)]
@@ -34,6 +35,13 @@ pub(crate) static KNOWN: [Known; 12] = [
     known("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
     known("vector", "0.8.1", "vector data type and ivfflat and hnsw access methods"),
 ];
+
+impl Known {
+    /// Tools choose the columns of `pg_stat_statements` by its version.
+    pub(crate) fn version_in(&self, server: PostgresVersion) -> &'static str {
+        if self.name == STATEMENTS && server == PostgresVersion::V17 { "1.11" } else { self.version }
+    }
+}
 
 /// Every database has it.
 pub(crate) const PLPGSQL: &str = "plpgsql";

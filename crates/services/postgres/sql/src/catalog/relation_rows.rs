@@ -37,6 +37,7 @@ use super::system::{self, SystemRelation};
 use super::{Catalog, RelationKind};
 use crate::context::Context;
 use crate::outcome::Result;
+use crate::settings::PostgresVersion;
 
 /// The role that owns what is part of the server.
 const OWNER: u32 = 10;
@@ -48,6 +49,7 @@ const DOMAIN_RECEIVE: u32 = 2598;
 /// Makes rows of a relation from some of their columns.
 struct Table {
     relation: &'static SystemRelation,
+    version: PostgresVersion,
     wanted: Wanted,
     rows: Vec<Row>,
     /// What a row has where it names no values.
@@ -57,9 +59,9 @@ struct Table {
 }
 
 impl Table {
-    fn new(relation: &'static SystemRelation, wanted: Wanted) -> Self {
+    fn new(relation: &'static SystemRelation, version: PostgresVersion, wanted: Wanted) -> Self {
         let plain = relation.columns.iter().map(|(_, kind)| plain_value(*kind)).collect();
-        Self { relation, wanted, rows: Vec::new(), plain, places: Vec::new() }
+        Self { relation, version, wanted, rows: Vec::new(), plain, places: Vec::new() }
     }
 
     fn add(&mut self, values: &[(&str, Datum)]) {
@@ -74,6 +76,13 @@ impl Table {
             row[*place] = value.clone();
         }
         self.rows.push(row);
+    }
+
+    /// As [`Self::add`], without the values whose columns this version of the relation lacks.
+    fn add_known(&mut self, values: &[(&str, Datum)]) {
+        let mut values = values.to_vec();
+        values.retain(|(name, _)| self.relation.columns.iter().any(|(known, _)| known == name));
+        self.add(&values);
     }
 }
 
@@ -130,7 +139,7 @@ fn rows(
     context: &mut Context,
 ) -> Result<Vec<Row>> {
     let catalog = context.catalog()?;
-    let mut table = Table::new(relation, wanted);
+    let mut table = Table::new(relation, context.version(), wanted);
     match relation.name.as_str() {
         "pg_class" => relations::classes(context, &catalog, &mut table)?,
         "pg_stat_user_tables" => statistics::tables(context, &catalog, &mut table)?,
@@ -252,7 +261,7 @@ fn types(catalog: &Catalog, table: &mut Table) {
             ("typcollation", number(kind.collation)),
         ]);
     }
-    for relation in system_relations() {
+    for relation in system::relations(table.version) {
         row_types(relation.oid, super::PG_CATALOG, &relation.name, table);
     }
     let relations = table.wanted.relations(catalog).into_iter();
@@ -390,11 +399,6 @@ fn row_types(relation: u32, schema: u32, name: &str, table: &mut Table) {
     table.add(&[&shared[..], &array].concat());
 }
 
-/// Relations that are in `pg_class` without having been created.
-fn system_relations() -> &'static [SystemRelation] {
-    system::relations()
-}
-
 fn initial_settings(context: &mut Context, table: &mut Table) -> Result<()> {
     let (roles, check) = (context.roles()?, context.look());
     for settings in Databases::load(context.transaction()?, check)?.settings() {
@@ -417,7 +421,7 @@ fn database_rows(context: &mut Context, table: &mut Table) -> Result<()> {
     let databases = Databases::load(context.transaction()?, check)?;
     for (oid, name) in databases.all() {
         let locale = databases.locale(oid);
-        table.add(&[
+        table.add_known(&[
             ("oid", number(oid)),
             ("datname", Datum::text(name)),
             ("datdba", number(OWNER)),
@@ -429,6 +433,7 @@ fn database_rows(context: &mut Context, table: &mut Table) -> Result<()> {
             ("datcollate", Datum::text(locale.collate.as_deref().unwrap_or("C"))),
             ("datctype", Datum::text(locale.ctype.as_deref().unwrap_or("C"))),
             ("daticulocale", optional(locale.icu.as_ref())),
+            ("datlocale", optional(locale.icu.as_ref())),
         ]);
     }
     Ok(())

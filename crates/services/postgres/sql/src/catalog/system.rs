@@ -12,6 +12,7 @@ use sql_types::value::data_type::{
 
 use super::extensions::STATEMENTS;
 use super::{Catalog, INFORMATION_SCHEMA, PG_CATALOG, Relation, RelationKind, Schema};
+use crate::settings::PostgresVersion;
 use crate::temporary::SCHEMA;
 
 /// The relation that shows the outbox's dead letters.
@@ -26,12 +27,43 @@ pub(crate) struct SystemRelation {
     pub(crate) columns: Vec<(String, DataType)>,
 }
 
-static RELATIONS: LazyLock<Vec<SystemRelation>> =
-    LazyLock::new(|| read_relations(include_str!("relations.txt")));
+/// The relations as one version of PostgreSQL has them.
+struct Relations {
+    /// Sorted by name.
+    of_catalog: Vec<SystemRelation>,
+    /// The views of the extension `pg_stat_statements`. They are not in `pg_class`.
+    of_extension: Vec<SystemRelation>,
+}
 
-/// The views of the extension `pg_stat_statements`. They are not in `pg_class`.
-static OF_EXTENSION: LazyLock<Vec<SystemRelation>> =
-    LazyLock::new(|| read_relations(include_str!("extension_relations.txt")));
+static OF_15: LazyLock<Relations> = LazyLock::new(|| Relations::with_changes(""));
+
+/// It has all names of version 15, with the same numbers.
+static OF_17: LazyLock<Relations> =
+    LazyLock::new(|| Relations::with_changes(include_str!("relations_17.txt")));
+
+impl Relations {
+    /// `changes` has the relations that differ from those of version 15, and the new ones.
+    fn with_changes(changes: &str) -> Self {
+        let mut of_catalog = read_relations(include_str!("relations.txt"));
+        let mut of_extension = read_relations(include_str!("extension_relations.txt"));
+        for changed in read_relations(changes) {
+            let mut all = of_catalog.iter_mut().chain(&mut of_extension);
+            match all.find(|known| known.name == changed.name) {
+                Some(known) => *known = changed,
+                None => of_catalog.push(changed),
+            }
+        }
+        of_catalog.sort_by(|left, right| left.name.cmp(&right.name));
+        Self { of_catalog, of_extension }
+    }
+
+    fn of(version: PostgresVersion) -> &'static Self {
+        match version {
+            PostgresVersion::V15 => &OF_15,
+            PostgresVersion::V17 => &OF_17,
+        }
+    }
+}
 
 fn read_relations(lines: &str) -> Vec<SystemRelation> {
     let read = |line: &str| {
@@ -49,23 +81,29 @@ fn read_relations(lines: &str) -> Vec<SystemRelation> {
     lines.lines().filter_map(read).collect()
 }
 
-pub(crate) fn relations() -> &'static [SystemRelation] {
-    &RELATIONS
+/// Those that are in `pg_class` without having been created.
+pub(crate) fn relations(version: PostgresVersion) -> &'static [SystemRelation] {
+    &Relations::of(version).of_catalog
 }
 
-pub(crate) fn named(name: &str) -> Option<&'static SystemRelation> {
-    let found = RELATIONS.binary_search_by(|relation| relation.name.as_str().cmp(name)).ok()?;
-    Some(&RELATIONS[found])
+/// Names are looked up alike in all sessions, so a view that is new in 17 is found in 15 too.
+pub(crate) fn named(name: &str, version: PostgresVersion) -> Option<&'static SystemRelation> {
+    [version, PostgresVersion::V17].into_iter().map(relations).find_map(|all| {
+        Some(&all[all.binary_search_by(|relation| relation.name.as_str().cmp(name)).ok()?])
+    })
 }
 
 /// The view of an extension with this name, whether the extension is there or not.
-pub(crate) fn of_extension(name: &str) -> Option<&'static SystemRelation> {
-    OF_EXTENSION.iter().find(|relation| relation.name == name)
+pub(crate) fn of_extension(
+    name: &str,
+    version: PostgresVersion,
+) -> Option<&'static SystemRelation> {
+    Relations::of(version).of_extension.iter().find(|relation| relation.name == name)
 }
 
 /// Whether this is a table of the catalog, and no view.
 pub(crate) fn is_table(oid: u32) -> bool {
-    RELATIONS.iter().any(|relation| relation.oid == oid && relation.kind == 'r')
+    OF_17.of_catalog.iter().any(|relation| relation.oid == oid && relation.kind == 'r')
 }
 
 /// The relation that has the rows of a function. In PostgreSQL it is a view over that function.
@@ -114,14 +152,15 @@ impl Catalog {
         };
         let found = schemas.into_iter().find_map(|schema| {
             if schema == PG_CATALOG {
-                return named(name).map(|relation| relation.oid);
+                return named(name, PostgresVersion::V17).map(|relation| relation.oid);
             }
             let relation = self.relation_in(schema, name).map(|relation| relation.oid);
             relation.or_else(|| self.index_in(schema, name).map(|(_, index)| index.oid))
         });
         found.or_else(|| {
             // Like the types of extensions, it is found whatever the search path.
-            let (view, extension) = (of_extension(name)?, self.extension_named(STATEMENTS)?);
+            let view = of_extension(name, PostgresVersion::V17)?;
+            let extension = self.extension_named(STATEMENTS)?;
             let is_named =
                 parts.len() == 1 || parts[parts.len() - 2] == self.schema_name(extension.schema);
             is_named.then_some(view.oid)
@@ -169,10 +208,10 @@ impl Catalog {
         if let Some(relation) = self.relations.get(&oid) {
             return Some((relation.schema, &relation.name));
         }
-        if let Some(relation) = RELATIONS.iter().find(|relation| relation.oid == oid) {
+        if let Some(relation) = OF_17.of_catalog.iter().find(|relation| relation.oid == oid) {
             return Some((PG_CATALOG, &relation.name));
         }
-        if let Some(view) = OF_EXTENSION.iter().find(|view| view.oid == oid) {
+        if let Some(view) = OF_17.of_extension.iter().find(|view| view.oid == oid) {
             return Some((self.extension_named(STATEMENTS)?.schema, &view.name));
         }
         self.index(oid).map(|(table, index)| (table.schema, index.name.as_str()))

@@ -30,6 +30,7 @@ use crate::catalog::{Catalog, FIRST_STORAGE, PUBLIC, system, system_views};
 use crate::context::Context;
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
+use crate::settings::PostgresVersion::V17;
 
 const FINALIZE: &str = "It needs feature level 6: finalize the upgrade.";
 
@@ -203,9 +204,9 @@ fn resolve(context: &mut Context, object: &ObjectRef) -> Result<Option<u32>> {
 fn is_system_relation(name: &Name, catalog: &Catalog) -> bool {
     let parts = names::parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-    matches!(parts[..], [name] | ["pg_catalog", name] if system::named(name).is_some())
+    matches!(parts[..], [name] | ["pg_catalog", name] if system::named(name, V17).is_some())
         || system_views::find(&parts).is_some()
-        || (parts.last().and_then(|name| system::of_extension(name)))
+        || (parts.last().and_then(|name| system::of_extension(name, V17)))
             .is_some_and(|view| catalog.find_relation(&parts, &[]) == Some(view.oid))
 }
 

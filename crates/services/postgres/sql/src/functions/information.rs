@@ -19,14 +19,11 @@ use crate::context::Context;
 use crate::effects::Reach;
 use crate::outcome::{Result, refuse};
 use crate::plan::Signature;
-use crate::settings::SERVER_VERSION;
 
 pub(super) static FUNCTIONS: &[Function] = &[
-    function("version", &[], TEXT, |_, _, _| {
-        Ok(Datum::text(format!(
-            "PostgreSQL {SERVER_VERSION} (Quorate {})",
-            env!("CARGO_PKG_VERSION")
-        )))
+    function("version", &[], TEXT, |c, _, _| {
+        let (reported, own) = (c.version().text(), env!("CARGO_PKG_VERSION"));
+        Ok(Datum::text(format!("PostgreSQL {reported} (Quorate {own})")))
     }),
     function("current_database", &[], NAME, |c, _, _| Ok(Datum::text(&c.database))).stable(),
     function("current_schema", &[], NAME, |c, _, _| {

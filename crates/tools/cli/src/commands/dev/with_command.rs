@@ -52,7 +52,9 @@ fn supervise(
     directory: &Path,
     nodes: usize,
 ) -> Result<u8, Failure> {
-    let mut cluster = TestCluster::prepare(program, directory, nodes).map_err(Failure::Failed)?;
+    let node_options = Vec::from_iter(super::version_option(options));
+    let cluster = TestCluster::prepare(program, node_options, directory, nodes);
+    let mut cluster = cluster.map_err(Failure::Failed)?;
     if let Some(from) = &options.from {
         clone::restore_thawed(binary, from, options, cluster.members())?;
     }

@@ -47,6 +47,8 @@ pub(super) fn settings(inventory: &Inventory, host: &Host, protocols: &[Protocol
         lines.push(line(&format!("advertise-{name}"), &advertised));
     }
     lines.extend([
+        "\n# The version that SQL clients are told. pg_dump 15 and 16 need 15.".to_owned(),
+        "postgres-version = 17".to_owned(),
         "\n# Other nodes, over mutual TLS.".to_owned(),
         line("peer", &format!("https://{}", listen(PEER_PORT))),
         file("peer-cert-file", CERTIFICATE),

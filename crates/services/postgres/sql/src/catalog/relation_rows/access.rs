@@ -171,11 +171,9 @@ fn role_rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Res
             ("rolvaliduntil", "valuntil", attributes.valid_until.map_or(Datum::Null, Datum::Int)),
             ("rolconfig", "useconfig", settings.map_or(Datum::Null, super::configuration)),
         ];
-        let mut values =
-            all.map(|(role, user, value)| (if of_users { user } else { role }, value)).to_vec();
-        values.retain(|(name, _)| table.relation.columns.iter().any(|(known, _)| known == name));
+        let values = all.map(|(role, user, value)| (if of_users { user } else { role }, value));
         if attributes.login || !of_users {
-            table.add(&values);
+            table.add_known(&values);
         }
     }
     Ok(())

@@ -16,7 +16,7 @@ pub(super) fn rows(catalog: &Catalog, table: &mut Table) {
         let locale = &collation.locale;
         let provider = if collation.oid == DEFAULT { 'd' } else { locale.provider() };
         let is_utf8 = provider == 'c' && !matches!(collation.name.as_str(), "C" | "POSIX");
-        table.add(&[
+        table.add_known(&[
             ("oid", number(collation.oid)),
             ("collname", Datum::text(&collation.name)),
             ("collnamespace", number(collation.schema)),
@@ -27,6 +27,7 @@ pub(super) fn rows(catalog: &Catalog, table: &mut Table) {
             ("collcollate", optional(locale.collate.as_ref())),
             ("collctype", optional(locale.ctype.as_ref())),
             ("colliculocale", optional(locale.icu.as_ref())),
+            ("colllocale", optional(locale.icu.as_ref())),
         ]);
     }
 }

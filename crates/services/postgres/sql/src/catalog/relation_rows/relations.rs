@@ -11,12 +11,11 @@ use sql_types::value::datum::Datum;
 use sql_types::value::text_form::Forms;
 
 use super::dependencies::{PG_PROC, PG_TRIGGER};
-use super::{
-    OWNER, Table, access_method, int, letter, number, optional, partitions, system_relations,
-};
+use super::{OWNER, Table, access_method, int, letter, number, optional, partitions};
 use crate::catalog::definition::constraint_oid;
 use crate::catalog::{
     Catalog, ConstraintKind, Identity, Index, PG_CATALOG, Relation, RelationKind, extensions,
+    system,
 };
 use crate::context::Context;
 use crate::outcome::Result;
@@ -26,7 +25,7 @@ pub(super) const PG_CLASS: u32 = 1259;
 pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     let (view, forms) = (context.transaction()?.view(), context.forms());
     view.check_thread(None)?;
-    for relation in system_relations() {
+    for relation in system::relations(table.version) {
         if !table.wanted.has_object(relation.oid, &relation.name)
             || !table.wanted.has("reltype", data_type::row_type(relation.oid))
         {
@@ -240,7 +239,7 @@ fn system_attributes(relation: u32, table: &mut Table) {
 }
 
 pub(super) fn attributes(catalog: &Catalog, table: &mut Table) {
-    for relation in system_relations() {
+    for relation in system::relations(table.version) {
         if !table.wanted.has("attrelid", relation.oid) {
             continue;
         }

@@ -49,7 +49,7 @@ pub(super) fn extension_versions(context: &Context, table: &mut Table) {
         let mut installed = extensions::installed(&context.known_catalog);
         table.add(&[
             ("name", Datum::text(known.name)),
-            ("version", Datum::text(known.version)),
+            ("version", Datum::text(known.version_in(table.version))),
             ("installed", Datum::Bool(installed.any(|extension| extension.name == known.name))),
             ("superuser", Datum::Bool(false)),
             ("trusted", Datum::Bool(true)),

@@ -3,25 +3,15 @@
 use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 
-use super::{OWNER, Table, activity, number};
+use super::{OWNER, Table, activity, number, optional};
 use crate::catalog::{Catalog, PG_CATALOG, extensions};
 use crate::context::Context;
 use crate::prepared::Command;
+use crate::settings::Known;
 
 pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
     match table.relation.name.as_str() {
-        "pg_settings" => {
-            for (name, value) in context.settings.all() {
-                table.add(&[
-                    ("name", Datum::text(name)),
-                    ("setting", Datum::text(&value)),
-                    ("vartype", Datum::text("string")),
-                    ("context", Datum::text("user")),
-                    ("boot_val", Datum::text(&value)),
-                    ("reset_val", Datum::text(&value)),
-                ]);
-            }
-        }
+        "pg_settings" => settings(context, table),
         "quorate_progress" => activity::progress(context, table),
         "quorate_statements" => activity::statements(context, table),
         "pg_prepared_statements" => prepared_statements(context, table),
@@ -47,7 +37,7 @@ pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
                     ("extowner", number(OWNER)),
                     ("extnamespace", number(extension.schema)),
                     ("extrelocatable", Datum::Bool(extension.schema != PG_CATALOG)),
-                    ("extversion", Datum::text(known.map_or("", |known| known.version))),
+                    ("extversion", Datum::text(known.map_or("", |it| it.version_in(table.version)))),
                 ]);
             }
         }
@@ -55,7 +45,7 @@ pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
             for known in &extensions::KNOWN {
                 let mut installed = extensions::installed(catalog);
                 let is_installed = installed.any(|extension| extension.name == known.name);
-                let version = Datum::text(known.version);
+                let version = Datum::text(known.version_in(table.version));
                 table.add(&[
                     ("name", Datum::text(known.name)),
                     ("default_version", version.clone()),
@@ -65,6 +55,38 @@ pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
             }
         }
         _ => {}
+    }
+}
+
+fn settings(context: &Context, table: &mut Table) {
+    for (name, stored) in context.settings.all() {
+        let (known, reset) = (Known::named(&name), context.settings.reset_value(&name));
+        let value = context.shown_setting(&name).unwrap_or(&stored);
+        let default = known.map_or("", |known| context.settings.default_of(known));
+        let source = match () {
+            () if value != reset => "session",
+            () if value != default => "client",
+            () => "default",
+        };
+        let shown =
+            |value: &str| Datum::text(known.map_or(value.to_owned(), |it| it.in_own_unit(value)));
+        let (least, most) = known.and_then(Known::bounds).unzip();
+        let labels = known.and_then(Known::labels).map(|all| all.map(Datum::text).collect());
+        table.add(&[
+            ("name", Datum::text(&name)),
+            ("setting", shown(value)),
+            ("unit", optional(known.map(|it| it.unit).filter(|unit| !unit.is_empty()))),
+            ("category", Datum::text(known.map_or("Customized Options", |it| it.category))),
+            ("short_desc", Datum::text("")),
+            ("context", Datum::text(known.map_or("user", |it| it.context))),
+            ("vartype", Datum::text(known.map_or("string", |it| it.value_type))),
+            ("source", Datum::text(source)),
+            ("min_val", optional(least)),
+            ("max_val", optional(most)),
+            ("enumvals", labels.map_or(Datum::Null, |labels| Datum::array(oid::TEXT, labels))),
+            ("boot_val", shown(default)),
+            ("reset_val", shown(reset)),
+        ]);
     }
 }
 
