@@ -300,6 +300,10 @@ fn require_level_6(context: &mut Context, what: &str) -> Result<()> {
     require_level(context, sql_rows::limits::STAGES_LEVEL, what)
 }
 
+fn require_level_7(context: &mut Context, what: &str) -> Result<()> {
+    require_level(context, 7, what)
+}
+
 /// Rejects a definition that nodes below this feature level would misread.
 fn require_level(context: &mut Context, level: u32, what: &str) -> Result<()> {
     if context.transaction()?.feature_level() >= level {

@@ -13,6 +13,7 @@ mod enums;
 mod hash;
 mod information;
 pub(crate) mod key_bounds;
+mod log_position;
 mod notify;
 mod privileges;
 mod properties;
@@ -183,6 +184,7 @@ fn lists() -> Vec<&'static [Function]> {
         of_values(geometry::functions::OF_SHAPES.as_flattened()),
         of_values(geometry::functions::OF_AREAS.as_flattened()),
         statistics::FUNCTIONS,
+        log_position::FUNCTIONS,
     ]
 }
 

@@ -21,6 +21,7 @@ pub mod json_text;
 pub mod jsonb;
 pub mod key_decoding;
 pub mod key_encoding;
+pub mod log_position;
 pub(crate) mod mac_address;
 pub mod network;
 pub mod numeric;

@@ -147,6 +147,7 @@ fn rows(
             statistics::indexes(context, &catalog, &mut table)?;
         }
         "pg_stat_database" => statistics::databases(context, &mut table)?,
+        "pg_stat_database_conflicts" => statistics::conflicts(context, &mut table)?,
         "pg_stat_statements" => statistics::statements(context, &mut table)?,
         "pg_stat_statements_info" => statistics::statements_info(context, &mut table)?,
         "pg_inherits" => partitions::inheritance(&catalog, &mut table),

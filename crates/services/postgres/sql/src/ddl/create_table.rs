@@ -176,7 +176,11 @@ pub(super) fn refuse_unstorable(
         let message = format!("column \"{column}\" has pseudo-type {}", display_name(data_type));
         return refuse(state::INVALID_TABLE_DEFINITION, message);
     }
-    if relation_of_rows(element_of(data_type.oid).unwrap_or(data_type.oid)).is_some() {
+    let kind = element_of(data_type.oid).unwrap_or(data_type.oid);
+    if kind == sql_types::value::data_type::oid::PG_LSN {
+        return super::require_level_7(context, "a column of the type pg_lsn");
+    }
+    if relation_of_rows(kind).is_some() {
         return super::require_level_6(context, "a column of a composite type");
     }
     Ok(())

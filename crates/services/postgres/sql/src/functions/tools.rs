@@ -71,6 +71,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
 pub(super) fn record_fields(name: &str) -> Option<Arc<[(String, DataType)]>> {
     Some(match name {
         "sequence_state" => fields(&[("last_value", INT8), ("log_cnt", INT8), ("is_called", BOOL)]),
+        "pg_ls_waldir" => fields(&[("name", TEXT), ("size", INT8), ("modification", TIMESTAMPTZ)]),
         "aclexplode" => fields(&[
             ("grantor", OID),
             ("grantee", OID),

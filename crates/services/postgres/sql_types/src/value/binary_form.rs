@@ -175,6 +175,7 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
         oid::FLOAT8 => Datum::Float(f64::from_be_bytes(fixed(bytes).ok_or_else(bad)?)),
         oid::NUMERIC => Datum::numeric(read_numeric(bytes).ok_or_else(bad)??),
         oid::UUID => Datum::Bytes(fixed::<16>(bytes).ok_or_else(bad)?.as_slice().into()),
+        oid::PG_LSN => Datum::Bytes(fixed::<8>(bytes).ok_or_else(bad)?.as_slice().into()),
         oid::BYTEA => Datum::Bytes(bytes.into()),
         oid::INET | oid::CIDR => super::network::read_binary(bytes, data_type)?,
         oid::BIT | oid::VARBIT => super::bits::read_binary(bytes).ok_or_else(bad)?,
@@ -212,10 +213,7 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
                 micros: i64::from_be_bytes(fixed(micros).ok_or_else(bad)?),
             })
         }
-        oid::JSONB => {
-            let text = text()?.strip_prefix('\u{1}').ok_or_else(bad)?;
-            Datum::json(Json::parse(text)?)
-        }
+        oid::JSONB => Datum::json(Json::parse(text()?.strip_prefix('\u{1}').ok_or_else(bad)?)?),
         other if is_textual(other) || forms.catalog.is_enum(other) => {
             return super::text_form::input(text()?, data_type, forms);
         }

@@ -13,6 +13,7 @@ use super::date_time::{INFINITE_DATE, MICROS_PER_DAY, MICROS_PER_SECOND, write_t
 use super::datum::Datum;
 use super::interval_text::{self, IntervalStyle};
 use super::json::Json;
+use super::log_position;
 use super::network;
 use super::numeric::Numeric;
 use super::range;
@@ -101,6 +102,7 @@ pub fn input(text: &str, data_type: DataType, forms: &Forms<'_>) -> Result<Datum
         oid::NUMERIC => Datum::numeric(Numeric::parse(text).ok_or_else(invalid)??),
         oid::BYTEA => Datum::Bytes(read_bytea(text)?.into()),
         oid::UUID => Datum::Bytes(read_uuid(text).ok_or_else(invalid)?.into()),
+        oid::PG_LSN => log_position::read_text(text).ok_or_else(invalid)?,
         oid::TID => super::row_key::read_text(text).ok_or_else(invalid)?,
         oid::INET | oid::CIDR => network::read_text(text, data_type)?,
         oid::BIT | oid::VARBIT => super::bits::read_text(text)?,
@@ -372,6 +374,7 @@ pub(super) fn write<E>(
             out.resize(out.len() + padding(text, data_type), b' ');
         }
         Datum::Bytes(bytes) if data_type.oid == oid::UUID => write_uuid(bytes, out),
+        Datum::Bytes(_) if data_type.oid == oid::PG_LSN => log_position::write_text(value, out),
         Datum::Bytes(bytes) if matches!(data_type.oid, oid::INET | oid::CIDR) => {
             network::write_text(bytes, data_type, out);
         }

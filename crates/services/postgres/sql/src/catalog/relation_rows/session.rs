@@ -1,6 +1,7 @@
 //! Relations about the server and the session. All others are empty.
 
 use sql_types::value::data_type::oid;
+use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
 use sql_types::value::datum::Datum;
 
 use super::{OWNER, Table, activity, number, optional};
@@ -14,6 +15,11 @@ pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
         "pg_settings" => settings(context, table),
         "quorate_progress" => activity::progress(context, table),
         "quorate_statements" => activity::statements(context, table),
+        // Their counters are 0: no such process exists.
+        "pg_stat_archiver" | "pg_stat_bgwriter" | "pg_stat_checkpointer" | "pg_stat_wal" => {
+            let since = context.outside.started_at() - UNIX_EPOCH_DAYS * MICROS_PER_DAY;
+            table.add(&[("stats_reset", Datum::Int(since))]);
+        }
         "pg_prepared_statements" => prepared_statements(context, table),
         "pg_cursors" => cursors(context, table),
         "pg_language" => {
@@ -37,7 +43,10 @@ pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {
                     ("extowner", number(OWNER)),
                     ("extnamespace", number(extension.schema)),
                     ("extrelocatable", Datum::Bool(extension.schema != PG_CATALOG)),
-                    ("extversion", Datum::text(known.map_or("", |it| it.version_in(table.version)))),
+                    (
+                        "extversion",
+                        Datum::text(known.map_or("", |it| it.version_in(table.version))),
+                    ),
                 ]);
             }
         }

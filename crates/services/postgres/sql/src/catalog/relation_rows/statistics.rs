@@ -83,6 +83,14 @@ pub(super) fn databases(context: &mut Context, table: &mut Table) -> Result<()> 
     Ok(())
 }
 
+/// Of `pg_stat_database_conflicts`. No query is cancelled for a replay, so all counters are 0.
+pub(super) fn conflicts(context: &mut Context, table: &mut Table) -> Result<()> {
+    for (oid, name) in Databases::load(context.transaction()?, Check::Never)?.all() {
+        table.add(&[("datid", number(oid)), ("datname", Datum::text(name))]);
+    }
+    Ok(())
+}
+
 /// Of `pg_stat_statements`. As in PostgreSQL, only the text and the id of other roles are hidden.
 pub(super) fn statements(context: &mut Context, table: &mut Table) -> Result<()> {
     let report = context.gather(StatisticsRequest::Statements)?;

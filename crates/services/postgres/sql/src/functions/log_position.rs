@@ -1,0 +1,38 @@
+//! What monitoring tools ask about PostgreSQL's write-ahead log.
+//!
+//! The position is the timestamp of the statement's snapshot, which grows with commits and counts
+//! no bytes. Each node answers as a primary that has no segment files.
+
+use sql_types::value::data_type::oid::*;
+use sql_types::value::datum::Datum;
+use sql_types::value::log_position::{number, of_number};
+use sql_types::value::numeric::Numeric;
+
+use super::{Function, function};
+use crate::context::Context;
+use crate::outcome::Result;
+use crate::plan::Signature;
+
+pub(super) static FUNCTIONS: &[Function] = &[
+    function("pg_current_wal_lsn", &[], PG_LSN, current).volatile(),
+    function("pg_current_wal_insert_lsn", &[], PG_LSN, current).volatile(),
+    function("pg_current_wal_flush_lsn", &[], PG_LSN, current).volatile(),
+    function("pg_wal_lsn_diff", &[PG_LSN, PG_LSN], NUMERIC, difference),
+    function("-", &[PG_LSN, PG_LSN], NUMERIC, difference),
+    function("pg_last_wal_receive_lsn", &[], PG_LSN, |_, _, _| Ok(Datum::Null)).volatile(),
+    function("pg_last_wal_replay_lsn", &[], PG_LSN, |_, _, _| Ok(Datum::Null)).volatile(),
+    function("pg_last_xact_replay_timestamp", &[], TIMESTAMPTZ, |_, _, _| Ok(Datum::Null))
+        .volatile(),
+    function("pg_ls_waldir", &[], RECORD, |_, _, _| Ok(Datum::array(RECORD, Vec::new())))
+        .volatile()
+        .set(),
+];
+
+fn current(context: &mut Context, _: &[Datum], _: &Signature) -> Result<Datum> {
+    Ok(of_number(context.transaction()?.timestamp().0))
+}
+
+fn difference(_: &mut Context, positions: &[Datum], _: &Signature) -> Result<Datum> {
+    let bytes = i128::from(number(&positions[0])) - i128::from(number(&positions[1]));
+    Ok(Datum::numeric(Numeric::parse(&bytes.to_string()).expect("it is an integer")?))
+}
