@@ -261,6 +261,14 @@ impl ScramVerifier {
         }
     }
 
+    /// With its keys, as PostgreSQL stores one for SHA-256 (RFC 5803).
+    #[must_use]
+    pub fn secret_text(&self) -> String {
+        let [salt, stored_key, server_key] =
+            [&self.salt[..], &self.stored_key, &self.server_key].map(|it| STANDARD.encode(it));
+        format!("SCRAM-SHA-256${}:{salt}${stored_key}:{server_key}", self.iterations)
+    }
+
     /// Whether the verifier belongs to this password. Takes some milliseconds.
     #[must_use]
     pub fn is_password(&self, password: &str) -> bool {

@@ -39,6 +39,11 @@ impl sql::Accounts for NodeAccounts {
             has_cluster_roles,
         })
     }
+
+    fn verifier(&self, name: &str) -> Option<Password> {
+        let (verifier, _) = self.0.verifier(name, Mechanism::Sha256).ok()?;
+        Some(Password(verifier.secret_text()))
+    }
 }
 
 /// Whether the caller's user still exists with the password that it has proved.
@@ -113,13 +118,16 @@ impl AccountWriter {
         name: &str,
         password: Password,
     ) -> Result<Option<Credentials>, Error> {
+        node.read_barrier(GroupId::KEYSPACE, ACCOUNTS_TIMEOUT).await.map_err(not_applied)?;
+        if sql::Accounts::verifier(&NodeAccounts(node.clone()), name).as_ref() == Some(&password) {
+            return Ok(None);
+        }
         if let Some(secret) = password.scram_secret() {
             return Ok(Some(Credentials {
                 hash: Bytes::new(),
                 verifiers: Some(verifiers(&secret)),
             }));
         }
-        node.read_barrier(GroupId::KEYSPACE, ACCOUNTS_TIMEOUT).await.map_err(not_applied)?;
         let known = node.verifier(name, Mechanism::Sha512).ok();
         let (Password(text), cost) = (password, self.bcrypt_cost);
         let salt = node::random_bytes().map_err(not_applied)?;

@@ -17,6 +17,9 @@ pub trait Accounts: Send + Sync {
 
     /// A user, with its permissions on this database.
     fn find(&self, name: &str, database: &str) -> Option<Account>;
+
+    /// What PostgreSQL would store of a user's password. Only root may see it.
+    fn verifier(&self, name: &str) -> Option<Password>;
 }
 
 /// The permissions that a user has through the cluster's roles.
@@ -115,6 +118,10 @@ impl Accounts for NoAccounts {
     }
 
     fn find(&self, _: &str, _: &str) -> Option<Account> {
+        None
+    }
+
+    fn verifier(&self, _: &str) -> Option<Password> {
         None
     }
 }

@@ -185,6 +185,17 @@ impl Context {
         Ok(test(&principal) && others.all(|(_, name)| test(&self.roles.principal(name))))
     }
 
+    /// Whether root runs this: as the login, or through a SECURITY DEFINER function that it has
+    /// written. Other superusers can SET ROLE to root, but may not change all users.
+    pub(crate) fn administers_all_accounts(&mut self) -> Result<bool> {
+        let principal = self.principal()?;
+        let is_root = |name: &str| self.roles.known.principal(name).permissions.is_root;
+        let is_lent = self.settings.has_definer() && self.programs.author_names().next().is_some();
+        Ok(principal.permissions.is_root
+            && (is_lent || is_root(&self.user))
+            && self.programs.author_names().all(is_root))
+    }
+
     /// Runs with the privileges of an owner.
     pub(crate) fn as_owner<T>(&mut self, owner: &str, inside: impl FnOnce(&mut Self) -> T) -> T {
         let outer = self.settings.replace_definer(Some(Arc::from(owner)));

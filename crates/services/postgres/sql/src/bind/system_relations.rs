@@ -1,8 +1,11 @@
 //! System relations in FROM: those of `pg_catalog`, and the views of extensions.
 
+use std::sync::Arc;
+
 use sql_syntax::tree::{Call, Name};
 use sql_types::error::state;
 use sql_types::value::data_type::DataType;
+use sql_types::value::datum::Datum;
 
 use super::Binder;
 use super::from::Source;
@@ -10,7 +13,7 @@ use super::scope::ScopeColumn;
 use crate::catalog::extensions::STATEMENTS;
 use crate::catalog::system::{self, SystemRelation};
 use crate::outcome::{Result, refuse};
-use crate::plan::Node;
+use crate::plan::{Expr, Node};
 
 impl Binder<'_> {
     /// A relation of a user hides the view of an extension.
@@ -65,6 +68,23 @@ impl Binder<'_> {
             ScopeColumn::new(Some(table), name.clone(), data_type.in_byte_order(), origin)
         };
         let columns = relation.columns.iter().enumerate().map(column).collect();
-        Ok(Source::new(Node::SystemScan { relation, key: None }, columns))
+        let scan = Node::SystemScan { relation, key: None };
+        // The author of a view or policy could have root pass the verifiers to a function.
+        let is_stored = self.is_kept || self.views > 0;
+        Ok(Source::new(if is_stored { without_verifiers(scan, relation) } else { scan }, columns))
     }
+}
+
+fn without_verifiers(scan: Node, relation: &SystemRelation) -> Node {
+    let hidden = match relation.name.as_str() {
+        "pg_authid" => "rolpassword",
+        "pg_shadow" => "passwd",
+        _ => return scan,
+    };
+    let value = |(position, (name, _)): (usize, &(String, DataType))| match name == hidden {
+        true => Expr::Constant(Datum::Null),
+        false => Expr::Column(position),
+    };
+    let values = relation.columns.iter().enumerate().map(value).collect();
+    Node::Project { input: Arc::new(scan), values }
 }

@@ -146,16 +146,18 @@ fn role_rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Res
     names.extend(catalog.named_roles().into_iter().map(str::to_owned));
     names.extend(roles.directory.databases.values().filter_map(|one| one.access.owner.clone()));
     let of_users = matches!(table.relation.name.as_str(), "pg_user" | "pg_shadow");
-    // No hash of a password is shown, so a dump of roles has none.
-    let password = optional(
-        matches!(table.relation.name.as_str(), "pg_user" | "pg_roles").then_some("********"),
-    );
+    let is_masked = matches!(table.relation.name.as_str(), "pg_user" | "pg_roles");
+    let shows_verifiers = !is_masked && context.administers_all_accounts()?;
     for name in names {
         context.burn(10)?;
         let attributes = roles.principal(&name).attributes;
         let mut settings = databases.settings().iter();
         let settings =
             settings.find(|one| one.database.is_none() && one.role.as_ref() == Some(&name));
+        let password = match shows_verifiers {
+            true => optional(roles.accounts.verifier(&name).map(|verifier| verifier.0)),
+            false => optional(is_masked.then_some("********")),
+        };
         let all = [
             ("oid", "usesysid", number(roles.oid(&name))),
             ("rolname", "usename", Datum::text(&name)),
@@ -167,7 +169,7 @@ fn role_rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Res
             ("rolreplication", "userepl", Datum::Bool(attributes.replication)),
             ("rolbypassrls", "usebypassrls", Datum::Bool(attributes.bypass_row_security)),
             ("rolconnlimit", "", Datum::Int(attributes.connection_limit.map_or(-1, i64::from))),
-            ("rolpassword", "passwd", password.clone()),
+            ("rolpassword", "passwd", password),
             ("rolvaliduntil", "valuntil", attributes.valid_until.map_or(Datum::Null, Datum::Int)),
             ("rolconfig", "useconfig", settings.map_or(Datum::Null, super::configuration)),
         ];
