@@ -27,8 +27,8 @@ mod securable;
 pub use accounts::{Account, AccountChange, Accounts, Password, ScramSecret};
 pub(crate) use acl::{Access, Acl, AclItem, DefaultPrivileges, ObjectKind, Privileges};
 pub(crate) use checks::{SessionRoles, denied, missing_role};
-pub(crate) use directory::{Attributes, Directory, DirectoryCache, Role};
-pub(crate) use principal::{Principal, Roles};
+pub(crate) use directory::{Attributes, Directory, DirectoryCache, MembershipTerms, Role};
+pub(crate) use principal::{NEWER_ROLES, Principal, Roles};
 pub(crate) use row_security::{Policy, PolicyCommand, RowSecurity};
 pub(crate) use securable::Securable;
 

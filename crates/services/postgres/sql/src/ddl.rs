@@ -71,6 +71,10 @@ use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::temporary;
 
+/// Descriptors have aggregates, nondeterministic collations and the grants of PostgreSQL 17 from
+/// this feature level on.
+const LEVEL_7: u32 = 7;
+
 /// Runs the statement, and returns its command tag.
 pub(crate) fn run(context: &mut Context, definition: &Definition) -> Result<String> {
     if let Definition::Unsupported(error) = definition {
@@ -301,7 +305,11 @@ fn require_level_6(context: &mut Context, what: &str) -> Result<()> {
 }
 
 fn require_level_7(context: &mut Context, what: &str) -> Result<()> {
-    require_level(context, 7, what)
+    require_level(context, LEVEL_7, what)
+}
+
+fn has_level_7(context: &mut Context) -> Result<bool> {
+    Ok(context.transaction()?.feature_level() >= LEVEL_7)
 }
 
 /// Rejects a definition that nodes below this feature level would misread.

@@ -15,7 +15,7 @@ use super::{DATABASE_OWNER, PUBLIC_ROLE};
 pub(crate) struct Privileges(u16);
 
 /// Letter and name of each privilege, by its bit.
-const NAMES: [(char, &str); 12] = [
+const NAMES: [(char, &str); 13] = [
     ('a', "INSERT"),
     ('r', "SELECT"),
     ('w', "UPDATE"),
@@ -28,6 +28,7 @@ const NAMES: [(char, &str); 12] = [
     ('C', "CREATE"),
     ('T', "TEMPORARY"),
     ('c', "CONNECT"),
+    ('m', "MAINTAIN"),
 ];
 
 impl Privileges {
@@ -44,6 +45,8 @@ impl Privileges {
     pub(crate) const CREATE: Self = Self(1 << 9);
     pub(crate) const TEMPORARY: Self = Self(1 << 10);
     pub(crate) const CONNECT: Self = Self(1 << 11);
+    /// Stored from feature level 7. An owner has it without an item.
+    pub(crate) const MAINTAIN: Self = Self(1 << 12);
 
     pub(crate) fn named(name: &str) -> Option<Self> {
         let bit = NAMES.iter().position(|(_, known)| known.eq_ignore_ascii_case(name));
@@ -104,7 +107,7 @@ pub(crate) enum ObjectKind {
 }
 
 impl ObjectKind {
-    /// What ALL PRIVILEGES means.
+    /// What ALL PRIVILEGES means in PostgreSQL 15.
     pub(crate) fn all(self) -> Privileges {
         use Privileges as P;
         match self {
@@ -116,6 +119,11 @@ impl ObjectKind {
             Self::Type => P::USAGE,
             Self::Database => P::CREATE | P::TEMPORARY | P::CONNECT,
         }
+    }
+
+    /// What it means in PostgreSQL 17.
+    pub(crate) fn grantable(self) -> Privileges {
+        if self == Self::Table { self.all() | Privileges::MAINTAIN } else { self.all() }
     }
 
     /// What all roles have on a new object.

@@ -35,8 +35,19 @@ pub(crate) struct Role {
     /// The roles that it is a member of, and whether it has their admin option.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) member_of: BTreeMap<String, bool>,
+    /// For some of these memberships. From feature level 7.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) terms: BTreeMap<String, MembershipTerms>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) comment: Option<String>,
+}
+
+/// The options INHERIT and SET of a membership.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MembershipTerms {
+    /// `None`: the member's attribute decides.
+    pub(crate) inherits: Option<bool>,
+    pub(crate) forbids_set: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +86,26 @@ pub(crate) struct DatabaseAccess {
     /// All who create databases may copy it. From feature level 7.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_template: bool,
+}
+
+impl Role {
+    /// Whether its membership in a role gives it that role's privileges.
+    pub(crate) fn inherits_from(&self, role: &str) -> bool {
+        self.terms.get(role).and_then(|it| it.inherits).unwrap_or(!self.attributes.no_inherit)
+    }
+
+    /// Whether its membership in a role allows SET ROLE.
+    pub(crate) fn may_set(&self, role: &str) -> bool {
+        !self.terms.get(role).is_some_and(|terms| terms.forbids_set)
+    }
+
+    /// Gives its membership in a role to the role `to`, or ends it.
+    pub(crate) fn move_membership(&mut self, role: &str, to: Option<&str>) {
+        let to = to.map(str::to_owned);
+        let (is_admin, terms) = (self.member_of.remove(role), self.terms.remove(role));
+        self.member_of.extend(to.clone().zip(is_admin));
+        self.terms.extend(to.zip(terms));
+    }
 }
 
 impl Directory {

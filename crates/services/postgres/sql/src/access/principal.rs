@@ -4,7 +4,7 @@
 //! permission to read gives SELECT on everything. The permission to write gives all privileges,
 //! and all schema changes. Neither passes by row-level security.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
@@ -31,6 +31,14 @@ const PREDEFINED: [(u32, &str); 9] = [
     (3377, "pg_stat_scan_tables"),
     (4200, "pg_signal_backend"),
     (4544, "pg_checkpoint"),
+];
+
+/// Those that PostgreSQL 16 and 17 have added. All sessions know them; those of 15 list them only
+/// once they have members.
+pub(crate) const NEWER_ROLES: [(u32, &str); 3] = [
+    (6337, "pg_maintain"),
+    (4550, "pg_use_reserved_connections"),
+    (6304, "pg_create_subscription"),
 ];
 
 /// The roles as one session sees them.
@@ -65,7 +73,7 @@ impl Roles {
     }
 
     pub(crate) fn is_predefined(name: &str) -> bool {
-        PREDEFINED.iter().any(|(_, known)| *known == name)
+        PREDEFINED.iter().chain(&NEWER_ROLES).any(|(_, known)| *known == name)
     }
 
     fn is_created(&self, name: &str) -> bool {
@@ -112,7 +120,7 @@ impl Roles {
 
     /// A role that CREATE ROLE did not make has a number that follows from its name.
     pub(crate) fn oid(&self, name: &str) -> u32 {
-        let predefined = PREDEFINED.iter().find(|(_, known)| *known == name);
+        let predefined = PREDEFINED.iter().chain(&NEWER_ROLES).find(|(_, known)| *known == name);
         match (self.directory.roles.get(name), predefined) {
             _ if name == PUBLIC_ROLE => 0,
             _ if name == self.bootstrap() => BOOTSTRAP_OID,
@@ -137,6 +145,7 @@ impl Roles {
                 is_created: false,
                 attributes: Attributes { login, ..Attributes::default() },
                 member_of: member_of.map(|role| (role.to_owned(), false)).collect(),
+                terms: BTreeMap::new(),
                 comment: None,
             }
         })
@@ -153,19 +162,18 @@ impl Roles {
         Self { database, database_name: name.to_owned(), ..self.clone() }
     }
 
-    /// A role, and all that it reaches through the memberships of roles that `passes` allows.
-    pub(crate) fn reached(&self, name: &str, passes: fn(&Role) -> bool) -> BTreeSet<String> {
+    /// A role, and all that it reaches through the memberships that `passes` allows.
+    pub(crate) fn reached(&self, name: &str, passes: fn(&Role, &str) -> bool) -> BTreeSet<String> {
         let (mut reached, mut open) = (BTreeSet::new(), vec![name.to_owned()]);
         while let Some(name) = open.pop() {
             if !reached.insert(name.clone()) {
                 continue;
             }
             let role = self.role(&name);
-            if !passes(&role) {
-                continue;
-            }
-            open.extend(role.member_of.into_keys());
-            if self.database().access.owner.as_deref().unwrap_or(self.bootstrap()) == name {
+            open.extend(role.member_of.keys().filter(|above| passes(&role, above)).cloned());
+            if self.database().access.owner.as_deref().unwrap_or(self.bootstrap()) == name
+                && passes(&role, DATABASE_OWNER)
+            {
                 reached.insert(DATABASE_OWNER.to_owned());
             }
         }
@@ -173,7 +181,7 @@ impl Roles {
     }
 
     pub(crate) fn principal(&self, name: &str) -> Principal {
-        let inherited = self.reached(name, |role| !role.attributes.no_inherit);
+        let inherited = self.reached(name, Role::inherits_from);
         let is_root = match self.authenticates() {
             true => self.account(name).is_some_and(|account| account.is_root),
             false if name == self.bootstrap() => true,
@@ -193,7 +201,7 @@ impl Roles {
         attributes.create_role |= is_root;
         attributes.bypass_row_security |= is_root;
         attributes.create_database |= is_root || permissions.manages_databases;
-        let memberships = self.reached(name, |_| true);
+        let memberships = self.reached(name, Role::may_set);
         Principal { name: name.to_owned(), attributes, permissions, inherited, memberships }
     }
 }
@@ -208,6 +216,8 @@ impl RoleNames for Roles {
         let usual = [self.bootstrap(), &self.login].into_iter().find(has_oid);
         let created = || self.directory.roles.iter().find(|(_, role)| role.oid == oid && oid != 0);
         let found = usual.or_else(|| created().map(|(name, _)| name.as_str())).map(str::to_owned);
+        let newer = || NEWER_ROLES.iter().find(|(known, _)| *known == oid);
+        let found = found.or_else(|| newer().map(|(_, name)| (*name).to_owned()));
         found.or_else(|| self.names().into_iter().find(|name| has_oid(&name.as_str())))
     }
 }
@@ -227,13 +237,15 @@ impl Principal {
         self.attributes.superuser || role == PUBLIC_ROLE || self.inherited.contains(role)
     }
 
+    /// Whether it may SET ROLE to a role.
     pub(crate) fn is_member_of(&self, role: &str) -> bool {
         self.attributes.superuser || self.memberships.contains(role)
     }
 
     /// Whether it has the admin option of a role.
     pub(crate) fn is_admin_of(&self, role: &str, roles: &Roles) -> bool {
-        let mut own = self.memberships.iter().filter_map(|name| roles.directory.roles.get(name));
+        let reached = roles.reached(&self.name, |_, _| true);
+        let mut own = reached.iter().filter_map(|name| roles.directory.roles.get(name));
         self.attributes.superuser || own.any(|one| one.member_of.get(role) == Some(&true))
     }
 
@@ -255,7 +267,7 @@ impl Principal {
         use Privileges as P;
         let kind = object.kind;
         if self.administers() || is_own_temporary(object) {
-            return kind.all();
+            return kind.grantable();
         }
         let granted = match &object.access.acl {
             Some(acl) => self.granted(acl),
@@ -268,11 +280,12 @@ impl Principal {
         let implied = [
             (self.permissions.reads, kind.reading()),
             (reads_all, P::SELECT),
+            (self.owns(object.access) || self.inherits("pg_maintain"), P::MAINTAIN),
             (writes_all, P::INSERT | P::UPDATE | P::DELETE),
             (kind == ObjectKind::Schema && (reads_all || writes_all || is_system), P::USAGE),
         ];
         let implied = implied.into_iter().filter(|(applies, _)| *applies);
-        implied.fold(granted, |all, (_, more)| all | more) & kind.all()
+        implied.fold(granted, |all, (_, more)| all | more) & kind.grantable()
     }
 
     /// Whether it has one of these privileges.

@@ -162,7 +162,7 @@ fn any_asked(
 ) -> Result<Datum> {
     let mut has_one = false;
     for (name, option) in asked(arguments) {
-        match Privileges::named(&name).filter(|one| kind.all().has_any(*one)) {
+        match Privileges::named(&name).filter(|one| kind.grantable().has_any(*one)) {
             Some(one) => has_one |= has(one, option),
             None => return unrecognized(&name),
         }
@@ -249,8 +249,12 @@ fn on_role(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
     let mut has_one = false;
     for (name, option) in asked(arguments) {
         has_one |= match name.as_str() {
-            "member" | "usage" if option => member.is_admin_of(&role, &roles),
-            "member" => member.is_member_of(&role),
+            "member" | "usage" | "set" if option => member.is_admin_of(&role, &roles),
+            "member" => {
+                member.is_member_of(&role)
+                    || roles.reached(&member.name, |_, _| true).contains(&role)
+            }
+            "set" => member.is_member_of(&role),
             "usage" => member.inherits(&role),
             _ => return unrecognized(&name),
         };

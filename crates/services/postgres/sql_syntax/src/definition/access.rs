@@ -56,8 +56,15 @@ pub struct Membership {
     pub revokes: bool,
     pub roles: Vec<RoleName>,
     pub members: Vec<RoleName>,
-    /// The admin option is granted too, or revoked alone.
-    pub admin_option: bool,
+    pub options: MembershipOptions,
+}
+
+/// `None` where the statement says nothing. A REVOKE with an option only turns that off.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MembershipOptions {
+    pub admin: Option<bool>,
+    pub inherit: Option<bool>,
+    pub set: Option<bool>,
 }
 
 /// `None` where the statement says nothing.

@@ -5,15 +5,19 @@ use std::collections::BTreeMap;
 use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 
-use super::{Table, letter, list, number, optional};
-use crate::access::{Access, Acl, ObjectKind, PolicyCommand, Roles, Securable};
+use super::{Table, int, letter, list, number, optional};
+use crate::access::{Access, Acl, NEWER_ROLES, ObjectKind, PolicyCommand, Roles, Securable};
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, FIRST_STORAGE, PUBLIC};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
+use crate::settings::PostgresVersion;
 
 const PG_AUTHID: u32 = 1260;
 const PG_POLICY: u32 = 3256;
+
+/// The rows of `pg_auth_members` are numbered from here; their numbers only have to differ.
+const FIRST_MEMBERSHIP: usize = 0x2f00_0000;
 
 pub(crate) fn acl_value(acl: Option<&Acl>) -> Datum {
     let texts = |acl: &Acl| acl.items().iter().map(|item| Datum::text(item.text())).collect();
@@ -143,6 +147,8 @@ fn role_rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Res
     let (roles, check) = (context.roles()?, context.look());
     let databases = Databases::load(context.transaction()?, check)?;
     let mut names = roles.names();
+    let newer = NEWER_ROLES.iter().filter(|_| table.version == PostgresVersion::V17);
+    names.extend(newer.map(|(_, name)| (*name).to_owned()));
     names.extend(catalog.named_roles().into_iter().map(str::to_owned));
     names.extend(roles.directory.databases.values().filter_map(|one| one.access.owner.clone()));
     let of_users = matches!(table.relation.name.as_str(), "pg_user" | "pg_shadow");
@@ -183,12 +189,16 @@ fn role_rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Res
 
 fn memberships(roles: &Roles, table: &mut Table) {
     for member in roles.directory.roles.keys().map(String::as_str).chain(["pg_monitor"]) {
-        for (role, is_admin) in roles.role(member).member_of {
-            table.add(&[
-                ("roleid", number(roles.oid(&role))),
+        let stored = roles.role(member);
+        for (role, is_admin) in &stored.member_of {
+            table.add_known(&[
+                ("oid", int(FIRST_MEMBERSHIP + table.rows.len())),
+                ("roleid", number(roles.oid(role))),
                 ("member", number(roles.oid(member))),
                 ("grantor", number(roles.oid(roles.bootstrap()))),
-                ("admin_option", Datum::Bool(is_admin)),
+                ("admin_option", Datum::Bool(*is_admin)),
+                ("inherit_option", Datum::Bool(stored.inherits_from(role))),
+                ("set_option", Datum::Bool(stored.may_set(role))),
             ]);
         }
     }

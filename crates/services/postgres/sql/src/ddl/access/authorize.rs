@@ -71,14 +71,14 @@ pub(crate) fn authorize(context: &mut Context, definition: &Definition) -> Resul
         Definition::CreateIndex(create) => own(context, Lookup::Relation, &create.table),
         Definition::CreateChangefeed(create) => own(context, Lookup::Relation, &create.table),
         Definition::MoveRows(statement) => own(context, Lookup::Relation, &statement.table),
-        Definition::Refresh(view) => own(context, Lookup::Relation, &view.name),
+        Definition::Refresh(view) => may_maintain(context, &view.name),
         Definition::AlterType { name, .. } | Definition::AlterDomain { name, .. } => {
             own(context, Lookup::Type, name)
         }
         Definition::RenameSchema { name, .. } => own_schema(context, name),
         Definition::SetSchema { kind, name, .. } => own_named(context, *kind, name),
         Definition::Reindex(statement) => match &statement.object {
-            Reindexed::Index(name) | Reindexed::Table(name) => own(context, Lookup::Relation, name),
+            Reindexed::Index(name) | Reindexed::Table(name) => may_maintain(context, name),
             Reindexed::Schema(name) => own_schema(context, name),
             Reindexed::Database(_) | Reindexed::System(_) => own_database(context),
         },
@@ -104,6 +104,7 @@ pub(crate) fn authorize_lock(context: &mut Context, lock: &Lock) -> Result<()> {
         LockMode::RowExclusive => writing | Privileges::INSERT,
         _ => writing,
     };
+    let wanted = wanted | Privileges::MAINTAIN;
     lock.tables.iter().try_for_each(|target| {
         let table = crate::ddl::find_table(context, &target.name)?;
         require_to_lock(context, wanted, table)
@@ -178,6 +179,15 @@ fn check_named(
 
 fn own(context: &mut Context, lookup: Lookup, name: &Name) -> Result<()> {
     check_named(context, lookup, name, Context::require_owner)
+}
+
+fn may_maintain(context: &mut Context, name: &Name) -> Result<()> {
+    check_named(context, Lookup::Relation, name, |context, object| {
+        match context.principal()?.has(Privileges::MAINTAIN, object) {
+            true => Ok(()),
+            false => context.require_owner(object),
+        }
+    })
 }
 
 fn own_named(context: &mut Context, kind: ObjectKind, name: &Name) -> Result<()> {

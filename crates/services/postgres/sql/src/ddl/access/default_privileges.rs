@@ -27,6 +27,7 @@ pub(super) fn alter(
         }
         privileges = privileges | privileges_named(&named.name, kind)?;
     }
+    let privileges = change.with_maintain(context, privileges, kind)?;
     let catalog = context.catalog()?;
     let mut places = Vec::from_iter(schemas.is_empty().then_some(None));
     for name in schemas {
@@ -34,7 +35,8 @@ pub(super) fn alter(
     }
     let own = [RoleName::CurrentUser];
     for role in known_roles(context, if roles.is_empty() { &own } else { roles })? {
-        if !context.principal()?.is_member_of(&role) {
+        let principal = context.principal()?;
+        if !principal.is_member_of(&role) && !principal.inherits(&role) {
             skip_or_fail(context, not_member(&role))?;
             continue;
         }

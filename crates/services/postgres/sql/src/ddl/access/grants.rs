@@ -12,6 +12,7 @@ use crate::bind::column_of;
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
+use crate::settings::PostgresVersion;
 
 const NOT_GRANTED: SqlState = SqlState("01007");
 const NOT_REVOKED: SqlState = SqlState("01006");
@@ -103,10 +104,8 @@ fn all_in(context: &mut Context, schema: &str, change: &GrantChange<'_>) -> Resu
 pub(super) fn privileges_named(name: &str, kind: ObjectKind) -> Result<Privileges> {
     match Privileges::named(name) {
         None if name == "all" => Ok(kind.all()),
-        // Dumps of PostgreSQL 17 have it. VACUUM and ANALYZE need no privilege here.
-        None if name == "maintain" => Ok(Privileges::NONE),
         None => refuse(state::SYNTAX_ERROR, format!("unrecognized privilege type \"{name}\"")),
-        Some(found) if kind.all().has_any(found) => Ok(found),
+        Some(found) if kind.grantable().has_any(found) => Ok(found),
         Some(found) => {
             let kind = format!("{kind:?}").to_lowercase();
             refuse(INVALID_GRANT, format!("invalid privilege type {} for {kind}", found.name()))
@@ -115,6 +114,23 @@ pub(super) fn privileges_named(name: &str, kind: ObjectKind) -> Result<Privilege
 }
 
 impl GrantChange<'_> {
+    /// ALL grants MAINTAIN in version 17, and always revokes it. Below feature level 7 it is left
+    /// out, as the previous release did.
+    pub(super) fn with_maintain(
+        &self,
+        context: &mut Context,
+        named: Privileges,
+        kind: ObjectKind,
+    ) -> Result<Privileges> {
+        if !crate::ddl::has_level_7(context)? {
+            return Ok(named - Privileges::MAINTAIN);
+        }
+        let is_all =
+            self.grant.privileges.iter().any(|it| it.name == "all" && it.columns.is_empty());
+        let includes = self.grant.revokes || context.version() == PostgresVersion::V17;
+        Ok(if is_all && includes { kind.grantable() } else { named })
+    }
+
     fn on_database(&self, context: &mut Context, name: &str) -> Result<()> {
         let (roles, principal) = (roles_in(context, name)?, context.principal()?);
         let principal = roles.principal(&principal.name);
@@ -149,7 +165,7 @@ impl GrantChange<'_> {
             let of_table = |_| privileges_named(&named.name, self.kind);
             if named.columns.is_empty() {
                 let found = privileges_named(&named.name, object.kind).or_else(of_table)?;
-                add(None, found & object.kind.all());
+                add(None, found & object.kind.grantable());
             }
             for column in &named.columns {
                 let Some(table) = table.filter(|_| object.kind == ObjectKind::Table) else {
@@ -180,6 +196,10 @@ impl GrantChange<'_> {
         }
         let (mut access, owner) = (object.access.clone(), object.access.owner());
         for (column, wanted) in self.wanted(object, table)? {
+            let wanted = match column {
+                Some(_) => wanted,
+                None => self.with_maintain(context, wanted, object.kind)?,
+            };
             let (grantor, allowed) = principal.best_grantor(wanted, object, column);
             let has_any = match table.zip(column) {
                 Some((table, at)) => principal.has_on_column(ObjectKind::Column.all(), table, at),
@@ -188,7 +208,12 @@ impl GrantChange<'_> {
             if allowed.is_empty() && !has_any {
                 return Err(denied(object).into());
             }
-            self.warn_if_fewer(context, object.name, wanted, allowed);
+            self.warn_if_fewer(
+                context,
+                object.name,
+                wanted - Privileges::MAINTAIN | allowed,
+                allowed,
+            );
             if allowed.is_empty() {
                 continue;
             }

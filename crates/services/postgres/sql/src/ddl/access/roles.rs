@@ -3,17 +3,20 @@
 //! A role that can log in is a user of the cluster. Invariant: no SQL role, not even a superuser,
 //! takes over a user that has roles of the cluster, since that could open other services.
 
-use sql_syntax::definition::{Membership, RoleChange, RoleName, RoleOptions, Secret};
+use sql_syntax::definition::{
+    Membership, MembershipOptions, RoleChange, RoleName, RoleOptions, Secret,
+};
 use sql_types::error::{Error, SqlState, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::text_form::input;
 
 use super::{existing_role, known_roles, name_of, role_uses};
 use crate::access::{
-    AccountChange, Attributes, DATABASE_OWNER, Password, Principal, Role, Roles, missing_role,
+    AccountChange, Attributes, DATABASE_OWNER, MembershipTerms, Password, Principal, Role, Roles,
+    missing_role,
 };
 use crate::context::Context;
-use crate::ddl::skipping;
+use crate::ddl::{has_level_7, require_level_7, skipping};
 use crate::outcome::{Result, refuse};
 
 pub(super) const INVALID_GRANT: SqlState = SqlState("0LP01");
@@ -247,10 +250,7 @@ fn rename(context: &mut Context, role: &RoleName, to: &str) -> Result<()> {
     context.change_directory(|directory| {
         let renamed = directory.roles.remove(&name).map(|role| (to.to_owned(), role));
         directory.roles.extend(renamed);
-        for role in directory.roles.values_mut() {
-            let renamed = role.member_of.remove(&name).map(|admin| (to.to_owned(), admin));
-            role.member_of.extend(renamed);
-        }
+        directory.roles.values_mut().for_each(|role| role.move_membership(&name, Some(to)));
         directory.databases.values_mut().for_each(|one| one.access.replace_role(&name, to));
     })
 }
@@ -277,7 +277,7 @@ fn drop(context: &mut Context, role: &RoleName, if_exists: bool) -> Result<()> {
     }
     context.change_directory(|directory| {
         directory.roles.remove(&name);
-        directory.roles.values_mut().for_each(|role| _ = role.member_of.remove(&name));
+        directory.roles.values_mut().for_each(|role| role.move_membership(&name, None));
     })
 }
 
@@ -302,41 +302,77 @@ fn change_membership(context: &mut Context, membership: &Membership) -> Result<(
         }
         for member in &members {
             match membership.revokes {
-                true => remove_member(context, &role, member, membership.admin_option)?,
-                false => add_member(context, &role, member, membership.admin_option)?,
+                true => remove_member(context, &role, member, membership.options)?,
+                false => add_member(context, &role, member, membership.options)?,
             }
         }
     }
     Ok(())
 }
 
-fn add_member(context: &mut Context, role: &str, member: &str, is_admin: bool) -> Result<()> {
+fn add_member(
+    context: &mut Context,
+    role: &str,
+    member: &str,
+    options: MembershipOptions,
+) -> Result<()> {
     let roles = context.roles()?;
     refuse_reserved(member)?;
     if role == DATABASE_OWNER {
         return refuse(INVALID_GRANT, format!("role \"{role}\" cannot have explicit members"));
     }
-    if roles.reached(role, |_| true).contains(member) {
+    if roles.reached(role, |_, _| true).contains(member) {
         return refuse(INVALID_GRANT, format!("role \"{role}\" is a member of role \"{member}\""));
     }
-    if roles.role(member).member_of.get(role).is_some_and(|was_admin| *was_admin || !is_admin) {
+    let changed = with_membership(context, role, member, options)?;
+    if changed == roles.role(member) {
         let message = format!("role \"{member}\" is already a member of role \"{role}\"");
         skipping(context, state::SUCCESS, message);
         return Ok(());
     }
     super::enroll(context, &[role.to_owned()])?;
-    change_role(context, member, |member| _ = member.member_of.insert(role.to_owned(), is_admin))
+    change_role(context, member, |member| *member = changed)
 }
 
-fn remove_member(context: &mut Context, role: &str, member: &str, only_admin: bool) -> Result<()> {
+fn remove_member(
+    context: &mut Context,
+    role: &str,
+    member: &str,
+    options: MembershipOptions,
+) -> Result<()> {
     refuse_reserved(member)?;
     if !context.roles()?.role(member).member_of.contains_key(role) {
         let message = format!("role \"{member}\" is not a member of role \"{role}\"");
         context.notice("WARNING", Error::new(state::WARNING, message));
         return Ok(());
     }
-    change_role(context, member, |member| match only_admin {
-        true => _ = member.member_of.insert(role.to_owned(), false),
-        false => _ = member.member_of.remove(role),
-    })
+    if options == MembershipOptions::default() {
+        return change_role(context, member, |member| member.move_membership(role, None));
+    }
+    let changed = with_membership(context, role, member, options)?;
+    change_role(context, member, |member| *member = changed)
+}
+
+/// The member with a membership in the role. Options that are not named stay as they are.
+fn with_membership(
+    context: &mut Context,
+    role: &str,
+    member: &str,
+    options: MembershipOptions,
+) -> Result<Role> {
+    let mut changed = context.roles()?.role(member);
+    let is_admin = changed.member_of.entry(role.to_owned()).or_default();
+    *is_admin = options.admin.unwrap_or(*is_admin);
+    if options.inherit == Some(false) || options.set == Some(false) {
+        require_level_7(context, "a membership without INHERIT or SET")?;
+    }
+    let before = changed.terms.remove(role).unwrap_or_default();
+    let terms = MembershipTerms {
+        inherits: options.inherit.or(before.inherits),
+        forbids_set: options.set.map_or(before.forbids_set, |allows| !allows),
+    };
+    if terms != MembershipTerms::default() && has_level_7(context)? {
+        changed.terms.insert(role.to_owned(), terms);
+    }
+    Ok(changed)
 }

@@ -4,10 +4,10 @@ use super::roles::{self, role};
 use super::{cascade, ident_after, name_on_table, routine_kind, routines};
 use crate::definition::{
     AccessChange, AccessStatement, Definition, Grant, Granted, GrantedKind, GuardedCommand,
-    Membership, NamedPrivilege, ObjectRef, PolicyChange, PolicyClauses, RoleChange, RoleName,
-    RoutineKind,
+    Membership, MembershipOptions, NamedPrivilege, ObjectRef, PolicyChange, PolicyClauses,
+    RoleChange, RoleName, RoutineKind,
 };
-use crate::tree::{Ident, Name};
+use crate::tree::{Ident, Name, Span};
 use crate::{Parser, Result};
 
 pub(super) fn statement(tag: &'static str, change: AccessChange) -> Definition {
@@ -61,7 +61,11 @@ fn grant_on(parser: &mut Parser<'_>, future: Option<Granted>) -> Result<Definiti
     let revokes = parser.expect_any(&["grant", "revoke"])? == "revoke";
     let tag = if revokes { "REVOKE" } else { "GRANT" };
     let tag = if future.is_some() { "ALTER DEFAULT PRIVILEGES" } else { tag };
-    let mut option = revokes && revoked_option(parser)?;
+    let mut options = MembershipOptions::default();
+    if revokes && parser.word_at(1) == "option" {
+        *option(parser, &mut options)? = Some(false);
+        parser.expect_all(&["option", "for"])?;
+    }
     let privileges = parser.list(privilege)?;
     let objects = match future {
         Some(_) if parser.take_all(&["on", "large", "objects"]) => {
@@ -78,43 +82,39 @@ fn grant_on(parser: &mut Parser<'_>, future: Option<Granted>) -> Result<Definiti
         parser.take("group");
         role(parser)
     })?;
-    if !revokes && parser.take("with") {
-        option = parser.list(granted_option)?.contains(&true);
+    let mut has_option = !revokes && parser.take("with");
+    while has_option {
+        let named = option(parser, &mut options)?;
+        *named = Some(parser.expect_any(&["option", "true", "false"])? != "false");
+        has_option = parser.take(",");
     }
     let grantor = parser.take_all(&["granted", "by"]).then(|| role(parser)).transpose()?;
     let cascade = revokes && cascade(parser);
     let Some((kind, objects)) = objects else {
         let roles = privileges.into_iter().map(|role| RoleName::Named(role.name)).collect();
-        let membership = Membership { revokes, roles, members: grantees, admin_option: option };
+        let membership = Membership { revokes, roles, members: grantees, options };
         let tag = if revokes { "REVOKE ROLE" } else { "GRANT ROLE" };
         return Ok(roles::statement(tag, RoleChange::Membership(membership)));
     };
-    let grant_option = option;
+    if options.inherit.or(options.set).is_some() {
+        return Err(parser.error("42601", "INHERIT and SET are options of roles", Span::NONE));
+    }
+    let grant_option = options.admin == Some(!revokes);
     let grant =
         Grant { revokes, privileges, kind, objects, grantees, grant_option, grantor, cascade };
     Ok(statement(tag, AccessChange::Grant(grant)))
 }
 
-/// GRANT OPTION FOR or ADMIN OPTION FOR.
-fn revoked_option(parser: &mut Parser<'_>) -> Result<bool> {
-    if parser.word_at(1) != "option" {
-        return Ok(false);
-    }
-    match parser.expect_any(&["grant", "admin", "inherit", "set"])? {
-        "grant" | "admin" => parser.expect_all(&["option", "for"]).map(|()| true),
-        _ => Err(parser.unsupported("A membership without INHERIT or SET")),
-    }
-}
-
-/// Returns whether it gives the grant option or the admin option.
-fn granted_option(parser: &mut Parser<'_>) -> Result<bool> {
-    let name = parser.expect_any(&["grant", "admin", "inherit", "set"])?;
-    let is_on = parser.expect_any(&["option", "true", "false"])? != "false";
-    match name {
-        "grant" | "admin" => Ok(is_on),
-        _ if is_on => Ok(false),
-        _ => Err(parser.unsupported("A membership without INHERIT or SET")),
-    }
+/// GRANT, ADMIN, INHERIT or SET. The grant option of a privilege counts as its admin option.
+fn option<'a>(
+    parser: &mut Parser<'_>,
+    options: &'a mut MembershipOptions,
+) -> Result<&'a mut Option<bool>> {
+    Ok(match parser.expect_any(&["grant", "admin", "inherit", "set"])? {
+        "inherit" => &mut options.inherit,
+        "set" => &mut options.set,
+        _ => &mut options.admin,
+    })
 }
 
 fn plain_name(parser: &mut Parser<'_>) -> Result<String> {

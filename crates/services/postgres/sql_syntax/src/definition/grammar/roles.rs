@@ -2,7 +2,8 @@
 
 use super::{access, databases, ident_after, string_or_null};
 use crate::definition::{
-    AccessChange, DatabaseChange, Definition, Membership, RoleChange, RoleName, RoleOptions, Secret,
+    AccessChange, DatabaseChange, Definition, Membership, MembershipOptions, RoleChange, RoleName,
+    RoleOptions, Secret,
 };
 use crate::{Parser, Result};
 
@@ -44,7 +45,8 @@ pub(super) fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
     } else if let Some(verb) = parser.take_any(&["add", "drop"]) {
         parser.expect("user")?;
         let (revokes, roles, members) = (verb == "drop", vec![role], parser.list(self::role)?);
-        RoleChange::Membership(Membership { revokes, roles, members, admin_option: false })
+        let options = MembershipOptions::default();
+        RoleChange::Membership(Membership { revokes, roles, members, options })
     } else {
         RoleChange::Alter { options: options(parser, &role)?, role }
     };
@@ -53,8 +55,10 @@ pub(super) fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
 
 fn options(parser: &mut Parser<'_>, own: &RoleName) -> Result<RoleOptions> {
     let mut options = RoleOptions::default();
-    let granted =
-        |roles, members, admin_option| Membership { revokes: false, roles, members, admin_option };
+    let granted = |roles, members, is_admin: bool| {
+        let options = MembershipOptions { admin: is_admin.then_some(true), ..Default::default() };
+        Membership { revokes: false, roles, members, options }
+    };
     parser.take("with");
     while !parser.at_end() {
         if parser.take("password") || parser.take_all(&["encrypted", "password"]) {
