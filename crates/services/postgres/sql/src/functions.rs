@@ -146,6 +146,8 @@ fn lists() -> Vec<&'static [Function]> {
         of_values(json_change::FUNCTIONS),
         of_values(part::FUNCTIONS),
         of_values(json_path::FUNCTIONS),
+        of_values(json::constructors::FUNCTIONS),
+        of_values(json_path::queries::FUNCTIONS),
         of_values(set::FUNCTIONS),
         clock::FUNCTIONS,
         sequence::FUNCTIONS,

@@ -4,6 +4,7 @@
 //! are those in which PostgreSQL shows stored expressions.
 
 mod expression;
+mod json;
 mod parentheses;
 mod query;
 mod write;

@@ -5,11 +5,13 @@
 //! Not here: the other statements (`definition`, `session`).
 
 mod expression;
+mod json;
 mod name;
 mod query;
 mod write;
 
 pub use expression::*;
+pub use json::*;
 pub use name::*;
 pub use query::*;
 pub use write::*;

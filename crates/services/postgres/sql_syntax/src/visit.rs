@@ -5,8 +5,8 @@
 
 use crate::tree::{
     Assignment, Call, ConflictAction, ConflictTarget, Expr, ExprKind, FrameBound, FromItem,
-    GroupItem, Insert, JoinCondition, Merge, MergeAction, Over, Query, QueryBody, Select,
-    SelectItem, SortKey, Step, Target, TargetColumn, TypeName, Window,
+    GroupItem, Insert, JoinCondition, JsonBehavior, JsonClauses, Merge, MergeAction, Over, Query,
+    QueryBody, Select, SelectItem, SortKey, Step, Target, TargetColumn, TypeName, Window,
 };
 
 /// What `walk` does after a node.
@@ -206,11 +206,22 @@ macro_rules! children {
             }
 
             fn call(&mut self, call: &'a $($mut)? Call) {
-                let Call { arguments, order_by, within_group, filter, over, .. } = call;
+                let Call { arguments, order_by, within_group, filter, over, json, .. } = call;
                 for argument in arguments {
                     self.expr(&$($mut)? argument.value);
                 }
                 self.keys(order_by);
+                if let Some(clauses) = json {
+                    let JsonClauses { returning, on_empty, on_error, .. } = &$($mut)? **clauses;
+                    if let Some(returning) = returning {
+                        (self.0)($node::Type(returning));
+                    }
+                    for behavior in [on_empty, on_error] {
+                        if let Some(JsonBehavior::Default(value)) = behavior {
+                            self.expr(value);
+                        }
+                    }
+                }
                 self.keys(within_group);
                 self.exprs(filter);
                 if let Some(Over::Window(window)) = over {

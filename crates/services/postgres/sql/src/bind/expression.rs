@@ -207,6 +207,7 @@ impl Binder<'_> {
             Test::False => self.is_bool(value, Datum::Bool(false)),
             Test::Unknown => self.is_bool(value, Datum::Null),
             Test::Normalized(form) => self.call_with_form("is_normalized", value, form),
+            Test::Json { kind, unique_keys } => self.is_json(value, kind, unique_keys),
         };
         found.map(negate_if(negated))
     }

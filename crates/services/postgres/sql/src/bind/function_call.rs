@@ -3,6 +3,7 @@
 mod range_constructor;
 mod send_arguments;
 mod special;
+mod sql_json;
 
 use sql_syntax::tree::{self as ast, Direction, Expr as Ast, Over};
 use sql_types::error::{Error, state};
@@ -11,6 +12,7 @@ use sql_types::value::data_type::{DataType, array_of, element_of, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::json::Json;
 
+pub(super) use self::sql_json::json_function;
 use super::place::Place;
 use super::{Binder, Typed, hypothetical};
 use crate::functions::TextOrder;
@@ -93,6 +95,12 @@ fn all_units(mut values: Vec<Typed>) -> Vec<Typed> {
 
 impl Binder<'_> {
     pub(super) fn function(&mut self, function: &ast::Call) -> Result<Typed> {
+        if let Some(found) = json_function(function)
+            && (function.json.is_some()
+                || self.routines_named(&function.name, function.arguments.len())?.is_none())
+        {
+            return self.sql_json(found, function);
+        }
         let called = match function.within_group.is_empty() {
             true => self.function_of_values(function)?,
             false => self.ordered_set(function, Self::function_of_values)?,

@@ -254,6 +254,7 @@ impl Outside for OneTopic {
 pub(crate) struct MemoryHost {
     /// Every read has to wait once.
     pub(crate) holds_rows: bool,
+    pub(crate) version: sql::PostgresVersion,
     /// Others wait for the thread after so much work.
     pub(crate) gives_way_after: Option<usize>,
     locks: Arc<SharedLocks>,
@@ -434,6 +435,7 @@ impl MemoryHost {
             random_key: u128::from(self.sessions).to_be_bytes(),
         };
         let mut session = Session::new(&login, &[], self.locks.clone()).unwrap();
+        session.set_server(sql::Server { version: self.version, has_tls: false }, None);
         session.set_outside(Arc::new(OneTopic));
         session.set_catalogs(self.locks.catalogs.clone());
         let mut client = Client {

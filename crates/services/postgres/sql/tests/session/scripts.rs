@@ -1,12 +1,14 @@
 //! Golden scripts: the answers are PostgreSQL's own.
 //!
 //! Each script in `tests/scripts` has an `.out` beside it, which `tests/scripts/expect.sh` makes
-//! with PostgreSQL 15. A statement ends with a semicolon at the end of a line, outside `$$`.
+//! with PostgreSQL 15, or the newer one that the script names. A statement ends with a semicolon at
+//! the end of a line, outside `$$`.
 
 use std::fmt::Write;
 use std::path::Path;
 
 use mutants::Threshold;
+use sql::PostgresVersion;
 
 use crate::memory_host::MemoryHost;
 use crate::spilling::spill_early;
@@ -15,6 +17,9 @@ use crate::spilling::spill_early;
 fn run(script: &str, mut host: MemoryHost) -> String {
     if script.starts_with("-- Needs feature level 7.") {
         host.set_feature_level(7);
+    }
+    if script.lines().nth(1).is_some_and(|line| line.starts_with("-- Answered by PostgreSQL")) {
+        host.version = PostgresVersion::V17;
     }
     let mut client = host.connect();
     let (mut shown, mut statement) = (String::new(), String::new());

@@ -5,23 +5,8 @@ use crate::error::{Error, Result};
 use crate::keywords::Class;
 use crate::tree::{
     Argument, Call, CastForm, Expr, ExprKind, Frame, FrameBound, FrameExclusion, FrameUnits,
-    Literal, Name, Over, Span, Special, Window,
+    JsonFunction, Literal, Name, Over, Span, Special, Window,
 };
-
-/// Names that PostgreSQL 16 and 17 gave a syntax of their own.
-const SQL_JSON: [&str; 11] = [
-    "json",
-    "json_array",
-    "json_arrayagg",
-    "json_exists",
-    "json_object",
-    "json_objectagg",
-    "json_query",
-    "json_scalar",
-    "json_serialize",
-    "json_table",
-    "json_value",
-];
 
 impl Parser<'_> {
     /// A name and its arguments (`func_application` in PostgreSQL's grammar).
@@ -77,6 +62,12 @@ impl Parser<'_> {
 
     fn fill_arguments(&mut self, call: &mut Call) -> Result<()> {
         self.expect("(")?;
+        if let [name] = &call.name.0[..]
+            && let Some(function) = JsonFunction::named(&name.value)
+            && !matches!(self.word(), "*" | "all" | "distinct")
+        {
+            return self.json_arguments(call, function);
+        }
         call.star = self.take("*");
         if !call.star && !self.at(")") {
             let quantifier = self.take_any(&["all", "distinct"]);
@@ -93,11 +84,11 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// What is no ordinary call of a function of SQL/JSON is taken for its own syntax.
+    /// What is no ordinary call of `json_table` is taken for its own syntax.
     fn in_arguments_of(&self, function: &Name, error: Error) -> Error {
         match &function.0[..] {
-            [name] if error.code == "42601" && SQL_JSON.contains(&&*name.value) => {
-                self.unsupported(&format!("The SQL/JSON syntax of {}", name.value.to_uppercase()))
+            [name] if error.code == "42601" && name.value == "json_table" => {
+                self.unsupported("JSON_TABLE")
             }
             _ => error,
         }
@@ -107,7 +98,7 @@ impl Parser<'_> {
         matches!(self.word_at(1), "=>" | ":=") && self.peek().is_type_function_ident()
     }
 
-    fn argument(&mut self) -> Result<Argument> {
+    pub(super) fn argument(&mut self) -> Result<Argument> {
         let name = self.at_named_argument().then(|| {
             let name = self.advance().to_ident();
             self.advance();

@@ -256,7 +256,10 @@ impl Parser<'_> {
                 let right = self.right(Precedence::Is, place)?;
                 return Ok(ExprKind::IsDistinct { left: value, right, negated });
             }
-            "json" => return Err(self.unsupported("IS JSON")),
+            "json" => {
+                self.advance();
+                return Ok(ExprKind::Is { value, test: self.json_test(), negated });
+            }
             "document" => return Err(self.unsupported("IS DOCUMENT")),
             _ => {
                 let test = Test::Normalized(self.normal_form());

@@ -177,6 +177,11 @@ impl Output {
             Test::Unknown => self.push("UNKNOWN"),
             Test::Normalized(None) => self.push("NORMALIZED"),
             Test::Normalized(Some(form)) => self.push(&format!("{form} NORMALIZED")),
+            Test::Json { kind, unique_keys } => {
+                self.push("JSON");
+                kind.iter().for_each(|kind| self.push(&format!(" {}", kind.to_ascii_uppercase())));
+                self.push_if(unique_keys, " WITH UNIQUE KEYS");
+            }
         }
     }
 
@@ -367,6 +372,24 @@ impl Output {
             _ => self.object_name(&call.name),
         }
         self.push("(");
+        match &call.json {
+            Some(clauses) => self.json_arguments(call, clauses),
+            None => self.arguments(call),
+        }
+        self.push(")");
+        self.clause(" WITHIN GROUP (ORDER BY ", &call.within_group, Self::sort_key);
+        self.push_if(!call.within_group.is_empty(), ")");
+        self.optional(" FILTER (WHERE ", call.filter.as_ref());
+        self.push_if(call.filter.is_some(), ")");
+        self.push_if(call.over.is_some(), " OVER ");
+        match &call.over {
+            Some(Over::Named(name)) => self.ident(name),
+            Some(Over::Window(window)) => self.window(window),
+            None => {}
+        }
+    }
+
+    fn arguments(&mut self, call: &Call) {
         self.push_if(call.star, "*");
         self.push_if(call.distinct, "DISTINCT ");
         for (position, Argument { name, value }) in call.arguments.iter().enumerate() {
@@ -379,17 +402,6 @@ impl Output {
             self.expr(value);
         }
         self.clause(" ORDER BY ", &call.order_by, Self::sort_key);
-        self.push(")");
-        self.clause(" WITHIN GROUP (ORDER BY ", &call.within_group, Self::sort_key);
-        self.push_if(!call.within_group.is_empty(), ")");
-        self.optional(" FILTER (WHERE ", call.filter.as_ref());
-        self.push_if(call.filter.is_some(), ")");
-        self.push_if(call.over.is_some(), " OVER ");
-        match &call.over {
-            Some(Over::Named(name)) => self.ident(name),
-            Some(Over::Window(window)) => self.window(window),
-            None => {}
-        }
     }
 
     pub(super) fn window(&mut self, window: &Window) {

@@ -1,6 +1,6 @@
 //! Expressions (PostgreSQL manual, section 4.2).
 
-use super::{Ident, Name, Query, SortKey, Span, TypeName};
+use super::{Ident, JsonClauses, Name, Query, SortKey, Span, TypeName};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Expr {
@@ -178,6 +178,11 @@ pub enum Test {
     Unknown,
     /// `NFC`, `NFD`, `NFKC` or `NFKD`.
     Normalized(Option<&'static str>),
+    /// The kind is `object`, `array` or `scalar`.
+    Json {
+        kind: Option<&'static str>,
+        unique_keys: bool,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -225,6 +230,7 @@ pub struct Call {
     pub within_group: Vec<SortKey>,
     pub filter: Option<Expr>,
     pub over: Option<Over>,
+    pub json: Option<Box<JsonClauses>>,
 }
 
 impl Call {
@@ -239,6 +245,7 @@ impl Call {
             within_group: Vec::new(),
             filter: None,
             over: None,
+            json: None,
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::vector::{Precision, functions as vectors, is_vector};
 use crate::work::{Result, Stop};
 
 use super::bits;
+use super::json::constructors::refuse_equal_keys;
 use super::regression::{Moments, Statistic};
 
 #[derive(Debug)]
@@ -65,7 +66,7 @@ const fn aggregate(name: &'static str, arguments: usize, kind: Kind) -> Aggregat
     Aggregate { name, arguments, kind }
 }
 
-static AGGREGATES: [Aggregate; 45] = [
+static AGGREGATES: &[Aggregate] = &[
     aggregate("count", 0, Kind::CountRows),
     aggregate("count", 1, Kind::Count),
     aggregate("sum", 1, Kind::Sum),
@@ -107,6 +108,12 @@ static AGGREGATES: [Aggregate; 45] = [
     aggregate("any_value", 1, Kind::Least),
     aggregate("jsonb_agg_strict", 1, Kind::Json),
     aggregate("json_agg_strict", 1, Kind::Json),
+    aggregate("json_object_agg_strict", 2, Kind::JsonObject),
+    aggregate("json_object_agg_unique", 2, Kind::JsonObject),
+    aggregate("json_object_agg_unique_strict", 2, Kind::JsonObject),
+    aggregate("jsonb_object_agg_strict", 2, Kind::JsonObject),
+    aggregate("jsonb_object_agg_unique", 2, Kind::JsonObject),
+    aggregate("jsonb_object_agg_unique_strict", 2, Kind::JsonObject),
     aggregate("percentile_cont", 2, Kind::Percentile { continuous: true }),
     aggregate("percentile_disc", 2, Kind::Percentile { continuous: false }),
     aggregate("mode", 1, Kind::Mode),
@@ -233,6 +240,8 @@ impl Aggregate {
     pub fn start(&self, types: &[DataType], result: DataType) -> Accumulator {
         Accumulator {
             kind: self.kind,
+            omits_nulls: self.name.ends_with("_strict"),
+            has_unique_keys: self.name.contains("_unique"),
             types: types.to_vec(),
             result,
             count: 0,
@@ -265,6 +274,9 @@ fn check_row(first: Option<&Datum>, next: &Datum) -> Result<()> {
 #[derive(Clone)]
 pub struct Accumulator {
     kind: Kind,
+    /// These two are for JSON.
+    omits_nulls: bool,
+    has_unique_keys: bool,
     types: Vec<DataType>,
     result: DataType,
     count: i64,
@@ -355,11 +367,12 @@ impl Accumulator {
             }
             Kind::Json | Kind::JsonObject => {
                 let first = self.types.first().copied().unwrap_or(DataType::TEXT);
-                if self.kind == Kind::JsonObject {
-                    return self.add_member(arguments, first, context);
-                }
-                self.add_json(value, first, context)?;
-                return Ok(());
+                self.count += 1;
+                return match self.kind {
+                    Kind::JsonObject => self.add_member(arguments, first, context),
+                    _ if self.omits_nulls && value.is_null() => Ok(()),
+                    _ => self.add_json(value, first, context),
+                };
             }
             _ if value.is_null() => return Ok(()),
             Kind::Pairs(_) if arguments.get(1).is_none_or(Datum::is_null) => return Ok(()),
@@ -525,7 +538,7 @@ impl Accumulator {
                 let parts: Vec<&str> = self.values.iter().map(Datum::as_text).collect();
                 Ok(Datum::text(parts.concat()))
             }
-            Kind::Json | Kind::JsonObject if self.values.is_empty() => Ok(Datum::Null),
+            Kind::Json | Kind::JsonObject if self.count == 0 => Ok(Datum::Null),
             Kind::Json | Kind::JsonObject => self.json(),
             Kind::Variance { population, root } => self.variance(population, root),
             Kind::Ranges { intersects: false } if self.values.is_empty() => Ok(Datum::Null),
@@ -571,6 +584,11 @@ impl Accumulator {
         }
         let key = crate::value::text_form::to_text(&pair[0], key, &context.forms);
         self.values.push(Datum::text(key));
+        if self.omits_nulls && pair[1].is_null() {
+            // Its key still counts among those that must differ.
+            self.values.push(Datum::Null);
+            return Ok(());
+        }
         let second = self.types.get(1).copied().unwrap_or(DataType::TEXT);
         self.add_json(&pair[1], second, context)
     }
@@ -609,7 +627,14 @@ impl Accumulator {
         text + "]"
     }
 
-    fn json(self) -> Result<Datum> {
+    fn json(mut self) -> Result<Datum> {
+        if self.has_unique_keys {
+            refuse_equal_keys(self.values.iter().step_by(2).map(Datum::as_text), self.result)?;
+        }
+        if self.omits_nulls && self.kind == Kind::JsonObject {
+            let pairs = self.values.chunks(2).filter(|pair| !pair[1].is_null());
+            self.values = pairs.flatten().cloned().collect();
+        }
         if self.result.oid == oid::JSON {
             return Ok(Datum::text(self.json_text()));
         }

@@ -1,5 +1,7 @@
 //! Functions that make and read JSON documents.
 
+pub mod constructors;
+
 use crate::error::{Error, state};
 use crate::functions::{CallContext, Function, Signature, function, refuse};
 use crate::value::data_type::{DataType, category, oid::*};

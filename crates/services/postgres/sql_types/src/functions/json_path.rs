@@ -1,5 +1,7 @@
 //! Functions that find values within documents by paths.
 
+pub mod queries;
+
 use std::sync::Arc;
 
 use crate::error::{Error, SqlState, state};

@@ -98,6 +98,15 @@ fn article(json: &Json) -> &'static str {
     if matches!(json, Json::Array(_)) { "an array" } else { "a scalar" }
 }
 
+/// A document as an array, a row or another value.
+pub(super) fn value_of_type(
+    json: &Json,
+    kind: DataType,
+    forms: &Forms<'_>,
+) -> Result<Datum, Error> {
+    field(Source { json, text: None }, kind, &Datum::Null, forms)
+}
+
 /// A value as a field of this type has it. `base` is what the field has without the document.
 fn field(
     source: Source<'_>,

@@ -3,12 +3,13 @@
 
 use sql_syntax::lexer::tokenize;
 use sql_syntax::tree::{
-    Expr, ExprKind, FromItem, GroupItem, Query, QueryBody, Special, Step, TableFunction,
+    Expr, ExprKind, FromItem, GroupItem, Query, QueryBody, Special, Step, TableFunction, Test,
 };
 use sql_syntax::visit::{Flow, Node};
 use sql_types::error::{Error, state};
 
 use super::Site;
+use crate::bind::function_call::json_function;
 use crate::context::Context;
 use crate::outcome::Result;
 
@@ -17,6 +18,10 @@ const GRAMMAR_LEVEL: u32 = 7;
 
 /// The parentheses that it reads, one within the other.
 const NESTING: usize = 39;
+
+/// Functions that it lacks, and that defaults, checks and views are likely to call.
+const NEW_FUNCTIONS: [&str; 5] =
+    ["current_query", "uuid_extract_timestamp", "uuid_extract_version", "uuidv4", "uuidv7"];
 
 /// Names that it takes for keywords. Stored text has them in quotes.
 pub(super) const QUOTED_WORDS: &[&str] = &[
@@ -113,6 +118,12 @@ fn unreadable(node: Node<'_>) -> Option<&'static str> {
                 if arguments.len() == 1 =>
             {
                 "AT LOCAL"
+            }
+            ExprKind::Is { test: Test::Json { .. }, .. } => "IS JSON",
+            ExprKind::Call(call) if json_function(call).is_some() => "SQL/JSON",
+            // Stored text names the functions of users with their schemas.
+            ExprKind::Call(call) => {
+                return NEW_FUNCTIONS.into_iter().find(|it| call.name.builtin() == Some(it));
             }
             _ => return None,
         },

@@ -87,6 +87,6 @@ impl Binder<'_> {
     }
 }
 
-fn text(value: &str) -> Typed {
+pub(super) fn text(value: &str) -> Typed {
     Typed::new(Expr::Constant(Datum::text(value)), oid::TEXT)
 }
