@@ -120,6 +120,8 @@ pub(crate) struct Context {
     pub(crate) locale: Locale,
     pub(crate) process_id: i32,
     pub(crate) settings: Settings,
+    /// What the client has sent for the statement that runs.
+    pub(crate) query_text: Arc<str>,
     /// Microseconds since 2000-01-01 UTC.
     pub(crate) now: i64,
     pub(crate) clock: Option<Clock>,
@@ -184,6 +186,7 @@ impl Context {
             locale: Locale::default(),
             process_id: login.process_id,
             settings: Settings::new(&login.user),
+            query_text: Arc::default(),
             now: 0,
             clock: None,
             transaction_id: 0,

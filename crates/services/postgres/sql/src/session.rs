@@ -85,8 +85,6 @@ enum CopyInput {
 
 pub struct Session {
     context: Context,
-    /// Of the statement that runs.
-    text: Arc<str>,
     shown: Arc<str>,
     request_counts: RequestCounts,
     /// The open transaction, whether BEGIN or a statement has opened it.
@@ -145,7 +143,6 @@ impl Session {
         context.settings.keep_as_initial();
         Ok(Self {
             context,
-            text: Arc::from(""),
             shown: Arc::from(""),
             request_counts: RequestCounts::default(),
             block: None,
@@ -628,7 +625,7 @@ impl Session {
     }
 
     pub(crate) fn text(&self) -> Arc<str> {
-        self.text.clone()
+        self.context.query_text.clone()
     }
 
     pub(crate) fn context(&mut self) -> &mut Context {

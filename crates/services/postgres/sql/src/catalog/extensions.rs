@@ -3,8 +3,8 @@
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::{builtins, element_of, oid};
 
-use crate::settings::PostgresVersion;
 use super::{Catalog, Extension, PG_CATALOG, operator_classes};
+use crate::settings::PostgresVersion;
 
 #[derive(Debug)]
 pub(crate) struct Known {
@@ -31,7 +31,7 @@ pub(crate) static KNOWN: [Known; 12] = [
     known("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
     known("pgcrypto", "1.3", "cryptographic functions"),
     known(PLPGSQL, "1.0", "PL/pgSQL procedural language"),
-    known("unaccent", "1.1", "text search dictionary that removes accents"),
+    known(UNACCENT, "1.1", "text search dictionary that removes accents"),
     known("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
     known("vector", "0.8.1", "vector data type and ivfflat and hnsw access methods"),
 ];
@@ -39,12 +39,19 @@ pub(crate) static KNOWN: [Known; 12] = [
 impl Known {
     /// Tools choose the columns of `pg_stat_statements` by its version.
     pub(crate) fn version_in(&self, server: PostgresVersion) -> &'static str {
-        if self.name == STATEMENTS && server == PostgresVersion::V17 { "1.11" } else { self.version }
+        if self.name == STATEMENTS && server == PostgresVersion::V17 {
+            "1.11"
+        } else {
+            self.version
+        }
     }
 }
 
 /// Every database has it.
 pub(crate) const PLPGSQL: &str = "plpgsql";
+
+/// Also the name of its dictionary.
+pub(crate) const UNACCENT: &str = "unaccent";
 
 pub(crate) const STATEMENTS: &str = "pg_stat_statements";
 

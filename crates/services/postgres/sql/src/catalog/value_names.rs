@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
+use sql_types::functions::unaccent;
+use sql_types::identifier::quoted;
 use sql_types::search::dictionaries::{Configuration, Dictionary};
 use sql_types::search::{configuration_named, dictionary_named};
 use sql_types::value::cast::split_name;
@@ -11,6 +13,7 @@ use sql_types::value::datum::Datum;
 use sql_types::value::text_form::invalid_text;
 use sql_types::value::type_catalog::TypeCatalog;
 
+use super::extensions::UNACCENT;
 use super::{Catalog, Enum, Routine, extensions, procedures};
 
 impl TypeCatalog for Catalog {
@@ -101,6 +104,7 @@ fn name_to_oid(
         },
         oid::REGROLE => return missing(state::UNDEFINED_OBJECT, "role"),
         oid::REGCONFIG => configuration_named(text)?.oid(),
+        oid::REGDICTIONARY if names_unaccent(&parts, catalog) => unaccent::DICTIONARY,
         oid::REGDICTIONARY => dictionary_named(text)?.oid(),
         oid::REGPROC | oid::REGPROCEDURE
             if stored_routine(text, kind, catalog, search_path).is_some() =>
@@ -120,8 +124,7 @@ fn name_to_oid(
         }
         oid::REGPROCEDURE if text.ends_with(')') => {
             // Names without parameters differ, but for a few.
-            let name = text.split('(').next().unwrap_or_default();
-            let name = split_name(name).pop().unwrap_or_default();
+            let name = split_name(text.split('(').next().unwrap_or("")).pop().unwrap_or_default();
             match procedures::named(&name).next() {
                 Some(found) => found.oid,
                 None => return missing(state::UNDEFINED_FUNCTION, "function"),
@@ -173,6 +176,11 @@ fn stored_routine(text: &str, kind: u32, catalog: &Catalog, search_path: &[Strin
     found.next().map(|routine| routine.oid)
 }
 
+/// Like the types of extensions, the dictionary of `unaccent` is found under any schema.
+fn names_unaccent(parts: &[&str], catalog: &Catalog) -> bool {
+    parts.last() == Some(&UNACCENT) && catalog.extension_named(UNACCENT).is_some()
+}
+
 /// The text of a number that names something; `None` shows the number.
 fn oid_to_name(value: i64, kind: u32, catalog: &Catalog, search_path: &[String]) -> Option<String> {
     if let Some(entry) = catalog.enums.get(&kind) {
@@ -188,6 +196,13 @@ fn oid_to_name(value: i64, kind: u32, catalog: &Catalog, search_path: &[String])
         oid::REGTYPE => Some(catalog.type_name(number, search_path)),
         oid::REGNAMESPACE => catalog.schemas.get(&number).map(|schema| schema.name.clone()),
         oid::REGCONFIG => Configuration::numbered(number).map(|found| found.name().to_owned()),
+        oid::REGDICTIONARY if number == unaccent::DICTIONARY => {
+            let schema = catalog.schema_name(catalog.extension_named(UNACCENT)?.schema);
+            Some(match search_path.iter().any(|searched| searched == schema) {
+                true => UNACCENT.to_owned(),
+                false => format!("{}.{UNACCENT}", quoted(schema)),
+            })
+        }
         oid::REGDICTIONARY => Dictionary::numbered(number).map(Dictionary::name),
         oid::REGPROC | oid::REGPROCEDURE if catalog.routines.contains_key(&number) => {
             let shown = catalog.shown_routine(catalog.routines.get(&number)?, search_path);

@@ -24,18 +24,21 @@ pub(crate) struct SecretNumbers {
     last_sequence: u64,
     /// Queries up to this one may outlast a statement that is undone.
     last_kept: u64,
+    /// The time in the last UUID of version 7.
+    last_tick: u64,
     /// That of the query that runs now.
     pub(crate) place: SecretPlace,
 }
 
 pub(super) struct SecretMark {
     last_sequence: u64,
+    last_tick: u64,
     place: SecretPlace,
 }
 
 impl SecretNumbers {
     pub(super) fn new(key: [u8; 16]) -> Self {
-        Self { key, last_sequence: 0, last_kept: 0, place: SecretPlace::default() }
+        Self { key, last_sequence: 0, last_kept: 0, last_tick: 0, place: SecretPlace::default() }
     }
 
     pub(crate) fn new_sequence(&mut self) -> SecretPlace {
@@ -44,16 +47,27 @@ impl SecretNumbers {
     }
 
     pub(super) fn mark(&self) -> SecretMark {
-        SecretMark { last_sequence: self.last_sequence, place: self.place }
+        SecretMark {
+            last_sequence: self.last_sequence,
+            last_tick: self.last_tick,
+            place: self.place,
+        }
     }
 
     pub(super) fn go_back_to(&mut self, mark: &SecretMark) {
         (self.last_sequence, self.place) = (mark.last_sequence.max(self.last_kept), mark.place);
+        self.last_tick = mark.last_tick;
     }
 
     /// The last query stays open, even if the statement that has opened it is undone.
     pub(crate) fn keep_sequences(&mut self) {
         self.last_kept = self.last_sequence;
+    }
+
+    /// This time, or the least one after the last.
+    pub(crate) fn next_tick(&mut self, now: u64) -> u64 {
+        self.last_tick = now.max(self.last_tick + 1);
+        self.last_tick
     }
 
     pub(crate) fn draw(&mut self) -> [u8; 16] {

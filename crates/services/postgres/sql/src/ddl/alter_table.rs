@@ -534,6 +534,9 @@ pub(super) fn alter_column(
             relation.columns[position].default = Some(text);
         }
         ColumnChange::DropDefault => relation.columns[position].default = None,
+        ColumnChange::SetExpression(_) | ColumnChange::DropExpression { .. } => {
+            change_expression(context, table, position, change)?;
+        }
         ColumnChange::SetType { data_type: kind, using } => {
             let (kind, domain) = super::declared_type(context, kind)?;
             create_table::refuse_unstorable(context, &relation.columns[position].name, kind)?;
@@ -553,6 +556,34 @@ pub(super) fn alter_column(
         }
     }
     Ok(())
+}
+
+/// SET EXPRESSION and DROP EXPRESSION.
+fn change_expression(
+    context: &mut Context,
+    table: &mut Table,
+    position: usize,
+    change: &ColumnChange,
+) -> Result<()> {
+    let column = &mut table.relation.columns[position];
+    if !column.generated {
+        let (column, table) = (&column.name, &table.relation.name);
+        let stored = if matches!(change, ColumnChange::SetExpression(_)) { "" } else { "stored " };
+        let message = format!(
+            "column \"{column}\" of relation \"{table}\" is not a {stored}generated column"
+        );
+        if !matches!(change, ColumnChange::DropExpression { if_exists: true }) {
+            return refuse(state::NOT_IN_PREREQUISITE_STATE, message);
+        }
+        skipping(context, state::SUCCESS, message + ", skipping");
+        return Ok(());
+    }
+    let ColumnChange::SetExpression(value) = change else {
+        (column.generated, column.default) = (false, None);
+        return Ok(());
+    };
+    table.work.rewrite = true;
+    create_table::make_generated(context, &mut table.relation, position, value)
 }
 
 fn set_type(

@@ -205,20 +205,30 @@ fn apply_options<'a>(
                 column.default = Some(text).filter(|_| !is_null);
             }
             ColumnOption::Constraint(constraint) => later.push(constraint),
-            ColumnOption::Generated(value) => {
-                let (kind, columns) = (column.data_type, crate::write::named_columns(relation));
-                let bound = bind::bind_over(context, value, &columns, kind)?;
-                refuse_generated(relation, &bound.columns())?;
-                let refusal = "generation expression is not immutable";
-                let text = super::immutable::stored(context, relation, value, kind, refusal)?;
-                relation.columns[position].default = Some(text);
-                relation.columns[position].generated = true;
-            }
+            ColumnOption::Generated(value) => make_generated(context, relation, position, value)?,
             ColumnOption::Identity(identity) => {
                 make_identity(context, catalog, relation, position, identity)?;
             }
         }
     }
+    Ok(())
+}
+
+/// A virtual column is stored too: its expression is immutable, so it has the same values.
+pub(super) fn make_generated(
+    context: &mut Context,
+    relation: &mut Relation,
+    position: usize,
+    value: &sql_syntax::tree::Expr,
+) -> Result<()> {
+    let (kind, columns) =
+        (relation.columns[position].data_type, crate::write::named_columns(relation));
+    let bound = bind::bind_over(context, value, &columns, kind)?;
+    refuse_generated(relation, &bound.columns())?;
+    let refusal = "generation expression is not immutable";
+    let text = super::immutable::stored(context, relation, value, kind, refusal)?;
+    relation.columns[position].default = Some(text);
+    relation.columns[position].generated = true;
     Ok(())
 }
 

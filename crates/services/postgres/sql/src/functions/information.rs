@@ -26,6 +26,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
         Ok(Datum::text(format!("PostgreSQL {reported} (Quorate {own})")))
     }),
     function("current_database", &[], NAME, |c, _, _| Ok(Datum::text(&c.database))).stable(),
+    function("current_query", &[], TEXT, |c, _, _| Ok(Datum::Text(c.query_text.clone()))).volatile(),
     function("current_schema", &[], NAME, |c, _, _| {
         Ok(existing_schemas(c, false)?.first().map_or(Datum::Null, Datum::text))
     })

@@ -34,7 +34,7 @@ use crate::{bind, changefeeds, copy, ddl, explain};
 impl Session {
     /// Runs a statement up to its first row, or to its end.
     pub(super) fn execute(&mut self, statement: &Arc<Prepared>) -> Result<Running> {
-        self.text = statement.text.clone();
+        self.context.query_text = statement.text.clone();
         if statement.command.is_planned() {
             let plan = self.plan(statement)?;
             // The simple protocol brings none.

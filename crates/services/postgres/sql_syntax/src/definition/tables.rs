@@ -263,6 +263,8 @@ pub enum ColumnChange {
     DropNotNull,
     SetDefault(Expr),
     DropDefault,
+    SetExpression(Expr),
+    DropExpression { if_exists: bool },
     SetType { data_type: CollatedType, using: Option<Expr> },
     AddIdentity(IdentityDef),
 }

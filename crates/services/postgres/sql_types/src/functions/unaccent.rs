@@ -8,6 +8,9 @@ use crate::value::data_type::oid::*;
 use crate::value::datum::Datum;
 use crate::work::Result;
 
+/// The number of the extension's dictionary.
+pub const DICTIONARY: u32 = 16_200;
+
 /// PostgreSQL takes a dictionary first, of which there is one.
 pub static FUNCTIONS: &[Function] = &[
     function("unaccent", &[TEXT], TEXT, unaccented).stable(),

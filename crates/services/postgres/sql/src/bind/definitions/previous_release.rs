@@ -108,6 +108,7 @@ fn unreadable(node: Node<'_>) -> Option<&'static str> {
             let is_rows_from = functions.len() > 1 || *ordinality || names_columns;
             return functions.iter().find_map(|one| unreadable_in_from(one, is_rows_from));
         }
+        Node::Type(name) if name.name.builtin() == Some("pg_lsn") => "pg_lsn",
         Node::Expr(expr) => match &expr.kind {
             ExprKind::Subquery(query) | ExprKind::QuantifiedQuery { query, .. }
                 if !begins_with_select(query) =>
@@ -121,6 +122,9 @@ fn unreadable(node: Node<'_>) -> Option<&'static str> {
             }
             ExprKind::Is { test: Test::Json { .. }, .. } => "IS JSON",
             ExprKind::Call(call) if json_function(call).is_some() => "SQL/JSON",
+            ExprKind::Call(call) if call.name.last() == "unaccent" && call.arguments.len() == 2 => {
+                "the dictionary of unaccent"
+            }
             // Stored text names the functions of users with their schemas.
             ExprKind::Call(call) => {
                 return NEW_FUNCTIONS.into_iter().find(|it| call.name.builtin() == Some(it));

@@ -244,9 +244,11 @@ fn column_change(parser: &mut Parser<'_>) -> Result<Option<ColumnChange>> {
         ColumnChange::SetType { data_type, using: parser.after("using", Parser::expression)? }
     } else if parser.take_all(&["add", "generated"]) {
         ColumnChange::AddIdentity(constraints::identity(parser)?)
-    } else if matches!(parser.word(), "set" | "drop") && parser.word_at(1) == "expression" {
-        let verb = parser.word().to_uppercase();
-        return Err(parser.unsupported(&format!("ALTER COLUMN … {verb} EXPRESSION")));
+    } else if parser.take_all(&["set", "expression"]) {
+        parser.expect("as")?;
+        ColumnChange::SetExpression(parser.enclosed(Parser::expression)?)
+    } else if parser.take_all(&["drop", "expression"]) {
+        ColumnChange::DropExpression { if_exists: if_exists(parser) }
     } else {
         return Ok(None);
     }))
