@@ -42,7 +42,9 @@ pub(crate) fn run(session: &mut Session, explain: &Explain) -> Result<Running> {
     let context = session.context();
     let kind = plan_measured(&plan.kind, context)?;
     let measures = if shown.actual { measure(&plan, &kind, context)? } else { BTreeMap::new() };
-    let step = steps::of_plan(&kind, &measures);
+    let mut step = steps::of_plan(&kind, &measures);
+    step.width =
+        steps::width(plan.columns.iter().flat_map(|all| all.iter()).map(|it| it.data_type));
     let lines = if json { vec![shown.json(&step)] } else { shown.text(&step) };
     let rows: VecDeque<_> = lines.into_iter().map(|line| vec![Datum::text(line)]).collect();
     Ok(answer(&["QUERY PLAN"], rows, "EXPLAIN"))

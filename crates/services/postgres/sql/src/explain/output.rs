@@ -31,7 +31,8 @@ impl Shown {
         let arrow = if depth > 0 { "->  " } else { "" };
         let mut line = format!("{indent}{arrow}{}", step.title.as_deref().unwrap_or(step.kind));
         if let Some(Estimate { rows, startup, total }) = step.estimate.filter(|_| self.costs) {
-            line += &format!("  (cost={startup:.2}..{total:.2} rows={rows:.0})");
+            let width = step.width;
+            line += &format!("  (cost={startup:.2}..{total:.2} rows={rows:.0} width={width})");
         }
         let measure = step.measure.filter(|_| self.actual).map(means);
         match measure {
@@ -66,6 +67,7 @@ impl Shown {
             fields.push(("Startup Cost", number(format!("{startup:.2}"))));
             fields.push(("Total Cost", number(format!("{total:.2}"))));
             fields.push(("Plan Rows", number(format!("{rows:.0}"))));
+            fields.push(("Plan Width", number(step.width.to_string())));
         }
         if let Some(Measure { loops, rows, removed, spilled }) =
             step.measure.filter(|_| self.actual).map(means)

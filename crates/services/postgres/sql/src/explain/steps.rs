@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use sql_transactions::Direction;
+use sql_types::value::data_type::DataType;
 
 use crate::execute::Measure;
 use crate::plan::{
@@ -24,6 +25,8 @@ pub(super) struct Step {
     /// What the title says, for JSON.
     pub(super) properties: Vec<(&'static str, String)>,
     pub(super) estimate: Option<Estimate>,
+    /// The bytes of a row, judged by its types.
+    pub(super) width: usize,
     /// `None` if the step is no node of its own.
     pub(super) measure: Option<Measure>,
     pub(super) below: Vec<Step>,
@@ -31,7 +34,8 @@ pub(super) struct Step {
 
 impl Step {
     fn new(kind: &'static str, below: Vec<Step>) -> Self {
-        Self { kind, below, ..Self::default() }
+        let width = below.first().map_or(0, |input| input.width);
+        Self { kind, width, below, ..Self::default() }
     }
 
     fn on(kind: &'static str, table: &str, below: Vec<Step>) -> Self {
@@ -70,7 +74,7 @@ fn of_node(node: &Node, measures: &Measures) -> Step {
         }
         Node::Values(rows) if rows.len() == 1 => step("Result"),
         Node::Values(_) => step("Values Scan"),
-        Node::Scan(scan) => of_scan(scan, &scan.access),
+        Node::Scan(scan) => Step { width: width_of_scan(scan), ..of_scan(scan, &scan.access) },
         Node::Append { order, .. } if order.is_empty() => step("Append"),
         Node::Append { .. } => step("Merge Append"),
         Node::SystemScan { relation, key } => {
@@ -130,6 +134,18 @@ fn subplans<'a>(exprs: impl IntoIterator<Item = &'a Expr>, measures: &Measures) 
     found.into_values().collect()
 }
 
+/// As PostgreSQL guesses without statistics: 32 bytes for a value of varying length.
+pub(super) fn width(types: impl Iterator<Item = DataType>) -> usize {
+    types.map(|kind| usize::try_from(kind.size()).unwrap_or(32)).sum()
+}
+
+fn width_of_scan(scan: &Scan) -> usize {
+    let is_returned =
+        |at: usize| scan.returned.as_ref().is_none_or(|all| all.get(at) == Some(&true));
+    let returned = scan.table.live_columns().filter(|(at, _)| is_returned(*at));
+    width(returned.map(|(_, column)| column.data_type))
+}
+
 fn of_scan(scan: &Scan, access: &Access) -> Step {
     let table = &scan.table.name;
     let index = match access {
@@ -179,7 +195,9 @@ fn of_join(join: &Join, measures: &Measures) -> Step {
         false => below.extend(methods(&join.right, &join.lookup, measures)),
     }
     let title = (join.kind != JoinKind::Inner).then(|| format!("{method} {side} Join"));
-    Step { title, properties: vec![("Join Type", side.to_owned())], ..Step::new(kind, below) }
+    let width = below.iter().take(2).map(|input| input.width).sum();
+    let properties = vec![("Join Type", side.to_owned())];
+    Step { title, properties, width, ..Step::new(kind, below) }
 }
 
 fn methods(input: &Node, lookup: &Lookup, measures: &Measures) -> Vec<Step> {
