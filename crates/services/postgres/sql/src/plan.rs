@@ -24,7 +24,7 @@ pub(crate) use expression::{
     Call, Comparison, Expr, ProgramCall, Quantifier, Subquery, SubqueryKind,
 };
 pub(crate) use node::{
-    AggregateCall, CommonTable, CommonTablePlan, Estimate, Exclusion, Frame, FrameBound,
+    AggregateCall, CommonTable, CommonTablePlan, Estimate, Exclusion, Fold, Frame, FrameBound,
     FrameLimits, FrameUnits, Join, JoinKind, Lookup, Node, RowLock, SetOperation, SortKey, Waiting,
     WindowCall, WindowFunction,
 };

@@ -155,6 +155,7 @@ impl Definition {
             Self::CreateCollation { .. } => "CREATE COLLATION",
             Self::AlterCollation { .. } => "ALTER COLLATION",
             Self::CreateRoutine(create) if create.is_procedure => "CREATE PROCEDURE",
+            Self::CreateRoutine(create) if create.aggregate.is_some() => "CREATE AGGREGATE",
             Self::CreateRoutine(_) => "CREATE FUNCTION",
             Self::AlterRoutine { kind, .. } => kind.alter_tag(),
             Self::DropRoutines { kind, .. } => kind.drop_tag(),

@@ -1,5 +1,6 @@
 //! Function calls: plain functions, aggregates, window functions and functions that return rows.
 
+mod folds;
 mod range_constructor;
 mod send_arguments;
 mod special;
@@ -7,6 +8,7 @@ mod sql_json;
 
 use sql_syntax::tree::{self as ast, Direction, Expr as Ast, Over};
 use sql_types::error::{Error, state};
+use sql_types::functions::aggregate::FOLD;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, array_of, element_of, oid};
 use sql_types::value::datum::Datum;
@@ -101,6 +103,13 @@ impl Binder<'_> {
         {
             return self.sql_json(found, function);
         }
+        if function.within_group.is_empty() && self.names_fold(function)? {
+            let arguments = arguments(function)?;
+            return match &function.over {
+                Some(over) => self.window_function(Some(&FOLD), function, &arguments, over),
+                None => self.grouped_call(&FOLD, function, &arguments),
+            };
+        }
         let called = match function.within_group.is_empty() {
             true => self.function_of_values(function)?,
             false => self.ordered_set(function, Self::function_of_values)?,
@@ -141,19 +150,28 @@ impl Binder<'_> {
         if let Some(found) = self.hypothetical(name, function, direct)? {
             return Ok(found);
         }
+        let aggregate = functions::find_aggregate(name, arguments.values.len());
         if let Some(over) = &function.over {
-            return self.window_function(name, function, &arguments, over);
+            return self.window_function(aggregate, function, &arguments, over);
         }
-        if let Some(found) = functions::find_aggregate(name, arguments.values.len()) {
-            let (call, order) =
-                self.aggregate(found, &arguments, function.filter.as_ref(), false)?;
-            let result = call.result;
-            let expr = order.unkeyed(self.add_aggregate(call)?);
-            return Ok(Typed { expr, data_type: result });
+        if let Some(found) = aggregate {
+            return self.grouped_call(found, function, &arguments);
         }
         let values = arguments.values.iter().map(|value| self.expression(value));
         let values = values.collect::<Result<Vec<Typed>>>()?;
         self.plain_call(name, function, values)
+    }
+
+    /// Calls an aggregate without OVER.
+    fn grouped_call(
+        &mut self,
+        aggregate: &'static functions::Aggregate,
+        function: &ast::Call,
+        arguments: &Arguments<'_>,
+    ) -> Result<Typed> {
+        let (call, order) = self.aggregate(aggregate, function, arguments)?;
+        let data_type = call.result;
+        Ok(Typed { expr: order.unkeyed(self.add_aggregate(call)?), data_type })
     }
 
     /// Calls a function that is neither an aggregate nor a window function.
@@ -386,12 +404,12 @@ impl Binder<'_> {
     fn aggregate(
         &mut self,
         aggregate: &'static functions::Aggregate,
+        function: &ast::Call,
         arguments: &Arguments<'_>,
-        filter: Option<&Ast>,
-        over_window: bool,
     ) -> Result<(AggregateCall, TextOrder)> {
         // A window function sees the rows after grouping.
-        let place = if over_window { Place::Window } else { Place::Aggregate };
+        let place = if function.over.is_some() { Place::Window } else { Place::Aggregate };
+        let filter = function.filter.as_ref();
         let (values, filter, mut order) = self.at(place, |binder| {
             let values = arguments.values.iter().map(|value| binder.expression(value));
             let values = values.collect::<Result<Vec<Typed>>>()?;
@@ -399,7 +417,14 @@ impl Binder<'_> {
             Ok((values, filter, binder.sort_keys(arguments.order)?))
         })?;
         let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
-        let (wanted, result) = aggregate.signature(&types)?;
+        let (aggregate, wanted, result, fold) = match aggregate.signature(&types) {
+            Ok((wanted, result)) => (aggregate, wanted, result, None),
+            Err(error) if !function.within_group.is_empty() => return Err(error.into()),
+            Err(_) => {
+                let found = self.fold_call(&function.name, &types)?;
+                (&FOLD, found.arguments, found.result, Some(Box::new(found.fold)))
+            }
+        };
         let in_arguments =
             |key: &SortKey| values.iter().any(|value| value.expr == *key.value.split_key().0);
         if arguments.distinct && !order.iter().all(in_arguments) {
@@ -426,7 +451,8 @@ impl Binder<'_> {
             coerced.push(by.keyed(value));
         }
         let (arguments, types, distinct) = (coerced, wanted, arguments.distinct);
-        Ok((AggregateCall { aggregate, arguments, types, result, distinct, filter, order }, by))
+        let call = AggregateCall { aggregate, arguments, types, result, distinct, filter, order, fold };
+        Ok((call, by))
     }
 
     pub(super) fn sort_keys(&mut self, order: &[ast::SortKey]) -> Result<Vec<SortKey>> {
@@ -446,7 +472,7 @@ impl Binder<'_> {
 
     fn window_function(
         &mut self,
-        name: &str,
+        aggregate: Option<&'static functions::Aggregate>,
         function: &ast::Call,
         arguments: &Arguments<'_>,
         over: &Over,
@@ -470,10 +496,10 @@ impl Binder<'_> {
             );
         }
         let mut keyed_by = TextOrder::default();
-        let (function, data_type) = match functions::find_aggregate(name, arguments.values.len()) {
+        let name = function.name.last();
+        let (function, data_type) = match aggregate {
             Some(found) => {
-                let filter = function.filter.as_ref();
-                let (call, order) = self.aggregate(found, arguments, filter, true)?;
+                let (call, order) = self.aggregate(found, function, arguments)?;
                 keyed_by = order;
                 let result = call.result;
                 (WindowFunction::Aggregate(call), result)

@@ -22,7 +22,16 @@ impl Routine {
 }
 
 pub(crate) fn is_open(kind: u32) -> bool {
-    matches!(kind, oid::ANYELEMENT | oid::ANYARRAY)
+    matches!(as_open(kind), oid::ANYELEMENT | oid::ANYARRAY)
+}
+
+/// `anycompatible` counts as `anyelement`, so its arguments must have one type.
+pub(super) fn as_open(kind: u32) -> u32 {
+    match kind {
+        oid::ANYCOMPATIBLE => oid::ANYELEMENT,
+        oid::ANYCOMPATIBLEARRAY => oid::ANYARRAY,
+        other => other,
+    }
 }
 
 impl Binder<'_> {
@@ -79,7 +88,7 @@ impl Binder<'_> {
         let mut element = None;
         for (input, given) in routine.inputs().zip(given) {
             let Some(given) = given.filter(|given| given.oid != oid::UNKNOWN) else { continue };
-            let found = match input.data_type.oid {
+            let found = match as_open(input.data_type.oid) {
                 oid::ANYELEMENT => given.oid,
                 oid::ANYARRAY => element_of(given.oid).unwrap_or(given.oid),
                 _ => continue,
@@ -94,7 +103,7 @@ impl Binder<'_> {
             let message = "could not determine polymorphic type because input has type unknown";
             return refuse(state::DATATYPE_MISMATCH, message);
         };
-        let settle = |kind: DataType| match kind.oid {
+        let settle = |kind: DataType| match as_open(kind.oid) {
             oid::ANYELEMENT => DataType::plain(element),
             oid::ANYARRAY => DataType::plain(array_of(element).unwrap_or(oid::ANYARRAY)),
             _ => kind,
@@ -103,6 +112,7 @@ impl Binder<'_> {
         settled.result = settle(settled.result);
         let settle_one = |one: &mut Parameter| one.data_type = settle(one.data_type);
         settled.parameters.iter_mut().for_each(settle_one);
+        settled.aggregation.iter_mut().for_each(|it| it.state = settle(it.state));
         settled.settled_for = element;
         Ok(Arc::new(settled))
     }

@@ -10,6 +10,7 @@ use sql_types::value::data_type::{DataType, builtin, element_of, oid};
 use sql_types::value::datum::Datum;
 
 use super::function_call::{holds_set, is_special};
+use super::open_types::as_open;
 use super::place::Place;
 use super::{Binder, Typed, is_open};
 use crate::catalog::routine::Volatility;
@@ -123,7 +124,8 @@ impl Binder<'_> {
         let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
         let names: Vec<Option<&str>> =
             arguments.iter().map(|argument| Some(&*argument.name.as_ref()?.value)).collect();
-        let mut fitting = routines.iter().filter_map(|routine| {
+        let functions = routines.iter().filter(|routine| routine.aggregation.is_none());
+        let mut fitting = functions.filter_map(|routine| {
             let (values, names) = match call.variadic {
                 true => routine.is_variadic().then(|| (values.clone(), names.clone()))?,
                 false => self.gathered(routine, &values, &names)?,
@@ -169,7 +171,7 @@ impl Binder<'_> {
         self.program_call(&routine, places, values)
     }
 
-    fn program_call(
+    pub(super) fn program_call(
         &mut self,
         routine: &Arc<Routine>,
         places: Places,
@@ -213,7 +215,12 @@ impl Binder<'_> {
     }
 
     /// A call as messages show it.
-    fn shown(&self, name: &ast::Name, names: &[Option<&str>], types: &[DataType]) -> String {
+    pub(super) fn shown(
+        &self,
+        name: &ast::Name,
+        names: &[Option<&str>],
+        types: &[DataType],
+    ) -> String {
         let (catalog, path) = (&self.context.known_catalog, &self.context.settings.search_path);
         let shown = names.iter().zip(types).map(|(name, kind)| {
             let kind = catalog.shown_type(DataType::plain(kind.oid), path);
@@ -258,7 +265,7 @@ fn places(routine: &Routine, names: &[Option<&str>]) -> Option<Places> {
 }
 
 /// How well arguments fit: exact types first, then preferred ones, then fewer defaults.
-fn fitness(
+pub(super) fn fitness(
     routine: &Routine,
     places: &Places,
     types: &[DataType],
@@ -273,7 +280,8 @@ fn fitness(
         };
         let (given, wanted) = (types[place].oid, input.data_type.oid);
         if is_open(wanted) {
-            let found = if wanted == oid::ANYARRAY { element_of(given) } else { Some(given) };
+            let found =
+                if as_open(wanted) == oid::ANYARRAY { element_of(given) } else { Some(given) };
             if given != oid::UNKNOWN {
                 found.filter(|found| element.is_none_or(|element| element == *found))?;
                 element = found;

@@ -176,6 +176,7 @@ fn rows(
             functions::routines(&catalog, &mut table);
         }
         name if name.starts_with("pg_ts_") => search::rows(&mut table),
+        "pg_aggregate" => functions::aggregates(&catalog, &mut table),
         "pg_trigger" => functions::triggers(&catalog, &mut table),
         "pg_opclass" => functions::operator_classes(&catalog, &mut table),
         "pg_collation" => collations::rows(&catalog, &mut table),

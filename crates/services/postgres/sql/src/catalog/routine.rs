@@ -17,6 +17,9 @@ pub(crate) struct Routine {
     pub(crate) access: Access,
     #[serde(default)]
     pub(crate) is_procedure: bool,
+    /// Of an aggregate, which has no body. From feature level 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) aggregation: Option<Aggregation>,
     pub(crate) parameters: Vec<Parameter>,
     /// RECORD if there are several OUT parameters, or the caller names the columns.
     pub(crate) result: DataType,
@@ -57,6 +60,18 @@ pub(crate) struct Routine {
     pub(crate) collation: Derivation,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) comment: Option<String>,
+}
+
+/// How CREATE AGGREGATE folds rows. Functions are given by their numbers in `pg_proc`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Aggregation {
+    /// Takes the state and the arguments of a row, and returns the next state.
+    pub(crate) transition: u32,
+    pub(crate) state: DataType,
+    /// The first state, as text.
+    pub(crate) initial: Option<String>,
+    /// Makes the result of the last state.
+    pub(crate) finish: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,6 +130,11 @@ impl Routine {
 
     pub(crate) fn outputs(&self) -> impl Iterator<Item = &Parameter> {
         self.parameters.iter().filter(|parameter| parameter.mode.is_output())
+    }
+
+    /// The functions that it needs as an aggregate.
+    pub(crate) fn support_functions(&self) -> impl Iterator<Item = u32> {
+        self.aggregation.iter().flat_map(|it| std::iter::once(it.transition).chain(it.finish))
     }
 
     pub(crate) fn is_trigger(&self) -> bool {

@@ -365,10 +365,16 @@ pub(super) fn drop_routine(
             catalog.shown_relation(table.oid, &path).unwrap_or_default()
         )
     });
-    let shown = of_tables.chain(users.iter().map(|user| user.shown.clone()));
+    let aggregates = catalog.routines.values();
+    let aggregates = aggregates.filter(|it| it.support_functions().any(|oid| oid == routine.oid));
+    let aggregates: Vec<_> = aggregates.cloned().collect();
+    let of_aggregates =
+        aggregates.iter().map(|it| format!("function {}", catalog.shown_routine(it, &path)));
+    let shown = of_tables.chain(of_aggregates).chain(users.iter().map(|user| user.shown.clone()));
     let shown: Vec<_> = shown.map(|user| (user, what.clone())).collect();
     settle_dependents(context, &what, &shown, cascade)?;
     dependents::drop_all(context, catalog, &users)?;
+    aggregates.iter().try_for_each(|it| drop_routine(context, catalog, it, true))?;
     for (table, _) in triggers {
         if let Some(table) = catalog.relation(table.oid) {
             let mut table = (**table).clone();

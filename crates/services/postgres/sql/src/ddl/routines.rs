@@ -1,5 +1,7 @@
 //! Functions and procedures: CREATE, ALTER and DROP.
 
+mod aggregates;
+
 use std::sync::Arc;
 
 use sql_syntax::definition::{
@@ -29,6 +31,9 @@ const DOMAINS_LEVEL: u32 = 6;
 
 pub(super) fn create(context: &mut Context, create: &CreateRoutine) -> Result<()> {
     let mut routine = described(context, create)?;
+    if let Some(options) = &create.aggregate {
+        aggregates::complete(context, &mut routine, options)?;
+    }
     let (schema, name) = names::qualified(&create.name)?;
     routine.name = name;
     if schema.as_deref() == Some(TEMPORARY_SCHEMA) {
@@ -68,7 +73,7 @@ fn check(context: &mut Context, routine: &Routine) -> Result<()> {
     match context.settings.get("check_function_bodies") {
         Some("off") => Ok(()),
         // Only a call tells the types.
-        _ if routine.is_open() => Ok(()),
+        _ if routine.is_open() || routine.aggregation.is_some() => Ok(()),
         _ => context.describing(|context| plpgsql::check(context, routine)),
     }
 }
@@ -84,7 +89,9 @@ fn replace(known: &Routine, routine: &mut Routine, replaces: bool) -> Result<()>
             format!("function \"{}\" already exists with same argument types", routine.name);
         return refuse(state::DUPLICATE_FUNCTION, message);
     }
-    if known.is_procedure != routine.is_procedure {
+    if known.is_procedure != routine.is_procedure
+        || known.aggregation.is_some() != routine.aggregation.is_some()
+    {
         return refuse(state::WRONG_OBJECT_TYPE, "cannot change routine kind");
     }
     let outputs = |routine: &Routine| {
@@ -133,6 +140,9 @@ fn create_temporary(context: &mut Context, mut routine: Routine, replaces: bool)
 /// The type that a name stands for, and its domain if that can be stored.
 fn declared_type(context: &mut Context, name: &TypeName) -> Result<(DataType, Option<u32>)> {
     let (data_type, domain) = Binder::new(context, Vec::new()).type_with_domain(name)?;
+    if matches!(data_type.oid, oid::ANYCOMPATIBLE | oid::ANYCOMPATIBLEARRAY | oid::PG_LSN) {
+        super::require_level_7(context, &format!("the type {}", display_name(data_type)))?;
+    }
     let is_stored = domain.is_some() && context.transaction()?.feature_level() >= DOMAINS_LEVEL;
     Ok((data_type, domain.filter(|_| is_stored)))
 }
@@ -174,9 +184,8 @@ fn refuse_open_type(data_type: DataType) -> Result<()> {
     Ok(())
 }
 
-/// The function without its place in the catalog.
-fn described(context: &mut Context, create: &CreateRoutine) -> Result<Routine> {
-    let language = match create.language.as_deref() {
+fn language(create: &CreateRoutine) -> Result<Language> {
+    Ok(match create.language.as_deref() {
         Some("sql") => Language::Sql,
         Some("plpgsql") => Language::PlPgSql,
         Some(other @ ("c" | "internal")) => {
@@ -188,14 +197,21 @@ fn described(context: &mut Context, create: &CreateRoutine) -> Result<Routine> {
         }
         None if create.body.is_none() => Language::Sql,
         None => return refuse(state::INVALID_FUNCTION_DEFINITION, "no language specified"),
-    };
-    let Some(body) = create.body.clone() else {
+    })
+}
+
+/// The function without its place in the catalog.
+fn described(context: &mut Context, create: &CreateRoutine) -> Result<Routine> {
+    let language = language(create)?;
+    let Some(body) = create.body.clone().or(create.aggregate.as_ref().map(|_| String::new()))
+    else {
         return refuse(state::INVALID_FUNCTION_DEFINITION, "no function body specified");
     };
     let parameters = create.parameters.iter().map(|one| parameter(context, one));
     let parameters = parameters.collect::<Result<Vec<Parameter>>>()?;
     check_parameters(&parameters)?;
-    let returns = create.returns.as_ref().map(|kind| declared_type(context, kind));
+    let returns = create.returns.as_ref().or(create.aggregate.as_ref().map(|it| &it.state));
+    let returns = returns.map(|kind| declared_type(context, kind));
     let (returns, domain) = returns.transpose()?.unzip();
     let result = result(&parameters, returns, create.is_procedure)?;
     let only_output = parameters.iter().find(|one| one.mode.is_output());
@@ -221,6 +237,7 @@ fn described(context: &mut Context, create: &CreateRoutine) -> Result<Routine> {
         schema: 0,
         name: names::parts(&create.name).pop().unwrap_or_default(),
         is_procedure: create.is_procedure,
+        aggregation: None,
         parameters,
         result,
         domain,
@@ -365,6 +382,7 @@ pub(super) fn find(
     found.retain(|routine| match kind {
         RoutineKind::Function => !routine.is_procedure,
         RoutineKind::Procedure => routine.is_procedure,
+        RoutineKind::Aggregate => routine.aggregation.is_some(),
         RoutineKind::Any => true,
     });
     let shown = names::parts(&signature.name).join(".");
@@ -461,6 +479,10 @@ pub(super) fn alter(
     context.require_owner(routine.securable())?;
     let mut after = (*routine).clone();
     if let RoutineChange::Options(options) = change {
+        if routine.aggregation.is_some() {
+            let message = format!("\"{}\" is an aggregate function", routine.name);
+            return refuse(state::WRONG_OBJECT_TYPE, message);
+        }
         apply(context, &mut after, options)?;
     }
     context.change_catalog(|_, catalog| {

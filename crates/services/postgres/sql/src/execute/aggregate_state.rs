@@ -13,7 +13,7 @@ use super::{Cursor, evaluate, is_true};
 use crate::context::Context;
 use crate::functions::Accumulator;
 use crate::outcome::Result;
-use crate::plan::AggregateCall;
+use crate::plan::{AggregateCall, Fold};
 
 pub(super) struct State {
     pub(super) accumulator: Accumulator,
@@ -92,8 +92,39 @@ impl State {
                 Keeps::One => self.collected = self.collected.max(footprint(arguments)),
                 Keeps::Nothing => {}
             }
-            Ok(self.accumulator.add(arguments, &mut context.for_call())?)
+            self.accumulate(call, arguments, context)
         })
+    }
+
+    #[inline]
+    fn accumulate(
+        &mut self,
+        call: &AggregateCall,
+        arguments: &[Datum],
+        context: &mut Context,
+    ) -> Result<()> {
+        match &call.fold {
+            None => Ok(self.accumulator.add(arguments, &mut context.for_call())?),
+            Some(fold) => self.fold(fold, arguments, context),
+        }
+    }
+
+    fn fold(&mut self, fold: &Fold, arguments: &[Datum], context: &mut Context) -> Result<()> {
+        let known = self.accumulator.state();
+        let state = known.unwrap_or(&fold.initial);
+        let next = match fold.is_strict {
+            true if arguments.iter().any(Datum::is_null) => return Ok(()),
+            true if state.is_null() && known.is_some() => return Ok(()),
+            true if state.is_null() => arguments[0].clone(),
+            _ => {
+                let row: Row = std::iter::once(state).chain(arguments).cloned().collect();
+                evaluate(&fold.transition, &row, context)?
+            }
+        };
+        context.burn(units(&next))?;
+        self.collected = footprint(std::slice::from_ref(&next));
+        self.accumulator.set_state(next);
+        Ok(())
     }
 
     fn add_to_sort(
@@ -125,8 +156,13 @@ impl State {
                 return self.pick(sorted, call.order.len(), argument, context);
             }
             while let Some(keyed) = sorted.next(context)? {
-                self.accumulator.add(&keyed[call.order.len()..], &mut context.for_call())?;
+                self.accumulate(call, &keyed[call.order.len()..], context)?;
             }
+        }
+        if let Some(fold) = &call.fold {
+            let state = self.accumulator.state().unwrap_or(&fold.initial).clone();
+            let Some(finish) = &fold.finish else { return Ok(state) };
+            return evaluate(finish, &[state], context);
         }
         Ok(self.accumulator.finish(&mut context.for_call())?)
     }

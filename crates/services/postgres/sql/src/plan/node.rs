@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use sql_types::value::data_type::DataType;
+use sql_types::value::datum::Datum;
 
 use super::{Expr, KeyPart, Scan};
 use crate::catalog::Relation;
@@ -206,14 +207,29 @@ pub(crate) struct AggregateCall {
     pub(crate) distinct: bool,
     pub(crate) filter: Option<Expr>,
     pub(crate) order: Vec<SortKey>,
+    pub(crate) fold: Option<Box<Fold>>,
+}
+
+/// How an aggregate of a user computes its result. Only `marker` counts among a node's expressions:
+/// the others are over a row of the state and the arguments.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Fold {
+    /// A call of the aggregate that is never computed. It tells the planner that programs run.
+    pub(crate) marker: Expr,
+    pub(crate) transition: Expr,
+    /// Rows with NULL are skipped. Without an initial state, the first value becomes the state.
+    pub(crate) is_strict: bool,
+    pub(crate) initial: Datum,
+    pub(crate) finish: Option<Expr>,
 }
 
 impl PartialEq for AggregateCall {
     fn eq(&self, other: &Self) -> bool {
-        let Self { aggregate, arguments, types, result, distinct, filter, order } = self;
+        let Self { aggregate, arguments, types, result, distinct, filter, order, fold } = self;
         std::ptr::eq(*aggregate, other.aggregate)
             && (arguments, types, result) == (&other.arguments, &other.types, &other.result)
             && (distinct, filter, order) == (&other.distinct, &other.filter, &other.order)
+            && *fold == other.fold
     }
 }
 

@@ -70,6 +70,9 @@ macro_rules! aggregate_expressions {
     ($all:ident, $call:expr $(, $mutable:tt)?) => {{
         $all.extend(&$($mutable)? $call.arguments);
         $all.extend(&$($mutable)? $call.filter);
+        if let Some(fold) = &$($mutable)? $call.fold {
+            $all.push(&$($mutable)? fold.marker);
+        }
         $all.extend(sort_values!(&$($mutable)? $call.order $(, $mutable)?));
     }};
 }

@@ -38,6 +38,7 @@ pub(crate) fn numbered(function: u32) -> Option<Arc<Routine>> {
         schema: PG_CATALOG,
         name: (*name).to_owned(),
         is_procedure: false,
+        aggregation: None,
         parameters: Vec::new(),
         result: DataType::plain(oid::TRIGGER),
         domain: None,

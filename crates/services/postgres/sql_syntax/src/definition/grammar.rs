@@ -21,9 +21,8 @@ use crate::tree::{Ident, Name};
 use crate::{Error, Parser, Result};
 
 /// The kinds of objects that cannot be created, each as the tag of its DROP.
-const MISSING_KINDS: [&str; 23] = [
+const MISSING_KINDS: [&str; 22] = [
     "DROP ACCESS METHOD",
-    "DROP AGGREGATE",
     "DROP CAST",
     "DROP CONVERSION",
     "DROP EVENT TRIGGER",
@@ -132,6 +131,7 @@ fn create(parser: &mut Parser<'_>) -> Result<Definition> {
         "materialized" if !replaces && !is_temporary => return tables::create_materialized(parser),
         _ if is_temporary || is_unlogged => return Err(parser.unexpected()),
         "function" | "procedure" => return routines::create(parser, prefix),
+        "aggregate" => return routines::create_aggregate(parser, prefix),
         "trigger" | "constraint" => return triggers::create(parser, prefix),
         "schema" => return create_schema(parser),
         _ => {}
@@ -268,7 +268,8 @@ fn object_kind(parser: &mut Parser<'_>) -> Option<ObjectKind> {
 }
 
 fn routine_kind(parser: &mut Parser<'_>) -> Option<RoutineKind> {
-    let kinds = [RoutineKind::Function, RoutineKind::Procedure, RoutineKind::Any];
+    let kinds =
+        [RoutineKind::Function, RoutineKind::Procedure, RoutineKind::Aggregate, RoutineKind::Any];
     kinds.into_iter().find(|kind| parser.take(kind.noun()))
 }
 

@@ -16,6 +16,17 @@ pub struct CreateRoutine {
     /// Also the text of BEGIN ATOMIC, or of RETURN as a query.
     pub body: Option<String>,
     pub options: Vec<RoutineOption>,
+    /// Of CREATE AGGREGATE, which has no language and no body.
+    pub aggregate: Option<AggregateOptions>,
+}
+
+/// Without the options that only serve parallel plans, moving frames and indexes.
+#[derive(Clone, Debug)]
+pub struct AggregateOptions {
+    pub transition: Name,
+    pub state: TypeName,
+    pub initial: Option<String>,
+    pub finish: Option<Name>,
 }
 
 #[derive(Clone, Debug)]
@@ -73,6 +84,7 @@ pub struct Signature {
 pub enum RoutineKind {
     Function,
     Procedure,
+    Aggregate,
     Any,
 }
 
@@ -93,6 +105,7 @@ impl RoutineKind {
         match self {
             Self::Function => ["function", "ALTER FUNCTION", "DROP FUNCTION"],
             Self::Procedure => ["procedure", "ALTER PROCEDURE", "DROP PROCEDURE"],
+            Self::Aggregate => ["aggregate", "ALTER AGGREGATE", "DROP AGGREGATE"],
             Self::Any => ["routine", "ALTER ROUTINE", "DROP ROUTINE"],
         }
     }

@@ -60,6 +60,8 @@ enum Kind {
     Mode,
     /// Which of its arguments the row is not grouped by.
     Grouping,
+    /// Of CREATE AGGREGATE. The caller computes the state.
+    Fold,
 }
 
 const fn aggregate(name: &'static str, arguments: usize, kind: Kind) -> Aggregate {
@@ -120,6 +122,9 @@ static AGGREGATES: &[Aggregate] = &[
     aggregate("grouping", 0, Kind::Grouping),
 ];
 
+/// Stands for all aggregates of users. It has no signature of its own.
+pub static FOLD: Aggregate = aggregate("", 0, Kind::Fold);
+
 /// Finds an aggregate that takes this many arguments.
 pub fn find_aggregate(name: &str, arguments: usize) -> Option<&'static Aggregate> {
     let takes = |found: &&Aggregate| {
@@ -151,8 +156,8 @@ impl Aggregate {
 
     /// Whether its accumulator keeps something of each row.
     pub fn collects(&self) -> bool {
-        use Kind::{Array, Json, JsonObject, Ranges, Text};
-        matches!(self.kind, Array | Text | Json | JsonObject | Ranges { intersects: false })
+        use Kind::{Array, Fold, Json, JsonObject, Ranges, Text};
+        matches!(self.kind, Array | Fold | Text | Json | JsonObject | Ranges { intersects: false })
     }
 
     /// For percentiles and the mode: the argument among whose values it [picks](Accumulator::pick).
@@ -224,6 +229,7 @@ impl Aggregate {
             Kind::Pairs(Statistic::Count) => oid::INT8,
             Kind::Pairs(_) => oid::FLOAT8,
             Kind::Grouping => oid::INT4,
+            Kind::Fold => return Err(undefined()),
             Kind::Percentile { continuous } => {
                 return percentile_signature(&types, continuous).ok_or_else(undefined);
             }
@@ -344,6 +350,15 @@ impl Accumulator {
         };
         let element = element_of(self.result.oid).unwrap_or(self.result.oid);
         super::percentile::percentile(fraction, count, value_at, continuous, element)
+    }
+
+    /// The state of a [fold](FOLD); `None` until it has one.
+    pub fn state(&self) -> Option<&Datum> {
+        (self.count > 0).then_some(&self.value)
+    }
+
+    pub fn set_state(&mut self, state: Datum) {
+        (self.count, self.value) = (1, state);
     }
 
     pub fn copied(&self) -> Option<Self> {

@@ -68,6 +68,8 @@ pub mod oid {
     pub const TSVECTOR: u32 = 3614;
     pub const TSQUERY: u32 = 3615;
     pub const REGCONFIG: u32 = 3734;
+    pub const ANYCOMPATIBLE: u32 = 5077;
+    pub const ANYCOMPATIBLEARRAY: u32 = 5078;
     pub const PG_LSN: u32 = 3220;
     pub const REGDICTIONARY: u32 = 3769;
     pub const JSONB: u32 = 3802;

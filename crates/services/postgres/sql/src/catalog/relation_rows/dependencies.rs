@@ -60,6 +60,9 @@ fn programs(catalog: &Catalog, table: &mut Table) {
         for kind in types.chain([routine.result]).filter(|kind| kind.oid >= oid::FIRST_USER) {
             add((PG_PROC, routine.oid), (PG_TYPE, kind.oid), 'n');
         }
+        for function in routine.support_functions().filter(|it| *it >= oid::FIRST_USER) {
+            add((PG_PROC, routine.oid), (PG_PROC, function), 'n');
+        }
     }
     for relation in catalog.relations.values() {
         if relation.kind != RelationKind::Sequence {

@@ -1,20 +1,46 @@
-//! pg_proc, pg_trigger and pg_opclass.
+//! pg_proc, pg_aggregate, pg_trigger and pg_opclass.
 
 use sql_types::value::data_type::{element_of, oid};
 use sql_types::value::datum::Datum;
 
 use super::{OWNER, Table, int, letter, list, number, vector};
 use crate::catalog::routine::{Language, Mode, TriggerEvent, Volatility};
-use crate::catalog::{Catalog, PG_CATALOG, operator_classes, procedures};
+use crate::catalog::{Catalog, PG_CATALOG, Routine, operator_classes, procedures};
 
 /// The number of the language of functions that are part of the server.
 const INTERNAL: u32 = 12;
 
 /// The number of a language in `pg_language`.
-pub(super) fn language(language: Language) -> u32 {
-    match language {
+fn language(routine: &Routine) -> u32 {
+    match routine.language {
+        _ if routine.aggregation.is_some() => INTERNAL,
         Language::Sql => 14,
         Language::PlPgSql => 13_563,
+    }
+}
+
+fn kind(routine: &Routine) -> char {
+    match routine.aggregation {
+        Some(_) => 'a',
+        None if routine.is_procedure => 'p',
+        None => 'f',
+    }
+}
+
+/// Those of users.
+pub(super) fn aggregates(catalog: &Catalog, table: &mut Table) {
+    for routine in catalog.routines.values() {
+        let Some(aggregation) = &routine.aggregation else { continue };
+        table.add(&[
+            ("aggfnoid", number(routine.oid)),
+            ("aggkind", letter('n')),
+            ("aggtransfn", number(aggregation.transition)),
+            ("aggfinalfn", number(aggregation.finish.unwrap_or(0))),
+            ("aggfinalmodify", letter('r')),
+            ("aggmfinalmodify", letter('r')),
+            ("aggtranstype", number(aggregation.state.oid)),
+            ("agginitval", super::optional(aggregation.initial.as_ref())),
+        ]);
     }
 }
 
@@ -39,6 +65,7 @@ pub(super) fn routines(catalog: &Catalog, table: &mut Table) {
         let further = routine.inputs().last().filter(|last| last.is_variadic);
         let further = further.map_or(0, |last| match last.data_type.oid {
             oid::ANYARRAY => oid::ANYELEMENT,
+            oid::ANYCOMPATIBLEARRAY => oid::ANYCOMPATIBLE,
             array => element_of(array).unwrap_or(0),
         });
         let has_names = all.iter().any(|one| !one.name.is_empty());
@@ -57,11 +84,11 @@ pub(super) fn routines(catalog: &Catalog, table: &mut Table) {
             ("proname", Datum::text(&routine.name)),
             ("pronamespace", number(routine.schema)),
             ("proowner", number(OWNER)),
-            ("prolang", number(language(routine.language))),
+            ("prolang", number(language(routine))),
             ("procost", Datum::Float(routine.cost.unwrap_or(100.0))),
             ("prorows", Datum::Float(rows)),
             ("provariadic", number(further)),
-            ("prokind", letter(if routine.is_procedure { 'p' } else { 'f' })),
+            ("prokind", letter(kind(routine))),
             ("prosecdef", Datum::Bool(routine.security_definer)),
             ("proleakproof", Datum::Bool(routine.leakproof)),
             ("proisstrict", Datum::Bool(routine.strict)),

@@ -1,11 +1,11 @@
 //! Functions and procedures.
 
-use super::{Prefix, access, ident_after, refuse_dependence};
+use super::{Prefix, access, ident_after, option_value, refuse_dependence};
 use crate::definition::{
-    CreateRoutine, Definition, NewParameter, ObjectRef, ParameterMode, RoutineChange, RoutineKind,
-    RoutineOption, Signature,
+    AggregateOptions, CreateRoutine, Definition, NewParameter, ObjectRef, ParameterMode,
+    RoutineChange, RoutineKind, RoutineOption, Signature,
 };
-use crate::tree::TypeName;
+use crate::tree::{Span, TypeName};
 use crate::{Parser, Result, session};
 
 pub(super) fn create(parser: &mut Parser<'_>, prefix: Prefix) -> Result<Definition> {
@@ -19,6 +19,7 @@ pub(super) fn create(parser: &mut Parser<'_>, prefix: Prefix) -> Result<Definiti
         language: None,
         body: None,
         options: Vec::new(),
+        aggregate: None,
     };
     loop {
         if let Some(option) = option(parser)? {
@@ -47,6 +48,80 @@ pub(super) fn create(parser: &mut Parser<'_>, prefix: Prefix) -> Result<Definiti
         (create.language, create.body) = (Some("sql".to_owned()), Some(body));
     }
     Ok(Definition::CreateRoutine(Box::new(create)))
+}
+
+pub(super) fn create_aggregate(parser: &mut Parser<'_>, prefix: Prefix) -> Result<Definition> {
+    parser.expect("aggregate")?;
+    let name = parser.function_name()?;
+    // The old form names its argument among the options.
+    let is_old = parser.word_at(2) == "=";
+    let mut create = CreateRoutine {
+        name,
+        replaces: prefix.replaces,
+        is_procedure: false,
+        parameters: if is_old { Vec::new() } else { parameters(parser)? },
+        returns: None,
+        returns_set: false,
+        language: None,
+        body: None,
+        options: Vec::new(),
+        aggregate: None,
+    };
+    create.aggregate = Some(aggregate_options(parser, &mut create)?);
+    Ok(Definition::CreateRoutine(Box::new(create)))
+}
+
+fn aggregate_options(
+    parser: &mut Parser<'_>,
+    create: &mut CreateRoutine,
+) -> Result<AggregateOptions> {
+    let (mut transition, mut state, mut initial, mut finish) = (None, None, None, None);
+    parser.expect("(")?;
+    loop {
+        if let Some(word) =
+            parser.take_any(&["finalfunc_extra", "mfinalfunc_extra", "hypothetical"])
+        {
+            return Err(parser.unsupported(&format!("An aggregate with {}", word.to_uppercase())));
+        }
+        let option = parser.label()?;
+        parser.expect("=")?;
+        match option.value.as_str() {
+            "sfunc" => transition = Some(parser.function_name()?),
+            "finalfunc" => finish = Some(parser.function_name()?),
+            "stype" => state = Some(parser.type_name()?),
+            "initcond" => initial = Some(option_value(parser)?),
+            "basetype" => {
+                let (data_type, mode) = (parser.type_name()?, ParameterMode::In);
+                create.parameters.push(NewParameter { name: None, mode, data_type, default: None });
+            }
+            "parallel" => {
+                let word = parser.expect_any(&["safe", "restricted", "unsafe"])?;
+                create.options.extend(word.chars().next().map(RoutineOption::Parallel));
+            }
+            "mstype" => drop(parser.type_name()?),
+            "sortop" if !parser.at_string() => drop(parser.operator()?),
+            "sortop" | "sspace" | "finalfunc_modify" | "combinefunc" | "serialfunc"
+            | "deserialfunc" | "msfunc" | "minvfunc" | "msspace" | "mfinalfunc"
+            | "mfinalfunc_modify" | "minitcond" => drop(option_value(parser)?),
+            other => {
+                let message = format!("aggregate attribute \"{other}\" not recognized");
+                return Err(parser.error("42601", message, option.span));
+            }
+        }
+        if !parser.take(",") {
+            break;
+        }
+    }
+    parser.expect(")")?;
+    let missing =
+        |name| parser.error("42P13", format!("aggregate {name} must be specified"), Span::NONE);
+    let state = state.ok_or_else(|| missing("stype"))?;
+    Ok(AggregateOptions {
+        transition: transition.ok_or_else(|| missing("sfunc"))?,
+        state,
+        initial,
+        finish,
+    })
 }
 
 /// RETURN or BEGIN ATOMIC.
@@ -94,14 +169,23 @@ fn parameter_type(parser: &mut Parser<'_>) -> Result<TypeName> {
 }
 
 fn parameters(parser: &mut Parser<'_>) -> Result<Vec<NewParameter>> {
-    if parser.take_all(&["(", ")"]) { Ok(Vec::new()) } else { parser.enclosed_list(parameter) }
+    // An aggregate without arguments has a star.
+    if parser.take_all(&["(", ")"]) || parser.take_all(&["(", "*", ")"]) {
+        return Ok(Vec::new());
+    }
+    parser.expect("(")?;
+    let all = if parser.at("order") { Vec::new() } else { parser.list(parameter)? };
+    if parser.at("order") {
+        return Err(parser.unsupported("An ordered-set aggregate"));
+    }
+    parser.expect(")").map(|()| all)
 }
 
 fn parameter(parser: &mut Parser<'_>) -> Result<NewParameter> {
     let (mut mode, mut name) = (parameter_mode(parser), None);
     let start = parser.mark();
-    let has_no_name =
-        parser.type_name().is_ok() && matches!(parser.word(), "," | ")" | "=" | "default" | "%");
+    let has_no_name = parser.type_name().is_ok()
+        && matches!(parser.word(), "," | ")" | "=" | "default" | "%" | "order");
     parser.rewind(start);
     if !has_no_name {
         name = Some(parser.type_function_ident()?);
