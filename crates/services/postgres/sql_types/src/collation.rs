@@ -1,6 +1,7 @@
 //! Collation: the order of texts in a language, as sort keys from ICU4X.
 //!
-//! Invariant: only equal texts have equal keys. So equality never depends on the library.
+//! Invariant: only equal texts have equal keys, so equality does not depend on the library. The
+//! exception is a locale behind [`NONDETERMINISTIC`].
 //! Not here: the names of collations, and which one a comparison uses (`sql`).
 
 use std::borrow::Cow;
@@ -17,6 +18,9 @@ use crate::limits::{CACHED_COLLATORS, COMBINING_MARKS, LOCALE_BYTES};
 
 /// Stamps the indexes that hold sort keys. It must grow whenever any sort key changes.
 pub const VERSION: u32 = 1;
+
+/// Before a locale: texts that it does not tell apart are equal. Index keys store it.
+pub const NONDETERMINISTIC: char = '=';
 
 /// ICU's older words for options, as in `de@collation=phonebook`, and those of BCP 47.
 const OLDER_WORDS: [(&str, &str); 21] = [
@@ -59,6 +63,8 @@ pub fn check_locale(locale: &str) -> Result<(), Error> {
 
 /// Bytes that sort as the text does in a locale. Its own bytes break ties, as in PostgreSQL.
 pub fn sort_key(text: &str, locale: &str) -> Result<Vec<u8>, Error> {
+    let (breaks_ties, locale) =
+        locale.strip_prefix(NONDETERMINISTIC).map_or((true, locale), |plain| (false, plain));
     COLLATORS.with_borrow_mut(|known| {
         if !known.contains_key(locale) {
             if known.len() >= CACHED_COLLATORS {
@@ -70,7 +76,7 @@ pub fn sort_key(text: &str, locale: &str) -> Result<Vec<u8>, Error> {
         let Ok(()) = known[locale].write_sort_key_to(&with_short_runs(text), &mut key);
         // The library's keys have no zero byte.
         key.push(0);
-        key.extend_from_slice(text.as_bytes());
+        key.extend_from_slice(if breaks_ties { text.as_bytes() } else { &[] });
         Ok(key)
     })
 }

@@ -3,9 +3,11 @@
 //! Where PostgreSQL rejects two collations that both order by bytes, they pass here, as they did
 //! in earlier releases.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use sql_syntax::tree::{Expr as Ast, Name};
+use sql_types::collation::NONDETERMINISTIC;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, display_name, element_of, oid, relation_of_rows};
 use sql_types::value::datum::Datum;
@@ -66,17 +68,73 @@ impl Binder<'_> {
         Ok(found.oid)
     }
 
-    /// The locale by which a collation orders; `None` for byte order.
-    pub(crate) fn language(&mut self, collation: u32) -> Result<Option<&str>> {
+    /// The locale by which a collation orders, as [`TextOrder`] takes it; `None` for byte order.
+    pub(crate) fn language(&mut self, collation: u32) -> Result<Option<Cow<'_, str>>> {
+        if collation == DEFAULT {
+            return Ok(self.context.locale.language().map(Cow::Borrowed));
+        }
         if collation >= oid::FIRST_USER {
             self.catalog()?;
         }
-        Ok(match collation {
-            DEFAULT => self.context.locale.language(),
-            _ => {
-                self.context.known_catalog.collation(collation).and_then(|it| it.locale.language())
+        let Some(found) = self.context.known_catalog.collation(collation) else { return Ok(None) };
+        Ok(found.locale.language().map(|locale| match found.is_nondeterministic {
+            true => Cow::Owned(format!("{NONDETERMINISTIC}{locale}")),
+            false => Cow::Borrowed(locale),
+        }))
+    }
+
+    /// The order whose keys decide whether values of these types are equal. It is plain unless
+    /// their collation is nondeterministic.
+    pub(crate) fn equality_of(&mut self, types: &[DataType]) -> Result<TextOrder> {
+        for collation in types.iter().filter_map(|kind| kind.collation.oid()) {
+            if collation >= oid::FIRST_USER
+                && self.catalog()?.collation(collation).is_some_and(|it| it.is_nondeterministic)
+            {
+                let order = self.order_within(types, Vec::new(), 0)?;
+                return Ok(if order.is_nondeterministic() { order } else { TextOrder::default() });
             }
-        })
+        }
+        Ok(TextOrder::default())
+    }
+
+    /// For what would compare the bytes of these values.
+    pub(crate) fn require_deterministic(&mut self, types: &[DataType], what: &str) -> Result<()> {
+        if self.equality_of(types)?.is_plain() {
+            return Ok(());
+        }
+        let message = format!("nondeterministic collations are not supported for {what}");
+        refuse(state::FEATURE_NOT_SUPPORTED, message)
+    }
+
+    /// Rejects a call that looks for a part of a text or an element of an array by its bytes.
+    pub(super) fn check_search(&mut self, function: &str, values: &[Typed]) -> Result<()> {
+        if values.iter().all(|value| value.data_type.collation.is_default()) {
+            return Ok(());
+        }
+        let what = match function {
+            "~~" => "LIKE",
+            "~~*" => "ILIKE",
+            "any_matches" | "all_match" => "patterns",
+            "~" | "~*" | "similar_to" => "regular expressions",
+            _ if function.starts_with("regexp_") => "regular expressions",
+            "strpos" | "replace" | "split_part" | "starts_with" | "^@" | "string_to_array"
+            | "string_to_table" => "substring searches",
+            "@>" | "<@" | "&&" | "array_position" | "array_positions" | "array_remove"
+            | "array_replace" => "searches in arrays",
+            _ => return Ok(()),
+        };
+        let types = values.iter().map(|value| value.data_type).filter(|kind| kind.is_collatable());
+        self.require_deterministic(&types.collect::<Vec<_>>(), what)
+    }
+
+    /// The keys by which DISTINCT tells rows of these types apart; `None` for the whole rows.
+    pub(super) fn distinct_keys(
+        &mut self,
+        types: impl Iterator<Item = DataType>,
+    ) -> Result<Option<Vec<Expr>>> {
+        let orders = types.map(|kind| self.equality_of(&[kind])).collect::<Result<Vec<_>>>()?;
+        let keys = orders.iter().enumerate().map(|(at, order)| order.key(Expr::Column(at)));
+        Ok((!orders.iter().all(TextOrder::is_plain)).then(|| keys.collect()))
     }
 
     /// The collation of what is computed from these values.
@@ -157,7 +215,7 @@ impl Binder<'_> {
                 let error = Error::new(state::INDETERMINATE_COLLATION, message);
                 return Err(error.hint("Choose one with a COLLATE clause.").into());
             };
-            return Ok(TextOrder::of_locale(self.language(collation)?));
+            return Ok(TextOrder::of_locale(self.language(collation)?.as_deref()));
         }
         for kind in types.iter().map(|kind| element_of(kind.oid).unwrap_or(kind.oid)) {
             if relation_of_rows(kind).is_some() && depth < limits::QUERY_DEPTH {

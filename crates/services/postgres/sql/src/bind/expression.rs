@@ -237,7 +237,7 @@ impl Binder<'_> {
 
     fn is_distinct(&mut self, left: &Ast, right: &Ast) -> Result<Typed> {
         let sides = [self.expression(left)?, self.expression(right)?];
-        let (left, right) = self.comparable(sides)?;
+        let (left, right) = self.compared(Comparison::Equal, sides)?;
         Ok(Typed::new(Expr::IsDistinct(Box::new(left), Box::new(right)), oid::BOOL))
     }
 
@@ -271,19 +271,19 @@ impl Binder<'_> {
         }
         let integer = is_integer(all[0].data_type.oid).then(|| all[0].expr.clone());
         let (mut all, common) = self.unify(all, "IN")?;
+        let equality = self.equality_of(&[common])?;
+        if !equality.is_plain() {
+            let value = equality.key(all.remove(0));
+            return Ok(equals_one_of(&value, all.into_iter().map(|other| equality.key(other))));
+        }
         // Integers compare as they are, and an index has them so.
         let value = all.remove(0);
-        let value = Box::new(integer.filter(|_| is_integer(common.oid)).unwrap_or(value));
+        let value = integer.filter(|_| is_integer(common.oid)).unwrap_or(value);
         // An array of arrays would be one array with more dimensions.
         if element_of(common.oid).is_some() && !planted(Bug::InListOfArraysJoined) {
-            let equal = all.into_iter().map(|other| Expr::Compare {
-                comparison: Comparison::Equal,
-                left: value.clone(),
-                right: Box::new(other),
-            });
-            return Ok(Typed::new(Expr::Or(equal.collect()), oid::BOOL));
+            return Ok(equals_one_of(&value, all.into_iter()));
         }
-        Ok(Typed::new(equals_any(*value, common.oid, all), oid::BOOL))
+        Ok(Typed::new(equals_any(value, common.oid, all), oid::BOOL))
     }
 
     fn between(&mut self, value: &Ast, low: &Ast, high: &Ast) -> Result<Typed> {
@@ -527,6 +527,15 @@ pub(super) fn set_fields(expr: &Expr) -> Option<Arc<[(String, DataType)]>> {
 
 fn is_record(kind: u32) -> bool {
     kind == oid::RECORD || category(kind) == 'C'
+}
+
+fn equals_one_of(value: &Expr, others: impl Iterator<Item = Expr>) -> Typed {
+    let equal = others.map(|other| Expr::Compare {
+        comparison: Comparison::Equal,
+        left: Box::new(value.clone()),
+        right: Box::new(other),
+    });
+    Typed::new(Expr::Or(equal.collect()), oid::BOOL)
 }
 
 fn equals_any(value: Expr, element: u32, values: Vec<Expr>) -> Expr {

@@ -375,6 +375,7 @@ impl Binder<'_> {
             );
             return refuse(state::INVALID_TABLE_DEFINITION, message);
         }
+        self.check_search(function.name, &values)?;
         let data_type = self.result_type(signature.result, &values)?;
         let wanted = signature.arguments.clone();
         let coerced = values
@@ -426,18 +427,23 @@ impl Binder<'_> {
             }
         };
         let in_arguments =
-            |key: &SortKey| values.iter().any(|value| value.expr == *key.value.split_key().0);
+            |key: &SortKey| values.iter().any(|value| value.expr == *key.value.split_any_key().0);
         if arguments.distinct && !order.iter().all(in_arguments) {
             let message =
                 "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
             return refuse(state::INVALID_COLUMN_REFERENCE, message);
         }
         let result = self.result_type(result, &values)?;
-        let by = if aggregate.extreme().is_some() {
-            self.order_of(&values)?
-        } else {
-            TextOrder::default()
-        };
+        let by =
+            aggregate.extreme().map(|_| self.order_of(&values)).transpose()?.unwrap_or_default();
+        let mut equality = TextOrder::default();
+        if arguments.distinct && function.name.last() == "count" {
+            equality = self.equality_of(&types)?;
+        } else if arguments.distinct && aggregate.extreme().is_none() {
+            types
+                .chunks(1)
+                .try_for_each(|it| self.require_deterministic(it, "this use of DISTINCT"))?;
+        }
         let mut coerced = Vec::with_capacity(values.len());
         for (value, &wanted) in values.into_iter().zip(&wanted) {
             // DISTINCT sorts the values, and a list shows that order.
@@ -448,10 +454,11 @@ impl Binder<'_> {
             if let Some(listed) = listed.filter(|order| !order.is_plain()) {
                 order.push(SortKey::ascending(listed.key(value.clone())));
             }
-            coerced.push(by.keyed(value));
+            coerced.push(equality.key(by.keyed(value)));
         }
         let (arguments, types, distinct) = (coerced, wanted, arguments.distinct);
-        let call = AggregateCall { aggregate, arguments, types, result, distinct, filter, order, fold };
+        let call =
+            AggregateCall { aggregate, arguments, types, result, distinct, filter, order, fold };
         Ok((call, by))
     }
 
@@ -483,8 +490,10 @@ impl Binder<'_> {
             Over::Named(name) => self.named_window(&name.value)?,
         };
         let (partition, order, frame) = self.at(Place::Window, |binder| {
-            let partition =
-                spec.partition_by.iter().map(|value| Ok(binder.expression(value)?.expr));
+            let partition = spec.partition_by.iter().map(|value| {
+                let value = binder.expression(value)?;
+                Ok(binder.equality_of(&[value.data_type])?.key(value.expr))
+            });
             let partition = partition.collect::<Result<Vec<Expr>>>()?;
             let frame = binder.frame(spec.frame.as_ref(), &spec.order_by)?;
             Ok((partition, binder.sort_keys(&spec.order_by)?, frame))

@@ -4,43 +4,34 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::error::state;
+use sql_types::value::datum::Datum;
 
-use super::Binder;
 use super::aggregate_level::has_outer_aggregate;
+use super::function_call::holds_set;
 use super::place::Place;
+use super::{Binder, Typed};
+use crate::functions::find_aggregate;
 use crate::limits;
 use crate::outcome::{Result, refuse};
-use crate::plan::{Expr, Node};
+use crate::plan::{AggregateCall, Expr, Node};
 
 /// The values of GROUP BY, each once, and which of them each grouping set keeps.
 #[derive(Default)]
 pub(super) struct Groups {
     values: Vec<Expr>,
     sets: Vec<Vec<usize>>,
+    /// Values that are grouped by their keys in a nondeterministic collation, and what stands for
+    /// each after grouping.
+    classes: Vec<(Expr, Expr)>,
 }
 
 impl Groups {
-    pub(super) fn add(&mut self, value: Expr) -> usize {
+    fn add(&mut self, value: Expr) -> usize {
         let known = self.values.iter().position(|known| *known == value);
         known.unwrap_or_else(|| {
             self.values.push(value);
             self.values.len() - 1
         })
-    }
-
-    /// A value of the select list, which may be computed later than groups.
-    pub(super) fn add_selected(&mut self, value: &Expr) -> Result<usize> {
-        let mut value = value.clone();
-        let mut refused = Ok(());
-        value.visit(0, &mut |expr, depth| {
-            let (code, what) = match expr {
-                Expr::Aggregate(_) if depth == 0 => (state::GROUPING_ERROR, "aggregate"),
-                Expr::Window(_) if depth == 0 => (state::WINDOWING_ERROR, "window"),
-                _ => return,
-            };
-            refused = refuse(code, format!("{what} functions are not allowed in GROUP BY"));
-        });
-        refused.map(|()| self.add(value))
     }
 
     /// Elements of GROUP BY multiply: each set so far goes with each of `sets`.
@@ -65,6 +56,20 @@ impl Groups {
     }
 }
 
+/// For a value of the select list, which may be computed later than groups.
+pub(super) fn check_selected(value: &Expr) -> Result<()> {
+    let mut refused = Ok(());
+    value.walk(0, &mut |expr, depth| {
+        let (code, what) = match expr {
+            Expr::Aggregate(_) if depth == 0 => (state::GROUPING_ERROR, "aggregate"),
+            Expr::Window(_) if depth == 0 => (state::WINDOWING_ERROR, "window"),
+            _ => return,
+        };
+        refused = refuse(code, format!("{what} functions are not allowed in GROUP BY"));
+    });
+    refused
+}
+
 pub(super) fn check_set_count(count: usize) -> Result<()> {
     if count > limits::GROUPING_SETS {
         let message = format!("too many grouping sets present (maximum {})", limits::GROUPING_SETS);
@@ -74,6 +79,33 @@ pub(super) fn check_set_count(count: usize) -> Result<()> {
 }
 
 impl Binder<'_> {
+    /// Returns the value's place among the groups.
+    pub(super) fn add_group(&mut self, groups: &mut Groups, value: Typed) -> Result<usize> {
+        let equality = self.equality_of(&[value.data_type])?;
+        if equality.is_plain() {
+            return Ok(groups.add(value.expr));
+        }
+        if holds_set(&value.expr) {
+            self.require_deterministic(&[value.data_type], "grouping by a set-returning function")?;
+        }
+        let place = groups.add(equality.key(value.expr.clone()));
+        // A group shows one of its values, unless the grouping set leaves it out.
+        self.calls.aggregates.push(AggregateCall {
+            aggregate: find_aggregate("any_value", 1).expect("it is built in"),
+            arguments: vec![value.expr.clone()],
+            types: vec![value.data_type],
+            result: value.data_type,
+            distinct: false,
+            filter: None,
+            order: Vec::new(),
+            fold: None,
+        });
+        let otherwise = Box::new(Expr::Aggregate(self.calls.aggregates.len() - 1));
+        let left_out = (Expr::IsNull(Box::new(Expr::Column(place))), Expr::Constant(Datum::Null));
+        groups.classes.push((value.expr, Expr::Case { branches: vec![left_out], otherwise }));
+        Ok(place)
+    }
+
     /// Computes the sets of rows that GROUP BY names, as columns behind the others.
     pub(super) fn with_grouped_sets(
         &mut self,
@@ -166,6 +198,10 @@ impl Binder<'_> {
     fn regroup(&mut self, expr: &mut Expr, groups: &mut Groups) -> Result<()> {
         if let Some(position) = groups.values.iter().position(|known| known == expr) {
             *expr = Expr::Column(position);
+            return Ok(());
+        }
+        if let Some((_, shown)) = groups.classes.iter().find(|(value, _)| value == expr) {
+            expr.clone_from(shown);
             return Ok(());
         }
         if let Expr::Column(column) = expr {

@@ -311,24 +311,29 @@ impl Binder<'_> {
     }
 
     /// As [`Self::comparable`], in the order of their collation.
-    fn compared(&mut self, comparison: Comparison, sides: [Typed; 2]) -> Result<(Expr, Expr)> {
+    pub(super) fn compared(
+        &mut self,
+        comparison: Comparison,
+        sides: [Typed; 2],
+    ) -> Result<(Expr, Expr)> {
         let order = self.order_for(comparison, &sides)?;
         let (left, right) = self.comparable(sides)?;
         Ok((order.key(left), order.key(right)))
     }
 
-    /// Texts are equal if their bytes are, whatever their collation.
-    fn order_for(&mut self, comparison: Comparison, sides: &[Typed]) -> Result<TextOrder> {
+    /// Texts are equal if their bytes are, unless their collation is nondeterministic.
+    fn order_for(&mut self, comparison: Comparison, sides: &[Typed; 2]) -> Result<TextOrder> {
         match comparison {
             Comparison::Equal | Comparison::NotEqual => {
-                self.derived(sides).map(|_| TextOrder::default())
+                self.derived(sides)?;
+                self.equality_of(&[sides[0].data_type, sides[1].data_type])
             }
             _ => self.order_of(sides),
         }
     }
 
     /// Brings both sides into a form in which they compare.
-    pub(super) fn comparable(&mut self, sides: [Typed; 2]) -> Result<(Expr, Expr)> {
+    fn comparable(&mut self, sides: [Typed; 2]) -> Result<(Expr, Expr)> {
         let types = sides.each_ref().map(|side| side.data_type);
         let kinds = types.map(|kind| category(kind.oid));
         let all_known = types.iter().all(|kind| kind.oid != oid::UNKNOWN);

@@ -218,7 +218,14 @@ impl Binder<'_> {
         let columns =
             columns.map(|(column, kind)| OutputColumn::computed(&column.name, *kind)).collect();
         let nodes = operands.into_iter().map(|operand| self.with_types(operand, &types));
-        Ok(Bound { node: balanced(nodes.collect::<Result<_>>()?, operation, all), columns })
+        let nodes = nodes.collect::<Result<_>>()?;
+        if operator != SetOperator::Union {
+            types.chunks(1).try_for_each(|kind| self.require_deterministic(kind, name))?;
+        } else if !all && let Some(keys) = self.distinct_keys(types.into_iter())? {
+            let input = Arc::new(balanced(nodes, operation, true));
+            return Ok(Bound { node: Node::Distinct { input, on: Some(keys) }, columns });
+        }
+        Ok(Bound { node: balanced(nodes, operation, all), columns })
     }
 
     pub(super) fn with_types(&mut self, bound: Bound, types: &[DataType]) -> Result<Node> {
@@ -393,6 +400,11 @@ impl Binder<'_> {
         }
         // The first part alone settles the types.
         let types: Vec<DataType> = first.columns.iter().map(|column| column.data_type).collect();
+        if !all {
+            types
+                .chunks(1)
+                .try_for_each(|kind| self.require_deterministic(kind, "a recursive UNION"))?;
+        }
         let step = Arc::new(self.with_types(step, &types)?);
         let first = Arc::new(first.node);
         Ok((CommonTablePlan::Recursive { first, step, all }, columns))

@@ -15,7 +15,7 @@ use sql_types::value::data_type::{DataType, oid};
 
 use super::expression::bare_name;
 use super::function_call::sort_key;
-use super::grouping::{Groups, check_set_count};
+use super::grouping::{Groups, check_selected, check_set_count};
 use super::place::Place;
 use super::query::{Bound, ordinal, sorted};
 use super::repeated_subqueries::{Subqueries, matches_expressions};
@@ -39,6 +39,8 @@ struct Rest {
     order: Vec<SortKey>,
     /// DISTINCT without ON.
     is_distinct: bool,
+    /// See [`Binder::distinct_keys`].
+    distinct_keys: Option<Vec<Expr>>,
     distinct_on: Option<Vec<Expr>>,
     having: Option<Expr>,
 }
@@ -342,19 +344,20 @@ impl Binder<'_> {
     }
 
     fn group_value(&mut self, ast: &Ast, items: &[Item], groups: &mut Groups) -> Result<usize> {
-        if let Some(position) = ordinal(ast, items.len())? {
-            return groups.add_selected(&items[position].value);
-        }
-        let value = match self.expression(ast) {
-            Ok(value) => value.expr,
-            // A column of FROM comes before a name of the select list.
-            Err(fail @ Fail::Error(_)) => {
-                let position = output_named(items, ast).ok_or(fail)?;
-                return groups.add_selected(&items[position].value);
-            }
-            Err(pause) => return Err(pause),
+        let selected = |position: usize| -> Result<Typed> {
+            let Item { value, column } = &items[position];
+            check_selected(value)?;
+            Ok(Typed { expr: value.clone(), data_type: column.data_type })
         };
-        Ok(groups.add(value))
+        let value = match ordinal(ast, items.len())? {
+            Some(position) => selected(position)?,
+            None => match self.expression(ast) {
+                // A column of FROM comes before a name of the select list.
+                Err(fail @ Fail::Error(_)) => selected(output_named(items, ast).ok_or(fail)?)?,
+                other => other?,
+            },
+        };
+        self.add_group(groups, value)
     }
 
     fn rest(
@@ -375,13 +378,18 @@ impl Binder<'_> {
         }
         let distinct_on = match &select.distinct {
             Some(values) if !values.is_empty() => {
-                let values = values.iter().map(|value| Ok(self.output_value(value, items)?.0));
+                let values = values.iter().map(|value| {
+                    let (value, order) = self.output_value(value, items)?;
+                    Ok(if order.is_nondeterministic() { order.key(value) } else { value })
+                });
                 Some(values.collect::<Result<Vec<Expr>>>()?)
             }
             _ => None,
         };
         let is_distinct = select.distinct.is_some() && distinct_on.is_none();
-        Ok(Rest { order: keys, is_distinct, distinct_on, having })
+        let types = items.iter().map(|item| item.column.data_type);
+        let distinct_keys = if is_distinct { self.distinct_keys(types)? } else { None };
+        Ok(Rest { order: keys, is_distinct, distinct_keys, distinct_on, having })
     }
 
     /// A value of ORDER BY: a name or number of the select list, or any expression.
@@ -444,8 +452,8 @@ impl Binder<'_> {
     ) -> Result<Bound> {
         let mut early: Vec<Expr> = (0..width).map(Expr::Column).collect();
         let is_key = |value: &Expr| {
-            let order = rest.order.iter().map(|key| key.value.split_key().0);
-            order.chain(rest.distinct_on.iter().flatten()).any(|key| key == value)
+            let order = rest.order.iter().map(|key| &key.value);
+            order.chain(rest.distinct_on.iter().flatten()).any(|key| key.split_any_key().0 == value)
         };
         // A volatile key must show the value that it was sorted by.
         for item in items.iter_mut().filter(|item| is_key(&item.value)) {
@@ -497,17 +505,13 @@ impl Binder<'_> {
                 values.len() - 1
             }
         };
-        let order: Vec<SortKey> = rest
-            .order
-            .into_iter()
-            .map(|key| {
-                let (value, order) = key.value.split_key();
-                SortKey { value: order.key(Expr::Column(place(value.clone()))), ..key }
-            })
-            .collect();
-        let on: Option<Vec<Expr>> = rest
-            .distinct_on
-            .map(|on| on.into_iter().map(|value| Expr::Column(place(value))).collect());
+        let mut placed = |key: &Expr| {
+            let (value, order) = key.split_any_key();
+            order.key(Expr::Column(place(value.clone())))
+        };
+        let order = rest.order.into_iter().map(|key| SortKey { value: placed(&key.value), ..key });
+        let order: Vec<SortKey> = order.collect();
+        let on: Option<Vec<Expr>> = rest.distinct_on.map(|on| on.iter().map(placed).collect());
         let lock = row_lock(locks);
         let keys = self.lock_keys(locks)?;
         let locked: Vec<usize> = keys.iter().map(|&key| place(Expr::Column(key))).collect();
@@ -519,7 +523,7 @@ impl Binder<'_> {
                     "for SELECT DISTINCT, ORDER BY expressions must appear in select list";
                 return refuse(state::INVALID_COLUMN_REFERENCE, message);
             }
-            node = Node::Distinct { input: Arc::new(node), on: None };
+            node = Node::Distinct { input: Arc::new(node), on: rest.distinct_keys };
         }
         if let Some(on) = &on
             && !order.iter().take(on.len()).all(|key| on.contains(key.value.split_key().0))

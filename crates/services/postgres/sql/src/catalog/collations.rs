@@ -31,6 +31,9 @@ pub(crate) struct Collation {
     #[serde(default, skip_serializing_if = "Access::is_unset")]
     pub(crate) access: Access,
     pub(crate) locale: Locale,
+    /// From feature level 7. Its locale is that of a language.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_nondeterministic: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) comment: Option<String>,
 }

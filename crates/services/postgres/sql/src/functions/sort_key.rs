@@ -4,7 +4,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use sql_types::collation::sort_key;
+use sql_types::collation::{NONDETERMINISTIC, sort_key};
 use sql_types::functions::fields;
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Array, Datum, Record};
@@ -23,6 +23,13 @@ const BYTES_PER_UNIT: usize = 16;
 static KEY: Function = function("sort_key", &[oid::ANY, oid::ANY], oid::ANY, |context, a, _| {
     key_of(&a[0], &a[1], context)
 });
+
+/// For nondeterministic collations. The planner takes it for any function: equal keys of this kind
+/// do not prove equal values.
+static CLASS_KEY: Function =
+    function("class_key", &[oid::ANY, oid::ANY], oid::ANY, |context, a, _| {
+        key_of(&a[0], &a[1], context)
+    });
 
 static KEYED: Function = function("keyed", &[oid::ANY, oid::ANY], oid::RECORD, |context, a, _| {
     static FIELDS: LazyLock<Fields> =
@@ -55,7 +62,17 @@ impl TextOrder {
 
     /// What is compared in the place of a value.
     pub(crate) fn key(&self, value: Expr) -> Expr {
-        self.call(&KEY, value)
+        self.call(if self.is_nondeterministic() { &CLASS_KEY } else { &KEY }, value)
+    }
+
+    /// Whether different texts can have one key.
+    pub(crate) fn is_nondeterministic(&self) -> bool {
+        match &self.0 {
+            Datum::Array(fields) => {
+                fields.values.iter().any(|it| Self(it.clone()).is_nondeterministic())
+            }
+            locale => locale.as_text().starts_with(NONDETERMINISTIC),
+        }
     }
 
     /// As [`Self::key`], with the value attached: `min` and its like must return that.
@@ -81,6 +98,11 @@ impl TextOrder {
 
 impl Expr {
     /// The value and the order from which [`TextOrder::key`] makes this expression.
+    pub(crate) fn split_any_key(&self) -> (&Self, TextOrder) {
+        if self.is_sort_key() { self.split_key() } else { self.split(&CLASS_KEY) }
+    }
+
+    /// The same if only equal values have equal keys.
     pub(crate) fn split_key(&self) -> (&Self, TextOrder) {
         self.split(&KEY)
     }
@@ -96,7 +118,9 @@ impl Expr {
 
     /// Whether its value may change with the version of the collations.
     pub(crate) fn has_sort_key(&self) -> bool {
-        self.contains(|part, _| part.is_sort_key() || !part.split_keyed().1.is_plain())
+        self.contains(|part, _| {
+            !part.split_any_key().1.is_plain() || !part.split_keyed().1.is_plain()
+        })
     }
 
     fn split(&self, function: &Function) -> (&Self, TextOrder) {

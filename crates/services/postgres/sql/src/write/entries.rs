@@ -208,7 +208,9 @@ impl TableWriter {
         row: &[Datum],
         context: &mut Context,
     ) -> Result<()> {
-        let values = writer.values(row, context)?;
+        let values = writer.keys.iter().map(|(key, _, _)| key.split_any_key().0);
+        let values = values.map(|value| evaluate_stored(value, row, context));
+        let values = values.collect::<Result<Vec<Datum>>>()?;
         let types =
             values.iter().zip(&writer.index.keys).map(|(value, key)| match (key.column, value) {
                 (Some(column), _) => self.table.columns[column].data_type,

@@ -22,7 +22,7 @@ pub(super) fn rows(catalog: &Catalog, table: &mut Table) {
             ("collnamespace", number(collation.schema)),
             ("collowner", number(OWNER)),
             ("collprovider", letter(provider)),
-            ("collisdeterministic", Datum::Bool(true)),
+            ("collisdeterministic", Datum::Bool(!collation.is_nondeterministic)),
             ("collencoding", Datum::Int(if is_utf8 { 6 } else { -1 })),
             ("collcollate", optional(locale.collate.as_ref())),
             ("collctype", optional(locale.ctype.as_ref())),

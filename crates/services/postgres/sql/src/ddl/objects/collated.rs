@@ -1,15 +1,17 @@
 //! Collated tables: what each schema change has to check and complete for their collations.
 //!
 //! Rows and indexes are keyed by bytes. A B-tree over texts of a language also has a *collated
-//! copy*, which is keyed by sort keys, gives the order and enforces nothing.
+//! copy*, which is keyed by sort keys and gives the order. It enforces nothing, unless
+//! the index is unique and a collation is nondeterministic.
 //!
 //! Invariant: a copy gets a new storage whenever its index does. It has that index's number, so
 //! what fills the one fills the other.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_types::collation::VERSION;
+use sql_types::collation::{NONDETERMINISTIC, VERSION};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, category};
 use sql_types::value::derivation::Derivation;
@@ -95,6 +97,7 @@ fn check_partition_keys(context: &mut Context, table: &Relation, is_new: bool) -
         let Some(value) = bound(context, table, key.column, key.expression.as_deref())? else {
             continue;
         };
+        Binder::of_kept(context).require_deterministic(&[value.data_type], "partition keys")?;
         let hint = "Declare its columns with COLLATE \"C\".";
         if value.expr.has_sort_key() {
             let error = Error::unsupported("A partition key that compares in a language's order");
@@ -168,9 +171,17 @@ fn orders_in(
         };
         compares |= may_compare(context, &value.expr);
         let is_for_patterns = key.operator_class.iter().any(|it| it.ends_with("_pattern_ops"));
-        if is_tree && !is_for_patterns && category(value.data_type.oid) == 'S' {
-            let collation = key.collation.unwrap_or(value.data_type.collation_oid());
-            *locale = Binder::of_kept(context).language(collation)?.map(str::to_owned);
+        let collation = key.collation.unwrap_or(value.data_type.collation_oid());
+        let (kind, mut binder) =
+            (value.data_type.collated(Derivation::Implicit(collation)), Binder::of_kept(context));
+        if is_for_patterns {
+            binder.require_deterministic(&[kind], "the operator classes for patterns")?;
+        } else if index.rule.is_some() || index.excludes {
+            binder.require_deterministic(&[kind], "deferrable and exclusion constraints")?;
+        }
+        let is_ordered = category(kind.oid) == 'S' || !binder.equality_of(&[kind])?.is_plain();
+        if is_tree && !is_for_patterns && is_ordered {
+            *locale = binder.language(collation)?.map(Cow::into_owned);
         }
     }
     Ok((locales, compares))
@@ -189,7 +200,8 @@ fn may_compare(context: &Context, value: &Expr) -> bool {
 
 fn copy_of(index: &Index, storage: u32, locales: Vec<Option<String>>) -> Index {
     let mut copy = Index { storage, copy_of: Some(index.storage), ..index.clone() };
-    (copy.primary, copy.unique, copy.constraint, copy.excludes) = (false, false, false, false);
+    (copy.primary, copy.constraint, copy.excludes) = (false, false, false);
+    copy.unique &= locales.iter().flatten().any(|locale| locale.starts_with(NONDETERMINISTIC));
     (copy.rule, copy.deferrable, copy.deferred, copy.comment) = (None, false, false, None);
     copy.collation_version = Some(VERSION);
     copy.keys.iter_mut().zip(locales).for_each(|(key, locale)| key.locale = locale);

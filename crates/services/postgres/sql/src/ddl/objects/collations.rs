@@ -14,7 +14,7 @@ use crate::bind::Binder;
 use crate::catalog::Catalog;
 use crate::catalog::collations::{Collation, Locale, builtin_named};
 use crate::context::Context;
-use crate::ddl::{access, drops, has_level_6, skipping, target, user_types};
+use crate::ddl::{access, drops, has_level_6, require_level_7, skipping, target, user_types};
 use crate::names::{folded, parts};
 use crate::outcome::{Fail, Result, refuse};
 
@@ -61,27 +61,30 @@ pub(in crate::ddl) fn create(
     if_not_exists: bool,
     source: &CollationSource,
 ) -> Result<()> {
-    let is_deterministic =
-        |value: &String| ["true", "on", "1"].contains(&value.to_lowercase().as_str());
-    if let CollationSource::Options(options) = source
-        && !options.get("deterministic").is_none_or(is_deterministic)
-    {
-        // Unique keys would then depend on the version of the library.
-        return Err(Error::unsupported("A nondeterministic collation").into());
+    let is_nondeterministic = match source {
+        CollationSource::Options(options) => is_nondeterministic(options)?,
+        CollationSource::Copy(_) => false,
+    };
+    if is_nondeterministic {
+        require_level_7(context, "a nondeterministic collation")?;
     }
     if !has_level_6(context)? {
         warn_of_ignored_collation(context, &parts(name).pop().unwrap_or_default());
         return Ok(());
     }
-    let locale = match source {
-        CollationSource::Options(options) => locale_of(options)?,
+    let (locale, is_nondeterministic) = match source {
+        CollationSource::Options(options) => (locale_of(options)?, is_nondeterministic),
         CollationSource::Copy(other) => match find(context, other)? {
             Collation { oid: DEFAULT, .. } => {
                 return refuse(state::INVALID_DEFINITION, "collation \"default\" cannot be copied");
             }
-            other => other.locale,
+            other => (other.locale, other.is_nondeterministic),
         },
     };
+    if is_nondeterministic && (locale.icu.is_none() || locale.language().is_none()) {
+        let message = "nondeterministic collations not supported with this provider";
+        return refuse(state::FEATURE_NOT_SUPPORTED, message);
+    }
     context.change_catalog(|context, catalog| {
         let (schema, name) = target(catalog, context, name)?;
         if catalog.collation_in(schema, &name).is_some() {
@@ -93,10 +96,19 @@ pub(in crate::ddl) fn create(
             return Ok(());
         }
         let oid = catalog.take_oid();
-        let collation = Collation { oid, schema, name, locale, ..Collation::default() };
+        let collation =
+            Collation { oid, schema, name, locale, is_nondeterministic, ..Collation::default() };
         catalog.collations.insert(oid, Arc::new(collation));
         Ok(())
     })
+}
+
+fn is_nondeterministic(options: &LocaleOptions) -> Result<bool> {
+    match options.get("deterministic").map(|value| value.to_lowercase()).as_deref() {
+        None | Some("true" | "on" | "1") => Ok(false),
+        Some("false" | "off" | "0") => Ok(true),
+        Some(_) => refuse(state::SYNTAX_ERROR, "deterministic requires a Boolean value"),
+    }
 }
 
 fn locale_of(options: &LocaleOptions) -> Result<Locale> {
