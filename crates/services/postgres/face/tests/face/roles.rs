@@ -95,3 +95,34 @@ fn a_cluster_permission_changes_any_table_but_obeys_policies() {
         assert_eq!(ann.query(statement), DENIED, "{statement}");
     }
 }
+
+#[test]
+fn only_root_and_its_definer_functions_see_verifiers() {
+    let server = Server::start();
+    guard(&server, &[]);
+    let mut root = open(&server, "root");
+    let read = "select left(passwd, 19) from pg_shadow where usename = 'pooler'";
+    let [shown, hidden] = ["SCRAM-SHA-256$4096:", ""].map(|text| [text, "SELECT 1"]);
+    let function = |name: &str| {
+        format!("create function {name}() returns text language sql security definer as $${read}$$")
+    };
+    run(
+        &mut root,
+        "create user pooler password 'pooler'; create user ann superuser password 'ann'",
+    );
+    run(&mut root, &function("of_root"));
+    let (mut pooler, mut ann) = (open(&server, "pooler"), open(&server, "ann"));
+    assert_eq!(root.query(read), shown);
+    assert_eq!(pooler.query(read), DENIED);
+    assert_eq!(pooler.query("select of_root()"), shown);
+
+    run(&mut ann, &function("of_ann"));
+    run(&mut ann, &format!("alter function of_ann owner to root; create view v as {read}"));
+    run(&mut ann, "set role root");
+    for statement in [read, "select of_ann()"] {
+        assert_eq!(ann.query(statement), hidden, "{statement}");
+    }
+    for statement in ["select of_ann()", "table v"] {
+        assert_eq!(root.query(statement), hidden, "{statement}");
+    }
+}

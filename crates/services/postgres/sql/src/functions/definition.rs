@@ -23,7 +23,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_get_functiondef", &[OID], TEXT, |c, a, _| {
         // The text names all schemas.
         let own = std::mem::replace(&mut c.settings.search_path, Arc::from([]));
-        let text = shown(c, &a[0], |catalog, routine, _| Some(catalog.routine_definition(routine)));
+        let text = shown(c, &a[0], |catalog, routine, _| {
+ routine.aggregation.is_none().then(|| catalog.routine_definition(routine)) });
         c.settings.search_path = own;
         text
     })

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use sql_types::collation::NONDETERMINISTIC;
 use sql_types::value::data_type::{category, is_integer};
 
 use super::access_paths::{
@@ -455,7 +456,10 @@ fn is_exact(table: &Relation, access: &Access) -> bool {
 /// Whether an access looks in a collated copy for equal values, which its index finds as well.
 fn is_needless_copy(table: &Relation, access: &Access) -> bool {
     let Access::Index { index, ranges } = access else { return false };
-    table.stored_index(*index).copy_of.is_some()
+    let index = table.stored_index(*index);
+    let mut locales = index.keys.iter().filter_map(|key| key.locale.as_deref());
+    index.copy_of.is_some()
+        && !locales.any(|locale| locale.starts_with(NONDETERMINISTIC))
         && ranges.iter().all(|range| range.bounds.is_empty())
 }
 

@@ -87,7 +87,6 @@ fn clauses_that_are_not_built_are_rejected() {
         "create table n (a int check (a > 0) not enforced)",
         "alter table t add foreign key (b) references u not enforced",
         "create table n (a int references u match partial)",
-        "create collation folded (provider = icu, locale = 'und', deterministic = false)",
         "create collation greek (provider = icu, locale = 'und-u-kr-grek-latn')",
         "set array_nulls = off",
         "select set_config('transform_null_equals', 'on', false)",

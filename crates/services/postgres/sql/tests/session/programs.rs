@@ -252,3 +252,37 @@ fn writing_through_a_view_lends_no_rights() {
     }
     assert_eq!(user.effects(), 0);
 }
+
+#[test]
+fn functions_of_users_come_before_those_of_newer_versions() {
+    let mut client = MemoryHost::default().connect();
+    client.query(
+        "create function uuidv7() returns text language sql as $$ select 'own' $$;
+         create function json_value(json, text) returns text language sql as 'select $1 ->> $2'",
+        "",
+    );
+    let answer = client.query("select uuidv7() as a, json_value('{\"k\": 1}', 'k') as b", "");
+    assert_eq!(answer, "a|b\nown|1\n");
+}
+
+#[test]
+fn what_the_previous_release_would_misread_waits_for_feature_level_7() {
+    let mut host = MemoryHost::default();
+    host.set_feature_level(6);
+    let mut client = host.connect();
+    client.query("create role ann; create role readers; create extension unaccent", "");
+    for statement in [
+        "create table t (a uuid default uuidv7())",
+        "create table t (a text check (a is json))",
+        "create table t (a pg_lsn)",
+        "create view v as select json_array(1)",
+        "create view v as select unaccent('unaccent', 'a')",
+        "create aggregate total(int) (sfunc = int4pl, stype = int)",
+        "create collation ci (provider = icu, locale = 'und', deterministic = false)",
+        "grant readers to ann with set false",
+    ] {
+        let answer = client.query(statement, "");
+        assert!(answer.contains("needs feature level 7"), "{statement}: {answer}");
+    }
+    assert_eq!(client.query("grant readers to ann with inherit true", ""), "GRANT ROLE\n");
+}

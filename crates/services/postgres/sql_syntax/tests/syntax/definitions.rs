@@ -29,6 +29,8 @@ fn the_clauses_of_dumps_and_migrations_are_read() {
         "alter table t add exclude using gist (a with operator(pg_catalog.&&)) where (b)",
         "alter index i alter column 1 set statistics 100",
         "alter sequence s set unlogged",
+        "alter table t alter a set expression as (b)",
+        "create or replace aggregate a (int) (sfunc = f, stype = int)",
         "alter statistics s owner to ann",
         "create function f(double precision, a out time, variadic b int[] = '{}') return 1",
         "create procedure p() begin atomic select case when a then 1 end; select 2; end",
@@ -57,7 +59,6 @@ fn what_is_not_implemented_names_its_feature_and_leaves_the_next_statement() {
     for (statement, feature) in [
         ("create operator === (function = f, leftarg = int)", "CREATE OPERATOR is"),
         ("create operator class c for type int using btree as storage int", "OPERATOR CLASS"),
-        ("create or replace aggregate a (int) (sfunc = f, stype = int)", "CREATE AGGREGATE"),
         ("create rule r as on insert to t do (select 1; select 2)", "CREATE RULE"),
         ("create publication p for all tables", "CREATE PUBLICATION"),
         ("create trusted procedural language l handler h", "CREATE LANGUAGE"),
@@ -70,7 +71,6 @@ fn what_is_not_implemented_names_its_feature_and_leaves_the_next_statement() {
         ("create table t of a_type", "OF a type"),
         ("create table t (a int, b int4range, primary key (a, b without overlaps))", "OVERLAPS"),
         ("alter table t add check (a > 0) not enforced", "NOT ENFORCED"),
-        ("alter table t alter a set expression as (b)", "SET EXPRESSION"),
         ("alter table t enable always trigger g", "ENABLE ALWAYS TRIGGER"),
     ] {
         let found = definitions(&format!("{statement}; drop table t"));

@@ -21,10 +21,7 @@ fn valid_syntax_that_is_not_implemented_names_its_feature() {
     for (statement, feature) in [
         ("select xmlelement(name a)", "XMLELEMENT"),
         ("select * from xmltable('a' passing b columns c int)", "XMLTABLE"),
-        ("select a is not json object", "IS JSON"),
         ("select a is document", "IS DOCUMENT"),
-        ("select json_object('a': 1)", "JSON_OBJECT"),
-        ("select json_array(select 1)", "JSON_ARRAY"),
         ("select * from json_table(a, '$' columns (b int))", "JSON_TABLE"),
         ("with recursive w as (select 1) search depth first by a set b table w", "SEARCH"),
         ("with recursive w as (select 1) cycle a set b using c table w", "CYCLE"),

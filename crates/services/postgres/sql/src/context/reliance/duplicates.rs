@@ -56,7 +56,7 @@ impl Context {
         }
         let tables = self.transaction.reliance.tables.clone();
         let unique_storages = |table: &Relation| {
-            let unique = table.indexes.iter().filter(|index| index.unique && !index.building);
+            let unique = table.stored_indexes().filter(|index| index.unique && !index.building);
             unique.map(|index| index.storage.to_be_bytes()).collect::<BTreeSet<_>>()
         };
         let tables: Vec<_> = tables.iter().map(|table| (unique_storages(table), table)).collect();

@@ -6,8 +6,8 @@
 
 use sql_syntax::definition::{
     AccessChange, AccessStatement, DatabaseChange, Definition, Grant, Granted, GrantedKind,
-    Membership, ObjectRef, PolicyChange, RoleChange, RoleName, RoleOptions, SettingChange,
-    TableChange,
+    Membership, MembershipOptions, ObjectRef, PolicyChange, RoleChange, RoleName, RoleOptions,
+    SettingChange, TableChange,
 };
 use sql_syntax::tree::Name;
 
@@ -91,8 +91,13 @@ fn of_options(options: &RoleOptions) -> String {
 
 fn of_membership(change: &Membership) -> String {
     let (verb, to) = verbs(change.revokes);
-    let option = if change.admin_option { " (ADMIN OPTION)" } else { "" };
-    format!("{verb} {} {to} {}{option}", roles(&change.roles), roles(&change.members))
+    let MembershipOptions { admin, inherit, set } = change.options;
+    let option = |(name, value): (&str, Option<bool>)| {
+        Some(format!(" ({name} {})", if value? || change.revokes { "OPTION" } else { "FALSE" }))
+    };
+    let options = [("ADMIN", admin), ("INHERIT", inherit), ("SET", set)];
+    let options: String = options.into_iter().filter_map(option).collect();
+    format!("{verb} {} {to} {}{options}", roles(&change.roles), roles(&change.members))
 }
 
 fn of_grant(grant: &Grant) -> String {

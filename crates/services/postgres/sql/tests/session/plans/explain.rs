@@ -36,7 +36,7 @@ fn estimates_come_from_the_values_of_the_run() {
     let mut client = client();
     client.measure("prepare q as select * from t where n < $1");
     let plan = lines(&mut client, "explain execute q (3)");
-    assert_eq!(plan, ["Index Scan using t_n_idx on t  (cost=10.00..145.00 rows=15)"]);
+    assert_eq!(plan, ["Index Scan using t_n_idx on t  (cost=10.00..145.00 rows=15 width=12)"]);
     let json = lines(&mut client, "explain (analyze, format json) execute q (3)").concat();
     for field in ["\"Node Type\": \"Index Scan\"", "\"Plan Rows\": 15", "\"Actual Rows\": 15"] {
         assert!(json.contains(field), "{json}");
