@@ -15,6 +15,7 @@ mod information;
 pub(crate) mod key_bounds;
 mod log_position;
 mod notify;
+mod partitions;
 mod privileges;
 mod properties;
 pub(crate) mod quantified;
@@ -109,6 +110,7 @@ pub(crate) fn needs_catalog(function: &Function) -> bool {
         information::FUNCTIONS,
         definition::FUNCTIONS,
         size::FUNCTIONS,
+        partitions::FUNCTIONS,
         tools::FUNCTIONS,
         properties::FUNCTIONS,
         enums::FUNCTIONS,
@@ -160,6 +162,7 @@ fn lists() -> Vec<&'static [Function]> {
         information::FUNCTIONS,
         definition::FUNCTIONS,
         size::FUNCTIONS,
+        partitions::FUNCTIONS,
         tools::FUNCTIONS,
         properties::FUNCTIONS,
         enums::FUNCTIONS,

@@ -138,6 +138,7 @@ fn result_name(call: &Expr) -> Option<&str> {
             [only] if !only.name.is_empty() => Some(&only.name),
             _ => None,
         },
+        Expr::Call(call) if call.function.name == "pg_partition_ancestors" => Some("relid"),
         Expr::Call(call) => {
             let name = call.function.name.strip_suffix("_text").unwrap_or(call.function.name);
             matches!(name, "json_array_elements" | "jsonb_array_elements").then_some("value")

@@ -24,7 +24,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
         // The text names all schemas.
         let own = std::mem::replace(&mut c.settings.search_path, Arc::from([]));
         let text = shown(c, &a[0], |catalog, routine, _| {
- routine.aggregation.is_none().then(|| catalog.routine_definition(routine)) });
+            routine.aggregation.is_none().then(|| catalog.routine_definition(routine))
+        });
         c.settings.search_path = own;
         text
     })
@@ -65,14 +66,14 @@ pub(super) static FUNCTIONS: &[Function] = &[
 ];
 
 /// A definition with its strings as the session reads them.
-fn for_session(definition: String, context: &Context) -> Datum {
+pub(super) fn for_session(definition: String, context: &Context) -> Datum {
     Datum::text(match context.settings.get("standard_conforming_strings") {
         Some("off") => with_escaped_strings(&definition),
         _ => definition,
     })
 }
 
-fn number(value: &Datum) -> u32 {
+pub(super) fn number(value: &Datum) -> u32 {
     u32::try_from(value.as_int().unwrap_or(0)).unwrap_or(0)
 }
 
@@ -209,12 +210,17 @@ pub(super) fn partition_keys(context: &mut Context, arguments: &[Datum]) -> Resu
     let catalog = context.catalog()?;
     let Some(table) = catalog.relation(number(&arguments[0])) else { return Ok(Datum::Null) };
     let Some(partitioning) = &table.partitioning else { return Ok(Datum::Null) };
-    let keys = partitioning.keys.iter().map(|key| match &key.expression {
+    let keys = shown_partition_keys(context, table)?.join(", ");
+    Ok(for_session(format!("{} ({keys})", partitioning.strategy.name()), context))
+}
+
+pub(super) fn shown_partition_keys(context: &mut Context, table: &Relation) -> Result<Vec<String>> {
+    let keys = table.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
+    let shown = keys.map(|key| match &key.expression {
         Some(text) => showing(context, None).key(table, text),
         None => Ok(quoted(&table.columns[key.column.unwrap_or(0)].name)),
     });
-    let keys = keys.collect::<Result<Vec<String>>>()?.join(", ");
-    Ok(for_session(format!("{} ({keys})", partitioning.strategy.name()), context))
+    shown.collect()
 }
 
 pub(super) fn constraint_definition(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {

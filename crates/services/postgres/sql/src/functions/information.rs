@@ -26,7 +26,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
         Ok(Datum::text(format!("PostgreSQL {reported} (Quorate {own})")))
     }),
     function("current_database", &[], NAME, |c, _, _| Ok(Datum::text(&c.database))).stable(),
-    function("current_query", &[], TEXT, |c, _, _| Ok(Datum::Text(c.query_text.clone()))).volatile(),
+    function("current_query", &[], TEXT, |c, _, _| Ok(Datum::Text(c.query_text.clone())))
+        .volatile(),
     function("current_schema", &[], NAME, |c, _, _| {
         Ok(existing_schemas(c, false)?.first().map_or(Datum::Null, Datum::text))
     })
@@ -65,6 +66,9 @@ pub(super) static FUNCTIONS: &[Function] = &[
     })
     .stable(),
     function("pg_opclass_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
+    function("pg_opfamily_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
+    function("pg_operator_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
+    function("pg_statistics_obj_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_conversion_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
     function("pg_collation_is_visible", &[OID], BOOL, |c, a, _| {
         let (catalog, path) = (c.catalog()?, &c.settings.search_path);
@@ -101,15 +105,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_get_statisticsobjdef_columns", &[OID], TEXT, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_get_ruledef", &[OID, BOOL], TEXT, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_get_partkeydef", &[OID], TEXT, |c, a, _| partition_keys(c, a)).stable(),
-    function("pg_partition_root", &[REGCLASS], REGCLASS, |c, a, _| {
-        let catalog = c.catalog()?;
-        let Some(table) = catalog.relation(number(&a[0])) else { return Ok(Datum::Null) };
-        let root = crate::partitions::ancestors(&catalog, table).pop();
-        let is_one = table.partitioning.is_some() || table.partition.is_some();
-        let root = root.map_or(table.oid, |root| root.oid);
-        Ok(if is_one { Datum::Int(i64::from(root)) } else { Datum::Null })
-    })
-    .stable(),
     function("pg_relation_is_publishable", &[REGCLASS], BOOL, |_, _, _| Ok(Datum::Bool(true)))
         .stable(),
     function("obj_description", &[OID], TEXT, |c, a, _| description(c, &a[0], 0)).stable(),

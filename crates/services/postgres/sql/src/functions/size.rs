@@ -53,6 +53,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
         sum(c, storages)
     })
     .stable(),
+    // Tablespaces hold the tables of other databases too, which a session cannot read.
+    function("pg_tablespace_size", &[ANY], INT8, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_size_pretty", &[INT8], TEXT, |_, a, _| pretty(a[0].as_numeric())),
     function("pg_size_pretty", &[NUMERIC], TEXT, |_, a, _| pretty(a[0].as_numeric())),
     function("pg_size_bytes", &[TEXT], INT8, |_, a, _| bytes_in(a[0].as_text())),

@@ -24,6 +24,13 @@ pub(super) static FUNCTIONS: &[Function] = &[
     .stable(),
     // Rows of the catalog have the number of its last change, and so count as new each time.
     function("age", &[XID], INT4, |_, _, _| Ok(Datum::Int(0))).stable(),
+    function("mxid_age", &[XID], INT4, |_, _, _| Ok(Datum::Int(0))).stable(),
+    // No command reports its progress.
+    function("pg_stat_get_progress_info", &[TEXT], RECORD, |_, _, _| {
+        Ok(Datum::array(RECORD, Vec::new()))
+    })
+    .stable()
+    .set(),
     function("pg_sequence_parameters", &[OID], RECORD, |c, a, _| sequence(c, &a[0])).stable(),
     function("parse_ident", &[TEXT], TEXTS, |_, a, _| parts_of_name(a[0].as_text(), true)),
     function("parse_ident", &[TEXT, BOOL], TEXTS, |_, a, _| {
@@ -49,6 +56,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
         Ok(Datum::text(shown.collect::<Vec<_>>().join(", ")))
     })
     .stable(),
+    function("pg_describe_object", &[OID, OID, INT4], TEXT, |c, a, _| described(c, a)).stable(),
     // What the views of information_schema are made of.
     function("_pg_truetypid", &[RECORD, RECORD], OID, |_, a, _| {
         Ok(of_domain_or_column(a, "typbasetype", "atttypid"))
@@ -72,6 +80,17 @@ pub(super) fn record_fields(name: &str) -> Option<Arc<[(String, DataType)]>> {
     Some(match name {
         "sequence_state" => fields(&[("last_value", INT8), ("log_cnt", INT8), ("is_called", BOOL)]),
         "pg_ls_waldir" => fields(&[("name", TEXT), ("size", INT8), ("modification", TIMESTAMPTZ)]),
+        "pg_partition_tree" => fields(&[
+            ("relid", REGCLASS),
+            ("parentrelid", REGCLASS),
+            ("isleaf", BOOL),
+            ("level", INT4),
+        ]),
+        "pg_stat_get_progress_info" => {
+            let first = fields(&[("pid", INT4), ("datid", OID), ("relid", OID)]);
+            let others = (1..=20).map(|place| (format!("param{place}"), DataType::plain(INT8)));
+            first.iter().cloned().chain(others).collect()
+        }
         "aclexplode" => fields(&[
             ("grantor", OID),
             ("grantee", OID),
@@ -93,6 +112,16 @@ pub(super) fn record_fields(name: &str) -> Option<Arc<[(String, DataType)]>> {
 
 fn type_of(value: &Datum) -> u32 {
     u32::try_from(value.as_int().unwrap_or(0)).unwrap_or(0)
+}
+
+/// psql asks for the members of extensions, of which `pg_depend` lists the types.
+fn described(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
+    const PG_TYPE: u32 = 1247;
+    if type_of(&arguments[0]) != PG_TYPE {
+        return Err(Error::unsupported("pg_describe_object of anything but a type").into());
+    }
+    let name = context.catalog()?.type_name(type_of(&arguments[1]), &context.settings.search_path);
+    Ok(Datum::text(format!("type {name}")))
 }
 
 fn sequence(context: &mut Context, value: &Datum) -> Result<Datum> {

@@ -90,11 +90,6 @@ pub static FUNCTIONS: &[Function] = &[
         each_text(a[0].as_text(), s, "json_each", |value| Datum::text(value))
     })
     .set(),
-    // No table is a partition.
-    function("pg_partition_ancestors", &[REGCLASS], REGCLASS, |_, _, _| {
-        Ok(Datum::array(REGCLASS, Vec::new()))
-    })
-    .set(),
     function("pg_get_keywords", &[], RECORD, |_, _, s| Ok(keywords(s))).set(),
     function("pg_options_to_table", &[1009], RECORD, |_, a, s| {
         let fields = record_fields("pg_options_to_table", s).unwrap_or_else(|| Arc::from([]));
