@@ -83,13 +83,18 @@ def miniflux():
     return sys.executable, HERE / "with_miniflux.py", DIRECTORY / "miniflux.app", str(FIRST_PORT)
 
 
-def redmine():
-    """Debian's package, without the questions that its installation asks."""
-    folder = DIRECTORY / "redmine"
+def unpacked(package):
+    """Debian's package, without the questions and services that its installation brings."""
+    folder = DIRECTORY / package
     folder.mkdir()
-    call("apt-get", "download", "redmine", cwd=folder)
+    call("apt-get", "download", package, cwd=folder)
     call("dpkg", "--extract", *folder.glob("*.deb"), folder)
-    return "ruby", HERE / "with_redmine.rb", folder
+    return folder
+
+
+def beside(script, package, program):
+    """A program of Debian's that serves its own port."""
+    return sys.executable, HERE / script, unpacked(package) / program, str(FIRST_PORT)
 
 
 def liquibase(node, database):
@@ -112,12 +117,15 @@ PROGRAMS = {
     "tryton": lambda *_: (sys.executable, HERE / "with_tryton.py"),
     "wagtail": lambda *_: (sys.executable, HERE / "with_wagtail.py"),
     "miniflux": lambda *_: miniflux(),
-    "redmine": lambda *_: redmine(),
+    "redmine": lambda *_: ("ruby", HERE / "with_redmine.rb", unpacked("redmine")),
     "temporal": lambda *_: temporal(),
     "kratos": lambda *_: ory("kratos"),
     "hydra": lambda *_: ory("hydra"),
     "river": lambda *_: river(),
     "liquibase": liquibase,
+    "pgbouncer": lambda *_: beside("with_pgbouncer.py", "pgbouncer", "usr/sbin/pgbouncer"),
+    "postgres-exporter": lambda *_: beside("with_exporter.py", "prometheus-postgres-exporter",
+                                           "usr/bin/prometheus-postgres-exporter"),
 }
 
 

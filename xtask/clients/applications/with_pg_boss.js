@@ -3,7 +3,7 @@
 
 const assert = require('node:assert/strict');
 const { setTimeout: sleep } = require('node:timers/promises');
-const PgBoss = require('pg-boss');
+const { PgBoss } = require('pg-boss');
 const { settings, until } = require('./shared.js');
 
 async function main() {
@@ -13,7 +13,7 @@ async function main() {
   await boss.start();
 
   await boss.createQueue('lost');
-  await boss.createQueue('mail', { retryLimit: 2, retryDelay: 0, deadLetter: 'lost' });
+  await boss.createQueue('mail', { retryLimit: 2, retryDelay: 0, deadLetter: 'lost', partition: true });
   await boss.createQueue('alone', { policy: 'singleton' });
   const names = async () => (await boss.getQueues()).map((queue) => queue.name);
   const known = await names();
@@ -23,9 +23,9 @@ async function main() {
   for (let number = 0; number < 100; number++) {
     sent.add(await boss.send('mail', { number }, { priority: number % 3 }));
   }
-  await boss.insert([{ name: 'mail', data: { number: 100 } }, { name: 'mail', data: { number: 101 } }]);
+  await boss.insert('mail', [{ data: { number: 100 } }, { data: { number: 101 } }]);
   assert.equal(sent.size, 100);
-  assert.equal(await boss.getQueueSize('mail'), 102);
+  assert.equal((await boss.findJobs('mail')).length, 102);
 
   // Several workers get each job once, and jobs that always fail end in another queue.
   const done = new Map();
@@ -58,9 +58,9 @@ async function main() {
   await boss.publish('happened', {});
   await boss.subscribe('happened', 'alone');
   await boss.unsubscribe('happened', 'alone');
-  await boss.purgeQueue('alone');
+  await boss.deleteQueuedJobs('alone');
   await boss.deleteQueue('alone');
-  await boss.maintain();
+  await boss.supervise();
   await sleep(1000);
   assert.ok(!(await names()).includes('alone'));
   await boss.stop({ graceful: true, timeout: 10_000 });

@@ -7,6 +7,7 @@
 use std::process::Command;
 
 use super::Context;
+use super::client_suites::one_address::path_with_newer_node;
 use super::client_suites::oracle::install_postgres;
 use super::client_suites::{python_program_within, told};
 use super::shell::{ensure_installed, output, packages};
@@ -18,7 +19,7 @@ const FIRST_PORT: &str = "5860";
 /// For all applications with their downloads and builds. Each has a shorter limit of its own.
 const TIMEOUT_SECONDS: &str = "1800";
 
-/// Job queues, object mappers and migrations.
+/// Job queues, object mappers, migrations, a pooler and monitoring.
 pub(super) fn applications(context: &Context, tally: &mut Tally) {
     if let Err(why) = run(context, tally) {
         tally.fail("applications: the suite runs to its end", &why);
@@ -30,10 +31,13 @@ fn run(context: &Context, tally: &mut Tally) -> Result<(), String> {
     ensure_installed("mvn", "maven")?;
     ensure_installed("go", "golang")?;
     install_postgres()?;
+    // What PgBouncer is linked with. Its own package would start a service.
+    packages(&["install", "--no-install-recommends", "libevent-dev", "libc-ares-dev"])?;
     install_rails()?;
     let mut checks = python_program_within(context, "applications", "checks.py", TIMEOUT_SECONDS)?;
     let directory = context.scratch("applications")?;
     checks.arg(context.binary()).arg(directory).arg(FIRST_PORT);
+    checks.env("PATH", path_with_newer_node(context)?);
     told(tally, "applications", &mut checks)
 }
 

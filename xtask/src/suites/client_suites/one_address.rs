@@ -4,6 +4,7 @@
 //! The programs are in `xtask/clients/one_address`. Each has a network of its own, which takes
 //! root.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -63,9 +64,7 @@ fn checks(context: &Context, name: &str) -> Result<Command, String> {
 
 /// Installs n8n, and keeps it for later runs.
 fn add_n8n(context: &Context, checks: &mut Command) -> Result<(), String> {
-    let inherited = std::env::var_os("PATH").unwrap_or_default();
-    let folders = newer_node(context)?.into_iter().chain(std::env::split_paths(&inherited));
-    let path = std::env::join_paths(folders).map_err(|error| error.to_string())?;
+    let path = path_with_newer_node(context)?;
     let folder = context.target.join("ci/n8n");
     let failed = |error| format!("{}: {error}", folder.display());
     std::fs::create_dir_all(&folder).map_err(failed)?;
@@ -75,6 +74,13 @@ fn add_n8n(context: &Context, checks: &mut Command) -> Result<(), String> {
     output(Command::new("npm").args(install).env("PATH", &path).current_dir(&folder))?;
     checks.arg(folder.join("node_modules/.bin/n8n")).env("PATH", path);
     Ok(())
+}
+
+/// A `PATH` on which Node.js is new enough for n8n and pg-boss.
+pub(in crate::suites) fn path_with_newer_node(context: &Context) -> Result<OsString, String> {
+    let inherited = std::env::var_os("PATH").unwrap_or_default();
+    let folders = newer_node(context)?.into_iter().chain(std::env::split_paths(&inherited));
+    std::env::join_paths(folders).map_err(|error| error.to_string())
 }
 
 /// The folder of a Node.js from conda-forge, unless the one on the path will do.
@@ -87,7 +93,7 @@ fn newer_node(context: &Context) -> Result<Option<PathBuf>, String> {
     let folder = context.target.join("ci/nodejs");
     if !folder.join("bin/node").exists() {
         if !is_installed("micromamba") {
-            return Err(format!("n8n needs Node.js {NODE_VERSION}, or micromamba to install it"));
+            return Err(format!("it takes Node.js {NODE_VERSION}, or micromamba to install it"));
         }
         let mut create = Command::new("micromamba");
         create.args(["create", "--yes", "--channel", "conda-forge", "--prefix"]).arg(&folder);
