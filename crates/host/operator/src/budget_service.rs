@@ -56,7 +56,12 @@ impl Budgets for BudgetService {
     ) -> Result<Response<SetBudgetResponse>, Status> {
         self.admit(&request).await?;
         let SetBudgetRequest { name, limit, policy } = request.into_inner();
-        let budget = Budget { limit, policy: parse_policy(&policy)?, is_per_group: false };
+        let policy = match (policy.as_str(), limit) {
+            ("", Some(1..)) => self.handle.budget(&name).policy,
+            ("", _) => EvictionPolicy::NoEviction,
+            (named, _) => parse_policy(named)?,
+        };
+        let budget = Budget { limit, policy, is_per_group: false };
         self.handle.validate_budget(&name, budget.policy).map_err(Status::invalid_argument)?;
         if limit.unwrap_or(0) == 0 && budget.policy != EvictionPolicy::NoEviction {
             return Err(Status::invalid_argument("eviction needs a limit above 0"));
@@ -70,8 +75,7 @@ impl Budgets for BudgetService {
 }
 
 fn parse_policy(name: &str) -> Result<EvictionPolicy, Status> {
-    let policy = EvictionPolicy::from_name(name).or(name.is_empty().then(EvictionPolicy::default));
-    policy.ok_or_else(|| {
+    EvictionPolicy::from_name(name).ok_or_else(|| {
         let all = EvictionPolicy::ALL.map(EvictionPolicy::name).join(", ");
         Status::invalid_argument(format!("{name:.100} is not an eviction policy; use one of {all}"))
     })

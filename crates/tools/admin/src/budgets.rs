@@ -31,7 +31,7 @@ pub async fn list(cluster: TargetCluster<'_>) -> Result<String, CommandError> {
     Ok(table(&[head].into_iter().chain(budgets.into_iter().map(row)).collect::<Vec<_>>()))
 }
 
-/// Without a limit in bytes, the budget is removed.
+/// Without a limit in bytes, the budget is removed. Without a policy, it keeps its own.
 pub async fn set(
     cluster: TargetCluster<'_>,
     name: &str,

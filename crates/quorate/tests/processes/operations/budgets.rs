@@ -148,6 +148,11 @@ fn only_root_sets_budgets_and_mistakes_are_named() {
     terminal.refused("budget set topics 1MB --evict allkeys-lru", "does not support eviction");
     terminal.refused("budget set redis 1MB --evict oldest", "oldest is not an eviction policy");
     terminal.refused("budget remove topics", "no budget is set for topics");
+    terminal.done("budget set redis 1MB --evict allkeys-lru");
+    for (line, policy) in [("2MB", "allkeys-lru"), ("2MB --evict noeviction", "noeviction")] {
+        terminal.done(&format!("budget set redis {line}"));
+        assert!(node.row("redis").contains(policy), "{}", node.row("redis"));
+    }
     for line in ["user add root:secret", "user add ann:secret", "auth enable"] {
         terminal.done(line);
     }

@@ -20,7 +20,7 @@ pub struct BudgetOptions {
 pub enum BudgetTask {
     /// Show the size, limit, rejected requests and evicted keys of each service and resource.
     List,
-    /// Set or replace a budget.
+    /// Set a budget, or change it.
     Set {
         /// A service (keys, topics, tables, redis, redis-cluster, available, workflows, files), or
         /// database:NAME, topic:NAME, bucket:NAME or namespace:NAME.
@@ -29,7 +29,8 @@ pub enum BudgetTask {
         #[arg(value_parser = parse_limit)]
         limit: u64,
         /// Evict Redis keys instead of rejecting writes: allkeys-lru, allkeys-lfu, allkeys-random,
-        /// volatile-lru, volatile-lfu, volatile-random or volatile-ttl.
+        /// volatile-lru, volatile-lfu, volatile-random or volatile-ttl; noeviction ends that.
+        /// Without this option, the policy stays.
         #[arg(long, value_name = "POLICY")]
         evict: Option<String>,
     },

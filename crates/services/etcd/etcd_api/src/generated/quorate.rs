@@ -3713,7 +3713,7 @@ pub struct SetBudgetRequest {
     /// In bytes. Unset: the budget is removed.
     #[prost(uint64, optional, tag = "2")]
     pub limit: ::core::option::Option<u64>,
-    /// Empty: growth is rejected.
+    /// Empty: the policy remains.
     #[prost(string, tag = "3")]
     pub policy: ::prost::alloc::string::String,
 }
