@@ -525,7 +525,7 @@ impl Connection {
         let (took, now) = (time.end - time.start, time.end.into_std());
         self.count_calls(&run.calls, &run.commands, time, answers);
         if run.only_reads {
-            self.shared.statistics.count_reads(answers);
+            self.shared.statistics.count_reads(&run.calls, &run.commands, answers);
         }
         self.show_at(run.commands.last().map_or("", |command| command.name), now);
         self.node.tell_if_slow(took, || format!("Redis {:?}", run.commands[0].name));

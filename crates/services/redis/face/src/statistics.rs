@@ -1,6 +1,6 @@
 //! Statistics: what INFO tells of this node's work for clients.
 
-use redis_commands::Answer;
+use redis_commands::{Answer, Call, Command};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ pub(crate) struct Statistics {
     /// All connections that there ever were.
     pub(crate) connections: AtomicU64,
     pub(crate) commands: AtomicU64,
-    /// Reads that have found a value, and others.
+    /// Keys that reads have found, and others.
     pub(crate) hits: AtomicU64,
     pub(crate) misses: AtomicU64,
     rate: Rate,
@@ -67,11 +67,32 @@ impl Statistics {
         self.rate.last.load(Ordering::Relaxed)
     }
 
-    /// Counts what was found by commands that only read.
-    pub(crate) fn count_reads(&self, answers: &[Answer]) {
-        let is_missing = |answer: &&Answer| matches!(answer, Answer::Null | Answer::NullList);
-        let misses = answers.iter().filter(is_missing).count();
-        for (counter, count) in [(&self.misses, misses), (&self.hits, answers.len() - misses)] {
+    /// Counts the keys that commands have looked up, if they only read.
+    pub(crate) fn count_reads(&self, calls: &[Call], commands: &[&Command], answers: &[Answer]) {
+        let (mut hits, mut misses) = (0, 0);
+        for ((call, command), answer) in calls.iter().zip(commands).zip(answers) {
+            let is_found = |answer: &&Answer| !matches!(answer, Answer::Null | Answer::NullList);
+            let (found, keys) = match (command.name, answer) {
+                ("mget", Answer::List(values)) => {
+                    (values.iter().filter(is_found).count(), values.len())
+                }
+                ("exists", Answer::Integer(count)) => {
+                    (count.unsigned_abs() as usize, call.arguments.len() - 1)
+                }
+                ("ttl" | "pttl", Answer::Integer(-2))
+                | ("llen" | "scard" | "hlen" | "zcard", Answer::Integer(0)) => (0, 1),
+                (
+                    "hgetall" | "hkeys" | "hvals" | "smembers",
+                    Answer::Map(all) | Answer::Set(all) | Answer::List(all),
+                ) => (usize::from(!all.is_empty()), 1),
+                _ if command.key_places().first == 0 && command.counts_keys_at().is_none() => {
+                    (0, 0)
+                }
+                _ => (usize::from(is_found(&answer)), 1),
+            };
+            (hits, misses) = (hits + found, misses + keys.saturating_sub(found));
+        }
+        for (counter, count) in [(&self.misses, misses), (&self.hits, hits)] {
             if count > 0 {
                 counter.fetch_add(count as u64, Ordering::Relaxed);
             }

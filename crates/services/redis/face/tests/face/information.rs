@@ -73,6 +73,9 @@ fn programs_that_watch_servers_find_their_fields() {
     client.say("set b 1 ex 100");
     client.say("get a");
     client.say("get none");
+    for read in ["mget a x y b z", "exists a x", "hgetall x", "llen x", "ttl x", "dbsize"] {
+        client.say(read);
+    }
     let info = client.say("info");
     for field in [
         "redis_version:7.",
@@ -80,8 +83,8 @@ fn programs_that_watch_servers_find_their_fields() {
         "connected_clients:1\r\n",
         "used_memory:",
         "total_commands_processed:",
-        "keyspace_hits:1\r\n",
-        "keyspace_misses:1\r\n",
+        "keyspace_hits:4\r\n",
+        "keyspace_misses:8\r\n",
         "role:master\r\n",
         "used_cpu_user:",
         "db0:keys=2,expires=1,avg_ttl=0\r\n",
