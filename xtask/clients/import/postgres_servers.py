@@ -1,4 +1,4 @@
-"""PostgreSQL as Debian installs it, on loopback, and psql for both sides."""
+"""PostgreSQL on loopback, and psql for both sides. IMPORT_POSTGRES names other programs than Debian's."""
 
 import contextlib
 import hashlib
@@ -12,7 +12,7 @@ from nodes import HOST
 from report import equal
 from scene import NUMBERS, OLD_PORTS, certificate
 
-BINARIES = pathlib.Path("/usr/lib/postgresql/15/bin")
+BINARIES = pathlib.Path(os.environ.get("IMPORT_POSTGRES", "/usr/lib/postgresql/15/bin"))
 os.environ["PATH"] = f"{BINARIES}:{os.environ['PATH']}"
 # The server refuses to run as root.
 AS_SERVER = ["runuser", "-u", "postgres", "--"] if os.geteuid() == 0 else []

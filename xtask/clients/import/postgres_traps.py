@@ -44,7 +44,7 @@ def every_trap_arrives_as_it_is():
         sql(old, (HERE / "trap_changes.sql").read_text() + f"alter database {name} reset extra_float_digits;")
         importer.wait_for("; lag 0 B; the slot keeps")
         said = succeeds("postgres", old, new, "--finish")
-        mentions(said, "checksums agree", "1 materialized view", "TABLE public.kinds has changed", "tsvector")
+        mentions(said, "checksums agree", "1 materialized view", "tsvector")
         importer.end(0)
     assert_clean(old, new)
     assert_same(old, new, [*sql(old, TABLES).splitlines(), "cheap"])
@@ -88,34 +88,122 @@ def the_check_lists_every_obstacle_and_the_old_application_is_unharmed():
 
 
 def skipped_objects_stay_behind():
-    old, new = pair(ITEMS + "create extension tablefunc; create table log (line text);")
-    skips = ["--skip=EXTENSION tablefunc", "--skip=COMMENT EXTENSION tablefunc", "--skip=TABLE public.log"]
+    old, new = pair(ITEMS + """create extension tablefunc; create view noise as select * from normal_rand(1, 0, 1);
+        create table log (id serial, line text) partition by list (line); create table rest partition of log default;
+        create index on log (line); comment on table log is 'x'; create view lines as table log;
+        create schema other; create unlogged table other.t (id int); create view outer_view as table other.t;""")
+    skips = ["--skip=EXTENSION tablefunc", "--skip=TABLE public.log", "--skip=SCHEMA other"]
+    mentions(succeeds("postgres", old, new, *skips, "--check"), "left out", "VIEW public.noise", "VIEW public.outer_view")
     mentions(fails("postgres", old, new, *skips, "--skip=TABLE nothing"), "names no object", "1 obstacle")
     with following(old, new, *skips):
-        sql(old, "insert into log values ('x'); update log set line = 'y'; delete from items where id = 1")
+        sql(old, "insert into log values (1, 'x'); update log set line = 'y'; delete from items where id = 1")
     mentions(succeeds("postgres", old, new, "--finish"), "checksums agree: 1 table, 1 row")
 
 
-def changed_columns_stop_the_import_until_both_sides_agree():
-    old, new = pair(ITEMS)
-    change = "alter table items drop name, add price int; create table late (id int primary key);"
+def the_check_names_causes_roles_and_functions():
+    old, new = pair("""create role readers; create role web in role readers;
+        create table a (id int primary key, price money); create table b (id int primary key, price money);
+        create index on a (price); create view v as table b; grant select on a to readers;
+        create function page() returns text language plpgsql as $$ declare x xml; begin
+            return length(lower('a')) || query_to_xml('', true, true, ''); end $$;
+        create function fine(n int) returns text language plpgsql as $$ declare t text; begin
+            return format('%s', coalesce(array_length(array[n], 1), 0)) || to_jsonb(now())::text; end $$;
+        create function cash() returns text language sql as 'select 1::money::text';""")
+    said = fails("postgres", old, new, "--check")
+    mentions(said, "TABLE public.a: ", "the same for TABLE public.b", "ROLE readers: it is missing", "ROLE web: it is",
+             "3 obstacles", "FUNCTION public.cash() will fail", "FUNCTION public.page()")
+    assert "public.fine" not in said, said
+    sql(new, "create role readers; create role web")
+    mentions(fails("postgres", old, new, "--check"), "ROLE web: it is no member of readers")
+    mentions(fails("postgres", old, new, "--check", "--skip=ROLE web"), "1 obstacle")
+
+
+def functions_find_what_they_name_without_its_schema():
+    # From version 17 on, PostgreSQL itself refreshes a view without the session's path.
+    own_path = "set search_path = public" if int(sql(databases(SERVER, CLUSTER)[0], "show server_version_num")) >= 170000 else ""
+    old, new = pair(f"""create function twice(n int) returns int immutable language sql as 'select 2 * n';
+        create function fourfold(n int) returns int immutable language plpgsql {own_path}
+            as 'begin return twice(twice(n)); end';
+        create table t (id int primary key check (fourfold(id) > 0)); insert into t values (1);
+        create materialized view v as select fourfold(id) from t;""")
+    with following(old, new):
+        sql(old, "insert into t values (2)")
+        succeeds("postgres", old, new, "--finish")
+    equal(sql(new, "select sum(fourfold) from v"), "12")
+
+
+def a_running_import_outlasts_migrations():
+    old, new = pair(ITEMS + """create type state as enum ('new', 'gone');
+        create table jobs (id int primary key, state state); insert into jobs values (1, 'new');""")
+    migrations = [
+        "update items set name = 'c'; alter table items add price int; update items set price = id",
+        "alter table items add made timestamptz default clock_timestamp()",
+        "alter table items alter price type int using price + (random() * 100)::int",
+        "alter table items add draft int; update items set draft = 1; alter table items drop draft, drop name",
+        """update jobs set id = id + 1; create type next as enum ('new', 'done');
+            alter table jobs alter state type next using state::text::next; drop type state; alter type next rename to state""",
+        "create table late (id int generated always as identity primary key); insert into late default values",
+        "alter table late rename to later; insert into later default values",
+    ]
     with following(old, new) as importer:
-        sql(old, f"insert into items values (3, 'c'); {change} insert into items values (4, 40); insert into late values (1)")
-        mentions(importer.end(1), "table public.items: its columns have changed", '"price" integer', "--abort")
-    equal(sql(new, "select string_agg(name, '' order by id) from items"), "abc")
-    sql(new, change.split(";")[0])
-    mentions(fails("postgres", old, new, "--finish"), "table public.late: it is missing at Quorate")
-    sql(new, change.split(";")[1])
-    mentions(succeeds("postgres", old, new, "--finish"), "checksums agree: 2 tables, 5 rows")
-    assert_same(old, new, ["items", "late"])
+        for number, migration in enumerate(migrations):
+            for url in (old, new) if number % 2 else (new, old):
+                sql(url, f"begin; {migration}; commit")
+            sql(old, f"insert into items (id) values ({10 + number})")
+            importer.wait_for(lambda id=10 + number: sql(new, f"select count(*) from items where id = {id}") == "1")
+        sql(old, "alter type state add value 'old'; update jobs set state = 'old'")
+        importer.wait_for('lacks the label "old"')
+        sql(new, "alter type state add value 'old'")
+        mentions(succeeds("postgres", old, new, "--finish"), "checksums agree: 3 tables")
+        importer.end(0)
+    assert_same(old, new, ["items", "jobs", "later"])
+    mentions(refused(new, "insert into later values (7)"), "non-DEFAULT")
 
 
-def a_missing_row_stops_the_import_and_abort_frees_the_old_server():
+def finish_names_each_difference_of_the_schemas():
+    old, new = pair(ITEMS + """create table events (id int primary key) partition by range (id);
+        create table january partition of events for values from (0) to (10); insert into events values (1);
+        create view cheap as select id from items; create function one() returns int language sql as 'select 1';""")
+    changes = {
+        "drop table january": "TABLE public.january exists only at Quorate",
+        "create table march partition of events default": "TABLE public.march is missing at Quorate",
+        "create unique index names on items (lower(name)) where id in (1, 2)": "INDEX public.names is missing",
+        "alter table items add check (name::varchar in ('a', 'b') or id between 1 and 5)": "items_check is missing",
+        "alter table items alter name set default 'x', alter name set not null": "its column name should be",
+        "create or replace view cheap as select i.id from items i where id < 5": "VIEW public.cheap: its definition",
+        "create or replace function one() returns int language sql as 'select 2'": "FUNCTION public.one(): its",
+        "create policy own on items using (name = current_user or id in (1, 2))": "POLICY public.items own is missing",
+        """create function same() returns trigger language plpgsql as 'begin return new; end'; create trigger t before
+            update on items for each row when (old.name is distinct from new.name) execute function same()""": "TRIGGER",
+        """create table notes (id bigserial primary key, item int references items on delete cascade, tags text[] default '{}',
+            kind varchar(9) default 'a' check (kind in ('a', 'b')), made timestamp default current_timestamp, unique (item, kind),
+            price numeric(6, 2) default 0 check (price >= 0), size int generated always as (length(kind) * 2) stored)""": "notes",
+        "grant select on items to public": "TABLE public.items: its privileges",
+        "alter table events enable row level security": "TABLE public.events: its definition",
+    }
+    with following(old, new) as importer:
+        sql(old, ";".join(changes) + "; alter table items add constraint late check (id > 1) not valid")
+        importer.wait_for("table public.march is not followed")
+        mentions(importer.said(), "table public.january exists only at Quorate")
+        for step in ("--check", "--finish"):
+            mentions(fails("postgres", old, new, step), *changes.values())
+        sql(new, ";".join(changes) + "; create index mine on items (name)")
+        said = fails("postgres", old, new, "--finish")
+        equal([line for line in said.splitlines() if "public." in line], ["error: INDEX public.mine exists only at Quorate"])
+        succeeds("postgres", old, new, "--finish", "--skip=INDEX public.mine")
+    mentions(refused(new, "insert into items values (0, 'a')"), '"late"')
+
+
+def a_missing_row_is_copied_again_and_abort_frees_the_old_server():
     old, new = pair(ITEMS)
     with following(old, new) as importer:
         sql(new, "delete from items where id = 2")
         sql(old, "update items set name = 'z' where id = 2")
-        mentions(importer.end(1), "table public.items", "does not find the row \"id\" = '2'")
+        importer.wait_for(lambda: sql(new, "select name from items where id = 2") == "z")
+        mentions(importer.said(), "table public.items", "does not find the row \"id\" = '2'")
+        sql(new, "alter table items add check (id < 3)")
+        sql(old, "insert into items values (3)")
+        mentions(importer.end(1), "table public.items", "check constraint", "--abort")
     other_old, other_new = databases(SERVER, CLUSTER)
     mentions(fails("postgres", other_old, new, "--abort"), "imports from another database")
     mentions(fails("postgres", old, other_new, "--abort"), "no import", "pg_drop_replication_slot")
@@ -134,7 +222,7 @@ def finish_refuses_differences_and_open_writers():
         refusal = fails("postgres", old, new, "--finish")
         mentions(refusal, "table public.items: the checksums of its 2 rows differ")
         mentions(refusal, r'lacks the row that begins "2\t')
-        sql(old, "update items set name = 'b' where id = 2")
+        importer.wait_for(lambda: sql(new, "select name from items where id = 2") == "b")
         with subprocess.Popen(psql(old), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as writer:
             print("begin; insert into items values (3, 'c') returning id;", file=writer.stdin, flush=True)
             equal(writer.stdout.readline(), "3\n")
@@ -187,6 +275,7 @@ def a_table_that_is_truncated_after_the_snapshot_gets_another_one():
 def an_owner_logs_in_with_tls_and_passwords():
     old, new = pair("""create role scram login replication password 'p@ss:word';
         set password_encryption = md5; create role hashed login password 'other';""")
+    sql(new, "create role scram")
     name, passwords = old.rsplit("/", 1)[1], folder("login") / "pgpass"
     sql(old, f"alter database {name} owner to scram; set role scram; {ITEMS}")
     place = f"host={HOST} port={SERVER.port} dbname={name}"
@@ -211,8 +300,11 @@ with Postgres() as SERVER, quorate(1) as CLUSTER:
         views_of_materialized_views_arrive,
         the_check_lists_every_obstacle_and_the_old_application_is_unharmed,
         skipped_objects_stay_behind,
-        changed_columns_stop_the_import_until_both_sides_agree,
-        a_missing_row_stops_the_import_and_abort_frees_the_old_server,
+        the_check_names_causes_roles_and_functions,
+        functions_find_what_they_name_without_its_schema,
+        a_running_import_outlasts_migrations,
+        finish_names_each_difference_of_the_schemas,
+        a_missing_row_is_copied_again_and_abort_frees_the_old_server,
         finish_refuses_differences_and_open_writers,
         a_second_importer_and_a_restart_of_the_old_server_double_nothing,
         a_slot_that_has_lost_changes_is_refused,

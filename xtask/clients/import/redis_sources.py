@@ -238,8 +238,23 @@ def keys_are_overwritten_only_on_request():
         mentions(fails("redis", old.url, url), "database 0 has 2 keys", "--replace")
         equal(new()("GET", "queue"), b"mine")
         for _ in range(2):
-            succeeds("redis", old.url, url, "--replace")
+            mentions(succeeds("redis", old.url, url, "--replace"), 'only Quorate has key "other"', "keeps 1 key")
         equal([new()("LRANGE", "queue", 0, -1), new()("GET", "other")], [[b"a", b"b"], b"mine"])
+        old.say("DEL", "queue")
+        mentions(succeeds("redis", old.url, url, "--replace"), 'only Quorate has key "queue"', "keeps 2 keys")
+
+
+def two_servers_move_into_separate_databases():
+    with Server("REDIS") as cache, Server("REDIS") as queue:
+        cache.say("SET", "state", "cached")
+        queue.say("SET", "state", "queued")
+        client(queue.address, 3).execute_command("SET", "state", "third")
+        url = emptied()
+        mentions(fails("redis", cache.url, queue.url, url, "--check"), 'key "state" is in database 0 of', "1 obstacle")
+        mentions(fails("redis", queue.url, f"{url}/2"), "and in database 3 of", "nothing was written")
+        for source, database in ((cache.url, 1), (f"{queue.url}/0", 2), (f"{queue.url}/3", 0)):
+            succeeds("redis", source, f"{url}/{database}")
+        equal([new(database)("GET", "state") for database in range(4)], [b"third", b"cached", b"queued", None])
 
 
 def keys_and_fields_that_expire_meanwhile_are_no_difference():
@@ -289,6 +304,7 @@ with quorate(3) as CLUSTER:
         a_damaged_file_names_key_and_offset_and_nothing_is_written,
         what_cannot_be_stored_is_listed_and_left_out_only_on_request,
         keys_are_overwritten_only_on_request,
+        two_servers_move_into_separate_databases,
         keys_and_fields_that_expire_meanwhile_are_no_difference,
         the_comparison_finds_evicted_keys,
         a_server_with_tls_and_a_password_is_verified,

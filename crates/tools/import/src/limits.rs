@@ -28,6 +28,8 @@ pub(crate) const CHUNK_BYTES: usize = 256 << 10;
 /// Redis commands that are sent before their replies are read, and about how many bytes.
 pub(crate) const PIPELINE_COMMANDS: usize = 1000;
 pub(crate) const PIPELINE_BYTES: usize = 512 << 10;
+/// Names of keys that are compared at once, which takes about 400 MB.
+pub(crate) const NAMES_IN_MEMORY: u64 = 6_000_000;
 /// A line, a string and the nested lists of a reply.
 pub(crate) const REPLY_LINE_BYTES_MAX: u64 = 64 << 10;
 pub(crate) const REPLY_TEXT_BYTES_MAX: u64 = 128 << 20;
@@ -59,6 +61,16 @@ pub(crate) const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const LOCK_TIME: Duration = Duration::from_secs(10);
 /// Pause between two looks at what another process does.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Time between two looks for changed tables: so many times what a look takes, within these bounds.
+pub(crate) const DRIFT_REST_FACTOR: u32 = 20;
+pub(crate) const DRIFT_REST_MIN: Duration = Duration::from_secs(2);
+pub(crate) const DRIFT_REST_MAX: Duration = Duration::from_secs(10);
+/// How often a table with one definition is copied again because Quorate rejects its changes.
+pub(crate) const RECOPIES_MAX: u32 = 2;
+/// Rows of each table that the check copies, unless they have more than [`COPY_BYTES`].
+pub(crate) const TRIAL_ROWS: usize = 100;
+/// Characters of a definition that an error shows.
+pub(crate) const SHOWN_DEFINITION_CHARS: usize = 160;
 /// Bytes of a row's key that an error shows.
 pub(crate) const SHOWN_KEY_BYTES: usize = 200;
 

@@ -3,6 +3,8 @@
 //! ```text
 //! check ─▶ load the schema ─▶ publication and slot ─▶ copy each table ─▶ follow ─▶ finish
 //! obstacles   schema             publication            table_copy        follower   cutover
+//! roles       trial                   ▲                                      │       comparison
+//!                                     └────── a table has changed (drift) ───┘       checksums
 //! ```
 //!
 //! All progress is stored at the new database (`state`), in the transaction that makes it, on
@@ -12,29 +14,40 @@
 mod applier;
 mod catalog;
 mod checksums;
+mod comparison;
 mod conninfo;
 mod cutover;
+mod drift;
 mod dump;
 mod follower;
+mod function_bodies;
+mod materialized_views;
 mod obstacles;
 mod parallel;
 mod pgoutput;
 mod publication;
+mod refusals;
+mod roles;
 mod row_statements;
 mod schema;
 mod session;
+mod skips;
 mod state;
 mod table_copy;
+mod trial;
 
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
 use std::time::Instant;
 
 use crate::failure::{Failure, Result, Retries, permanent, retrying};
 use crate::limits::{LOCK_TIME, POLL_INTERVAL};
 use crate::progress::{counted, object, say};
 use conninfo::{Conninfo, Side};
+use follower::{Ending, Troubles};
 use pgoutput::Lsn;
 use schema::Outcome;
-use session::Session;
+use session::{AS_REPLICA, Session, literal};
 use state::{Phase, State};
 
 pub struct Import {
@@ -42,6 +55,9 @@ pub struct Import {
     new: Conninfo,
     /// Tables that are copied or compared at the same time.
     jobs: usize,
+    /// In which the functions of indexes, checks and views find what they name. Known from the
+    /// first connection on.
+    search_path: OnceLock<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +80,7 @@ impl Import {
             old: Conninfo::parse(old, Side::Old).map_err(|why| format!("OLD: {why}"))?,
             new: Conninfo::parse(new, Side::New).map_err(|why| format!("NEW: {why}"))?,
             jobs,
+            search_path: OnceLock::new(),
         })
     }
 
@@ -75,9 +92,10 @@ impl Import {
         let mut sessions = self.connect()?;
         if let Some(state) = sessions.state()? {
             say(format!("the import has begun, with the replication slot {}", state.name));
-            return Ok(());
+            cutover::compare_schemas(self, &state, &skipped.iter().cloned().collect())?;
+        } else {
+            self.begin(&mut sessions, skipped, Outcome::RollBack)?;
         }
-        self.begin(&mut sessions, skipped, Outcome::RollBack)?;
         say("nothing stands in the way");
         Ok(())
     }
@@ -108,7 +126,7 @@ impl Import {
             "the slot {} keeps WAL at the old server until --finish or --abort",
             state.name
         ));
-        let mut careful_until = Lsn::default();
+        let mut troubles = Troubles::default();
         let followed = retrying(|retries| {
             let mut sessions = self.connect()?;
             if sessions
@@ -119,7 +137,7 @@ impl Import {
                 return Ok(());
             }
             sessions.lock(&state)?;
-            self.advance(&mut sessions, None, &mut careful_until, retries)
+            self.advance(&mut sessions, None, &mut troubles, retries)
         });
         followed.map_err(|why| {
             Failure::Permanent(format!(
@@ -128,12 +146,13 @@ impl Import {
         })
     }
 
-    /// Ends the import after the writers have stopped.
+    /// Ends the import after the writers have stopped. The objects with the `accepted` titles may
+    /// differ in their definitions.
     ///
     /// # Errors
     /// The databases differ, or a server cannot be asked. The import can then continue.
-    pub fn finish(&self, checksums: Checksums) -> Result<()> {
-        cutover::finish(self, checksums)
+    pub fn finish(&self, checksums: Checksums, accepted: &[String]) -> Result<()> {
+        cutover::finish(self, checksums, &accepted.iter().cloned().collect())
     }
 
     /// Removes slot and publication.
@@ -145,16 +164,38 @@ impl Import {
     }
 
     fn connect(&self) -> Result<Sessions> {
-        Ok(Sessions { old: Session::open(&self.old)?, new: Session::open(&self.new)? })
+        let mut old = Session::open(&self.old)?;
+        if self.search_path.get().is_none() {
+            let path = catalog::search_path(&mut old)?;
+            self.search_path.get_or_init(|| path);
+        }
+        Ok(Sessions { old, new: Session::open(&self.new)? })
+    }
+
+    /// Makes a session at the new database fit for writing the old one's rows.
+    fn writer_settings(&self) -> String {
+        let path = literal(self.search_path.get().expect("the import has connected"));
+        format!("{AS_REPLICA}; select set_config('search_path', {path}, false)")
+    }
+
+    fn writer(&self) -> Result<Session> {
+        let mut new = Session::open(&self.new)?;
+        new.execute(&self.writer_settings()).map(|_| new)
     }
 
     /// Loads the schema, unless anything stands in the way.
-    fn begin(&self, sessions: &mut Sessions, skipped: &[String], wanted: Outcome) -> Result<()> {
-        let mut found = obstacles::find(self, sessions, skipped)?;
-        let outcome = if found.is_empty() { wanted } else { Outcome::RollBack };
-        match dump::schema(&self.old) {
-            Ok(dump) => found.extend(schema::load(sessions, &dump, skipped, outcome)?),
-            Err(failure) => found.push(failure.to_string()),
+    fn begin(&self, sessions: &mut Sessions, named: &[String], wanted: Outcome) -> Result<()> {
+        let skipped: BTreeSet<String> = skips::expand(sessions, named)?;
+        let mut found = obstacles::find(self, sessions, &skipped)?;
+        match skips::dump(self, &mut sessions.old, &skipped) {
+            Ok(dump) => {
+                found.extend(skips::unknown(&mut sessions.old, &dump, named, &skipped)?);
+                found.extend(roles::differences(sessions, &dump, &skipped)?);
+                let outcome = if found.is_empty() { wanted } else { Outcome::RollBack };
+                found.extend(schema::load(self, sessions, &dump, &skipped, outcome)?);
+            }
+            Err(Failure::Permanent(why)) => found.push(why),
+            Err(failure) => return Err(failure),
         }
         found.iter().for_each(object);
         match found.len() as u64 {
@@ -168,12 +209,16 @@ impl Import {
         &self,
         sessions: &mut Sessions,
         goal: Option<Lsn>,
-        careful_until: &mut Lsn,
+        troubles: &mut Troubles,
         retries: &mut Retries,
     ) -> Result<()> {
-        publication::prepare(self, sessions)?;
-        table_copy::copy_missing(self, sessions, retries)?;
-        follower::follow(self, sessions, goal, careful_until, retries)
+        loop {
+            publication::prepare(self, sessions)?;
+            table_copy::copy_missing(self, sessions, retries)?;
+            if follower::follow(self, sessions, goal, troubles, retries)? == Ending::Reached {
+                return Ok(());
+            }
+        }
     }
 }
 

@@ -1,7 +1,8 @@
 //! Imports Redis keys in three passes over RDB files. A running server is saved to such a file
 //! first (`snapshot`).
 //!
-//! 1. `survey` verifies the files and names what Quorate cannot store. Nothing is written before.
+//! 1. `survey` verifies the files and names what Quorate cannot store, and `key_names` the keys
+//!    that would overwrite each other. Nothing is written before.
 //! 2. `load` writes each key with ordinary commands, a large one in chunks.
 //! 3. `compare` reads every key back.
 //!
@@ -10,6 +11,7 @@
 
 mod compare;
 mod connection;
+mod key_names;
 mod key_scan;
 mod load;
 mod server;
@@ -24,7 +26,9 @@ use std::time::Instant;
 use rdb::{FileReader, Key, Record};
 
 use crate::failure::{Failure, Result, Retries, permanent, retrying};
+use crate::limits::DATABASES;
 use crate::progress::{Ticker, counted, object, say, size, warn};
+use key_names::{KeyNames, Listed};
 use server::{Server, Side};
 use snapshot::{Origin, Snapshot};
 use survey::Survey;
@@ -52,10 +56,17 @@ impl Import {
     /// One sentence about the argument that is wrong.
     pub fn new(old: &[String], new: &str, choices: Choices) -> std::result::Result<Import, String> {
         let origins = old.iter().map(|text| Origin::parse(text));
-        let origins = origins.collect::<std::result::Result<_, _>>();
-        let origins = origins.map_err(|why| format!("OLD: {why}"))?;
+        let origins = origins.collect::<std::result::Result<Vec<_>, _>>();
+        let mut origins: Vec<Origin> = origins.map_err(|why| format!("OLD: {why}"))?;
         let new = Server::parse(new, Side::New).unwrap_or(Err("say redis://HOST:PORT".to_owned()));
-        Ok(Import { origins, new: new.map_err(|why| format!("NEW: {why}"))?, choices })
+        let mut new = new.map_err(|why| format!("NEW: {why}"))?;
+        let servers = origins.iter_mut().filter_map(Origin::server).chain([&mut new]);
+        let mut servers: Vec<&mut Server> = servers.collect();
+        // The URLs of clients end in /0 by habit, and releases have taken that for all databases.
+        if servers.iter().all(|server| server.database <= Some(0)) {
+            servers.iter_mut().for_each(|server| server.database = None);
+        }
+        Ok(Import { origins, new, choices })
     }
 
     /// # Errors
@@ -67,7 +78,16 @@ impl Import {
             snapshots.extend(origin.snapshots()?);
         }
         let survey = Survey::of(&snapshots, &target, self.choices)?;
-        self.admit(&survey)?;
+        let KeyNames { collisions, surplus } =
+            KeyNames::of(&snapshots, &survey, &self.new, &self.replaced_databases(&survey)?)?;
+        self.admit(&survey, &collisions)?;
+        surplus.first.iter().for_each(warn);
+        if surplus.count > 0 {
+            let keys = counted(surplus.count, "key");
+            warn(format!(
+                "--replace keeps {keys} that no source has: for an equal copy, run FLUSHDB first"
+            ));
+        }
         if self.choices.only_checks {
             say(format!("nothing stands in the way of {}", survey.summary()));
             return Ok(());
@@ -91,11 +111,38 @@ impl Import {
         Ok(())
     }
 
+    /// Those that have keys, and that the sources stand for: also one that is empty there by now.
+    fn replaced_databases(&self, survey: &Survey) -> Result<Vec<u64>> {
+        let is_meant = |database: u64| match self.new.database {
+            Some(only) => only == database,
+            None => self.origins.iter().any(|origin| origin.includes(database)),
+        };
+        let mut used = Vec::new();
+        for database in (0..DATABASES).filter(|it| self.choices.replaces && is_meant(*it)) {
+            let keys = retrying(|_| match Target::open(&self.new)?.count_keys(database) {
+                // The port or the user has no such database.
+                Err(Failure::Doubtful(_) | Failure::Permanent(_))
+                    if !survey.databases.contains(&database) =>
+                {
+                    Ok(0)
+                }
+                keys => keys,
+            })?;
+            used.extend((keys > 0).then_some(database));
+        }
+        Ok(used)
+    }
+
     /// Fails if anything stands in the way, and then loads the functions.
-    fn admit(&self, survey: &Survey) -> Result<()> {
+    fn admit(&self, survey: &Survey, collisions: &Listed) -> Result<()> {
         let mut obstacles = if self.choices.skips_unsupported { 0 } else { survey.unsupported };
         if obstacles > 0 {
             object("--skip-unsupported leaves out what Quorate cannot store");
+        }
+        collisions.first.iter().for_each(object);
+        if collisions.count > 0 {
+            object("import such sources one by one, each into its own database: redis://NEW/1");
+            obstacles += collisions.count;
         }
         for database in survey.databases.iter().filter(|_| !self.choices.replaces) {
             let keys = retrying(|_| Target::open(&self.new)?.count_keys(*database))?;
@@ -135,7 +182,10 @@ impl Import {
                 while let Some(record) = reader.next_record()? {
                     let Record::Key(key) = record else { continue };
                     resumed_at.get_or_insert(key.place);
-                    if !survey.is_left_out(number, &key) && !target.has_expired(key.expires_ms) {
+                    if snapshot.includes(&key)
+                        && !survey.is_left_out(number, &key)
+                        && !target.has_expired(key.expires_ms)
+                    {
                         step(&mut target, &mut reader, &Rc::new(key))?;
                     }
                     if ticker.is_due() {

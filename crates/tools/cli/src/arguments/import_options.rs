@@ -32,16 +32,17 @@ pub struct PostgresImport {
     /// List everything that would stop the import, and change nothing.
     #[arg(long, group = "step")]
     pub check: bool,
-    /// After the writers have stopped: apply the last changes, compare checksums, set sequences,
-    /// and drop the replication slot.
+    /// After the writers have stopped: apply the last changes, compare schemas and checksums, set
+    /// sequences, and drop the replication slot.
     #[arg(long, group = "step")]
     pub finish: bool,
     /// Give up, and drop the replication slot.
     #[arg(long, group = "step")]
     pub abort: bool,
-    /// Leave out an object of the schema, named as --check prints it, such as
-    /// 'EXTENSION pg_stat_statements'. Repeatable; it counts when the import begins.
-    #[arg(long, value_name = "OBJECT", conflicts_with_all = ["finish", "abort"])]
+    /// Leave out an object and what depends on it, named as --check prints it, such as
+    /// 'EXTENSION postgis'. Repeatable; it counts when the import begins. With --finish: accept
+    /// that the object's definition differs.
+    #[arg(long, value_name = "OBJECT", conflicts_with = "abort")]
     pub skip: Vec<String>,
     /// Finish without reading all rows at both servers.
     #[arg(long, requires = "finish", conflicts_with_all = ["check", "abort"])]
@@ -54,12 +55,12 @@ pub struct PostgresImport {
 /// Options of `import redis`.
 #[derive(Debug, Args)]
 pub struct RedisImport {
-    /// RDB files, or servers as redis://[[USER]:PASSWORD@]HOST:PORT; rediss:// uses TLS. One node
-    /// stands for its whole cluster. The password may come from REDISCLI_AUTH.
+    /// RDB files, or servers as redis://[[USER]:PASSWORD@]HOST:PORT[/DATABASE]; rediss:// uses
+    /// TLS. One node stands for its whole cluster. The password may come from REDISCLI_AUTH.
     #[arg(required = true)]
     pub old: Vec<String>,
     /// Quorate's Redis or Redis Cluster port, as redis://[USER[:PASSWORD]@]HOST:PORT[,HOST:PORT…].
-    /// The password may come from QUORATE_PASSWORD.
+    /// With /DATABASE, all keys go there. The password may come from QUORATE_PASSWORD.
     pub new: String,
     /// List everything that would stop the import, and change nothing.
     #[arg(long)]

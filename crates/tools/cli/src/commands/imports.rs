@@ -17,8 +17,12 @@ fn from_postgres(options: &PostgresImport) -> Result<(), Failure> {
     let import = import.map_err(Failure::Usage)?;
     let done = match options {
         PostgresImport { check: true, .. } => import.check(&options.skip),
-        PostgresImport { no_checksums: true, .. } => import.finish(postgres::Checksums::Skipped),
-        PostgresImport { finish: true, .. } => import.finish(postgres::Checksums::Compared),
+        PostgresImport { no_checksums: true, .. } => {
+            import.finish(postgres::Checksums::Skipped, &options.skip)
+        }
+        PostgresImport { finish: true, .. } => {
+            import.finish(postgres::Checksums::Compared, &options.skip)
+        }
         PostgresImport { abort: true, .. } => import.abort(),
         _ => import.run(&options.skip),
     };

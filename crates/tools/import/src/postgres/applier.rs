@@ -3,16 +3,16 @@
 
 use std::collections::HashMap;
 
-use super::catalog::Table;
+use super::catalog::{Name, Table};
 use super::pgoutput::Lsn;
 use super::row_statements::Statement;
-use super::session::{AS_REPLICA, Session, put_frame, rows_of};
+use super::session::{Session, put_frame, rows_of};
 use super::table_copy;
 use crate::failure::{Failure, Result};
 use crate::limits::{PIPELINE_BYTES, PIPELINE_STATEMENTS, PREPARED_MAX};
 
-pub(super) struct Applier<'a> {
-    new: &'a mut Session,
+pub(super) struct Applier {
+    new: Session,
     /// The position that is stored.
     position: Lsn,
     is_in_transaction: bool,
@@ -21,18 +21,19 @@ pub(super) struct Applier<'a> {
     /// Messages that were not sent yet, and for each of their statements what to call it.
     frames: Vec<u8>,
     awaited: Vec<Awaited>,
+    /// The table whose change has failed.
+    pub(super) failed: Option<Name>,
 }
 
 struct Awaited {
-    table: String,
+    table: Name,
     sought: String,
 }
 
-impl<'a> Applier<'a> {
-    pub(super) fn new(new: &'a mut Session, position: Lsn) -> Result<Applier<'a>> {
-        new.execute(&format!("{AS_REPLICA}; deallocate all"))?;
-        let (prepared, frames, awaited) = Default::default();
-        Ok(Applier { new, position, is_in_transaction: false, prepared, frames, awaited })
+impl Applier {
+    pub(super) fn new(new: Session, position: Lsn) -> Applier {
+        let (prepared, frames, awaited, failed) = Default::default();
+        Applier { new, position, is_in_transaction: false, prepared, frames, awaited, failed }
     }
 
     pub(super) fn position(&self) -> Lsn {
@@ -56,7 +57,7 @@ impl<'a> Applier<'a> {
         }
         put_frame(&mut self.frames, b'B', &[b"\0", name.as_bytes(), b"\0\0", &values, b"\0\0"]);
         put_frame(&mut self.frames, b'E', &[b"\0\0\0\0\0"]);
-        self.awaited.push(Awaited { table: table.name.to_string(), sought });
+        self.awaited.push(Awaited { table: table.name.clone(), sought });
         let is_full =
             self.awaited.len() >= PIPELINE_STATEMENTS || self.frames.len() >= PIPELINE_BYTES;
         if is_full { self.flush() } else { Ok(()) }
@@ -65,7 +66,8 @@ impl<'a> Applier<'a> {
     pub(super) fn truncate(&mut self, table: &Table) -> Result<()> {
         self.begin()?;
         self.flush()?;
-        table_copy::empty(self.new, table)
+        table_copy::empty(&mut self.new, table)
+            .inspect_err(|_| self.failed = Some(table.name.clone()))
     }
 
     /// Commits the changes of so many transactions, which end before `position`.
@@ -115,8 +117,9 @@ impl<'a> Applier<'a> {
             awaited.next_if(|_| message.kind == b'C');
             Ok(())
         });
-        results.map_err(|failure| match awaited.next() {
-            Some(Awaited { table, .. }) => failure.of(format!("table {table}")),
+        self.failed = awaited.next().map(|failed| failed.table);
+        results.map_err(|failure| match &self.failed {
+            Some(table) => failure.of(format!("table {table}")),
             None => failure,
         })
     }

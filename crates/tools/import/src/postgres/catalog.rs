@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::session::{Session, identifier, parsed};
+use super::skips::WHOLE_SCHEMA;
 use crate::failure::Result;
 
 /// Relations `c` in their schemas `n`, without those of the system, of extensions and of
@@ -14,6 +15,17 @@ pub(super) const OWN_RELATIONS: &str = "pg_class c join pg_namespace n on n.oid 
     and n.nspname not in ('information_schema', 'quorate_import') \
     and c.oid not in (select objid from pg_depend where deptype = 'e' \
         and classid = 'pg_catalog.pg_class'::regclass)";
+
+/// Functions `p` in their schemas `n`, likewise.
+pub(super) const OWN_ROUTINES: &str = "pg_proc p join pg_namespace n on n.oid = p.pronamespace \
+    and n.nspname !~ '^pg_' and n.nspname <> 'information_schema' \
+    and p.oid not in (select objid from pg_depend where deptype = 'e' \
+        and classid = 'pg_catalog.pg_proc'::regclass)";
+
+/// The title of the function `p` in a dump.
+pub(super) const ROUTINE_TITLE: &str = "case p.prokind when 'p' then 'PROCEDURE ' \
+    when 'a' then 'AGGREGATE ' else 'FUNCTION ' end || n.nspname || '.' || p.proname \
+    || '(' || oidvectortypes(p.proargtypes) || ')'";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Name {
@@ -39,6 +51,8 @@ pub(super) struct Column {
     pub(super) data_type: String,
     /// It belongs to a primary key that is not deferrable.
     pub(super) is_key: bool,
+    /// Its `attnum`, which a column of the same name does not get again.
+    pub(super) number: u32,
 }
 
 impl Name {
@@ -49,6 +63,11 @@ impl Name {
     /// The title of its definition in a dump, as `--skip` takes it.
     pub(super) fn title(&self, kind: &str) -> String {
         format!("{kind} {}.{}", self.schema, self.name).replace(['\n', '\r'], " ")
+    }
+
+    pub(super) fn is_skipped(&self, kind: &str, skipped: &BTreeSet<String>) -> bool {
+        skipped.contains(&self.title(kind))
+            || skipped.contains(&format!("{WHOLE_SCHEMA}{}", self.schema))
     }
 }
 
@@ -93,7 +112,7 @@ pub(super) fn tables(
         format!("select c.oid, n.nspname, c.relname from {OWN_RELATIONS} where c.relkind = 'r'");
     for [oid, schema, name] in session.rows(&all)? {
         let (oid, name) = (parsed::<u32>(&oid)?, Name { schema, name });
-        if !skipped.contains(&name.title("TABLE")) {
+        if !name.is_skipped("TABLE", skipped) {
             tables.insert(oid, Table { oid, name, columns: Vec::new(), has_key: false });
         }
     }
@@ -107,9 +126,9 @@ pub(super) fn tables(
     );
     for [oid, number, name, data_type] in session.rows(&columns)? {
         if let Some(table) = tables.get_mut(&parsed(&oid)?) {
-            let is_key = keys.remove(&[oid, number]);
+            let (number, is_key) = (parsed(&number)?, keys.remove(&[oid, number]));
             table.has_key |= is_key;
-            table.columns.push(Column { name, data_type, is_key });
+            table.columns.push(Column { name, data_type, is_key, number });
         }
     }
     // What is left of the keys is generated.
@@ -130,15 +149,16 @@ pub(super) fn relations(
         "select n.nspname, c.relname from {OWN_RELATIONS} where {condition} order by c.oid"
     );
     let names = session.rows(&sql)?.into_iter().map(|[schema, name]| Name { schema, name });
-    Ok(names.filter(|name| !skipped.contains(&name.title(kind))).collect())
+    Ok(names.filter(|name| !name.is_skipped(kind, skipped)).collect())
 }
 
-/// Statements that make the old database's `generated always` identity columns `generated {how}`.
+/// Statements that make a database's `generated always` identity columns `generated {how}`, with
+/// their tables.
 pub(super) fn identity_changes(
-    old: &mut Session,
+    session: &mut Session,
     how: &str,
     skipped: &BTreeSet<String>,
-) -> Result<Vec<String>> {
+) -> Result<Vec<(Name, String)>> {
     let sql = format!(
         "select n.nspname, c.relname, a.attname from {OWN_RELATIONS} join pg_attribute a \
         on a.attrelid = c.oid where a.attidentity = 'a' and not a.attisdropped \
@@ -146,10 +166,19 @@ pub(super) fn identity_changes(
     );
     let change = |[schema, name, column]: [String; 3]| {
         let (table, column) = (Name { schema, name }, identifier(&column));
-        (!skipped.contains(&table.title("TABLE")))
-            .then(|| format!("alter table {} alter {column} set generated {how}", table.sql()))
+        let sql = format!("alter table {} alter {column} set generated {how}", table.sql());
+        (!table.is_skipped("TABLE", skipped)).then_some((table, sql))
     };
-    Ok(old.rows(&sql)?.into_iter().filter_map(change).collect())
+    Ok(session.rows(&sql)?.into_iter().filter_map(change).collect())
+}
+
+/// That of a new session, and then all other schemas: applications often set their own.
+pub(super) fn search_path(old: &mut Session) -> Result<String> {
+    old.value(
+        "select concat_ws(', ', nullif(reset_val, ''), (select string_agg(quote_ident(nspname), \
+        ', ' order by nspname) from pg_namespace where nspname !~ '^pg_|^information_schema$')) \
+        from pg_settings where name = 'search_path'",
+    )
 }
 
 /// Tells the old database from every other one.

@@ -30,8 +30,8 @@ struct Checksum {
     sums: BTreeMap<u64, u64>,
 }
 
-/// Returns a sentence for each table that differs.
-pub(super) fn differences(import: &Import, tables: &[Table]) -> Result<Vec<String>> {
+/// Returns the oid of each old table that differs, and a sentence.
+pub(super) fn differences(import: &Import, tables: &[Table]) -> Result<Vec<(u32, String)>> {
     let both = tables.iter().flat_map(|table| [(table, &import.old), (table, &import.new)]);
     let (both, read) = (both.collect::<Vec<_>>(), AtomicU64::new(0));
     let all = counted(tables.len() as u64, "table");
@@ -48,10 +48,10 @@ pub(super) fn differences(import: &Import, tables: &[Table]) -> Result<Vec<Strin
             true => format!("table {name}: the checksums of its {rows} differ"),
             false => format!("table {name}: the old server has {rows}, and Quorate {}", new.rows),
         };
-        let Some(bucket) = old.searched_bucket(new) else { return Ok(difference) };
-        Ok(difference + &retrying(|_| example(import, table, bucket))?)
+        let Some(bucket) = old.searched_bucket(new) else { return Ok((table.oid, difference)) };
+        Ok((table.oid, difference + &retrying(|_| example(import, table, bucket))?))
     });
-    let differences: Vec<String> = differences.collect::<Result<_>>()?;
+    let differences: Vec<_> = differences.collect::<Result<_>>()?;
     if differences.is_empty() {
         let rows = counted(sums.iter().step_by(2).map(|sum| sum.rows).sum(), "row");
         say(format!("the checksums agree: {all}, {rows}"));

@@ -34,6 +34,7 @@ pub(super) enum Side {
     New,
 }
 
+#[derive(Clone)]
 pub(super) struct Conninfo {
     pub(super) side: Side,
     /// Any of them will do. A host that begins with a slash is the folder of a socket.
@@ -43,6 +44,7 @@ pub(super) struct Conninfo {
     parameters: Parameters,
 }
 
+#[derive(Clone)]
 pub(super) enum Tls {
     Off,
     Preferred(ClientAccess),
@@ -74,6 +76,16 @@ impl Conninfo {
             Some(Err(_)) => return Err("connect_timeout is a number of seconds".to_owned()),
         };
         Ok(Conninfo { side, hosts, tls: tls(&parameters)?, connect_time, parameters })
+    }
+
+    /// Another database of the same server. A password file need not list it.
+    pub(super) fn with_database(&self, name: &str) -> Conninfo {
+        let passwords = self.hosts.iter().map(|(host, port)| self.password(host, *port));
+        let password = passwords.max_by_key(String::len).unwrap_or_default();
+        let mut other = self.clone();
+        other.parameters.insert("password".to_owned(), password);
+        other.parameters.insert("dbname".to_owned(), name.to_owned());
+        other
     }
 
     /// For the parameters that have a default.

@@ -1,22 +1,38 @@
 //! `--finish` and `--abort`. Each first stores its phase and then cleans up, so it can be repeated
 //! after a kill, and a running importer sees why its stream has ended.
 
-use super::catalog::{self, Name, Table};
+use std::collections::BTreeSet;
+
+use super::catalog::{self, Table};
+use super::comparison::{self, Comparison};
+use super::drift::{Drift, Standing};
+use super::dump::Dump;
+use super::follower::Troubles;
 use super::pgoutput::Lsn;
 use super::session::{Reconnecting, Session, literal};
 use super::state::{Phase, State};
-use super::{Checksums, Import, Sessions, checksums, dump, obstacles, publication, schema};
+use super::{
+    Checksums, Import, Sessions, checksums, materialized_views, obstacles, publication, roles,
+    skips,
+};
 use crate::failure::{Failure, Result, permanent, retrying};
-use crate::limits::POLL_INTERVAL;
+use crate::limits::{DRIFT_REST_MIN, POLL_INTERVAL};
 use crate::progress::{Ticker, counted, object, say, size, warn};
 
 const STILL_WRITTEN: &str =
     "the old database is still written: stop its writers, and run --finish again";
 
-pub(super) fn finish(import: &Import, checksums: Checksums) -> Result<()> {
+/// A running importer writes when it publishes a table.
+const OF_OTHER_PROGRAMS: &str = "application_name <> current_setting('application_name')";
+
+pub(super) fn finish(
+    import: &Import,
+    checksums: Checksums,
+    accepted: &BTreeSet<String>,
+) -> Result<()> {
     let state = import.connect()?.existing_state()?;
     match state.phase {
-        Phase::Running => complete(import, checksums)?,
+        Phase::Running => complete(import, checksums, accepted)?,
         Phase::Finished => {}
         Phase::Aborted => return permanent("--abort was interrupted: run it again"),
     }
@@ -50,35 +66,54 @@ fn advise_of_slots(import: &Import) {
 
 fn clean_up(import: &Import, state: &State) -> Result<()> {
     retrying(|_| publication::remove(&mut Session::open(&import.old)?, &state.name))?;
+    retrying(|_| comparison::drop_scratch(&mut Session::open(&import.new)?, state))?;
     retrying(|_| State::remove(&mut Session::open(&import.new)?))
 }
 
 /// Everything up to the commit that makes the new database ready.
-fn complete(import: &Import, checksums: Checksums) -> Result<()> {
-    let state = catch_up(import)?;
-    let tables = retrying(|_| imported_tables(&mut import.connect()?, &state))?;
+fn complete(import: &Import, checksums: Checksums, accepted: &BTreeSet<String>) -> Result<()> {
+    let drift = catch_up(import)?;
+    let state = &drift.state;
+    let (dump, schemas) = compare_schemas(import, state, accepted)?;
+    let tables = followed_tables(&drift, accepted)?;
     let differences = match checksums {
         Checksums::Compared => checksums::differences(import, &tables)?,
         Checksums::Skipped => Vec::new(),
     };
     if differences.is_empty() {
-        let dump = dump::schema(&import.old)?;
-        for title in retrying(|_| schema::changes(&mut Session::open(&import.new)?, &dump))? {
-            warn(format!("{title} has changed at the old server; schema changes are not copied"));
-        }
-        retrying(|_| refresh_views(&mut import.connect()?, &state))?;
-        retrying(|_| set_sequences(&mut import.connect()?, &state))?;
+        retrying(|_| refresh_views(import, state, &schemas.present))?;
+        retrying(|_| set_sequences(&mut import.connect()?, state, &schemas.present))?;
     }
     // A transaction that commits between the two looks is seen by the second.
-    if retrying(|_| has_writers(import))? || catch_up(import)?.transactions != state.transactions {
+    let (has_writers, later) =
+        (retrying(|_| has_writers(import, "true"))?, catch_up(import)?.state);
+    if has_writers
+        || (later.transactions, &later.tables) != (state.transactions, &state.tables)
+        || retrying(|_| skips::dump(import, &mut Session::open(&import.old)?, &state.skipped))?
+            != dump
+    {
         return permanent(STILL_WRITTEN);
     }
-    if !differences.is_empty() {
-        differences.iter().for_each(object);
-        return permanent("the databases differ; the import is not finished");
+    for (oid, difference) in &differences {
+        object(difference);
+        retrying(|_| State::distrust(&mut Session::open(&import.new)?, *oid))?;
     }
-    let statements = retrying(|_| schema::postponed(&mut import.connect()?, &state))?;
-    Reconnecting::to(&import.new).run(|new| {
+    if !differences.is_empty() {
+        return permanent(
+            "the databases differ; the import is not finished. The importer, or the next --finish, \
+            copies these tables again",
+        );
+    }
+    let identities = retrying(|_| {
+        catalog::identity_changes(&mut Session::open(&import.old)?, "always", &state.skipped)
+    })?;
+    let apart: BTreeSet<_> = drift.apart().map(|(name, _)| name).collect();
+    let identities = identities.into_iter().filter(|(table, _)| {
+        schemas.present.contains(&table.title("TABLE")) && !apart.contains(table)
+    });
+    let statements: Vec<_> =
+        identities.map(|(_, change)| change).chain(schemas.postponed).collect();
+    Reconnecting::to(import).run(|new| {
         if new.execute(&format!("begin; {}", Phase::Finished.statement()))? == 1 {
             statements.iter().try_for_each(|statement| new.execute(statement).map(drop))?;
         }
@@ -91,90 +126,113 @@ fn complete(import: &Import, checksums: Checksums) -> Result<()> {
     retrying(|_| obstacles::warn_of_stems(&mut Session::open(&import.old)?, &state.skipped))
 }
 
-/// Writes a marker into the old server's WAL, and waits until everything before it is applied. If
-/// no importer runs, this process does its work.
-fn catch_up(import: &Import) -> Result<State> {
+/// Fails unless the schemas and the roles are equal, but for the `accepted` objects.
+pub(super) fn compare_schemas(
+    import: &Import,
+    state: &State,
+    accepted: &BTreeSet<String>,
+) -> Result<(Dump, Comparison)> {
+    let (dump, schemas) = retrying(|_| {
+        let sessions = &mut import.connect()?;
+        let dump = skips::dump(import, &mut sessions.old, &state.skipped)?;
+        let mut schemas = comparison::compare(import, sessions, (state, &dump), accepted)?;
+        schemas.differences.extend(roles::differences(
+            sessions,
+            &dump,
+            &(&state.skipped | accepted),
+        )?);
+        Ok((dump, schemas))
+    })?;
+    schemas.differences.iter().for_each(object);
+    if !schemas.differences.is_empty() {
+        return permanent(
+            "the schemas differ; the import is not finished. Make the same changes at Quorate, or \
+            accept the difference of an object with --skip",
+        );
+    }
+    Ok((dump, schemas))
+}
+
+/// Writes a marker into the old server's WAL, and waits until everything before it is applied, and
+/// until all tables are copied that can be. If no importer runs, this process does its work.
+fn catch_up(import: &Import) -> Result<Drift> {
     let marker = "select pg_logical_emit_message(true, 'quorate_import', 'finish')";
     let marker: Lsn = retrying(|_| Session::open(&import.old)?.value(marker))?;
-    let (mut careful_until, mut ticker) = (Lsn::default(), Ticker::start());
+    let (mut troubles, mut ticker) = (Troubles::default(), Ticker::start());
     retrying(|retries| {
         let mut sessions = import.connect()?;
+        let mut drift = Drift::look(&mut sessions)?;
         loop {
-            let state = sessions.existing_state()?;
-            let position = state.position.unwrap_or_default();
-            if state.phase != Phase::Running {
+            let position = drift.state.position.unwrap_or_default();
+            if drift.state.phase != Phase::Running {
                 return permanent("another command has ended the import");
-            } else if sessions.try_lock(&state)? {
-                import.advance(&mut sessions, Some(marker), &mut careful_until, retries)?;
-                return sessions.existing_state();
-            } else if position >= marker {
-                return Ok(state);
+            } else if position >= marker && drift.is_settled() {
+                return Ok(drift);
+            } else if !drift.is_settled() && has_writers(import, OF_OTHER_PROGRAMS)? {
+                // The snapshot of a copy would wait for them.
+                return permanent(STILL_WRITTEN);
+            } else if sessions.try_lock(&drift.state)? {
+                import.advance(&mut sessions, Some(marker), &mut troubles, retries)?;
             } else if ticker.is_due() {
-                say(format!("waiting for the importer: lag {}", size(marker.0 - position.0)));
+                let tables = counted(drift.uncopied().count() as u64, "table");
+                let lag = size(marker.0.saturating_sub(position.0));
+                say(format!("waiting for the importer: lag {lag}, {tables} to copy"));
             }
             std::thread::sleep(POLL_INTERVAL);
+            // A look at the catalogs costs far more, and only one behind the marker can end this.
+            drift.state = sessions.existing_state()?;
+            if drift.state.position >= Some(marker) {
+                drift = Drift::look(&mut sessions)?;
+                if !drift.is_settled() {
+                    std::thread::sleep(DRIFT_REST_MIN / 2);
+                }
+            }
         }
     })
 }
 
-/// The old tables. Fails unless each was copied, and has its columns at the new database.
-fn imported_tables(sessions: &mut Sessions, state: &State) -> Result<Vec<Table>> {
-    let old_tables = catalog::tables(&mut sessions.old, &state.skipped)?;
-    let new_tables = catalog::tables(&mut sessions.new, &state.skipped)?;
-    let flaw = |Table { oid, name, columns, .. }: &Table| {
-        let is_copied = matches!(state.tables.get(oid), Some(Some(_)));
-        match Table::difference(columns, new_tables.get(name)) {
-            Some(why) => Some(format!("table {name}: {why}; make the same change at Quorate")),
-            None if is_copied => None,
-            None => Some(format!("table {name} is not copied: restart the importer")),
+/// The old tables. Fails if one cannot be copied, unless it is `accepted`.
+fn followed_tables(drift: &Drift, accepted: &BTreeSet<String>) -> Result<Vec<Table>> {
+    let mut is_complete = true;
+    for (name, why) in drift.apart() {
+        if accepted.contains(&name.title("TABLE")) {
+            warn(format!("the rows of table {name} are not imported"));
+        } else {
+            object(format!("TABLE {name}: {why}"));
+            is_complete = false;
         }
-    };
-    let flaws: Vec<String> = old_tables.values().filter_map(flaw).collect();
-    flaws.iter().for_each(object);
-    match flaws.is_empty() {
-        true => Ok(old_tables.into_values().collect()),
-        false => permanent("the schemas differ; the import is not finished"),
     }
+    if !is_complete {
+        return permanent("tables are not copied; the import is not finished");
+    }
+    let followed = drift.tables.iter().filter(|(_, it)| matches!(it, Standing::Followed(_)));
+    Ok(followed.map(|(table, _)| table.clone()).collect())
 }
 
-/// A view that reads another one fails until that one has its rows.
-fn refresh_views(sessions: &mut Sessions, state: &State) -> Result<()> {
-    let (Sessions { old, new }, kind) = (sessions, "MATERIALIZED VIEW");
+/// `present` has the titles of Quorate's objects.
+fn refresh_views(import: &Import, state: &State, present: &BTreeSet<String>) -> Result<()> {
     let mut views =
-        catalog::relations(old, kind, "c.relkind = 'm' and c.relispopulated", &state.skipped)?;
+        materialized_views::populated(&mut Session::open(&import.old)?, &state.skipped)?;
+    views.retain(|view| present.contains(&view.title(materialized_views::KIND)));
     let count = views.len() as u64;
-    let mut refresh = |view: &Name, how: &str| {
-        let done = new.execute(&format!("refresh materialized view {} with {how}", view.sql()));
-        done.map_err(|failure| failure.of(view.title(kind)))
-    };
-    // An earlier --finish may have filled them.
-    views.iter().try_for_each(|view| refresh(view, "no data").map(drop))?;
-    while !views.is_empty() {
-        let (before, mut refusal, mut failed) = (views.len(), None, Vec::new());
-        for view in views {
-            match refresh(&view, "data") {
-                Ok(_) => {}
-                Err(Failure::Doubtful(why)) => {
-                    refusal.get_or_insert(why);
-                    failed.push(view);
-                }
-                Err(failure) => return Err(failure),
-            }
+    let failures = materialized_views::fill(&mut import.writer()?, views, |new, sql| {
+        match new.execute(sql) {
+            Err(Failure::Doubtful(why)) => Ok(Some(why)),
+            done => done.map(|_| None),
         }
-        match refusal {
-            Some(why) if failed.len() == before => return permanent(why),
-            _ => views = failed,
-        }
-    }
-    if count > 0 {
+    })?;
+    if let Some((title, why)) = failures.first() {
+        return permanent(format!("{title}: {why}"));
+    } else if count > 0 {
         say(format!("refreshed {}", counted(count, "materialized view")));
     }
     Ok(())
 }
 
-fn set_sequences(sessions: &mut Sessions, state: &State) -> Result<()> {
+fn set_sequences(sessions: &mut Sessions, state: &State, present: &BTreeSet<String>) -> Result<()> {
     let Sessions { old, new } = sessions;
-    let sequences = catalog::relations(old, "SEQUENCE", "c.relkind = 'S'", &state.skipped)?;
+    let mut sequences = catalog::relations(old, "SEQUENCE", "c.relkind = 'S'", &state.skipped)?;
+    sequences.retain(|sequence| present.contains(&sequence.title("SEQUENCE")));
     for sequence in &sequences {
         let name = sequence.sql();
         for [value, is_called] in old.rows(&format!("select last_value, is_called from {name}"))? {
@@ -189,10 +247,12 @@ fn set_sequences(sessions: &mut Sessions, state: &State) -> Result<()> {
     Ok(())
 }
 
-/// Whether a transaction that has written may still commit.
-fn has_writers(import: &Import) -> Result<bool> {
-    let open = "select from pg_stat_activity where datname = current_database() \
+/// Whether a transaction that has written may still commit, in a session that meets the condition.
+fn has_writers(import: &Import, condition: &str) -> Result<bool> {
+    let open = format!(
+        "select from pg_stat_activity where datname = current_database() and {condition} \
         and backend_xid is not null and backend_type is distinct from 'autovacuum worker' \
-        union all select from pg_prepared_xacts where database = current_database()";
-    Ok(Session::open(&import.old)?.execute(open)? > 0)
+        union all select from pg_prepared_xacts where database = current_database()"
+    );
+    Ok(Session::open(&import.old)?.execute(&open)? > 0)
 }

@@ -2,7 +2,9 @@
 
 use std::process::{Command, Stdio};
 
+use super::catalog::Name;
 use super::conninfo::Conninfo;
+use super::session::identifier;
 use crate::failure::{Result, permanent};
 
 const HEADER: &str = "--\n-- Name: ";
@@ -12,19 +14,39 @@ pub(super) struct Dump {
     /// Settings of the session.
     pub(super) preamble: String,
     pub(super) definitions: Vec<Definition>,
+    pub(super) excluded: Excluded,
+}
+
+/// What `pg_dump` does not look at.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Excluded {
+    pub(super) schemas: Vec<String>,
+    pub(super) tables: Vec<Name>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Definition {
     /// Kind and name, such as `INDEX public.orders_day`.
     pub(super) title: String,
+    pub(super) kind: String,
+    /// Without its schema. That of a constraint or trigger begins with its table's.
+    pub(super) name: String,
     pub(super) sql: String,
 }
 
-pub(super) fn schema(old: &Conninfo) -> Result<Dump> {
+impl Definition {
+    /// It would reject old rows, and so waits for the cutover.
+    pub(super) fn is_postponed(&self) -> bool {
+        self.kind == "CHECK CONSTRAINT" && self.sql.contains(" NOT VALID;")
+    }
+}
+
+pub(super) fn schema(old: &Conninfo, excluded: Excluded) -> Result<Dump> {
     let mut command = Command::new("pg_dump");
     command.args(["--schema-only", "--no-publications", "--no-subscriptions", "--no-tablespaces"]);
     command.args(["--no-password", "--encoding=UTF8"]).stdin(Stdio::null());
+    command.args(excluded.schemas.iter().map(|it| format!("--exclude-schema={}", identifier(it))));
+    command.args(excluded.tables.iter().map(|it| format!("--exclude-table={}", it.sql())));
     for (variable, value) in old.environment() {
         match value {
             Some(value) => command.env(variable, value),
@@ -33,7 +55,7 @@ pub(super) fn schema(old: &Conninfo) -> Result<Dump> {
     }
     match command.output() {
         Ok(output) if output.status.success() => {
-            Ok(split(&String::from_utf8_lossy(&output.stdout)))
+            Ok(Dump { excluded, ..split(&String::from_utf8_lossy(&output.stdout)) })
         }
         Ok(output) => {
             let said = String::from_utf8_lossy(&output.stderr);
@@ -54,9 +76,7 @@ fn split(mut rest: &str) -> Dump {
     let (mut dump, mut begins_line) = (Dump::default(), true);
     while !rest.is_empty() {
         let header = rest.strip_prefix(HEADER).filter(|_| begins_line);
-        if let Some(title) = header.and_then(|header| title(header.lines().next()?)) {
-            dump.definitions.push(Definition { title, sql: String::new() });
-        }
+        dump.definitions.extend(header.and_then(|header| definition(header.lines().next()?)));
         let (token, behind) = rest.split_at(token_length(rest));
         let sql = dump.definitions.last_mut().map_or(&mut dump.preamble, |last| &mut last.sql);
         if !token.starts_with('\\') && !token.starts_with("--") {
@@ -68,13 +88,31 @@ fn split(mut rest: &str) -> Dump {
 }
 
 /// From `NAME; Type: KIND; Schema: SCHEMA; Owner: ROLE`.
-fn title(header: &str) -> Option<String> {
+fn definition(header: &str) -> Option<Definition> {
     let (name, rest) = header.rsplit_once("; Type: ")?;
     let (kind, rest) = rest.split_once("; Schema: ")?;
-    Some(match rest.rsplit_once("; Owner: ").map_or(rest, |(schema, _)| schema) {
+    let title = match rest.rsplit_once("; Owner: ").map_or(rest, |(schema, _)| schema) {
         "-" => format!("{kind} {name}"),
         schema => format!("{kind} {schema}.{name}"),
-    })
+    };
+    Some(Definition { title, kind: kind.to_owned(), name: name.to_owned(), sql: String::new() })
+}
+
+/// The words, quoted texts and signs of SQL, without its comments.
+pub(super) fn tokens(mut rest: &str) -> Vec<&str> {
+    let mut tokens = Vec::new();
+    while !rest.is_empty() {
+        if let Some(comment) = rest.strip_prefix("/*") {
+            rest = comment.split_once("*/").map_or("", |(_, behind)| behind);
+            continue;
+        }
+        let (token, behind) = rest.split_at(token_length(rest));
+        if !token.starts_with("--") && !token.trim().is_empty() {
+            tokens.push(token);
+        }
+        rest = behind;
+    }
+    tokens
 }
 
 /// The bytes of the first word, quoted text, comment or character.

@@ -1,30 +1,60 @@
 //! Follows the slot: applies whole transactions in their order, several in one commit.
 //!
-//! After a refusal, the same transactions get a commit each. So the import stops directly before
-//! the one that fails, and can go on once the cause is mended.
+//! A table whose changes no longer fit, as after a migration, is handed back for another copy
+//! (`drift`). The other tables go on meanwhile.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use super::applier::Applier;
-use super::catalog::{self, Column, Name, Table};
+use super::catalog::Table;
+use super::drift::{Drift, Standing};
 use super::pgoutput::{self, Change, Event, Lsn, Relation};
 use super::row_statements::Shape;
-use super::session::{Session, parsed, unexpected};
+use super::session::{Session, parsed, sqlstate, unexpected};
 use super::state::State;
 use super::{Import, Sessions};
 use crate::failure::{Failure, Result, Retries};
-use crate::limits::{BATCH_CHANGES, BATCH_PAUSE, BATCH_TIME, STATUS_INTERVAL};
-use crate::progress::{Ticker, counted, say, size};
+use crate::limits::{
+    BATCH_CHANGES, BATCH_PAUSE, BATCH_TIME, DRIFT_REST_FACTOR, DRIFT_REST_MAX, DRIFT_REST_MIN,
+    RECOPIES_MAX, STATUS_INTERVAL,
+};
+use crate::progress::{Ticker, counted, say, size, warn};
+
+/// Classes of SQLSTATE that a row's values or a table's definition cause.
+const MISFITS: [&str; 3] = ["22", "23", "42"];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ending {
+    /// The stored position is at the goal.
+    Reached,
+    /// Tables have to be published or copied first.
+    Drifted,
+}
+
+/// What a process remembers from one stream to the next.
+#[derive(Default)]
+pub(super) struct Troubles {
+    /// The old table whose change was refused last.
+    refused: Option<u32>,
+    /// By oid and fingerprint.
+    recopies: BTreeMap<(u32, Option<u32>), u32>,
+    /// The warnings that still hold.
+    said: BTreeSet<String>,
+}
 
 struct Follower<'a> {
     stream: Session,
-    old: &'a mut Session,
-    applier: Applier<'a>,
+    sessions: &'a mut Sessions,
+    troubles: &'a mut Troubles,
+    applier: Applier,
     state: State,
-    new_tables: &'a BTreeMap<Name, Table>,
+    /// The new tables that get changes, by the oids of the old ones.
+    followed: &'a BTreeMap<u32, Table>,
     /// The old tables as the stream describes them, and how they are written once that is known.
-    relations: BTreeMap<u32, (Relation, Option<Shaped<'a>>)>,
+    relations: BTreeMap<u32, (Relation, Option<Shape>)>,
+    /// The old table that has a column which the new one lacks.
+    misfit: Option<u32>,
     /// The commit position of the transaction that is arriving.
     open: Option<Lsn>,
     has_changes: bool,
@@ -36,9 +66,6 @@ struct Follower<'a> {
     commit_time_us: Option<i64>,
 }
 
-/// A new table, and how the changes of the old one are written to it.
-type Shaped<'a> = (&'a Table, Shape);
-
 /// What has arrived since the last commit.
 struct Batch {
     since: Instant,
@@ -47,18 +74,25 @@ struct Batch {
     commit_time_us: Option<i64>,
 }
 
-/// Returns once the stored position has reached `goal`. Transactions up to `careful_until` are
-/// committed one by one; a refusal moves it.
 pub(super) fn follow(
     import: &Import,
     sessions: &mut Sessions,
     goal: Option<Lsn>,
-    careful_until: &mut Lsn,
+    troubles: &mut Troubles,
     retries: &mut Retries,
-) -> Result<()> {
-    let state = sessions.existing_state()?;
+) -> Result<Ending> {
+    let drift = Drift::look(sessions)?;
+    troubles.warn_of(&drift);
+    if !drift.is_settled() {
+        return Ok(Ending::Drifted);
+    }
+    let Drift { state, tables, .. } = drift;
+    let followed = tables.into_iter().filter_map(|(old, standing)| match standing {
+        Standing::Followed(new) => Some((old.oid, new)),
+        _ => None,
+    });
+    let followed = &followed.collect();
     let start = state.position.ok_or_else(|| unexpected("a position"))?;
-    let new_tables = &catalog::tables(&mut sessions.new, &state.skipped)?;
     let mut stream = Session::for_replication(&import.old)?;
     let command = format!(
         "START_REPLICATION SLOT {0} LOGICAL {start} (proto_version '1', publication_names '{0}')\0",
@@ -70,25 +104,35 @@ pub(super) fn follow(
     }
     let mut follower = Follower {
         stream,
-        old: &mut sessions.old,
-        applier: Applier::new(&mut sessions.new, start)?,
+        sessions,
+        troubles,
+        applier: Applier::new(import.writer()?, start),
         state,
-        new_tables,
+        followed,
         relations: BTreeMap::new(),
+        misfit: None,
         open: None,
         has_changes: false,
         batch: Batch::new(),
         received: start,
         commit_time_us: None,
     };
-    let followed = follower.run(goal.unwrap_or(Lsn(u64::MAX)), *careful_until);
-    if matches!(followed, Err(Failure::Doubtful(_))) {
-        *careful_until = follower.open.unwrap_or(follower.received);
-    }
-    if follower.applier.position() > start {
+    let ending = match follower.run(goal.unwrap_or(Lsn(u64::MAX))) {
+        Err(Failure::Doubtful(why)) => follower.on_refusal(why),
+        ending => ending,
+    };
+    if ending.is_ok() || follower.applier.position() > start {
         *retries = Retries::default();
     }
-    followed
+    ending
+}
+
+impl Troubles {
+    fn warn_of(&mut self, drift: &Drift) {
+        let warnings = drift.warnings();
+        warnings.difference(&self.said).for_each(warn);
+        self.said = warnings;
+    }
 }
 
 impl Batch {
@@ -97,8 +141,9 @@ impl Batch {
     }
 }
 
-impl<'a> Follower<'a> {
-    fn run(&mut self, goal: Lsn, careful_until: Lsn) -> Result<()> {
+impl Follower<'_> {
+    fn run(&mut self, goal: Lsn) -> Result<Ending> {
+        let mut next_look = Instant::now() + DRIFT_REST_MIN;
         let (mut ticker, mut confirmed) = (Ticker::start(), Instant::now());
         while self.applier.position() < goal {
             let is_waiting = self.open.is_none() && self.received > self.applier.position();
@@ -118,10 +163,12 @@ impl<'a> Follower<'a> {
                 }
                 _ => {}
             }
-            let is_urgent = is_idle || self.received <= careful_until;
+            if let Some(oid) = self.misfit {
+                return State::distrust(&mut self.sessions.new, oid).map(|()| Ending::Drifted);
+            }
             let is_due = self.batch.since.elapsed() >= BATCH_TIME
                 || self.batch.changes >= BATCH_CHANGES
-                || self.batch.changes > 0 && is_urgent
+                || self.batch.changes > 0 && is_idle
                 || self.received >= goal;
             if is_due && self.open.is_none() && self.received > self.applier.position() {
                 self.commit()?;
@@ -133,8 +180,36 @@ impl<'a> Follower<'a> {
             if ticker.is_due() {
                 self.report()?;
             }
+            let now = Instant::now();
+            if now >= next_look && self.open.is_none() && self.batch.changes == 0 {
+                let drift = Drift::look(self.sessions)?;
+                self.troubles.warn_of(&drift);
+                if !drift.is_settled() {
+                    return Ok(Ending::Drifted);
+                }
+                let rest = DRIFT_REST_FACTOR * now.elapsed();
+                next_look = Instant::now() + rest.clamp(DRIFT_REST_MIN, DRIFT_REST_MAX);
+            }
         }
-        Ok(())
+        Ok(Ending::Reached)
+    }
+
+    /// The first refusal can be a late effect of an earlier try. After the second one, the table is
+    /// copied again.
+    fn on_refusal(&mut self, why: String) -> Result<Ending> {
+        let code = sqlstate(&why);
+        let is_misfit = code.is_empty() || MISFITS.iter().any(|class| code.starts_with(class));
+        let failed = self.applier.failed.as_ref().filter(|_| is_misfit);
+        let failed = self.followed.iter().find(|(_, table)| Some(&table.name) == failed);
+        let Some((&oid, _)) = failed else { return Err(Failure::Doubtful(why)) };
+        let copy = (oid, self.state.fingerprints.get(&oid).copied());
+        let recopies = self.troubles.recopies.entry(copy).or_default();
+        if self.troubles.refused.replace(oid) != Some(oid) || *recopies == RECOPIES_MAX {
+            return Err(Failure::Doubtful(why));
+        }
+        (*recopies, self.troubles.refused) = (*recopies + 1, None);
+        warn(why);
+        State::distrust(&mut self.sessions.new, oid).map(|()| Ending::Drifted)
     }
 
     fn take(&mut self, event: Event) -> Result<()> {
@@ -159,15 +234,19 @@ impl<'a> Follower<'a> {
     /// Applies a change, or else a TRUNCATE, unless the table's copy has it.
     fn write(&mut self, oid: u32, change: Option<&Change>) -> Result<()> {
         let commit = self.open.ok_or_else(|| unexpected("a transaction"))?;
-        // A table without a copy was dropped, or gets a later snapshot.
+        // Another table was dropped, or gets a later snapshot.
+        let Some(table) = self.followed.get(&oid) else { return Ok(()) };
         if self.state.tables.get(&oid).copied().flatten().is_none_or(|snapshot| commit < snapshot) {
             return Ok(());
         }
         let (relation, known) =
             self.relations.get_mut(&oid).ok_or_else(|| unexpected("a table"))?;
-        let (table, shape) = match known {
-            Some(known) => known,
-            None => known.insert(shape(self.old, relation, self.new_tables)?),
+        if known.is_none() {
+            *known = Shape::of(relation, table);
+        }
+        let Some(shape) = known else {
+            self.misfit = Some(oid);
+            return Ok(());
         };
         (self.has_changes, self.batch.changes) = (true, self.batch.changes + 1);
         let Some(change) = change else { return self.applier.truncate(table) };
@@ -191,7 +270,7 @@ impl<'a> Follower<'a> {
             from pg_replication_slots where slot_name = '{}'",
             self.state.name
         );
-        let Some([end, kept, now_us]) = self.old.rows(&sql)?.pop() else { return Ok(()) };
+        let Some([end, kept, now_us]) = self.sessions.old.rows(&sql)?.pop() else { return Ok(()) };
         let (Lsn(end), Lsn(kept)) = (parsed(&end)?, parsed(&kept).unwrap_or_default());
         let behind = end.saturating_sub(self.applier.position().0);
         let delay = match self.commit_time_us.take().filter(|_| behind > 0) {
@@ -210,28 +289,4 @@ impl<'a> Follower<'a> {
         ));
         Ok(())
     }
-}
-
-/// Fails unless the new table has the columns that the old one has at this point of the stream.
-fn shape<'a>(
-    old: &mut Session,
-    relation: &Relation,
-    new_tables: &'a BTreeMap<Name, Table>,
-) -> Result<Shaped<'a>> {
-    let name = Name { schema: relation.schema.clone(), name: relation.name.clone() };
-    let attributes = relation.attributes.iter();
-    let types =
-        attributes.clone().map(|it| format!("format_type({}, {})", it.type_oid, it.type_modifier));
-    let types = format!("select unnest(array[{}]::text[])", types.collect::<Vec<_>>().join(", "));
-    let columns = attributes.zip(old.rows(&types)?);
-    let columns =
-        columns.map(|(it, [data_type])| Column { name: it.name.clone(), data_type, is_key: false });
-    let table = new_tables.get(&name);
-    if let Some(why) = Table::difference(&columns.collect::<Vec<_>>(), table) {
-        return Err(Failure::Doubtful(format!(
-            "table {name}: {why}; make the same change at Quorate"
-        )));
-    }
-    let shaped = table.and_then(|table| Some((table, Shape::of(relation, table)?)));
-    Ok(shaped.expect("the table has these columns"))
 }

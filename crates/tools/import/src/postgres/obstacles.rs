@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::catalog::{self, Name};
 use super::session::{AS_REPLICA, Session, literal};
+use super::skips::UNREADABLE;
 use super::state::PREFIX;
 use super::{Import, Sessions};
 use crate::failure::{Failure, Result};
@@ -40,7 +41,7 @@ const OF_SERVER: [(&str, &str); 6] = [
 ];
 
 /// Conditions of an old table `c`.
-const OF_TABLE: [(&str, &str); 5] = [
+const OF_TABLE: [(&str, &str); 6] = [
     ("c.relpersistence = 'u'", "it is unlogged, so its changes cannot be followed: make it logged"),
     (
         "c.relpersistence = 'p' and c.relreplident <> 'f' and not exists (select from pg_index i \
@@ -59,6 +60,7 @@ const OF_TABLE: [(&str, &str); 5] = [
         and DELETE fail: use a key as its replica identity",
     ),
     ("not pg_has_role(c.relowner, 'usage')", "publishing it needs the privileges of its owner"),
+    (UNREADABLE, "the user cannot read it"),
     ("row_security_active(c.oid)", "its policies hide rows: import as a user with BYPASSRLS"),
 ];
 
@@ -80,26 +82,24 @@ const WARNINGS: [(&str, &str); 2] = [
 pub(super) fn find(
     import: &Import,
     sessions: &mut Sessions,
-    skipped: &[String],
+    skipped: &BTreeSet<String>,
 ) -> Result<Vec<String>> {
     let Sessions { old, new } = sessions;
     if old.value::<u32>("show server_version_num")? < VERSION_MIN {
         return crate::failure::permanent("the old server must be PostgreSQL 12 or newer");
     }
-    let skipped: BTreeSet<String> = skipped.iter().cloned().collect();
     let mut found: Vec<String> = holding(old, &OF_SERVER)?.into_iter().map(str::to_owned).collect();
     found.extend(refusal(Session::for_replication(&import.old), "replication is not possible")?);
     let as_replica = new.execute(&format!("{AS_REPLICA}; reset session_replication_role"));
     found.extend(refusal(as_replica, "the import needs a superuser, such as root")?);
-    found
-        .extend(of_tables(old, &skipped)?.iter().map(|(name, why)| format!("TABLE {name}: {why}")));
+    found.extend(of_tables(old, skipped)?.iter().map(|(name, why)| format!("TABLE {name}: {why}")));
     let unreadable = "case c.relkind when 'S' then not has_sequence_privilege(c.oid, 'select') end";
-    let sequences = catalog::relations(old, "SEQUENCE", unreadable, &skipped)?;
+    let sequences = catalog::relations(old, "SEQUENCE", unreadable, skipped)?;
     found.extend(sequences.iter().map(|name| format!("SEQUENCE {name}: the user cannot read it")));
     holding(old, &WARNINGS)?.into_iter().for_each(warn);
     slots(old)?.iter().for_each(|name| warn(format!("the slot {name} of another import exists")));
     warn_of_collation(old, new)?;
-    warn_of_stems(old, &skipped)?;
+    warn_of_stems(old, skipped)?;
     Ok(found)
 }
 

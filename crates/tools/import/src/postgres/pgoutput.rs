@@ -28,15 +28,14 @@ pub(super) enum Event {
         change: Change,
     },
     Truncate(Vec<u32>),
-    /// Names a type, or the origin of a transaction.
+    /// Names a type, or the origin of a transaction. Types need no names here: a table whose types
+    /// change is copied again.
     Other,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Relation {
     pub(super) oid: u32,
-    pub(super) schema: String,
-    pub(super) name: String,
     pub(super) has_full_identity: bool,
     pub(super) attributes: Vec<Attribute>,
 }
@@ -45,8 +44,6 @@ pub(super) struct Relation {
 pub(super) struct Attribute {
     pub(super) name: String,
     pub(super) is_identity: bool,
-    pub(super) type_oid: u32,
-    pub(super) type_modifier: i32,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -102,15 +99,15 @@ pub(super) fn status(Lsn(position): Lsn) -> Vec<u8> {
 }
 
 fn relation(data: &mut Bytes) -> Option<Relation> {
-    let (oid, schema, name) = (data.try_get_u32().ok()?, text(data)?, text(data)?);
+    let (oid, _schema, _name) = (data.try_get_u32().ok()?, text(data)?, text(data)?);
     let (has_full_identity, count) = (data.try_get_u8().ok()? == b'f', data.try_get_u16().ok()?);
     let attribute = |_| {
         let (is_identity, name) = (data.try_get_u8().ok()? & 1 == 1, text(data)?);
-        let (type_oid, type_modifier) = (data.try_get_u32().ok()?, data.try_get_i32().ok()?);
-        Some(Attribute { name, is_identity, type_oid, type_modifier })
+        let _type_and_modifier = take(data, 8)?;
+        Some(Attribute { name, is_identity })
     };
     let attributes = (0..count).map(attribute).collect::<Option<_>>()?;
-    Some(Relation { oid, schema, name, has_full_identity, attributes })
+    Some(Relation { oid, has_full_identity, attributes })
 }
 
 fn change(kind: u8, data: &mut Bytes) -> Option<Change> {
@@ -177,13 +174,7 @@ mod tests {
             old: Some(vec![Value::Text("1".into()), Value::Null]),
             new: vec![Value::Text("".into()), Value::Unchanged],
         };
-        let attributes = vec![Attribute {
-            name: "id".into(),
-            is_identity: true,
-            type_oid: 23,
-            type_modifier: -1,
-        }];
-        let (schema, name) = ("s".to_owned(), "t".to_owned());
+        let attributes = vec![Attribute { name: "id".into(), is_identity: true }];
         let cases: [(&[u8], Event); 3] = [
             (
                 b"U\0\0\0\x07K\0\x02t\0\0\0\x011nN\0\x02t\0\0\0\0u",
@@ -191,13 +182,7 @@ mod tests {
             ),
             (
                 b"R\0\0\0\x07s\0t\0d\0\x01\x01id\0\0\0\0\x17\xff\xff\xff\xff",
-                Event::Relation(Relation {
-                    oid: 7,
-                    schema,
-                    name,
-                    has_full_identity: false,
-                    attributes,
-                }),
+                Event::Relation(Relation { oid: 7, has_full_identity: false, attributes }),
             ),
             (b"T\0\0\0\x02\x01\0\0\0\x07\0\0\0\x08", Event::Truncate(vec![7, 8])),
         ];

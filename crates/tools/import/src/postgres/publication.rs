@@ -6,14 +6,15 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use super::catalog::{self, Table};
+use super::catalog;
+use super::drift::Drift;
 use super::pgoutput::Lsn;
 use super::session::{Session, parsed};
-use super::state::State;
-use super::{Import, Sessions, obstacles};
+use super::state::{State, UPGRADE};
+use super::{Import, Sessions};
 use crate::failure::{Failure, Result, permanent};
 use crate::limits::{LOCK_TIME, POLL_INTERVAL};
-use crate::progress::{say, warn};
+use crate::progress::say;
 
 /// Creates what is missing, and makes sure that the slot has lost nothing.
 pub(super) fn prepare(import: &Import, sessions: &mut Sessions) -> Result<()> {
@@ -26,7 +27,7 @@ pub(super) fn prepare(import: &Import, sessions: &mut Sessions) -> Result<()> {
         }
         sessions.old.execute(&format!("create publication {name}"))?;
     }
-    publish_tables(sessions, &state)?;
+    publish_tables(sessions)?;
     let Some(position) = state.position else { return create_slot(import, sessions, &state) };
     // The lock is ours, so a process that still uses the slot serves an importer that has gone.
     disconnect(&mut sessions.old, name)?;
@@ -52,39 +53,46 @@ pub(super) fn prepare(import: &Import, sessions: &mut Sessions) -> Result<()> {
     }
 }
 
-/// Adds the tables that both databases have, also one that was created at both after the start.
-fn publish_tables(sessions: &mut Sessions, state: &State) -> Result<()> {
-    let Sessions { old, new } = sessions;
-    let (name, new_tables) = (&state.name, catalog::tables(new, &state.skipped)?);
+/// Brings publication and state in line with the tables that both databases have now.
+fn publish_tables(sessions: &mut Sessions) -> Result<()> {
+    let drift = Drift::look(sessions)?;
+    let (Sessions { old, new }, state, name) = (sessions, &drift.state, &drift.state.name);
+    if state.fingerprints.is_empty() {
+        new.execute(UPGRADE)?;
+    }
     let published = format!(
         "select prrelid from pg_publication_rel join pg_publication p on p.oid = prpubid \
         where pubname = '{name}'"
     );
     let published: BTreeSet<[String; 1]> = old.rows(&published)?.into_iter().collect();
-    let obstacles = obstacles::of_tables(old, &state.skipped)?;
-    let (old_tables, mut added) = (catalog::tables(old, &state.skipped)?, Vec::new());
+    let is_published = |oid: u32| published.contains(&[oid.to_string()]);
     // The changes of a dropped table must not reach another one that has its name now.
-    let existing: BTreeSet<u32> = old_tables.values().map(|table| table.oid).collect();
+    let existing: BTreeSet<u32> = drift.tables.iter().map(|(table, _)| table.oid).collect();
     for oid in state.tables.keys().filter(|oid| !existing.contains(oid)) {
         new.execute(&format!("delete from quorate_import.tables where old_oid = {oid}"))?;
     }
-    for table in old_tables.into_values() {
-        let (is_known, title) = (state.tables.contains_key(&table.oid), &table.name);
-        let is_published = published.contains(&[table.oid.to_string()]);
-        if is_known && !is_published {
-            return permanent(format!("table {title} was removed from the publication {name}"));
-        } else if is_known {
-            continue;
+    let mut known = drift.tables.iter().filter(|(table, _)| state.tables.contains_key(&table.oid));
+    if let Some((table, _)) = known.find(|(table, _)| !is_published(table.oid)) {
+        // A table that was dropped since the look has left the publication too.
+        let why = format!("table {} was removed from the publication {name}", table.name);
+        return Err(Failure::Doubtful(why));
+    }
+    for table in drift.outdated() {
+        say(format!("table {} has changed, and needs another copy", table.name));
+        let forget = "update quorate_import.tables set snapshot_lsn = null, attempt = null";
+        new.execute(&format!("{forget} where old_oid = {}", table.oid))?;
+    }
+    let uncopied: BTreeSet<_> = drift.uncopied().map(|(table, _)| &table.name).collect();
+    if !uncopied.is_empty() {
+        let changes = catalog::identity_changes(new, "by default", &state.skipped)?;
+        for (_, change) in changes.iter().filter(|(table, _)| uncopied.contains(table)) {
+            new.execute(change)?;
         }
-        let obstacle = obstacles.iter().find(|(of, _)| of == title).map(|(_, why)| why.to_string());
-        if let Some(why) =
-            obstacle.or_else(|| Table::difference(&table.columns, new_tables.get(title)))
-        {
-            warn(format!("table {title} is not imported yet: {why}"));
-            continue;
-        }
-        if !is_published {
-            old.execute(&format!("alter publication {name} add table only {}", title.sql()))?;
+    }
+    let mut added = Vec::new();
+    for (table, _) in drift.uncopied().filter(|(table, _)| !state.tables.contains_key(&table.oid)) {
+        if !is_published(table.oid) {
+            old.execute(&format!("alter publication {name} add table only {}", table.name.sql()))?;
         }
         added.push(format!("({})", table.oid));
     }

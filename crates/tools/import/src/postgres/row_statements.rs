@@ -167,23 +167,16 @@ mod tests {
                     name: name.into(),
                     data_type: data_type.into(),
                     is_key: has_key && name == "id",
+                    number: 0,
                 }
             });
         let attribute = |column: &Column| Attribute {
             name: column.name.clone(),
             is_identity: has_full_identity || column.is_key,
-            type_oid: 0,
-            type_modifier: -1,
         };
         let (attributes, schema, name) =
             (columns.iter().map(attribute).collect(), "s".to_owned(), "t".to_owned());
-        let relation = Relation {
-            oid: 1,
-            schema: schema.clone(),
-            name: name.clone(),
-            has_full_identity,
-            attributes,
-        };
+        let relation = Relation { oid: 1, has_full_identity, attributes };
         let table = Table { oid: 1, name: Name { schema, name }, columns: columns.into(), has_key };
         Shape::of(&relation, &table).expect("the columns agree")
     }

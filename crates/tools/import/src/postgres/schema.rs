@@ -1,5 +1,5 @@
 //! Loads the schema in one transaction, each object under a savepoint, so that one run names every
-//! refusal.
+//! cause of a refusal.
 //!
 //! Two things wait for the cutover. Checks that are `not valid` would reject old rows. Identity
 //! columns that are `generated always` would reject the values of updates.
@@ -9,10 +9,11 @@ use std::collections::BTreeSet;
 use clients::sql_connection::{SqlError, refusal};
 
 use super::dump::{Definition, Dump};
+use super::refusals::{ADDITIONS, Absence, Refusals, listed};
 use super::session::{Session, literal};
 use super::state::State;
-use super::{Sessions, catalog};
-use crate::failure::{Failure, Result};
+use super::{Import, Sessions, catalog, trial};
+use crate::failure::Result;
 use crate::progress::{counted, say, warn};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,98 +23,125 @@ pub(super) enum Outcome {
     RollBack,
 }
 
-/// Returns the refusals.
+/// What has become of a dump.
+#[derive(Default)]
+pub(super) struct Loaded<'a> {
+    pub(super) refusals: Refusals,
+    pub(super) created: Vec<&'a Definition>,
+    /// Checks that are `not valid`, which were not tried.
+    pub(super) postponed: Vec<&'a Definition>,
+    warnings: Vec<String>,
+}
+
+/// Returns the obstacles.
 pub(super) fn load(
+    import: &Import,
     sessions: &mut Sessions,
     dump: &Dump,
-    skipped: &[String],
+    skipped: &BTreeSet<String>,
     outcome: Outcome,
 ) -> Result<Vec<String>> {
-    let Sessions { old, new } = sessions;
-    let is_unknown = |title: &&String| dump.definitions.iter().all(|it| it.title != **title);
-    let unknown = skipped.iter().filter(is_unknown);
-    let mut refusals: Vec<_> = unknown.map(|it| format!("--skip {it:?} names no object")).collect();
-    let skipped: BTreeSet<String> = skipped.iter().cloned().collect();
-    new.execute(&dump.preamble)?;
-    new.execute("set standard_conforming_strings = on; begin")?;
-    State::create(new, &catalog::identity(old)?)?;
-    let mut rows = Vec::new();
-    for (definition, number) in dump.definitions.iter().zip(1..) {
-        let Definition { title, sql } = definition;
-        let is_skipped = skipped.contains(title);
-        let is_postponed =
-            !is_skipped && title.starts_with("CHECK CONSTRAINT ") && sql.contains(" NOT VALID;");
-        if !is_skipped {
-            let kept = if is_postponed { Outcome::RollBack } else { Outcome::Commit };
-            let refusal = try_statements(new, title, sql, kept)?;
-            refusals.extend(refusal.map(|why| format!("{title}: {why}")));
-        }
-        let postponed = if is_postponed { literal(sql) } else { "null".to_owned() };
-        let (title, checksum) = (literal(title), checksum(definition));
-        rows.push(format!("({number}, {title}, {checksum}, {is_skipped}, {postponed})"));
+    let mut loaded = begin(&mut sessions.old, &mut sessions.new, dump, skipped)?;
+    sessions.new.execute("savepoint trial")?;
+    loaded.add_postponed(&mut sessions.new)?;
+    sessions.new.execute("rollback to trial")?;
+    loaded.warnings.iter().for_each(warn);
+    let left_out = loaded.refusals.left_out.iter().map(String::as_str);
+    let left_out: Vec<_> =
+        left_out.filter(|it| !ADDITIONS.iter().any(|kind| it.starts_with(kind))).collect();
+    if !left_out.is_empty() {
+        warn(format!("these need a skipped object, and are left out: {}", listed(&left_out)));
     }
-    if !refusals.is_empty() || outcome == Outcome::RollBack {
-        new.execute("rollback")?;
-        return Ok(refusals);
+    let skipped = &(skipped | &loaded.refusals.left_out);
+    trial::run(import, sessions, &mut loaded, skipped)?;
+    let (Sessions { old, new }, obstacles) = (sessions, loaded.refusals.sentences(skipped));
+    if !obstacles.is_empty() || outcome == Outcome::RollBack {
+        return new.execute("rollback").map(|_| obstacles);
     }
-    for rows in rows.chunks(500) {
-        new.execute(&format!("insert into quorate_import.definitions values {}", rows.join(", ")))?;
-    }
-    for change in catalog::identity_changes(old, "by default", &skipped)? {
+    new.execute("rollback to trial; release trial")?;
+    State::create(new, &catalog::identity(old)?, skipped)?;
+    for (_, change) in catalog::identity_changes(old, "by default", skipped)? {
         new.execute(&change)?;
     }
     new.execute("commit")?;
-    say(format!("loaded the schema: {}", counted((rows.len() - skipped.len()) as u64, "object")));
-    Ok(refusals)
+    say(format!("loaded the schema: {}", counted(loaded.created.len() as u64, "object")));
+    Ok(obstacles)
 }
 
-/// Prints the warnings of the statements, and returns why they are refused.
-fn try_statements(
+/// Begins a transaction at `new`, and creates the objects in it.
+pub(super) fn begin<'a>(
+    old: &mut Session,
     new: &mut Session,
-    title: &str,
-    sql: &str,
-    kept: Outcome,
-) -> Result<Option<String>> {
-    new.execute("savepoint object")?;
-    let tried = new.run(sql, &mut |message| {
-        if message.kind == b'N'
-            && let SqlError::Refused { message, .. } = refusal(&message.content)
-        {
-            warn(format!("{title}: {message}"));
-        }
-        Ok(())
-    });
-    let refusal = match tried {
-        Ok(()) => None,
-        Err(Failure::Doubtful(why)) => Some(why),
-        Err(failure) => return Err(failure),
-    };
-    if refusal.is_some() || kept == Outcome::RollBack {
-        new.execute("rollback to object")?;
+    dump: &'a Dump,
+    skipped: &BTreeSet<String>,
+) -> Result<Loaded<'a>> {
+    new.execute(&dump.preamble)?;
+    new.execute("set standard_conforming_strings = on; begin")?;
+    let mut loaded = Loaded::default();
+    dump.excluded.schemas.iter().for_each(|name| loaded.refusals.add_name(name, Absence::Skipped));
+    for table in &dump.excluded.tables {
+        let is_skipped = table.is_skipped("TABLE", skipped);
+        let absence = if is_skipped { Absence::Skipped } else { Absence::Refused };
+        loaded.refusals.add_name(&table.name, absence);
     }
-    new.execute("release object")?;
-    Ok(refusal)
+    for definition in &dump.definitions {
+        let absence = if skipped.contains(&definition.title) {
+            // One that holds objects is excluded, or exists already.
+            if definition.kind != "SCHEMA" {
+                loaded.refusals.add_definition(definition, Absence::Skipped);
+            }
+            Some(Absence::Skipped)
+        } else if definition.is_postponed() {
+            loaded.postponed.push(definition);
+            None
+        } else {
+            loaded.create(new, definition)?
+        };
+        match absence {
+            Some(absence) if definition.kind == "EXTENSION" => {
+                let members = members(old, &definition.name)?;
+                members.iter().for_each(|name| loaded.refusals.add_name(name, absence));
+            }
+            _ => {}
+        }
+    }
+    Ok(loaded)
 }
 
-/// The settings between two objects depend on what follows.
-fn checksum(definition: &Definition) -> u32 {
-    let lines =
-        definition.sql.lines().filter(|it| !it.is_empty() && !it.starts_with("SET default_"));
-    lines.fold(0, |sum, line| crc32c::crc32c_append(sum, line.as_bytes()))
+impl<'a> Loaded<'a> {
+    pub(super) fn add_postponed(&mut self, new: &mut Session) -> Result<()> {
+        self.postponed.clone().into_iter().try_for_each(|check| self.create(new, check).map(drop))
+    }
+
+    /// Returns how the object is absent, if it is.
+    fn create(&mut self, new: &mut Session, definition: &'a Definition) -> Result<Option<Absence>> {
+        let refused = new.attempt(|new| {
+            new.run(&definition.sql, &mut |message| {
+                // `roles` names each missing role once.
+                if message.kind == b'N'
+                    && let SqlError::Refused { message, .. } = refusal(&message.content)
+                    && !(message.starts_with("role ") && message.ends_with("exist, skipping"))
+                {
+                    self.warnings.push(format!("{}: {message}", definition.title));
+                }
+                Ok(())
+            })
+        })?;
+        self.created.extend(refused.is_none().then_some(definition));
+        Ok(refused.map(|why| self.refusals.on_refusal(definition, why)))
+    }
 }
 
-/// The titles of the objects that were created, changed or dropped since the schema was loaded.
-pub(super) fn changes(new: &mut Session, dump: &Dump) -> Result<BTreeSet<String>> {
-    let loaded = new.rows("select title, checksum from quorate_import.definitions")?;
-    let loaded: BTreeSet<[String; 2]> = loaded.into_iter().collect();
-    let now = dump.definitions.iter().map(|it| [it.title.clone(), checksum(it).to_string()]);
-    Ok(loaded.symmetric_difference(&now.collect()).map(|[title, _]| title.clone()).collect())
-}
-
-/// The statements that complete the schema.
-pub(super) fn postponed(sessions: &mut Sessions, state: &State) -> Result<Vec<String>> {
-    let checks = "select postponed from quorate_import.definitions where postponed is not null";
-    let mut statements = catalog::identity_changes(&mut sessions.old, "always", &state.skipped)?;
-    statements.extend(sessions.new.rows::<1>(checks)?.into_iter().flatten());
-    Ok(statements)
+/// The names of an extension's objects, without their schemas.
+fn members(old: &mut Session, extension: &str) -> Result<Vec<String>> {
+    let sql = format!(
+        "select distinct object_names[cardinality(object_names)] from pg_depend d \
+        join pg_extension e on e.oid = d.refobjid, \
+        pg_identify_object_as_address(d.classid, d.objid, 0) \
+        where d.deptype = 'e' and e.extname = {} and d.classid <> 'pg_cast'::regclass",
+        literal(extension)
+    );
+    // That of a type has its schema.
+    let bare = |[name]: [String; 1]| name.rsplit('.').next().unwrap_or(&name).replace('"', "");
+    Ok(old.rows(&sql)?.into_iter().map(bare).filter(|name| !name.is_empty()).collect())
 }

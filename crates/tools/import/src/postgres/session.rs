@@ -13,6 +13,7 @@ use tokio::net::UnixStream;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
+use super::Import;
 use super::conninfo::{Conninfo, Side, Tls};
 use crate::failure::{Failure, Result, permanent};
 use crate::limits::{BUFFER_BYTES, SQL_PATIENCE};
@@ -143,6 +144,21 @@ impl Session {
         }
     }
 
+    /// Works under a savepoint, and returns why the server has refused that.
+    pub(super) fn attempt(
+        &mut self,
+        work: impl FnOnce(&mut Session) -> Result<()>,
+    ) -> Result<Option<String>> {
+        self.execute("savepoint attempt")?;
+        match work(self) {
+            Ok(()) => self.execute("release attempt").map(|_| None),
+            Err(Failure::Doubtful(why)) => {
+                self.execute("rollback to attempt; release attempt").map(|_| Some(why))
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
     /// Runs a COPY FROM STDIN.
     pub(super) fn copy_in(&mut self, sql: &str, lines: &[u8]) -> Result<()> {
         let mut frames = Vec::with_capacity(lines.len() + BUFFER_BYTES);
@@ -204,6 +220,12 @@ fn judged(error: SqlError) -> Failure {
     }
 }
 
+/// The SQLSTATE at the end of a server's refusal. Empty for other sentences.
+pub(super) fn sqlstate(why: &str) -> &str {
+    let code = why.strip_suffix(')').and_then(|why| why.rsplit_once(" (")).map(|(_, code)| code);
+    code.filter(|code| code.len() == 5).unwrap_or_default()
+}
+
 async fn connect(host: &str, port: u16, tls: &Tls) -> Result<Box<dyn Stream>> {
     if host.starts_with('/') {
         let stream = UnixStream::connect(format!("{host}/.s.PGSQL.{port}")).await;
@@ -252,26 +274,19 @@ pub(super) fn literal(text: &str) -> String {
 
 /// A session at the new database that is opened when it is needed, and again after a failure.
 pub(super) struct Reconnecting<'a> {
-    server: &'a Conninfo,
+    import: &'a Import,
     session: Option<Session>,
 }
 
 impl<'a> Reconnecting<'a> {
-    pub(super) fn to(server: &'a Conninfo) -> Reconnecting<'a> {
-        Reconnecting { server, session: None }
+    pub(super) fn to(import: &'a Import) -> Reconnecting<'a> {
+        Reconnecting { import, session: None }
     }
 
     /// Runs `work` as a replica until it succeeds or fails permanently.
     pub(super) fn run<T>(&mut self, mut work: impl FnMut(&mut Session) -> Result<T>) -> Result<T> {
         crate::failure::retrying(|_| {
-            let mut session = match self.session.take() {
-                Some(session) => session,
-                None => {
-                    let mut session = Session::open(self.server)?;
-                    session.execute(AS_REPLICA)?;
-                    session
-                }
-            };
+            let mut session = self.session.take().map_or_else(|| self.import.writer(), Ok)?;
             let result = work(&mut session)?;
             self.session = Some(session);
             Ok(result)

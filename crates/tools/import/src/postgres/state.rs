@@ -14,9 +14,12 @@ const SCHEMA: &str = "create schema quorate_import;
     create table quorate_import.state (name text primary key, source text not null,
         phase text not null, applied_lsn bigint, transactions bigint not null);
     create table quorate_import.tables (old_oid bigint primary key, attempt bigint,
-        chunks bigint, snapshot_lsn bigint);
-    create table quorate_import.definitions (number int primary key, title text not null,
-        checksum bigint not null, is_skipped boolean not null, postponed text)";
+        chunks bigint, snapshot_lsn bigint, fingerprint bigint);
+    create table quorate_import.definitions (title text primary key, is_skipped boolean not null)";
+
+/// For an import that an earlier release has begun. Its tables are then copied again.
+pub(super) const UPGRADE: &str =
+    "alter table quorate_import.tables add column if not exists fingerprint bigint";
 
 pub(super) struct State {
     /// Of the slot and the publication.
@@ -31,6 +34,8 @@ pub(super) struct State {
     /// By their oids at the old server. A copied table has the position of its snapshot: the copy
     /// has exactly the transactions that committed before it.
     pub(super) tables: BTreeMap<u32, Option<Lsn>>,
+    /// Of the copied tables, by the same oids. See `drift`.
+    pub(super) fingerprints: BTreeMap<u32, u32>,
     /// Titles of definitions.
     pub(super) skipped: BTreeSet<String>,
 }
@@ -69,9 +74,16 @@ impl Phase {
 
 impl State {
     /// In the transaction that loads the schema.
-    pub(super) fn create(new: &mut Session, source: &str) -> Result<()> {
+    pub(super) fn create(
+        new: &mut Session,
+        source: &str,
+        skipped: &BTreeSet<String>,
+    ) -> Result<()> {
         let (name, source) = (format!("{PREFIX}{:x}", random_number()), literal(source));
         new.execute(SCHEMA)?;
+        for title in skipped.iter().map(|title| literal(title)) {
+            new.execute(&format!("insert into quorate_import.definitions values ({title}, true)"))?;
+        }
         let row = format!("('{name}', {source}, 'running', null, 0)");
         new.execute(&format!("insert into quorate_import.state values {row}")).map(drop)
     }
@@ -88,8 +100,12 @@ impl State {
         };
         let mut phases = [Phase::Running, Phase::Finished].into_iter();
         let phase = phases.find(|it| it.name() == phase).unwrap_or(Phase::Aborted);
-        let tables = new.rows("select old_oid, snapshot_lsn from quorate_import.tables")?;
-        let tables = tables.iter().map(|[oid, snapshot]| Ok((parsed(oid)?, lsn(snapshot)?)));
+        let rows = new.rows(
+            "select old_oid, snapshot_lsn, to_jsonb(t) ->> 'fingerprint' \
+            from quorate_import.tables t",
+        )?;
+        let tables = rows.iter().map(|[oid, snapshot, _]| Ok((parsed(oid)?, lsn(snapshot)?)));
+        let fingerprint = |[oid, _, it]: &[String; 3]| oid.parse().ok().zip(it.parse().ok());
         let skipped =
             new.rows::<1>("select title from quorate_import.definitions where is_skipped")?;
         Ok(Some(State {
@@ -99,8 +115,16 @@ impl State {
             position: lsn(&position)?,
             transactions: parsed(&transactions)?,
             tables: tables.collect::<Result<_>>()?,
+            fingerprints: rows.iter().filter_map(fingerprint).collect(),
             skipped: skipped.into_iter().flatten().collect(),
         }))
+    }
+
+    /// Has the importer copy a table again. Any process may ask for that.
+    pub(super) fn distrust(new: &mut Session, oid: u32) -> Result<()> {
+        let sql =
+            format!("update quorate_import.tables set fingerprint = null where old_oid = {oid}");
+        new.execute(&sql).map(drop)
     }
 
     pub(super) fn remove(new: &mut Session) -> Result<()> {

@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-use super::catalog::{self, Table};
-use super::conninfo::Conninfo;
+use super::catalog::Table;
+use super::drift::Drift;
 use super::pgoutput::Lsn;
 use super::session::{Reconnecting, Session, literal, parsed};
 use super::state::{PREFIX, random_number};
 use super::{Import, Sessions, parallel};
-use crate::failure::{Failure, Result, Retries, permanent};
+use crate::failure::{Failure, Result, Retries};
 use crate::limits::COPY_BYTES;
 use crate::progress::{counted, say, size};
 
@@ -24,6 +24,13 @@ struct Round<'a> {
     position: Lsn,
     rows: AtomicU64,
     bytes: AtomicU64,
+}
+
+/// An old table without a copy.
+struct Uncopied {
+    table: Table,
+    /// From before the snapshot.
+    fingerprint: u32,
 }
 
 /// One attempt to copy a table.
@@ -58,8 +65,8 @@ pub(super) fn copy_missing(
                 (counted(round.rows.load(Relaxed), "row"), size(round.bytes.load(Relaxed)));
             say(format!("copied {done} of {all}: {rows}, {bytes}"));
         };
-        let copy = |table: &Table, has_failed: &AtomicBool| {
-            round.copy(table, has_failed).map_err(|it| it.of(format!("table {}", table.name)))
+        let copy = |one: &Uncopied, has_failed: &AtomicBool| {
+            round.copy(one, has_failed).map_err(|it| it.of(format!("table {}", one.table.name)))
         };
         let copied = parallel::each(&tables, import.jobs, copy, report);
         if round.rows.load(Relaxed) > 0 && !matches!(copied, Err(Failure::Doubtful(_))) {
@@ -70,31 +77,28 @@ pub(super) fn copy_missing(
 }
 
 /// The tables without a copy, the largest first, and about how many rows they have.
-fn missing(sessions: &mut Sessions) -> Result<(Vec<Table>, u64)> {
-    let state = sessions.existing_state()?;
-    let mut tables: Vec<_> =
-        catalog::tables(&mut sessions.old, &state.skipped)?.into_values().collect();
-    tables.retain(|table| state.tables.get(&table.oid) == Some(&None));
-    let new_tables = catalog::tables(&mut sessions.new, &state.skipped)?;
-    for Table { name, columns, .. } in &tables {
-        if let Some(why) = Table::difference(columns, new_tables.get(name)) {
-            return permanent(format!("table {name}: {why}; make the same change at Quorate"));
-        }
-    }
+fn missing(sessions: &mut Sessions) -> Result<(Vec<Uncopied>, u64)> {
+    let drift = Drift::look(sessions)?;
+    let published =
+        drift.uncopied().filter(|(it, _)| drift.state.tables.get(&it.oid) == Some(&None));
+    let mut tables: Vec<_> = published
+        .map(|(table, fingerprint)| Uncopied { table: table.clone(), fingerprint })
+        .collect();
     let counts = "select oid, greatest(reltuples::bigint, pg_stat_get_live_tuples(oid)) \
         from pg_class where relkind = 'r'";
     let counts = sessions.old.rows(counts)?;
     let counts = counts.iter().map(|[oid, count]| Ok((parsed(oid)?, parsed(count)?)));
     let counts: BTreeMap<u32, u64> = counts.collect::<Result<_>>()?;
-    let count = |table: &Table| counts.get(&table.oid).copied().unwrap_or(0);
-    tables.sort_by_key(|table| std::cmp::Reverse(count(table)));
+    let count = |one: &Uncopied| counts.get(&one.table.oid).copied().unwrap_or(0);
+    tables.sort_by_key(|one| std::cmp::Reverse(count(one)));
     let estimate = tables.iter().map(count).sum();
     Ok((tables, estimate))
 }
 
 impl Round<'_> {
     /// False if the table must wait for another snapshot.
-    fn copy(&self, table: &Table, has_failed: &AtomicBool) -> Result<bool> {
+    fn copy(&self, uncopied: &Uncopied, has_failed: &AtomicBool) -> Result<bool> {
+        let table = &uncopied.table;
         let (mut old, oid) = (Session::open(&self.import.old)?, table.oid);
         // TRUNCATE and rewrites hide the rows from earlier snapshots. They give the table
         // a new file.
@@ -108,7 +112,7 @@ impl Round<'_> {
         if old.execute(&has_rows)? == 0 {
             return Ok(false);
         }
-        let mut chunks = Chunks::begin(&self.import.new, table)?;
+        let mut chunks = Chunks::begin(self.import, uncopied)?;
         let (mut lines, mut rows, copy) =
             (Vec::new(), 0, format!("copy {} from stdin", table.copied()));
         let mut store = |lines: &[u8], rows: u64, position| {
@@ -137,11 +141,13 @@ impl Round<'_> {
 
 impl<'a> Chunks<'a> {
     /// Shuts out earlier attempts, and removes what the table has.
-    fn begin(server: &'a Conninfo, table: &'a Table) -> Result<Chunks<'a>> {
+    fn begin(import: &'a Import, uncopied: &'a Uncopied) -> Result<Chunks<'a>> {
+        let Uncopied { table, fingerprint } = uncopied;
         let (attempt, oid) = (random_number(), table.oid);
-        let mut chunks = Chunks { new: Reconnecting::to(server), table, attempt, stored: 0 };
+        let mut chunks = Chunks { new: Reconnecting::to(import), table, attempt, stored: 0 };
         let claim = format!(
-            "update quorate_import.tables set attempt = {attempt}, chunks = 0 \
+            "update quorate_import.tables set attempt = {attempt}, chunks = 0, \
+            fingerprint = {fingerprint} \
             where old_oid = {oid} and snapshot_lsn is null and attempt is distinct from {attempt}"
         );
         let any_row = format!("{claim}; select from only {} limit 1", table.name.sql());

@@ -4,6 +4,7 @@ use clients::client_access::ClientAccess;
 
 use super::connection::Connection;
 use crate::failure::{Failure, Result};
+use crate::limits::DATABASES;
 use crate::transport::{self, Trust, variable};
 use crate::url::{Url, address};
 
@@ -22,6 +23,8 @@ pub(super) struct Server {
     pub(super) access: ClientAccess,
     /// The arguments of AUTH.
     pub(super) login: Vec<String>,
+    /// The only one that is read, or the one that gets all keys.
+    pub(super) database: Option<u64>,
 }
 
 impl Server {
@@ -31,8 +34,10 @@ impl Server {
     }
 
     fn of(url: Url, side: Side) -> std::result::Result<Server, String> {
-        if !["", "0"].contains(&url.path.as_str()) {
-            return Err("name no database: all are copied, under their numbers".to_owned());
+        let database = (!url.path.is_empty()).then(|| url.path.parse()).transpose();
+        let database = database.map_err(|_| "a database is a number, as in redis://HOST/1")?;
+        if side == Side::New && database >= Some(DATABASES) {
+            return Err(format!("Quorate has the databases 0 to {}", DATABASES - 1));
         }
         if url.hosts.iter().any(|host| host.name.is_empty()) {
             return Err("the URL has no host".to_owned());
@@ -53,7 +58,7 @@ impl Server {
         };
         let hosts = url.hosts.iter();
         let addresses = hosts.map(|host| address(&host.name, host.port.unwrap_or(DEFAULT_PORT)));
-        Ok(Server { addresses: addresses.collect(), access, login })
+        Ok(Server { addresses: addresses.collect(), access, login, database })
     }
 
     /// Connects to the first address that answers.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, Write};
 
-use rdb::FileReader;
+use rdb::{FileReader, Key};
 
 use super::connection::{Connection, malformed};
 use super::key_scan;
@@ -25,6 +25,8 @@ pub(super) struct Snapshot {
     pub(super) bytes: u64,
     /// Whether each value had a checksum, so that the file needs none.
     pub(super) is_verified: bool,
+    /// The only one whose keys are imported.
+    database: Option<u64>,
     file: File,
 }
 
@@ -34,6 +36,14 @@ impl Origin {
         Ok(server.map_or_else(|| Origin::File(text.to_owned()), Origin::Server))
     }
 
+    pub(super) fn server(&mut self) -> Option<&mut Server> {
+        if let Origin::Server(server) = self { Some(server) } else { None }
+    }
+
+    pub(super) fn includes(&self, database: u64) -> bool {
+        !matches!(self, Origin::Server(Server { database: Some(only), .. }) if *only != database)
+    }
+
     /// A cluster has one for each master.
     pub(super) fn snapshots(&self) -> Result<Vec<Snapshot>> {
         let server = match self {
@@ -41,14 +51,17 @@ impl Origin {
             Origin::Server(server) => server,
         };
         let mut first = server.connect()?;
-        let Some(ranges) = first.slot_ranges()? else { return Ok(vec![Snapshot::fetch(first)?]) };
+        let Some(ranges) = first.slot_ranges()? else {
+            return Ok(vec![Snapshot::fetch(first, server.database)?]);
+        };
         let masters: BTreeSet<&str> = ranges.iter().map(|range| range.address.as_str()).collect();
         let ownership = || {
             let of_master = |address: &&str| own_slots(&mut Connection::open(server, address)?);
             masters.iter().map(of_master).collect::<Result<Vec<_>>>()
         };
         let before = ownership()?;
-        let fetch = |address: &&str| Snapshot::fetch(Connection::open(server, address)?);
+        let fetch =
+            |address: &&str| Snapshot::fetch(Connection::open(server, address)?, server.database);
         let snapshots = masters.iter().map(fetch).collect::<Result<_>>()?;
         if ownership()? != before {
             return permanent("slots of the old cluster have moved meanwhile: try again");
@@ -76,10 +89,16 @@ impl Snapshot {
             return permanent(format!("{path} is no regular file, and must be read three times"));
         }
         let file = File::open(path).map_err(unreadable)?;
-        Ok(Snapshot { name: path.to_owned(), bytes: metadata.len(), is_verified: false, file })
+        Ok(Snapshot {
+            name: path.to_owned(),
+            bytes: metadata.len(),
+            is_verified: false,
+            database: None,
+            file,
+        })
     }
 
-    fn fetch(mut connection: Connection) -> Result<Snapshot> {
+    fn fetch(mut connection: Connection, database: Option<u64>) -> Result<Snapshot> {
         let name = connection.address.clone();
         let mut file = tempfile::tempfile().map_err(unwritable)?;
         say(format!("asking {name} for a snapshot"));
@@ -104,7 +123,11 @@ impl Snapshot {
             None => receive(&mut connection, &header, &mut file)?,
         }
         let bytes = file.metadata().map_err(unwritable)?.len();
-        Ok(Snapshot { name, bytes, is_verified: refusal.is_some(), file })
+        Ok(Snapshot { name, bytes, is_verified: refusal.is_some(), database, file })
+    }
+
+    pub(super) fn includes(&self, key: &Key) -> bool {
+        self.database.is_none_or(|database| database == key.place.database)
     }
 
     /// Only one reader may be in use at a time.

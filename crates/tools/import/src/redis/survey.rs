@@ -23,7 +23,9 @@ pub(super) struct Survey {
     pub(super) libraries: BTreeSet<Text>,
     /// Keys and libraries.
     pub(super) unsupported: u64,
-    keys: u64,
+    pub(super) keys: u64,
+    /// The snapshots that have keys to import, by their numbers, with each old database.
+    pub(super) sources: BTreeSet<(usize, u64)>,
     expired: u64,
     /// By the number of the snapshot and the offset.
     left_out: BTreeSet<(usize, u64)>,
@@ -45,7 +47,7 @@ impl Survey {
         for (snapshot, number) in snapshots.iter().zip(0..) {
             (surveyor.name, surveyor.number) = (&snapshot.name, number);
             let mut reader = snapshot.reader()?;
-            surveyor.file(&mut reader, snapshot.bytes).map_err(|it| it.of(&snapshot.name))?;
+            surveyor.file(&mut reader, snapshot).map_err(|it| it.of(&snapshot.name))?;
             if !reader.has_checksum() && !snapshot.is_verified {
                 warn(format!("{} has no checksum, so damage may go unnoticed", snapshot.name));
             }
@@ -73,23 +75,23 @@ impl Survey {
 }
 
 impl Surveyor<'_> {
-    fn file(&mut self, reader: &mut FileReader<'_>, bytes: u64) -> Result<()> {
+    fn file(&mut self, reader: &mut FileReader<'_>, snapshot: &Snapshot) -> Result<()> {
         let (mut ticker, mut modules) = (Ticker::start(), BTreeSet::new());
         while let Some(record) = reader.next_record()? {
             match record {
-                Record::Key(key) => self.key(reader, &key)?,
+                Record::Key(key) if snapshot.includes(&key) => self.key(reader, &key)?,
                 Record::Library(code) => self.library(code, reader.offset()),
                 Record::ModuleData(name) if modules.insert(name.clone()) => {
                     warn(format!("{}: the module data {name} is not copied", self.name));
                 }
-                Record::ModuleData(_) => {}
+                Record::Key(_) | Record::ModuleData(_) => {}
             }
             if ticker.is_due() {
                 say(format!(
                     "checking {}: {} of {}",
                     self.name,
                     size(reader.offset()),
-                    size(bytes)
+                    size(snapshot.bytes)
                 ));
             }
         }
@@ -118,7 +120,8 @@ impl Surveyor<'_> {
             warn(format!("{}: {}: it has no elements, so it does not exist", self.name, subject()));
         } else {
             self.survey.keys += 1;
-            self.survey.databases.insert(key.place.database);
+            self.survey.databases.insert(self.target.database_of(key));
+            self.survey.sources.insert((self.number, key.place.database));
             if let Some(what) = omitted {
                 warn(format!("{}: {}: {what} are not copied", self.name, subject()));
             }
@@ -127,7 +130,7 @@ impl Surveyor<'_> {
     }
 
     fn misplaced(&self, key: &Key) -> Option<String> {
-        match key.place.database {
+        match self.target.database_of(key) {
             database @ 1.. if self.target.is_cluster() => {
                 Some(format!("it is in database {database}, and the cluster's port has only 0"))
             }

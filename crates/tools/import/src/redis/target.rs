@@ -20,6 +20,8 @@ pub(super) struct Target {
     nodes: Vec<Node>,
     /// The node of each slot. Empty at the plain port.
     owners: Vec<usize>,
+    /// The one that gets all keys.
+    database: Option<u64>,
     /// Quorate's clock less that of this machine.
     clock_offset_ms: i64,
     /// Commands without a reply, and the bytes that they and their expectations hold.
@@ -73,6 +75,7 @@ impl Target {
         Ok(Target {
             nodes: connections.into_iter().map(node).collect(),
             owners,
+            database: server.database,
             clock_offset_ms,
             awaited: 0,
             awaited_bytes: 0,
@@ -83,6 +86,11 @@ impl Target {
 
     pub(super) fn is_cluster(&self) -> bool {
         !self.owners.is_empty()
+    }
+
+    /// Where the key goes.
+    pub(super) fn database_of(&self, key: &Key) -> u64 {
+        self.database.unwrap_or(key.place.database)
     }
 
     pub(super) fn now_ms(&self) -> i64 {
@@ -101,6 +109,25 @@ impl Target {
         self.nodes.iter_mut().map(count).sum()
     }
 
+    /// Passes on the name of each key, some perhaps twice.
+    pub(super) fn each_key(mut self, database: u64, visit: &mut dyn FnMut(&[u8])) -> Result<()> {
+        let count = PIPELINE_COMMANDS.to_string();
+        for Node { connection, .. } in &mut self.nodes {
+            connection.ask(&[b"SELECT", database.to_string().as_bytes()])?;
+            let mut cursor = b"0".to_vec();
+            loop {
+                let step = connection.ask(&[b"SCAN", &cursor, b"COUNT", count.as_bytes()])?;
+                let [next, keys] = step.list() else { return Err(connection.broken(&malformed())) };
+                keys.list().iter().for_each(|key| visit(key.text()));
+                cursor = next.text().to_vec();
+                if cursor == b"0" {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn load_library(mut self, code: &[u8]) -> Result<()> {
         self.nodes[0].connection.ask(&[b"FUNCTION", b"LOAD", b"REPLACE", code]).map(drop)
     }
@@ -116,13 +143,13 @@ impl Target {
 
     fn send(&mut self, key: &Rc<Key>, words: &[&[u8]], read: Option<Expectation>) -> Result<()> {
         let owner = if self.is_cluster() { self.owners[slot(&key.name)] } else { 0 };
-        let node = &mut self.nodes[owner];
-        if node.database != key.place.database {
+        let (database, node) = (self.database_of(key), &mut self.nodes[owner]);
+        if node.database != database {
             // Commands behind a refused SELECT would run in the wrong database.
             self.flush()?;
             let node = &mut self.nodes[owner];
-            node.connection.ask(&[b"SELECT", key.place.database.to_string().as_bytes()])?;
-            node.database = key.place.database;
+            node.connection.ask(&[b"SELECT", database.to_string().as_bytes()])?;
+            node.database = database;
             return self.send(key, words, read);
         }
         self.awaited_bytes += node.connection.queue(words) + read.as_ref().map_or(0, |it| it.bytes);

@@ -1,0 +1,330 @@
+//! Compares the schemas of both databases.
+//!
+//! The servers print equal definitions differently. So the old schema is also loaded into a scratch
+//! database at Quorate, and the new database must read like that one, or like the old server.
+//! Not compared: comments, the order of columns, storage parameters and replica identities.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::catalog::{OWN_RELATIONS, OWN_ROUTINES, ROUTINE_TITLE};
+use super::dump::Dump;
+use super::session::Session;
+use super::skips::WHOLE_SCHEMA;
+use super::state::State;
+use super::{Import, Sessions, schema};
+use crate::failure::{Failure, Result};
+use crate::limits::SHOWN_DEFINITION_CHARS;
+
+/// The title of the relation `c`.
+const RELATION: &str = "case c.relkind when 'v' then 'VIEW ' when 'm' then 'MATERIALIZED VIEW ' \
+    when 'S' then 'SEQUENCE ' when 'c' then 'TYPE ' else 'TABLE ' end \
+    || n.nspname || '.' || c.relname";
+const OWN_TYPES: &str = "pg_type t join pg_namespace n on n.oid = t.typnamespace \
+    and t.typtype in ('e', 'd', 'r') and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'";
+const OWN_SCHEMAS: &str =
+    "pg_namespace n where n.nspname !~ '^pg_|^(information_schema|quorate_import)$'";
+/// Every object has this part.
+const DEFINITION: &str = "definition";
+const PRIVILEGES: &str = "privileges";
+
+/// The objects of a database, by title.
+type Description = BTreeMap<String, Object>;
+
+#[derive(Debug, Default)]
+struct Object {
+    schema: String,
+    /// The title of its table, or else its own.
+    within: String,
+    /// The text of each part, such as its owner or a column.
+    parts: BTreeMap<String, String>,
+}
+
+pub(super) struct Comparison {
+    pub(super) differences: Vec<String>,
+    /// The titles of the new database's objects.
+    pub(super) present: BTreeSet<String>,
+    /// The statements that add the checks which are `not valid`.
+    pub(super) postponed: Vec<String>,
+}
+
+/// The objects with the `accepted` titles may differ.
+pub(super) fn compare(
+    import: &Import,
+    sessions: &mut Sessions,
+    (state, dump): (&State, &Dump),
+    accepted: &BTreeSet<String>,
+) -> Result<Comparison> {
+    let Sessions { old, new } = sessions;
+    drop_scratch(new, state)?;
+    new.execute(&format!("create database {}", state.name))?;
+    let mut scratch = Session::open(&import.new.with_database(&state.name))?;
+    let mut loaded = schema::begin(old, &mut scratch, dump, &state.skipped)?;
+    loaded.add_postponed(&mut scratch)?;
+    let mut wanted = describe(&mut scratch)?;
+    scratch.execute("rollback")?;
+    drop(scratch);
+    drop_scratch(new, state)?;
+    let (mut found, ignored) =
+        (describe(new)?, &(&state.skipped | accepted) | &loaded.refusals.left_out);
+    let present: BTreeSet<String> = found.keys().cloned().collect();
+    let mut postponed = Vec::new();
+    for check in loaded.postponed.iter().filter(|check| !present.contains(&check.title)) {
+        let table = wanted.remove(&check.title).map(|check| check.within);
+        let is_wanted =
+            !ignored.contains(&check.title) && table.is_some_and(|it| present.contains(&it));
+        postponed.extend(is_wanted.then(|| check.sql.clone()));
+    }
+    // The parts of an accepted table are still compared, unless the table is missing.
+    let counts = |title: &String, object: &mut Object| {
+        let schema = format!("{WHOLE_SCHEMA}{}", object.schema);
+        !(ignored.contains(title)
+            || state.skipped.contains(&object.within)
+            || ignored.contains(&schema))
+    };
+    let absent = |all: &Description| {
+        BTreeSet::from_iter(accepted.iter().filter(|it| !all.contains_key(*it)))
+    };
+    let one_sided = &absent(&wanted) | &absent(&found);
+    for description in [&mut wanted, &mut found] {
+        description
+            .retain(|title, object| counts(title, object) && !one_sided.contains(&object.within));
+    }
+    let mut differences = loaded.refusals.sentences(&ignored);
+    if differences.is_empty() {
+        let at_old = describe(old)?;
+        reword_views(old, &wanted, &mut found)?;
+        differences = between(&wanted, &at_old, &found);
+    }
+    Ok(Comparison { differences, present, postponed })
+}
+
+/// It has the name of the import.
+pub(super) fn drop_scratch(new: &mut Session, state: &State) -> Result<()> {
+    new.execute(&format!("drop database if exists {} with (force)", state.name)).map(drop)
+}
+
+/// Quorate keeps a view's query as it was written. So the old server prints those that seem to
+/// differ, as a temporary view that is rolled back.
+fn reword_views(old: &mut Session, wanted: &Description, found: &mut Description) -> Result<()> {
+    for (title, Object { parts, .. }) in found {
+        let is_view = title.starts_with("VIEW ") || title.starts_with("MATERIALIZED VIEW ");
+        let Some(query) = parts.get_mut(DEFINITION).filter(|_| is_view) else { continue };
+        if wanted.get(title).is_none_or(|view| view.parts.get(DEFINITION) == Some(query)) {
+            continue;
+        }
+        let print = format!(
+            "begin; create temporary view reworded as {query}; \
+            select pg_get_viewdef('pg_temp.reworded'::regclass)"
+        );
+        match old.value(&print) {
+            Ok(printed) => *query = printed,
+            Err(Failure::Doubtful(_)) => {}
+            Err(failure) => return Err(failure),
+        }
+        old.execute("rollback")?;
+    }
+    Ok(())
+}
+
+/// A sentence for each object that `found` has otherwise than `wanted`, and than `old`.
+fn between(wanted: &Description, old: &Description, found: &Description) -> Vec<String> {
+    let mut differences = Vec::new();
+    for (ours, theirs, verdict) in
+        [(wanted, found, "is missing at Quorate"), (found, wanted, "exists only at Quorate")]
+    {
+        for (title, Object { within, .. }) in
+            ours.iter().filter(|(it, _)| !theirs.contains_key(*it))
+        {
+            if within == title || theirs.contains_key(within) || !ours.contains_key(within) {
+                differences.push(format!("{title} {verdict}"));
+            }
+        }
+    }
+    for (title, wanted) in wanted {
+        let Some(found) = found.get(title) else { continue };
+        let parts: BTreeSet<&String> = wanted.parts.keys().chain(found.parts.keys()).collect();
+        let difference = |part: &String| {
+            let at_old = old.get(title).and_then(|old| old.parts.get(part));
+            match (wanted.parts.get(part), found.parts.get(part)) {
+                (wanted, found) if wanted == found || found.is_some() && found == at_old => None,
+                (_, None) => Some(format!("Quorate lacks its {part}")),
+                (None, _) => Some(format!("only Quorate has its {part}")),
+                (Some(wanted), Some(found)) => {
+                    let [wanted, found] = shown([wanted, found]);
+                    Some(format!("its {part} should be {wanted:?}, but Quorate has {found:?}"))
+                }
+            }
+        };
+        differences
+            .extend(parts.into_iter().filter_map(difference).map(|why| format!("{title}: {why}")));
+    }
+    differences
+}
+
+/// Long texts begin shortly before they differ.
+fn shown(texts: [&String; 2]) -> [String; 2] {
+    let equal = texts[0].chars().zip(texts[1].chars()).take_while(|(one, other)| one == other);
+    let half = SHOWN_DEFINITION_CHARS / 2;
+    let start = (equal.count() / half).saturating_sub(1) * half;
+    texts.map(|text| text.chars().skip(start).take(SHOWN_DEFINITION_CHARS).collect())
+}
+
+fn describe(session: &mut Session) -> Result<Description> {
+    let mut description = Description::new();
+    for sql in of_relations().into_iter().chain(of_table_parts()).chain(of_others()) {
+        for [schema, within, title, part, mut text] in session.rows(&sql)? {
+            if part.starts_with(PRIVILEGES) {
+                text = Vec::from_iter(BTreeSet::from_iter(text.split(','))).join(",");
+            }
+            let object = description.entry(title.replace(['\n', '\r'], " ")).or_default();
+            (object.schema, object.within) = (schema, within);
+            object.parts.insert(part, text);
+        }
+    }
+    Ok(description)
+}
+
+/// Each query returns a schema, the title of a table, that of an object, a part, and its text.
+fn query(within: &str, title: &str, part: &str, text: &str, from: &str) -> String {
+    format!("select n.nspname, {within}, {title}, {part}, {text} from {from}")
+}
+
+/// The definition, the owner and the privileges of objects that belong to no table.
+fn of_owned(
+    title: &str,
+    definition: &str,
+    [owner, acl, kind]: [&str; 3],
+    from: &str,
+) -> [String; 3] {
+    let privileges = format!("array_to_string(coalesce({acl}, acldefault({kind}, {owner})), ',')");
+    let owner = format!("pg_get_userbyid({owner})");
+    [(DEFINITION, definition), ("owner", &owner), (PRIVILEGES, &privileges)]
+        .map(|(part, text)| query(title, title, &format!("'{part}'"), text, from))
+}
+
+fn of_relations() -> Vec<String> {
+    let from = format!("{OWN_RELATIONS} and c.relkind in ('r', 'p', 'v', 'm', 'S', 'c')");
+    let definition = "case when c.relkind in ('v', 'm') then pg_get_viewdef(c.oid) \
+        else concat_ws(' ', 'partition by ' || pg_get_partkeydef(c.oid), \
+        pg_get_expr(c.relpartbound, c.oid), case when c.relrowsecurity then 'row security' end, \
+        case when c.relforcerowsecurity then 'forced' end) end";
+    let kind = "case c.relkind when 'S' then 's' else 'r' end::\"char\"";
+    let mut queries =
+        of_owned(RELATION, definition, ["c.relowner", "c.relacl", kind], &from).to_vec();
+    let columns = format!(
+        "{from} and c.relkind in ('r', 'p', 'c') join pg_attribute a on a.attrelid = c.oid \
+        and a.attnum > 0 and not a.attisdropped join pg_type t on t.oid = a.atttypid \
+        left join pg_attrdef d on d.adrelid = c.oid and d.adnum = a.attnum \
+        left join pg_collation o on o.oid = a.attcollation and o.oid <> t.typcollation"
+    );
+    // Whether an identity is generated always is set at the cutover.
+    let column = "concat_ws(' ', format_type(a.atttypid, a.atttypmod), 'collate ' || o.collname, \
+        case when a.attnotnull then 'not null' end, \
+        case when a.attidentity <> '' and not c.relispartition then 'identity' end, \
+        case a.attgenerated when '' then 'default ' else 'generated ' end \
+        || pg_get_expr(d.adbin, d.adrelid))";
+    let granted = format!("{columns} where cardinality(a.attacl) > 0");
+    let parents = format!("{from} join pg_inherits i on i.inhrelid = c.oid");
+    let sequences = format!("{from} join pg_sequence s on s.seqrelid = c.oid");
+    let sequence = "concat_ws(' ', format_type(s.seqtypid, null), 'increment', s.seqincrement, \
+        'from', s.seqmin, 'to', s.seqmax, case when s.seqcycle then 'cycle' end)";
+    let parts = [
+        ("'column ' || a.attname", column, &columns),
+        ("'privileges on ' || a.attname", "array_to_string(a.attacl, ',')", &granted),
+        ("'parent ' || i.inhparent::regclass::text", "''", &parents),
+        ("'numbers'", sequence, &sequences),
+    ];
+    queries.extend(parts.map(|(part, text, from)| query(RELATION, RELATION, part, text, from)));
+    queries
+}
+
+/// Without what a table has only from its parent.
+fn of_table_parts() -> [String; 4] {
+    let constraint = "case k.contype when 'f' then 'FK ' when 'c' then 'CHECK ' else '' end \
+        || 'CONSTRAINT ' || n.nspname || '.' || c.relname || ' ' || k.conname";
+    let constraints = "pg_constraint k on k.conrelid = c.oid where k.contype in ('p', 'u', 'x') \
+        or k.contype = 'f' and k.conparentid = 0 or k.contype = 'c' and k.coninhcount = 0";
+    let indexes = "pg_index i on i.indrelid = c.oid join pg_class x on x.oid = i.indexrelid \
+        where i.indisvalid and x.oid not in \
+        (select conindid from pg_constraint where contype in ('p', 'u', 'x'))";
+    let policy = "concat_ws(' ', p.permissive, p.cmd, 'to', array_to_string(p.roles, ', '), \
+        'using ' || p.qual, 'with check ' || p.with_check)";
+    [
+        (constraint, "pg_get_constraintdef(k.oid)", constraints),
+        ("'INDEX ' || n.nspname || '.' || x.relname", "pg_get_indexdef(x.oid)", indexes),
+        (
+            "'TRIGGER ' || n.nspname || '.' || c.relname || ' ' || g.tgname",
+            "pg_get_triggerdef(g.oid) || case g.tgenabled when 'D' then ' disabled' else '' end",
+            "pg_trigger g on g.tgrelid = c.oid where not g.tgisinternal",
+        ),
+        (
+            "'POLICY ' || n.nspname || '.' || c.relname || ' ' || p.policyname",
+            policy,
+            "pg_policies p on p.schemaname = n.nspname and p.tablename = c.relname",
+        ),
+    ]
+    .map(|(title, text, join)| {
+        query(
+            RELATION,
+            title,
+            &format!("'{DEFINITION}'"),
+            text,
+            &format!("{OWN_RELATIONS} join {join}"),
+        )
+    })
+}
+
+fn of_others() -> Vec<String> {
+    let routine = "case when p.prokind in ('f', 'p') then pg_get_functiondef(p.oid) end";
+    let kind =
+        "case t.typtype when 'd' then 'DOMAIN ' else 'TYPE ' end || n.nspname || '.' || t.typname";
+    let values = "case t.typtype when 'd' \
+        then concat_ws(' ', format_type(t.typbasetype, t.typtypmod), \
+        case when t.typnotnull then 'not null' end, 'default ' || t.typdefault) \
+        else (select string_agg(quote_literal(enumlabel), ', ' order by enumsortorder) \
+        from pg_enum where enumtypid = t.oid) end";
+    let mut queries = [
+        of_owned(ROUTINE_TITLE, routine, ["p.proowner", "p.proacl", "'f'"], OWN_ROUTINES),
+        of_owned(kind, values, ["t.typowner", "t.typacl", "'T'"], OWN_TYPES),
+        of_owned("'SCHEMA ' || n.nspname", "''", ["n.nspowner", "n.nspacl", "'n'"], OWN_SCHEMAS),
+    ]
+    .concat();
+    let part = format!("'{DEFINITION}'");
+    let check = "'CHECK CONSTRAINT ' || n.nspname || '.' || t.typname || ' ' || k.conname";
+    let checks =
+        format!("{OWN_TYPES} join pg_constraint k on k.contypid = t.oid and k.contype = 'c'");
+    queries.push(query(kind, check, &part, "pg_get_constraintdef(k.oid)", &checks));
+    let extension = "'EXTENSION ' || e.extname";
+    let extensions = "pg_extension e join pg_namespace n on n.oid = e.extnamespace";
+    queries.push(query(extension, extension, &part, "''", extensions));
+    queries
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each object has a title, the title of its table, and a definition.
+    fn described(objects: &[[&str; 3]]) -> Description {
+        let object = |&[title, within, text]: &[&str; 3]| {
+            let parts = [(DEFINITION.to_owned(), text.to_owned())].into();
+            (title.to_owned(), Object { schema: String::new(), within: within.to_owned(), parts })
+        };
+        objects.iter().map(object).collect()
+    }
+
+    #[test]
+    fn an_object_must_read_like_the_scratch_database_or_like_the_old_one() {
+        let old = described(&[["a", "a", "old"], ["b", "b", "old"], ["c", "c", "old"]]);
+        let wanted =
+            described(&[["a", "a", "1"], ["b", "b", "1"], ["c", "c", "1"], ["key", "a", ""]]);
+        let found =
+            [["a", "a", "1"], ["b", "b", "old"], ["c", "c", "2"], ["t", "t", ""], ["i", "t", ""]];
+        let expected = [
+            "key is missing at Quorate",
+            "t exists only at Quorate",
+            "c: its definition should be \"1\", but Quorate has \"2\"",
+        ];
+        assert_eq!(between(&wanted, &old, &described(&found)), expected);
+    }
+}
