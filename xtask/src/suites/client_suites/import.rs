@@ -1,4 +1,5 @@
-//! `quorate import` from real servers: PostgreSQL from Debian, Redis and Valkey from conda-forge.
+//! `quorate import` from real servers: PostgreSQL from Debian and conda-forge, Redis and Valkey
+//! from conda-forge. Also the guide to migrating from Kafka.
 //!
 //! The programs are in `xtask/clients/import`. They start all servers themselves, on loopback. Each
 //! step has its own 100 ports and its own directory.
@@ -7,6 +8,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::{python_program_within, told};
+use crate::suites::java_programs::class_path_of;
 use crate::suites::shell::{ensure_installed, from_conda_forge, run_to_end};
 use crate::suites::tally::Tally;
 use crate::suites::{Context, Step, deep};
@@ -18,6 +20,8 @@ pub(in crate::suites) const DEEP: &[Step] = &[
     ("redis-size", |context, tally| run(context, tally, "redis_size", "2200")),
     ("postgres", |context, tally| run(context, tally, "postgres_traps", "2300")),
     ("pgbench", |context, tally| run(context, tally, "postgres_load", "2400")),
+    ("postgres-18", newest_postgres),
+    ("kafka", |context, tally| run(context, tally, "kafka_mirror", "2900")),
 ];
 
 const TIMEOUT_SECONDS: &str = "2400";
@@ -40,7 +44,19 @@ fn parser(context: &Context, tally: &mut Tally) {
 }
 
 fn run(context: &Context, tally: &mut Tally, name: &str, first_port: &str) {
-    let checks = program(context, name);
+    tell(tally, name, program(context, name), first_port);
+}
+
+fn newest_postgres(context: &Context, tally: &mut Tally) {
+    let checks = program(context, "postgres_traps").and_then(|mut checks| {
+        let initdb = from_conda_forge(&context.target.join("ci"), "postgresql=18", "initdb")?;
+        checks.env("IMPORT_POSTGRES", initdb.with_file_name(""));
+        Ok(checks)
+    });
+    tell(tally, "postgres_traps with PostgreSQL 18", checks, "2800");
+}
+
+fn tell(tally: &mut Tally, name: &str, checks: Result<Command, String>, first_port: &str) {
     if let Err(why) = checks.and_then(|mut checks| told(tally, "import", checks.arg(first_port))) {
         tally.fail(&format!("import: {name} runs to its end"), &why);
     }
@@ -52,6 +68,9 @@ fn program(context: &Context, name: &str) -> Result<Command, String> {
     ensure_installed("openssl", "openssl")?;
     if name.starts_with("postgres") {
         ensure_installed("/usr/lib/postgresql/15/bin/initdb", "postgresql-15")?;
+    } else if name.starts_with("kafka") {
+        let list = context.root.join("xtask/clients/import/mirror.xml");
+        program.env("MIRROR_CLASSPATH", class_path_of(context, "kafka-mirror", &list, &[])?);
     } else {
         for (variable, package) in SERVERS {
             program.env(variable, server(context, package)?);
