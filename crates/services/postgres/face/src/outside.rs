@@ -100,15 +100,19 @@ impl Rights<'_> {
         found.map_err(|error| Error::new(state::IO_ERROR, error.to_string()))
     }
 
-    /// See [`sql::Outside::check_new_topic`].
-    fn check_new_topic(&self, name: &str) -> Result<(), Error> {
+    /// See [`sql::Outside::existing_topic`].
+    fn existing_topic(&self, name: &str) -> Result<Option<u128>, Error> {
         table_tasks::check_topic_name(name).map_err(|why| {
             let hint = "Name another topic with INTO.";
             Error::new(state::INVALID_PARAMETER_VALUE, why).hint(hint)
         })?;
-        if self.topic_to_write(name)?.is_some() {
-            let hint =
-                "A changefeed creates its topic. Delete this one, or name another with INTO.";
+        Ok(self.topic_to_write(name)?.map(|topic| topic.id))
+    }
+
+    /// See [`sql::Outside::check_new_topic`].
+    fn check_new_topic(&self, name: &str) -> Result<(), Error> {
+        if self.existing_topic(name)?.is_some() {
+            let hint = "Name it with INTO to continue it, or name another one.";
             let message = format!("topic \"{name}\" already exists");
             return Err(Error::new(state::DUPLICATE_OBJECT, message).hint(hint));
         }
@@ -198,6 +202,10 @@ impl sql::Outside for OutsideOfAuthor {
         Rights { node: &self.node, caller: Some(&self.caller) }.check_new_topic(name)
     }
 
+    fn existing_topic(&self, name: &str) -> Result<Option<u128>, Error> {
+        Rights { node: &self.node, caller: Some(&self.caller) }.existing_topic(name)
+    }
+
     fn check_put(&self, key: &Bytes, value: &Bytes) -> Result<(), Error> {
         Rights { node: &self.node, caller: Some(&self.caller) }.check_put(key, value)
     }
@@ -251,6 +259,10 @@ impl sql::Outside for OutsideTables {
 
     fn check_new_topic(&self, name: &str) -> Result<(), Error> {
         Rights { node: &self.node, caller: self.caller().as_ref() }.check_new_topic(name)
+    }
+
+    fn existing_topic(&self, name: &str) -> Result<Option<u128>, Error> {
+        Rights { node: &self.node, caller: self.caller().as_ref() }.existing_topic(name)
     }
 
     fn check_feed_budget(&self, topic: &str) -> Result<(), Error> {

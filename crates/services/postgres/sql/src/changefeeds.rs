@@ -5,9 +5,13 @@
 //! tells the writers which rows have been sent.
 //!
 //! Invariant, for each row: its first record has the whole row, and each committed change after
-//! that has one record. Not here: the statements (`ddl::objects::changefeeds`).
+//! that has one record. A later snapshot sends each row again, between its changes.
+//!
+//! Each partition of a table has a feed of its own, with the name and the topic of the table's.
+//! Not here: the statements (`ddl::objects::changefeeds`).
 
 pub(crate) mod capture;
+mod connect_schema;
 mod copy;
 mod envelope;
 mod progress;
@@ -16,16 +20,20 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::connect_schema::key_schema;
 pub use self::copy::CopyStep;
 pub(crate) use self::copy::{pending_copy, run_step};
 pub(crate) use self::envelope::RowChange;
-pub(crate) use self::progress::{KnownFeeds, Progress};
+pub(crate) use self::progress::{KnownFeeds, Progress, Snapshot};
 use crate::catalog::{Catalog, Relation};
+
+/// The feature level of existing topics, later snapshots, partitioned tables and inline schemas.
+pub(crate) const FEED_OPTIONS_LEVEL: u32 = 7;
 
 /// A part of its table's descriptor.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Changefeed {
-    /// Unique in the database.
+    /// Unique in the database, among those without a `root`.
     pub(crate) name: String,
     /// Holds its [`Progress`].
     pub(crate) storage: u32,
@@ -35,6 +43,12 @@ pub(crate) struct Changefeed {
     /// Positions; `None` for all columns, also later ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) columns: Option<Vec<usize>>,
+    /// Keys and values carry their schemas.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_schemas: bool,
+    /// The partitioned table for whose feed it sends the rows of one partition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) root: Option<u32>,
 }
 
 impl Changefeed {
@@ -50,10 +64,15 @@ impl Changefeed {
 }
 
 impl Catalog {
-    /// All changefeeds, with their tables.
+    /// All changefeeds, also those of partitions, with their tables.
     pub(crate) fn changefeeds(&self) -> impl Iterator<Item = (&Arc<Relation>, &Changefeed)> {
         let tables = self.relations.values();
         tables.flat_map(|table| table.changefeeds.iter().map(move |feed| (table, feed)))
+    }
+
+    /// The changefeed that a statement has created under this name.
+    pub(crate) fn changefeed(&self, name: &str) -> Option<(&Arc<Relation>, &Changefeed)> {
+        self.changefeeds().find(|(_, feed)| feed.name == name && feed.root.is_none())
     }
 }
 

@@ -55,7 +55,7 @@ pub(crate) use databases::template::{DatabaseCopy, register_copy};
 pub(crate) use drops::drop_temporary;
 pub(crate) use index_build::{BuildStatement, IndexBuild};
 pub(crate) use locked_tables::{lock_changed, lock_referring, lock_tables};
-pub(crate) use objects::changefeeds::check_changefeeds;
+pub(crate) use objects::changefeeds::{check_changefeeds, follow_partitions};
 pub(crate) use objects::collated::settle_collations;
 pub(crate) use objects::collations::warn_of_ignored_collation;
 pub(crate) use reindex::reset_witnesses;
@@ -136,6 +136,7 @@ fn define(context: &mut Context, definition: &Definition) -> Result<Option<usize
         }
         Definition::Comment { object, comment } => comments::run(context, object, comment.clone()),
         Definition::CreateChangefeed(create) => objects::changefeeds::create(context, create),
+        Definition::SnapshotChangefeed(name) => objects::changefeeds::snapshot(context, name),
         Definition::Statistics { table, .. } => {
             table.iter().try_for_each(|table| find_table(context, table).map(drop))
         }

@@ -66,6 +66,11 @@ pub trait Outside: Send + Sync {
         Err(Error::unsupported("A topic here"))
     }
 
+    /// The id of the topic with this name, if there is one. Fails unless the user may write to it.
+    fn existing_topic(&self, _name: &str) -> Result<Option<u128>, Error> {
+        Ok(None)
+    }
+
     /// Whether the storage budgets let the topic of a changefeed grow.
     fn check_feed_budget(&self, _topic: &str) -> Result<(), Error> {
         Ok(())

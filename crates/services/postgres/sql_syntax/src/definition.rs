@@ -110,6 +110,8 @@ pub enum Definition {
     Access(Box<AccessStatement>),
     Database(DatabaseChange),
     CreateChangefeed(Box<CreateChangefeed>),
+    /// `ALTER CHANGEFEED … SNAPSHOT`.
+    SnapshotChangefeed(Ident),
     MoveRows(MoveRows),
     /// CREATE STATISTICS and its like. The table must exist.
     Statistics {
@@ -167,6 +169,7 @@ impl Definition {
             Self::Access(statement) => statement.tag,
             Self::Database(change) => change.tag(),
             Self::CreateChangefeed(_) => "CREATE CHANGEFEED",
+            Self::SnapshotChangefeed(_) => "ALTER CHANGEFEED",
             Self::MoveRows(_) => "ALTER TABLE",
             Self::Statistics { tag, .. } | Self::DropMissing { tag, .. } => tag,
             Self::Unsupported(_) => "DDL",

@@ -1,4 +1,4 @@
-//! Copy: one step of a changefeed's initial snapshot, which is one transaction.
+//! Copy: one step of a changefeed's snapshot, which is one transaction.
 //!
 //! The first step notes where the table ends. Each further one sends the next rows, relies on them,
 //! and moves the mark, all in one commit. So any step may fail or run twice. Not here: who runs the
@@ -17,7 +17,7 @@ use sql_types::error::{Error, state};
 use super::capture::send;
 use super::envelope::{self, RowChange};
 use super::progress::own_key;
-use super::{Changefeed, Progress};
+use super::{Changefeed, Progress, Snapshot};
 use crate::catalog::{Relation, storage_prefix};
 use crate::context::{Context, TableLock, TableMode, TableUse};
 use crate::execute::{row_key, stored_row};
@@ -66,15 +66,13 @@ pub(crate) fn run_step(context: &mut Context, step: &CopyStep) -> Result<()> {
     else {
         return Err(Error::new(state::INTERNAL, "a pending copy has no changefeed").into());
     };
-    let (is_done, is_started, problem) =
-        match (Progress::read(context, feed, Check::AtCommit)?, &step.topic_problem) {
-            (progress, Some(problem)) => (false, progress.is_some(), problem.clone()),
-            (None, None) => (start(context, table, feed)?, true, String::new()),
-            (Some(progress), _) => {
-                let (is_done, problem) = copy_rows(context, table, feed, &progress)?;
-                (is_done, true, problem)
-            }
-        };
+    let (snapshot, progress) = Progress::current(context, feed, Check::AtCommit)?;
+    let (is_done, problem) = match (progress, &step.topic_problem) {
+        (_, Some(problem)) => (false, problem.clone()),
+        (None, None) => (start(context, table, feed, snapshot)?, String::new()),
+        (Some(progress), None) => copy_rows(context, table, feed, snapshot, &progress)?,
+    };
+    let is_started = before.is_started || step.topic_problem.is_none();
     let after = PendingCopy { is_started, problem, ..before.clone() };
     let (key, transaction) = (PendingCopy::key(step.feed), context.transaction()?);
     if is_done {
@@ -85,14 +83,28 @@ pub(crate) fn run_step(context: &mut Context, step: &CopyStep) -> Result<()> {
     Ok(())
 }
 
-/// Returns whether the table is empty. Its open writers have sent nothing, so they go first.
-fn start(context: &mut Context, table: &Arc<Relation>, feed: &Changefeed) -> Result<bool> {
-    context.lock_tables(vec![TableLock { table: table.clone(), mode: TableMode::Share }], true)?;
+/// Returns whether the table has no rows of its own.
+fn start(
+    context: &mut Context,
+    table: &Arc<Relation>,
+    feed: &Changefeed,
+    snapshot: Snapshot,
+) -> Result<bool> {
+    if table.partitioning.is_some() {
+        return Progress::skip_initial(context, feed).map(|()| true);
+    }
+    // Its open writers have sent nothing, so they go first.
+    if snapshot == Snapshot::Initial {
+        let lock = TableLock { table: table.clone(), mode: TableMode::Share };
+        context.lock_tables(vec![lock], true)?;
+    }
     let all = Span::prefix(&storage_prefix(table.storage));
-    let last = context.scan(&all, Direction::Descending, 1, Check::AtCommit)?.pop();
+    // Rows that are added during a later snapshot send themselves.
+    let check = if snapshot == Snapshot::Initial { Check::AtCommit } else { Check::Never };
+    let last = context.scan(&all, Direction::Descending, 1, check)?.pop();
     let end = last.map_or_else(Bytes::new, |(key, _)| Span::key(&key.slice(STORAGE_BYTES..)).end);
     let progress = Progress { copied_rows: 0, uncopied: Span { start: Bytes::new(), end } };
-    progress.save(context, feed, None)?;
+    progress.save(context, feed, snapshot, None)?;
     Ok(progress.uncopied.is_empty())
 }
 
@@ -101,10 +113,11 @@ fn copy_rows(
     context: &mut Context,
     table: &Relation,
     feed: &Changefeed,
+    snapshot: Snapshot,
     before: &Progress,
 ) -> Result<(bool, String)> {
     context.use_table(table.oid, TableUse::Write)?;
-    context.lock(&Progress::key(feed), Strength::Exclusive, true)?;
+    context.lock(&Progress::key(feed, snapshot), Strength::Exclusive, true)?;
     let Span { start, end } = &before.uncopied;
     let rest = Span { start: row_key(table, start), end: row_key(table, end) };
     let batch = match planted(Bug::FeedMarkCommitsApart) {
@@ -119,7 +132,7 @@ fn copy_rows(
     let uncopied = Span { start: batch.end.slice(STORAGE_BYTES..), end: end.clone() };
     let after = Progress { copied_rows: before.copied_rows + batch.rows as u64, uncopied };
     if batch.end != rest.start {
-        after.save(context, feed, Some(before))?;
+        after.save(context, feed, snapshot, Some(before))?;
     }
     let goes_on = Threshold::IndexedRows.crossed_if(!after.uncopied.is_empty());
     Ok((!goes_on, batch.problem))

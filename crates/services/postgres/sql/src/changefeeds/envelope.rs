@@ -1,4 +1,4 @@
-//! Envelope: a change as Debezium's JSON without schemas.
+//! Envelope: a change as Debezium's JSON.
 //!
 //! Invariant: a value's form depends on no setting of the session, so each `before` equals the
 //! `after` of the record before it.
@@ -7,12 +7,13 @@ use std::fmt::Write;
 
 use outbox::limits::FEED_RECORD_BYTES;
 use sql_types::error::{Error, state};
-use sql_types::value::data_type::{DataType, is_integer, oid};
+use sql_types::value::data_type::{DataType, element_of, is_integer, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::json::write_string;
 use sql_types::value::text_form::{Forms, Style, to_text};
 use sql_types::work::bytes_of;
 
+use super::connect_schema::{key_schema, write_value_schema};
 use super::{Changefeed, key_columns};
 use crate::catalog::Relation;
 use crate::context::Context;
@@ -33,10 +34,17 @@ pub(crate) enum RowChange<'a> {
     Delete(&'a [Datum]),
 }
 
+/// How an array with several dimensions is written. A schema allows only one depth.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Arrays {
+    Nested,
+    Flat,
+}
+
 /// The primary key, as an object.
 pub(super) fn key(context: &Context, table: &Relation, row: &[Datum]) -> Result<String, Error> {
     let mut out = String::new();
-    write_row(context, table, key_columns(table), row, &mut out)?;
+    write_row(context, table, key_columns(table), row, Arrays::Nested, &mut out)?;
     Ok(out)
 }
 
@@ -53,23 +61,36 @@ pub(super) fn record(
         RowChange::Update { old, new } => ('u', new, Some(old), Some(new)),
         RowChange::Delete(row) => ('d', row, Some(row), None),
     };
-    let (key, mut out) = (key(context, table, row)?, String::with_capacity(256));
+    let (mut key, mut out) = (String::new(), String::with_capacity(512));
+    let (arrays, end) = if feed.has_schemas { (Arrays::Flat, "}") } else { (Arrays::Nested, "") };
+    if feed.has_schemas {
+        key = format!("{{\"schema\":{},\"payload\":", key_schema(table, feed));
+        out.push_str("{\"schema\":");
+        write_value_schema(table, feed, &mut out);
+        out.push_str(",\"payload\":");
+    }
+    write_row(context, table, key_columns(table), row, arrays, &mut key)?;
+    key.push_str(end);
     for (field, row) in [("{\"before\":", before), (",\"after\":", after)] {
         out.push_str(field);
         match row {
-            Some(row) => write_row(context, table, feed.sent_columns(table), row, &mut out)?,
+            Some(row) => {
+                write_row(context, table, feed.sent_columns(table), row, arrays, &mut out)?
+            }
             None => out.push_str("null"),
         }
     }
     out.push_str(",\"source\":{\"connector\":\"quorate\"");
-    let schema = context.known_catalog.schema_name(table.schema);
-    for (field, name) in [("db", &*context.database), ("schema", schema), ("table", &table.name)] {
+    let root = feed.root.and_then(|root| context.known_catalog.relation(root));
+    let named = root.map_or(table, |root| &**root);
+    let schema = context.known_catalog.schema_name(named.schema);
+    for (field, name) in [("db", &*context.database), ("schema", schema), ("table", &named.name)] {
         let _ = write!(out, ",\"{field}\":");
         write_string(name, &mut out);
     }
     let (is_snapshot, time) = (operation == 'r', context.unix_millis());
     let _ = write!(out, ",\"snapshot\":\"{is_snapshot}\",\"ts_ms\":{time}}}");
-    let _ = write!(out, ",\"op\":\"{operation}\",\"ts_ms\":{time}}}");
+    let _ = write!(out, ",\"op\":\"{operation}\",\"ts_ms\":{time}}}{end}");
     if key.len() + out.len() > RECORD_BYTES { Err(too_large(table)) } else { Ok((key, out)) }
 }
 
@@ -86,6 +107,7 @@ fn write_row(
     table: &Relation,
     columns: impl Iterator<Item = usize>,
     row: &[Datum],
+    arrays: Arrays,
     out: &mut String,
 ) -> Result<(), Error> {
     let style = Style::default();
@@ -98,7 +120,15 @@ fn write_row(
         out.push_str(if number > 0 { "," } else { "" });
         write_string(&table.columns[position].name, out);
         out.push(':');
-        write_value(&row[position], table.columns[position].data_type, &forms, out);
+        let (value, kind) = (&row[position], table.columns[position].data_type);
+        match (value, arrays) {
+            (Datum::Array(array), Arrays::Flat) if element_of(kind.oid).is_some() => {
+                let element = DataType { oid: array.element, ..kind };
+                write_array(&array.values, &[], element, &forms, out);
+            }
+            (Datum::Array(_), Arrays::Flat) => write_string(&to_text(value, kind, &forms), out),
+            _ => write_value(value, kind, &forms, out),
+        }
     }
     out.push('}');
     Ok(())

@@ -9,6 +9,8 @@
 //! - That step relies on its rows. Whichever of the two commits second runs again.
 //!
 //! Places behind the table's last row count as copied from the start, so appends never conflict.
+//!
+//! A later snapshot has a row of its own, and no mark: all writers send meanwhile.
 
 use std::collections::BTreeSet;
 
@@ -27,6 +29,15 @@ use crate::outcome::Result;
 /// The bytes behind a feed's storage.
 const PROGRESS: u8 = 0;
 const MARK: u8 = 1;
+const LATER_PROGRESS: u8 = 2;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Snapshot {
+    /// Rows send no change before it has passed them.
+    Initial,
+    /// One of a feed that is live.
+    Later,
+}
 
 /// Exists from the copy's first step on.
 #[derive(Clone, Debug)]
@@ -39,8 +50,8 @@ pub(crate) struct Progress {
 /// What a session has learnt about changefeeds.
 #[derive(Default)]
 pub(crate) struct KnownFeeds {
-    /// By topic id. A feed stays live.
-    live: BTreeSet<u128>,
+    /// By storage. A feed stays live.
+    live: BTreeSet<u32>,
     /// Writes of uncopied rows in the open transaction.
     uncopied_writes: usize,
     /// The last commit had such writes, and was refused.
@@ -65,17 +76,38 @@ impl KnownFeeds {
 
 impl Progress {
     /// Its row. The copier locks it, and so do transactions that the copier has to wait for.
-    pub(super) fn key(feed: &Changefeed) -> Bytes {
-        own_key(feed, PROGRESS, &[])
+    pub(crate) fn key(feed: &Changefeed, snapshot: Snapshot) -> Bytes {
+        own_key(feed, if snapshot == Snapshot::Initial { PROGRESS } else { LATER_PROGRESS }, &[])
+    }
+
+    /// Makes a new feed live without an initial snapshot.
+    pub(crate) fn skip_initial(context: &mut Context, feed: &Changefeed) -> Result<()> {
+        let uncopied = Span { start: Bytes::new(), end: Bytes::new() };
+        Self { copied_rows: 0, uncopied }.save(context, feed, Snapshot::Initial, None)
+    }
+
+    /// The snapshot that a pending copy is about, and how far it has come.
+    pub(crate) fn current(
+        context: &mut Context,
+        feed: &Changefeed,
+        check: Check,
+    ) -> Result<(Snapshot, Option<Self>)> {
+        match Self::read(context, feed, Snapshot::Initial, check)? {
+            Some(initial) if initial.uncopied.is_empty() => {
+                Ok((Snapshot::Later, Self::read(context, feed, Snapshot::Later, check)?))
+            }
+            initial => Ok((Snapshot::Initial, initial)),
+        }
     }
 
     pub(crate) fn read(
         context: &mut Context,
         feed: &Changefeed,
+        snapshot: Snapshot,
         check: Check,
     ) -> Result<Option<Self>> {
         let damaged = || Error::new(state::IO_ERROR, "the progress of a changefeed is damaged");
-        let stored = context.get(&Self::key(feed), check)?;
+        let stored = context.get(&Self::key(feed, snapshot), check)?;
         Ok(stored.map(|stored| Self::decode(stored).ok_or_else(damaged)).transpose()?)
     }
 
@@ -84,14 +116,17 @@ impl Progress {
         &self,
         context: &mut Context,
         feed: &Changefeed,
+        snapshot: Snapshot,
         before: Option<&Self>,
     ) -> Result<()> {
         let transaction = context.transaction()?;
-        if let Some(before) = before {
-            transaction.delete(own_key(feed, MARK, &before.uncopied.start));
+        if snapshot == Snapshot::Initial {
+            if let Some(before) = before {
+                transaction.delete(own_key(feed, MARK, &before.uncopied.start));
+            }
+            transaction.put(own_key(feed, MARK, &self.uncopied.start), Bytes::new());
         }
-        transaction.put(own_key(feed, MARK, &self.uncopied.start), Bytes::new());
-        transaction.put(Self::key(feed), self.encode());
+        transaction.put(Self::key(feed, snapshot), self.encode());
         Ok(())
     }
 
@@ -115,16 +150,19 @@ pub(super) fn own_key(feed: &Changefeed, tag: u8, rest: &[u8]) -> Bytes {
 /// Whether the writer of this row sends its change. If not, the copier will send the row, or the
 /// commit is refused.
 pub(super) fn is_copied(context: &mut Context, feed: &Changefeed, key: &[u8]) -> Result<bool> {
-    if context.feeds.live.contains(&feed.topic_id()) {
+    if context.feeds.live.contains(&feed.storage) {
         return Ok(true);
     }
-    let Some(Progress { uncopied, .. }) = Progress::read(context, feed, Check::Never)? else {
+    let progress = Progress::read(context, feed, Snapshot::Initial, Check::Never)?;
+    let own_row = Progress::key(feed, Snapshot::Initial);
+    let Some(Progress { uncopied, .. }) = progress else {
         // The first step locks the table, so it waits for this transaction.
-        context.transaction()?.rely_on_row(&Progress::key(feed));
+        context.transaction()?.rely_on_row(&own_row);
         return Ok(false);
     };
-    if uncopied.is_empty() {
-        context.feeds.live.insert(feed.topic_id());
+    // The number of a feed that is rolled back may be given out again.
+    if uncopied.is_empty() && !context.transaction()?.writes(&own_row) {
+        context.feeds.live.insert(feed.storage);
     }
     let place = &key[STORAGE_BYTES..];
     if !uncopied.contains(place) || planted(Bug::UncopiedRowsSend) {
@@ -133,7 +171,7 @@ pub(super) fn is_copied(context: &mut Context, feed: &Changefeed, key: &[u8]) ->
     // A large or slow transaction would lose against the copier each time.
     context.feeds.uncopied_writes += 1;
     if context.feeds.uncopied_writes > UNCOPIED_WRITES || context.feeds.has_lost {
-        context.share_row(&Progress::key(feed))?;
+        context.share_row(&own_row)?;
     }
     if !planted(Bug::FeedMarkUnchecked) {
         let start = Span::key(&own_key(feed, MARK, place)).end;

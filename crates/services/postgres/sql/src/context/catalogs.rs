@@ -116,6 +116,7 @@ impl Context {
             let result = change(context, after)?;
             crate::ddl::follow_renames(context, &before, after)?;
             crate::ddl::settle_collations(context, &before, after)?;
+            crate::ddl::follow_partitions(context, &before, after)?;
             Ok(result)
         })?;
         crate::ddl::access::settle(self, &before, &mut after)?;

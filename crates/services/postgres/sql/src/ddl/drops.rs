@@ -210,7 +210,7 @@ pub(super) fn drop_relations(
             (name, what.clone())
         };
         let mut dependents: Vec<_> = referring.iter().map(constraint).collect();
-        let feeds = relation.changefeeds.iter();
+        let feeds = relation.changefeeds.iter().filter(|feed| feed.root.is_none());
         dependents.extend(feeds.map(|feed| (format!("changefeed {}", feed.name), what.clone())));
         let path = context.settings.search_path.clone();
         let users: Vec<Arc<Routine>> =

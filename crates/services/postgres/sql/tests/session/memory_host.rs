@@ -215,6 +215,10 @@ impl Outside for OneTopic {
         if name == "orders" { Ok(7) } else { Err(Error::new(state::UNDEFINED_OBJECT, message)) }
     }
 
+    fn existing_topic(&self, name: &str) -> Result<Option<u128>, Error> {
+        Ok((name == "orders").then_some(7))
+    }
+
     fn check_new_topic(&self, name: &str) -> Result<(), Error> {
         if name == "orders" {
             Err(Error::new(state::DUPLICATE_OBJECT, "it exists"))

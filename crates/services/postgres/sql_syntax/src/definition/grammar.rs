@@ -171,9 +171,8 @@ fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
         Some(ObjectKind::Domain) => user_types::alter_domain(parser),
         Some(ObjectKind::Collation) => user_types::alter_collation(parser),
         Some(ObjectKind::Database) => databases::alter(parser),
-        Some(kind @ (ObjectKind::Extension | ObjectKind::Changefeed)) => {
-            Err(parser.unsupported(kind.alter_tag()))
-        }
+        Some(ObjectKind::Changefeed) => objects::alter_changefeed(parser),
+        Some(kind @ ObjectKind::Extension) => Err(parser.unsupported(kind.alter_tag())),
         Some(kind) => alter_table::alter(parser, kind),
         None => match parser.word() {
             "role" | "user" | "group" => roles::alter(parser),

@@ -50,6 +50,7 @@ pub(crate) fn authorize(context: &mut Context, definition: &Definition) -> Resul
         | Definition::Truncate(_)
         | Definition::Access(_)
         | Definition::Database(_)
+        | Definition::SnapshotChangefeed(_)
         | Definition::Statistics { .. }
         | Definition::DropMissing { .. }
         | Definition::Unsupported(_) => Ok(()),

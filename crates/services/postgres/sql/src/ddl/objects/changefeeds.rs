@@ -1,13 +1,15 @@
-//! Creates and drops changefeeds, and checks the schema changes of their tables.
+//! Creates, alters and drops changefeeds, and checks the schema changes of their tables.
 //!
 //! A statement only writes the definition and a pending copy, so it can be rolled back. Not here:
 //! the records (`crate::changefeeds`).
+
+mod partitions;
 
 use std::sync::Arc;
 
 use outbox::PendingCopy;
 use sql_syntax::definition::{CreateChangefeed, StorageParameter};
-use sql_syntax::tree::Name;
+use sql_syntax::tree::{Ident, Name};
 use sql_transactions::Check;
 use sql_types::error::{Error, state};
 use sql_types::value::composite::relation_within;
@@ -15,23 +17,47 @@ use sql_types::value::data_type::{DataType, builtin, display_name, element_of};
 use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::encode_row;
 
+pub(crate) use self::partitions::follow_partitions;
 use crate::access::{Principal, Privileges};
 use crate::bind::column_of;
 use crate::catalog::{Catalog, Label, Relation, RelationKind};
 use crate::changefeeds::capture::record;
-use crate::changefeeds::{Changefeed, RowChange, key_columns};
+use crate::changefeeds::{
+    Changefeed, FEED_OPTIONS_LEVEL, Progress, RowChange, Snapshot, key_columns, key_schema,
+};
 use crate::context::{Context, TableLock, TableMode};
-use crate::ddl::{find_table, rebuild, require_level_6, skipping, widening};
+use crate::ddl::{find_table, rebuild, require_level, require_level_6, skipping, widening};
 use crate::execute::stored_row;
 use crate::limits::{FEED_PARTITIONS, FEED_PARTITIONS_MAX, FEEDS_PER_TABLE};
 use crate::names::{folded, parts};
 use crate::outcome::{Fail, Result, refuse};
+use crate::partitions::leaves;
 use crate::plan::Expr;
+
+/// What WITH says.
+struct Options {
+    partitions: Option<u32>,
+    has_snapshot: bool,
+    has_schemas: bool,
+}
+
+/// How a new feed comes to send its table's rows.
+#[derive(Clone, Copy)]
+enum Start {
+    /// The copier creates the topic with so many partitions, and then sends the initial snapshot.
+    NewTopic(u32),
+    /// The same with a topic that has none of these rows.
+    NewRows,
+    /// Each change is sent at once, and a snapshot follows. The topic may have earlier forms of the
+    /// rows, so no deletion may be left out.
+    Continued,
+    ChangesOnly,
+}
 
 pub(in crate::ddl) fn create(context: &mut Context, new: &CreateChangefeed) -> Result<()> {
     require_level_6(context, "CREATE CHANGEFEED")?;
     let (name, table) = (folded(&new.name), find_table(context, &new.table)?);
-    if context.catalog()?.changefeeds().any(|(_, feed)| feed.name == name) {
+    if context.catalog()?.changefeed(&name).is_some() {
         let message = format!("changefeed \"{name}\" already exists");
         if !new.if_not_exists {
             return refuse(state::DUPLICATE_OBJECT, message);
@@ -40,36 +66,103 @@ pub(in crate::ddl) fn create(context: &mut Context, new: &CreateChangefeed) -> R
         return Ok(());
     }
     check_table(&table)?;
-    let (columns, partitions) = (named_columns(&table, new)?, partitions(new)?);
+    let (columns, options) = (named_columns(&table, new)?, options(new)?);
+    if options.has_schemas || table.partitioning.is_some() {
+        let what = "A changefeed with schemas, or of a partitioned table,";
+        require_level(context, FEED_OPTIONS_LEVEL, what)?;
+    }
     require_reader(context, &table, columns.as_deref())?;
     let topic = new.topic.clone().unwrap_or_else(|| name.clone());
-    check_topic(context, &topic)?;
-    // A random UUID of version 4.
-    let random = u128::from_be_bytes(context.secrets.draw());
-    let topic_id = random & !(0xf << 76) & !(0b11 << 62) | 4 << 76 | 0b10 << 62;
+    let existing = if new.topic.is_some() { existing_topic(context, &topic)? } else { None };
+    let (topic_id, start) = match existing {
+        Some(id) => (id, continuation(context, id, &options)?),
+        None => new_topic(context, &topic, &options)?,
+    };
+    if let Some((_, feed)) = context.catalog()?.changefeeds().find(|(_, feed)| feed.topic == topic)
+    {
+        let message = format!("changefeed \"{}\" has the topic \"{topic}\"", feed.name);
+        return refuse(state::DUPLICATE_OBJECT, message);
+    }
     context.change_catalog(|context, catalog| {
-        let (feed, database) = (catalog.take_oid(), catalog.database);
-        let mut table = Relation::clone(&table);
-        table.changefeeds.push(Changefeed {
+        let feed = Changefeed {
             name: name.clone(),
-            storage: feed,
+            storage: catalog.take_oid(),
             topic: topic.clone(),
             topic_id: [(topic_id >> 64) as u64, topic_id as u64],
             columns: columns.clone(),
-        });
-        catalog.put_relation(table);
-        let (topic, is_started, problem) = (topic.clone(), false, String::new());
-        let copy = PendingCopy { feed, database, topic, topic_id, partitions, is_started, problem };
-        context.transaction()?.put(PendingCopy::key(feed), copy.encode());
-        Ok(())
+            has_schemas: options.has_schemas,
+            root: None,
+        };
+        if table.partitioning.is_some() {
+            for leaf in leaves(catalog, &table) {
+                partitions::join(context, catalog, &table, &feed, &leaf, start)?;
+            }
+        }
+        add(context, catalog, &table, feed, start)
     })
+}
+
+fn add(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    table: &Relation,
+    feed: Changefeed,
+    start: Start,
+) -> Result<()> {
+    if matches!(start, Start::Continued | Start::ChangesOnly) {
+        Progress::skip_initial(context, &feed)?;
+    }
+    match start {
+        Start::NewTopic(partitions) => ask_for_copy(context, &feed, Some(partitions))?,
+        Start::NewRows | Start::Continued => ask_for_copy(context, &feed, None)?,
+        Start::ChangesOnly => {}
+    }
+    let mut table = table.clone();
+    table.changefeeds.push(feed);
+    catalog.put_relation(table);
+    Ok(())
+}
+
+/// With a number of partitions, the copier creates the topic first.
+fn ask_for_copy(context: &mut Context, feed: &Changefeed, partitions: Option<u32>) -> Result<()> {
+    let copy = PendingCopy {
+        feed: feed.storage,
+        database: context.known_catalog.database,
+        topic: feed.topic.clone(),
+        topic_id: feed.topic_id(),
+        partitions: partitions.unwrap_or(0),
+        is_started: partitions.is_none(),
+        problem: String::new(),
+    };
+    context.transaction()?.put(PendingCopy::key(feed.storage), copy.encode());
+    Ok(())
+}
+
+/// Has all rows sent again. A later snapshot that is under way begins anew.
+pub(in crate::ddl) fn snapshot(context: &mut Context, name: &Ident) -> Result<()> {
+    require_level(context, FEED_OPTIONS_LEVEL, "ALTER CHANGEFEED")?;
+    let (catalog, name) = (context.catalog()?, folded(name));
+    let Some((table, feed)) = catalog.changefeed(&name) else {
+        return refuse(state::UNDEFINED_OBJECT, format!("changefeed \"{name}\" does not exist"));
+    };
+    context.require_owner(table.securable())?;
+    require_reader(context, table, feed.columns.as_deref())?;
+    existing_topic(context, &feed.topic)?;
+    for (_, feed) in catalog.changefeeds().filter(|(_, feed)| feed.name == name) {
+        let initial = Progress::read(context, feed, Snapshot::Initial, Check::Never)?;
+        if !initial.is_some_and(|progress| progress.uncopied.is_empty()) {
+            let message = format!("changefeed \"{name}\" is still sending its initial snapshot");
+            return refuse(state::NOT_IN_PREREQUISITE_STATE, message);
+        }
+        context.transaction()?.delete(Progress::key(feed, Snapshot::Later));
+        ask_for_copy(context, feed, None)?;
+    }
+    Ok(())
 }
 
 fn check_table(table: &Relation) -> Result<()> {
     let (what, hint) = if table.kind != RelationKind::Table || table.is_temporary() {
         ("is no permanent table", "Create it for the tables that hold the rows.")
-    } else if table.partitioning.is_some() {
-        ("is partitioned", "Create one for each partition.")
     } else if table.primary_key().is_none() {
         ("has no primary key", "Add a primary key that is not deferrable.")
     } else if key_types(table).any(|kind| relation_within(kind).is_some() || names_object(kind)) {
@@ -108,20 +201,29 @@ fn named_columns(table: &Relation, new: &CreateChangefeed) -> Result<Option<Vec<
     Ok(Some(columns))
 }
 
-fn partitions(new: &CreateChangefeed) -> Result<u32> {
-    let (mut partitions, most) = (FEED_PARTITIONS, FEED_PARTITIONS_MAX);
+fn options(new: &CreateChangefeed) -> Result<Options> {
+    let mut options = Options { partitions: None, has_snapshot: true, has_schemas: false };
+    let (invalid, most) = (state::INVALID_PARAMETER_VALUE, FEED_PARTITIONS_MAX);
     for StorageParameter { name, value } in &new.parameters {
-        if name != "partitions" {
-            let message = format!("unrecognized parameter \"{name}\"");
-            return refuse(state::INVALID_PARAMETER_VALUE, message);
-        }
-        let Some(count) = value.parse().ok().filter(|n| (1..=most).contains(n)) else {
-            let message = format!("a changefeed has 1 to {most} partitions, not {value}");
-            return refuse(state::INVALID_PARAMETER_VALUE, message);
+        let flag = || match value.to_lowercase().as_str() {
+            "true" | "on" => Ok(true),
+            "false" | "off" => Ok(false),
+            _ => refuse(invalid, format!("parameter \"{name}\" is true or false, not {value}")),
         };
-        partitions = count;
+        match name.as_str() {
+            "snapshot" => options.has_snapshot = flag()?,
+            "schemas" => options.has_schemas = flag()?,
+            "partitions" => {
+                options.partitions = value.parse().ok().filter(|n| (1..=most).contains(n));
+                if options.partitions.is_none() {
+                    let message = format!("a changefeed has 1 to {most} partitions, not {value}");
+                    return refuse(invalid, message);
+                }
+            }
+            _ => return refuse(invalid, format!("unrecognized parameter \"{name}\"")),
+        }
     }
-    Ok(partitions)
+    Ok(options)
 }
 
 /// The topic's readers will see every row, so the creator must be allowed to.
@@ -141,16 +243,39 @@ fn require_reader(context: &mut Context, table: &Relation, named: Option<&[usize
     Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message).detail(detail).into())
 }
 
-fn check_topic(context: &mut Context, topic: &str) -> Result<()> {
+/// Fails unless the user may write to a topic of this name.
+fn existing_topic(context: &Context, topic: &str) -> Result<Option<u128>> {
+    context
+        .refuse_lent_rights("A changefeed", |outside| outside.existing_topic(topic).map(drop))?;
+    Ok(context.outside.existing_topic(topic)?)
+}
+
+fn continuation(context: &mut Context, topic: u128, options: &Options) -> Result<Start> {
+    require_level(context, FEED_OPTIONS_LEVEL, "A changefeed into an existing topic")?;
+    if let Some(wanted) = options.partitions {
+        let count = context.outside.partitions(topic)?;
+        if count != wanted as usize {
+            let message = format!("the topic has {count} partitions, not {wanted}");
+            return refuse(state::INVALID_PARAMETER_VALUE, message);
+        }
+    }
+    Ok(if options.has_snapshot { Start::Continued } else { Start::ChangesOnly })
+}
+
+/// Draws its id.
+fn new_topic(context: &mut Context, topic: &str, options: &Options) -> Result<(u128, Start)> {
     context.refuse_lent_rights("CREATE CHANGEFEED", |outside| outside.check_new_topic(topic))?;
     context.outside.check_new_topic(topic)?;
-    match context.catalog()?.changefeeds().find(|(_, feed)| feed.topic == topic) {
-        Some((_, feed)) => {
-            let message = format!("changefeed \"{}\" has the topic \"{topic}\"", feed.name);
-            refuse(state::DUPLICATE_OBJECT, message)
-        }
-        None => Ok(()),
+    // The changes before the topic's creation would be lost.
+    if !options.has_snapshot {
+        let message = "a changefeed without a snapshot needs a topic that exists";
+        let hint = "Create the topic, and name it with INTO.";
+        return Err(Error::new(state::INVALID_PARAMETER_VALUE, message).hint(hint).into());
     }
+    // A random UUID of version 4.
+    let random = u128::from_be_bytes(context.secrets.draw());
+    let id = random & !(0xf << 76) & !(0b11 << 62) | 4 << 76 | 0b10 << 62;
+    Ok((id, Start::NewTopic(options.partitions.unwrap_or(FEED_PARTITIONS))))
 }
 
 pub(in crate::ddl) fn drop_named(
@@ -159,7 +284,7 @@ pub(in crate::ddl) fn drop_named(
     if_exists: bool,
 ) -> Result<()> {
     let (catalog, name) = (context.catalog()?, parts(name).join("."));
-    let Some((table, feed)) = catalog.changefeeds().find(|(_, feed)| feed.name == name) else {
+    let Some((table, _)) = catalog.changefeed(&name) else {
         let message = format!("changefeed \"{name}\" does not exist");
         if !if_exists {
             return refuse(state::UNDEFINED_OBJECT, message);
@@ -168,12 +293,23 @@ pub(in crate::ddl) fn drop_named(
         return Ok(());
     };
     context.require_owner(table.securable())?;
-    context.change_catalog(|context, catalog| {
-        let mut table = Relation::clone(table);
-        table.changefeeds.retain(|other| other.storage != feed.storage);
-        catalog.put_relation(table);
-        remove(context, feed)
+    context.change_catalog(|context, changed| {
+        let mut parts = catalog.changefeeds().filter(|(_, feed)| feed.name == name);
+        parts.try_for_each(|(table, feed)| take_off(context, changed, table, feed))
     })
+}
+
+/// Drops the feed of one table.
+fn take_off(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    table: &Relation,
+    feed: &Changefeed,
+) -> Result<()> {
+    let mut table = table.clone();
+    table.changefeeds.retain(|other| other.storage != feed.storage);
+    catalog.put_relation(table);
+    remove(context, feed)
 }
 
 /// Removes the rows of a changefeed that is dropped. Its committed records still arrive.
@@ -184,14 +320,19 @@ pub(in crate::ddl) fn remove(context: &mut Context, feed: &Changefeed) -> Result
 
 /// Sends a deletion for each row of a table that is about to be truncated.
 pub(in crate::ddl) fn before_truncate(context: &mut Context, table: &Arc<Relation>) -> Result<()> {
-    if table.changefeeds.is_empty() {
+    if table.changefeeds.is_empty() || table.partitioning.is_some() {
         return Ok(());
     }
+    send_deletions(context, table, table)
+}
+
+/// Only the feeds of `sender`, which is a form of the same table, get them.
+fn send_deletions(context: &mut Context, table: &Arc<Relation>, sender: &Relation) -> Result<()> {
     let lock = TableLock { table: table.clone(), mode: TableMode::Exclusive };
     context.lock_tables(vec![lock], true)?;
     rebuild::each_row(context, table, Check::AtCommit, |context, key, stored| {
         let row = stored_row(table, key, stored, context)?;
-        record(context, table, key, RowChange::Delete(&row))
+        record(context, sender, key, RowChange::Delete(&row))
     })
 }
 
@@ -204,10 +345,15 @@ pub(crate) fn check_changefeeds(before: &Catalog, after: &Catalog) -> Result<()>
         let Some(old) = before.relation(new.oid).filter(|old| !Arc::ptr_eq(old, new)) else {
             continue;
         };
+        if old.changefeeds.iter().all(|known| known.storage != feed.storage) {
+            continue;
+        }
         let key = |table: &Relation| {
             key_columns(table).map(|at| (at, table.columns[at].name.clone())).collect::<Vec<_>>()
         };
-        if key(old) != key(new) {
+        if key(old) != key(new)
+            || feed.has_schemas && key_schema(old, feed) != key_schema(new, feed)
+        {
             return Err(needed_by(feed, new, "the primary key"));
         }
         for at in feed.sent_columns(new).filter(|at| *at < old.columns.len()) {
@@ -268,6 +414,6 @@ fn needed_by(feed: &Changefeed, table: &Relation, what: &str) -> Fail {
     let (table, feed) = (&table.name, &feed.name);
     let message =
         format!("cannot change {what} of table \"{table}\": changefeed \"{feed}\" sends it");
-    let hint = "Drop the changefeed, and create it anew with another topic afterwards.";
+    let hint = "Drop the changefeed, and create it anew afterwards. INTO continues its topic.";
     Error::new(state::NOT_IN_PREREQUISITE_STATE, message).hint(hint).into()
 }

@@ -19,6 +19,7 @@ impl Feed {
     /// Runs the statements, and creates the feed `f` for the table `t`.
     fn created(statements: &str) -> Feed {
         let mut host = MemoryHost::default();
+        host.set_feature_level(7);
         // Each read makes its statement run twice.
         host.holds_rows = true;
         let mut client = host.connect();
@@ -361,7 +362,7 @@ fn a_feed_that_cannot_work_is_refused() {
     let mut feed = Feed::created(
         "create table t (id int primary key); create table keyless (id int);
          create view v as select * from t; create temporary table short (id int primary key);
-         create table parts (id int primary key) partition by range (id)",
+         create table parts (id int) partition by range (id)",
     );
     for table in ["keyless", "v", "short", "parts"] {
         feed.refuses(&format!("create changefeed g for table {table}"), "0A000");
@@ -370,7 +371,9 @@ fn a_feed_that_cannot_work_is_refused() {
     for taken in ["f for table t", "g for table t into 'f'", "orders for table t"] {
         feed.refuses(&format!("create changefeed {taken}"), "42710");
     }
-    for option in ["partitions = 0", "partitions = 1001", "other = 1"] {
+    for option in
+        ["partitions = 0", "partitions = 1001", "other = 1", "schemas = 2", "snapshot = false"]
+    {
         feed.refuses(&format!("create changefeed g for table t with ({option})"), "22023");
     }
     feed.refuses("drop changefeed g", "42704");
@@ -378,6 +381,10 @@ fn a_feed_that_cannot_work_is_refused() {
     works(&mut feed.client, &format!("{undone}; create changefeed if not exists f for table t"));
     works(&mut feed.client, "drop changefeed if exists g; drop changefeed f");
     assert_eq!(feed.host.pending_copies(), []);
+    feed.host.set_feature_level(6);
+    for late in ["into 'orders'", "with (schemas = true)"] {
+        feed.refuses(&format!("create changefeed g for table t {late}"), "0A000");
+    }
     feed.host.set_feature_level(5);
     feed.refuses("create changefeed g for table t", "0A000");
 }
@@ -398,4 +405,101 @@ fn only_an_owner_who_reads_all_rows_and_columns_creates_a_feed() {
     refuses(secured, "create changefeed g for table t (id)");
     works(&mut feed.client, "alter table t no force row level security");
     works(&mut feed.client, &as_ann("create changefeed g for table t (id)"));
+}
+
+#[test]
+fn a_feed_that_continues_a_topic_sends_every_change_while_it_copies() {
+    let _shrunk = two_rows_a_step();
+    let mut feed = Feed::live(SIX_ROWS);
+    let create = "drop changefeed f; create changefeed f for table t into 'orders'";
+    feed.sends(
+        &format!("{create} with (snapshot = false); delete from t where id = 10"),
+        "d10 x10",
+    );
+    feed.shows("state, copied_rows", "live|0");
+    feed.sends(&format!("{create}; delete from t where id = 60"), "d60 x60");
+    (0..2).for_each(|_| feed.step());
+    feed.sends("update t set v = 'b' where id = 50", "r20 r30 u50");
+    feed.finish_copy();
+    assert_eq!(feed.operations(), "r40 r50");
+}
+
+#[test]
+fn a_later_snapshot_sends_all_rows_again_in_their_new_form() {
+    let _shrunk = two_rows_a_step();
+    let mut feed = Feed::created(SIX_ROWS);
+    feed.refuses("alter changefeed f snapshot", "55000");
+    feed.refuses("alter changefeed g snapshot", "42704");
+    feed.refuses("alter changefeed f rename to g", "0A000");
+    feed.finish_copy();
+    feed.records();
+    feed.sends("alter table t add n int default 3; alter changefeed f snapshot", "");
+    (0..2).for_each(|_| feed.step());
+    feed.shows("state, copied_rows", "copying|2");
+    feed.sends(
+        "delete from t where id > 30; alter changefeed f snapshot",
+        "r10 r20 d40 x40 d50 x50 d60 x60",
+    );
+    feed.finish_copy();
+    let rows: Vec<_> = feed.records().into_iter().map(|it| it.1.unwrap()["after"].take()).collect();
+    assert_eq!(rows, [10, 20, 30].map(|id| json!({"id": id, "v": "a", "n": 3})));
+    works(&mut feed.client, "create role ann; set role ann");
+    feed.refuses("alter changefeed f snapshot", "42501");
+}
+
+#[test]
+fn the_feed_of_a_partitioned_table_follows_its_partitions() {
+    let mut feed = Feed::created(
+        "create table t (id int primary key, v text) partition by range (id);
+         create table low partition of t for values from (0) to (10);
+         create table deep partition of t for values from (10) to (20) partition by range (id);
+         create table leaf partition of deep default; insert into t values (1), (11);
+         create table apart (v text, id int not null); insert into apart values ('a', 31)",
+    );
+    feed.finish_copy();
+    feed.shows("tablename, state, copied_rows, count(*) over ()", "t|live|2|1");
+    feed.sends("update t set id = 12 where id = 1", "r1 r11 d1 x1 c12");
+    let create = "create table late partition of t for values from (20) to (30)";
+    works(&mut feed.client, &format!("{create}; insert into late values (21)"));
+    assert_eq!(feed.records()[0].1.as_ref().unwrap()["source"]["table"], "t");
+    feed.sends("alter table t attach partition apart default", "");
+    feed.finish_copy();
+    feed.sends("alter table t detach partition apart; delete from apart", "r31 d31 x31");
+    feed.sends("drop table deep", "d11 x11 d12 x12");
+    feed.refuses("alter table t alter v type int using 1", "55000");
+    feed.sends("alter changefeed f snapshot", "");
+    feed.finish_copy();
+    feed.sends("truncate t", "r21 d21 x21");
+    feed.refuses("drop table t", "2BP01");
+    feed.sends("drop changefeed f; insert into t values (2); drop table t, apart", "");
+    assert_eq!(feed.client.storages(), [].into());
+}
+
+#[test]
+fn with_schemas_a_record_describes_itself() {
+    let mut feed = Feed::live("create table t (id int primary key, v text, n smallint[] not null)");
+    works(
+        &mut feed.client,
+        "drop changefeed f; create changefeed g for table t with (schemas = true)",
+    );
+    feed.finish_copy();
+    works(&mut feed.client, "insert into t values (7, null, '{{1},{2}}')");
+    let (key, value) = feed.records().remove(0);
+    let id = r#"{"type":"int32","optional":false,"field":"id"}"#;
+    let schema = format!(r#"{{"type":"struct","fields":[{id}],"optional":false,"name":"g.Key"}}"#);
+    assert_eq!(key, format!(r#"{{"schema":{schema},"payload":{{"id":7}}}}"#));
+    let (schema, payload) = value.map(|it| (it["schema"].clone(), it["payload"].clone())).unwrap();
+    assert_eq!(payload["after"], json!({"id": 7, "v": null, "n": [1, 2]}));
+    let items = json!({"type": "int16", "optional": true});
+    let array = json!({"type": "array", "items": items, "optional": false, "field": "n"});
+    assert_eq!(
+        (&schema["name"], &schema["fields"][1]["fields"][2]),
+        (&json!("g.Envelope"), &array)
+    );
+    for (schema, value) in [(&schema, &payload), (&schema["fields"][2], &payload["source"])] {
+        let fields = schema["fields"].as_array().unwrap();
+        assert_eq!(fields.len(), value.as_object().unwrap().len());
+        assert!(fields.iter().all(|it| value.get(it["field"].as_str().unwrap()).is_some()));
+    }
+    feed.refuses("alter table t alter id type bigint", "55000");
 }

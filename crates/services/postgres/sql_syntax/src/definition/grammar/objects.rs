@@ -172,6 +172,14 @@ pub(super) fn create_changefeed(parser: &mut Parser<'_>) -> Result<Definition> {
     Ok(Definition::CreateChangefeed(Box::new(create)))
 }
 
+pub(super) fn alter_changefeed(parser: &mut Parser<'_>) -> Result<Definition> {
+    let name = parser.ident()?;
+    match parser.take("snapshot") {
+        true => Ok(Definition::SnapshotChangefeed(name)),
+        false => Err(parser.unsupported("ALTER CHANGEFEED without SNAPSHOT")),
+    }
+}
+
 pub(super) fn create_statistics(parser: &mut Parser<'_>) -> Result<Definition> {
     while !parser.at_end() && !parser.at("from") {
         if parser.at("(") {
