@@ -30,6 +30,24 @@ def writes_go_on_without_the_topic_and_a_new_topic_gets_nothing():
         equal(code_of(at, "drop changefeed f; create changefeed f for table t"), "42710")
 
 
+def a_topic_is_continued_through_a_changed_type_and_its_stamps_grow():
+    with quorate(3) as cluster:
+        at = url(cluster)
+        query(at, f"{TABLE}; create changefeed f for table t with (partitions = 1)")
+        replay = Replay(cluster, "f")
+        replay.apply = lambda *_: None
+        records = replay.take(1)
+        query(at, """drop changefeed f; alter table t alter v type int using 7;
+            create changefeed g for table t into 'f'""")
+        records += replay.take(1)
+        query(at, "update t set v = 8; update t set v = 9; alter table t add n int default 1; alter changefeed g snapshot")
+        changes = [change for _, change in records + replay.take(3)]
+        equal([(it["op"], *it["after"].values()) for it in changes],
+              [("r", 1, "a"), ("r", 1, 7), ("u", 1, 8), ("u", 1, 9), ("r", 1, 9, 1)])
+        times, commits, numbers = ([it["source"][field] for it in changes] for field in ("ts_ms", "txId", "lsn"))
+        equal((times, commits, len(set(commits)), numbers), (sorted(times), sorted(commits), 4, [1, 2, 3, 4, 5]))
+
+
 def a_full_budget_stops_inserts_and_the_copy_but_no_deletion():
     with quorate(1) as cluster:
         at, endpoints = url(cluster), ("--endpoints", cluster.all("etcd"))
@@ -113,6 +131,7 @@ def the_creator_needs_the_topic_and_the_rows_but_writers_need_no_topic():
 
 
 run([writes_go_on_without_the_topic_and_a_new_topic_gets_nothing,
+     a_topic_is_continued_through_a_changed_type_and_its_stamps_grow,
      a_full_budget_stops_inserts_and_the_copy_but_no_deletion,
      a_record_of_seven_megabytes_arrives,
      a_copy_right_after_the_statement_succeeds_and_a_dropped_database_stops_nothing,

@@ -17,6 +17,7 @@
 mod backlog;
 mod dead_letter;
 mod effect;
+mod feed_record;
 pub mod limits;
 mod message;
 mod next_round;
@@ -25,11 +26,13 @@ mod partitioner;
 mod pending_copy;
 mod relay;
 mod round;
+mod stamps;
 mod unanswered;
 mod waiting;
 
 pub use dead_letter::{DeadLetter, Failures};
 pub use effect::{Effect, Lane};
+pub use feed_record::{FeedRecord, Stamp, Tail};
 pub use message::{Envelope, Message, RecordOptions};
 pub use notification::{NOTIFICATION_STORAGE, Notification, REMOVED_NOTIFICATIONS};
 pub use partitioner::{Partitioner, Partitioning};
@@ -38,4 +41,4 @@ pub use relay::{Errand, Relay, Topic};
 pub use round::{LastRounds, last_rounds};
 pub use topics::RecordHeader;
 pub use unanswered::Shipment;
-pub use waiting::{LaneWatch, WaitingEffects, waiting_count};
+pub use waiting::{LaneWatch, WaitingEffects, waiting_bytes, waiting_count};

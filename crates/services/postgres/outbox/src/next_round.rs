@@ -11,6 +11,7 @@ use crate::message::Message;
 use crate::partitioner::Partitioning;
 use crate::round::RoundRecord;
 use crate::unanswered::{State, Unanswered};
+use bytes::Bytes;
 use clocks::Term;
 use mutants::Threshold;
 use sql_rows::{FeedPosition, Reader, Write};
@@ -25,6 +26,8 @@ pub(crate) struct NextRound<'a> {
     pub(crate) undeliverable: Vec<Undeliverable>,
     lane: Lane,
     unanswered: &'a mut Unanswered,
+    /// The row of the effect that has ended last.
+    ended: Bytes,
 }
 
 impl<'a> NextRound<'a> {
@@ -38,9 +41,9 @@ impl<'a> NextRound<'a> {
         let is_outdated = unanswered.states().any(|(_, state)| state == State::Outdated);
         let number = if is_outdated { last.next_producer(term) } else { last.next_number(term) };
         let backlogs = last.backlogs.clone();
-        let record = RoundRecord { number, last: None, topics, backlogs };
+        let record = RoundRecord { number, last: None, topics, backlogs, stamp: last.stamp };
         let (writes, effects, undeliverable) = (Vec::new(), Vec::new(), Vec::new());
-        NextRound { record, writes, effects, undeliverable, lane, unanswered }
+        NextRound { record, writes, effects, undeliverable, lane, unanswered, ended: Bytes::new() }
     }
 
     /// Deletes what partitions with a backlog have got, and begins their next batches. The one that
@@ -106,7 +109,10 @@ impl<'a> NextRound<'a> {
         (position, message): (FeedPosition, Message),
         refusal: Option<String>,
     ) {
-        self.writes.push(Write { key: position.key, value: None });
+        if position.key != self.ended {
+            self.ended = position.key.clone();
+            self.writes.push(Write { key: position.key, value: None });
+        }
         let Effect::Send { topic, .. } = message.effect else {
             self.undeliverable.extend(refusal.map(|reason| Undeliverable { message, reason }));
             return;
@@ -133,21 +139,24 @@ impl<'a> NextRound<'a> {
         self.put_off(partition, &message);
     }
 
-    /// Adds an effect from the outbox. All of the round before must have ended.
-    pub(crate) fn begin(&mut self, position: FeedPosition, effect: Message) {
-        let partition = self.record.partition(&effect);
-        match partition.filter(|partition| self.record.backlogs.contains_key(partition)) {
-            Some(partition) => {
-                self.writes.push(Write { key: position.key, value: None });
-                self.put_off(partition, &effect);
-            }
-            None => {
+    /// Adds effects from the outbox. All of the round before must have ended.
+    pub(crate) fn begin(&mut self, effects: impl Iterator<Item = (FeedPosition, Message)>) {
+        let mut effects = effects.peekable();
+        while let Some((position, effect)) = effects.next() {
+            let Some(partition) = self.record.postponing(&effect) else {
                 self.record.last = Some(position.clone());
-                if let Some(partition) = partition {
+                if let Some(partition) = self.record.partition(&effect) {
                     self.unanswered.add(partition, self.record.number);
                 }
                 self.effects.push((position, effect));
+                continue;
+            };
+            // A pack stays while one of its records is in the round.
+            let ends_row = effects.peek().is_none_or(|(next, _)| *next != position);
+            if ends_row && self.record.last.as_ref() != Some(&position) {
+                self.writes.push(Write { key: position.key, value: None });
             }
+            self.put_off(partition, &effect);
         }
     }
 

@@ -14,6 +14,7 @@
 use crate::backlog;
 use crate::dead_letter::{self, Failures};
 use crate::effect::{Effect, Lane};
+use crate::feed_record::FeedRecord;
 use crate::limits::{
     BACKLOGS_LEVEL, BACKLOGS_MAX, ENVELOPE_LEVEL, READ_BYTES, ROUND_BYTES, ROUND_EFFECTS,
     SHIPMENT_BYTES,
@@ -22,6 +23,7 @@ use crate::message::Message;
 use crate::next_round::NextRound;
 use crate::partitioner::Partitioning;
 use crate::round::{RoundRecord, producer, record_key};
+use crate::stamps::{Sightings, Unstamped, stamp_again};
 use crate::unanswered::{Shipment, State, Unanswered};
 use bytes::Bytes;
 use clocks::GroupId;
@@ -93,6 +95,7 @@ pub struct Relay {
     /// Where the feed goes on after them.
     next: FeedPosition,
     ahead: Lookahead,
+    sightings: Sightings,
     topics: BTreeMap<u128, Topic>,
     /// The topics that were refreshed since the waiting effects were read.
     refreshed: BTreeSet<u128>,
@@ -115,6 +118,7 @@ impl Relay {
             waiting: VecDeque::new(),
             next: FeedPosition::default(),
             ahead: Lookahead::default(),
+            sightings: Sightings::default(),
             topics: BTreeMap::new(),
             refreshed: BTreeSet::new(),
             is_drained: false,
@@ -131,6 +135,9 @@ impl Relay {
         let Some(recorded) = RoundRecord::read(reader, self.lane)? else { return Ok(Errand::Rest) };
         if self.round != recorded {
             self.take_over(reader, recorded)?;
+        }
+        if self.lane == Lane::Feeds {
+            self.sightings.note(reader.clock(), now_ms);
         }
         let can_leave = reader.feature_level() >= BACKLOGS_LEVEL;
         let is_outdated = match self.lane {
@@ -242,7 +249,11 @@ impl Relay {
             // The effects of earlier rounds are gone, so this round's are the first ones.
             while self.read(reader)? > 0 && self.next < *last {}
             let count = self.waiting.partition_point(|(position, _)| position <= last);
-            self.effects = decoded(reader, self.waiting.drain(..count))?;
+            let mut effects = decoded(reader, self.waiting.drain(..count))?;
+            // These records of a pack have joined their backlogs.
+            effects.retain(|one| one.tail.is_none() || round.postponing(&one.message).is_none());
+            stamp_again(&mut effects, round.stamp);
+            self.effects = effects.into_iter().map(Unstamped::into_whole).collect();
         }
         for partition in self.effects.iter().filter_map(|(_, effect)| round.partition(effect)) {
             self.unanswered.add(partition, round.number);
@@ -368,10 +379,10 @@ impl Relay {
             self.is_drained = self.round.backlogs.is_empty() && !self.has_effects(reader)?;
             return Ok(Errand::Rest);
         }
-        let effects = decoded(reader, self.waiting.iter().take(count).cloned())?;
+        let mut effects = decoded(reader, self.waiting.iter().take(count).cloned())?;
         let mut topics = BTreeMap::new();
         let mut unknown = BTreeSet::new();
-        for (_, message) in &effects {
+        for Unstamped { message, .. } in &effects {
             let Effect::Send { topic, .. } = &message.effect else { continue };
             match self.topics.get(topic) {
                 Some(known) => drop(topics.insert(*topic, known.partitions.len() as u32)),
@@ -394,7 +405,11 @@ impl Relay {
         for (place, effect) in self.effects.drain(..).enumerate() {
             next.end(&self.round, effect, refusals.remove(&place));
         }
-        effects.into_iter().for_each(|(position, effect)| next.begin(position, effect));
+        let mut stamp = next.record.stamp;
+        self.sightings.stamp(&mut effects, &mut stamp, |one| next.record.postponing(one).is_some());
+        self.sightings.forget_before(self.waiting.front().map_or(self.next.at, |(one, _)| one.at));
+        next.record.stamp = stamp;
+        next.begin(effects.into_iter().map(Unstamped::into_whole));
         let NextRound { record, mut writes, effects, undeliverable, .. } = next;
         self.failures = dead_letter::keep(reader, self.lane, undeliverable, now_ms, &mut writes)?;
         self.unanswered.retain_given_up(|partition| record.backlogs.contains_key(partition));
@@ -410,10 +425,10 @@ impl Relay {
     /// known more partitions than this one.
     fn doubtful_topics(
         &self,
-        effects: &[(FeedPosition, Message)],
+        effects: &[Unstamped],
         partitions: &BTreeMap<u128, u32>,
     ) -> BTreeSet<u128> {
-        let lacking = |(_, message): &(FeedPosition, Message)| {
+        let lacking = |Unstamped { message, .. }: &Unstamped| {
             let Effect::Send { topic, .. } = message.effect else { return None };
             let Partitioning::Fixed(index) = message.partitioning() else { return None };
             (1..=index).contains(&partitions[&topic]).then_some(topic)
@@ -495,10 +510,21 @@ impl Load {
 fn decoded(
     reader: &Reader,
     rows: impl Iterator<Item = (FeedPosition, Bytes)>,
-) -> Result<Vec<(FeedPosition, Message)>, StoreFailure> {
-    let effect = |(position, value): (FeedPosition, Bytes)| {
-        let effect = Message::decode(value).map_err(|_| reader.corrupt("an effect"))?;
-        Ok((position, effect))
-    };
-    rows.map(effect).collect()
+) -> Result<Vec<Unstamped>, StoreFailure> {
+    let (mut effects, corrupt) = (Vec::new(), |_| reader.corrupt("an effect"));
+    for (position, value) in rows {
+        let Some(records) = FeedRecord::unpack(&value).map_err(corrupt)? else {
+            let message = Message::decode(value).map_err(corrupt)?;
+            effects.push(Unstamped { position, message, tail: None });
+            continue;
+        };
+        for record in records {
+            let tail = Some(record.tail);
+            effects.extend(record.unstamped().map(|effect| {
+                let message = Message { effect, envelope: None };
+                Unstamped { position: position.clone(), message, tail }
+            }));
+        }
+    }
+    Ok(effects)
 }

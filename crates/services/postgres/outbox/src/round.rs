@@ -11,12 +11,15 @@ use crate::backlog::Backlog;
 use crate::effect::{Effect, Lane};
 use crate::message::Message;
 use crate::partitioner::Partitioning;
+use crate::stamps::LastStamp;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, Term};
 use keyspace::Delivery;
 use sql_rows::{FeedPosition, ReadError, Reader, Timestamp};
 use std::collections::BTreeMap;
-use store::codec::{get_bytes, get_flags, get_u32, get_u64, get_u128, put_bytes, put_count};
+use store::codec::{
+    get_bytes, get_flags, get_i64, get_u32, get_u64, get_u128, put_bytes, put_count,
+};
 use store::{DecodeError, StoreFailure};
 use topics::{Producer, TopicPartition};
 
@@ -26,6 +29,8 @@ const ROUNDS_STORAGE: u32 = 8;
 const EPOCH_BITS: u32 = 15;
 /// Numbers between the beginnings of two terms. More rounds than that go on with the next numbers.
 const TERM_BITS: u32 = 24;
+const HAS_EFFECTS: u8 = 1;
+const HAS_STAMP: u8 = 2;
 
 /// What the group of the rows knows about the last round.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,6 +44,8 @@ pub(crate) struct RoundRecord {
     /// The partitions that this and the next rounds go on without. Empty below
     /// [`crate::limits::BACKLOGS_LEVEL`].
     pub(crate) backlogs: BTreeMap<TopicPartition, Backlog>,
+    /// The default below [`crate::limits::PACKS_LEVEL`], and in other lanes than that of feeds.
+    pub(crate) stamp: LastStamp,
 }
 
 pub(crate) fn record_key(lane: Lane) -> Bytes {
@@ -91,7 +98,13 @@ impl RoundRecord {
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_u64(self.number);
-        out.put_u8(self.last.is_some().into());
+        let has_stamp = self.stamp != LastStamp::default();
+        let flag = |is_set, flag| if is_set { flag } else { 0 };
+        out.put_u8(flag(self.last.is_some(), HAS_EFFECTS) | flag(has_stamp, HAS_STAMP));
+        if has_stamp {
+            out.put_i64(self.stamp.time_ms);
+            out.put_u64(self.stamp.number);
+        }
         if let Some(FeedPosition { at, key }) = &self.last {
             out.put_u64(at.0);
             put_bytes(&mut out, key);
@@ -112,7 +125,12 @@ impl RoundRecord {
     pub(crate) fn decode(mut bytes: Bytes) -> Result<RoundRecord, DecodeError> {
         let input = &mut bytes;
         let number = get_u64(input)?;
-        let last = match get_flags(input, 1)? {
+        let flags = get_flags(input, HAS_EFFECTS | HAS_STAMP)?;
+        let stamp = match flags & HAS_STAMP {
+            0 => LastStamp::default(),
+            _ => LastStamp { time_ms: get_i64(input)?, number: get_u64(input)? },
+        };
+        let last = match flags & HAS_EFFECTS {
             0 => None,
             _ => Some(FeedPosition { at: Timestamp(get_u64(input)?), key: get_bytes(input)? }),
         };
@@ -123,10 +141,18 @@ impl RoundRecord {
         let backlogs = (0..count).map(|_| Backlog::decode(input));
         let backlogs = backlogs.collect::<Result<_, DecodeError>>()?;
         if bytes.is_empty() {
-            Ok(RoundRecord { number, last, topics, backlogs })
+            Ok(RoundRecord { number, last, topics, backlogs, stamp })
         } else {
             Err(DecodeError("bytes follow a round"))
         }
+    }
+
+    /// The partition of a record that joins a backlog instead of this round.
+    pub(crate) fn postponing(&self, message: &Message) -> Option<TopicPartition> {
+        if self.backlogs.is_empty() {
+            return None;
+        }
+        self.partition(message).filter(|partition| self.backlogs.contains_key(partition))
     }
 
     /// The number of the next round, if it is recorded in this term.
@@ -192,7 +218,8 @@ mod tests {
         let backlog = Backlog { round: 8, first: 3, batch_end: 5, end: 5 };
         let backlogs = [(TopicPartition { topic: 5, index: 2 }, backlog)].into();
         for (last, backlogs) in [(None, backlogs), (last, BTreeMap::new())] {
-            let record = RoundRecord { number: 9, last, topics: [(5, 3), (6, 0)].into(), backlogs };
+            let (topics, stamp) = ([(5, 3), (6, 0)].into(), LastStamp { time_ms: 4, number: 2 });
+            let record = RoundRecord { number: 9, last, topics, backlogs, stamp };
             let bytes = record.encode();
             assert_eq!(RoundRecord::decode(bytes.clone()), Ok(record));
             assert!(RoundRecord::decode(bytes.slice(..bytes.len() - 1)).is_err());

@@ -95,7 +95,7 @@ impl LaneWatch {
     }
 }
 
-/// How many effects of a lane are not delivered yet, with those in backlogs.
+/// How many effects of a lane are not delivered yet, with those in backlogs. A pack counts once.
 ///
 /// # Errors
 /// If the engine fails.
@@ -103,6 +103,14 @@ pub fn waiting_count(reader: &Reader, lane: Lane) -> Result<u64, StoreFailure> {
     let round = RoundRecord::read(reader, lane)?.unwrap_or_default();
     let postponed: u64 = round.backlogs.values().map(|one| one.end - one.first).sum();
     Ok(reader.count(lane.storage())?.rows + postponed)
+}
+
+/// The bytes of a lane's effects, without those in backlogs.
+///
+/// # Errors
+/// If the engine fails.
+pub fn waiting_bytes(reader: &Reader, lane: Lane) -> Result<u64, StoreFailure> {
+    Ok(reader.count(lane.storage())?.bytes)
 }
 
 fn push_thinning<T>(looks: &mut VecDeque<T>, look: T) {

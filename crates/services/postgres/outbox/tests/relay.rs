@@ -2,6 +2,7 @@
 //! after any of its steps, and may still be at work when the next one has begun.
 
 mod dead_letters;
+mod packs;
 mod revisions;
 mod world;
 

@@ -14,6 +14,7 @@ pub(crate) mod capture;
 mod connect_schema;
 mod copy;
 mod envelope;
+mod open_pack;
 mod progress;
 
 use std::sync::Arc;
@@ -24,6 +25,7 @@ pub(crate) use self::connect_schema::key_schema;
 pub use self::copy::CopyStep;
 pub(crate) use self::copy::{pending_copy, run_step};
 pub(crate) use self::envelope::RowChange;
+pub(crate) use self::open_pack::OpenPack;
 pub(crate) use self::progress::{KnownFeeds, Progress, Snapshot};
 use crate::catalog::{Catalog, Relation};
 

@@ -10,7 +10,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use outbox::{Effect, Message};
+use mutants::Threshold;
+use outbox::limits::{PACK_BYTES, PACKS_LEVEL};
+use outbox::{FeedRecord, Message, Stamp};
 use sql_rows::Timestamp;
 use sql_types::error::Error;
 use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
@@ -185,10 +187,20 @@ impl Context {
     }
 
     /// The same for the record of a changefeed.
-    pub(crate) fn add_change(&mut self, record: &Effect) -> Result<()> {
-        self.effects_made += 1;
-        let (key, value) = record.feed_row(self.session_number(), self.effects_made);
-        self.transaction()?.put(key, value);
+    pub(crate) fn add_change(&mut self, record: FeedRecord) -> Result<()> {
+        let may_pack = self.transaction()?.feature_level() >= PACKS_LEVEL;
+        if may_pack || self.transaction.open_pack.bytes() > 0 {
+            self.transaction.open_pack.push(record);
+            if Threshold::FeedBytes.is_reached(self.transaction.open_pack.bytes(), PACK_BYTES) {
+                self.close_pack();
+            }
+            return Ok(());
+        }
+        for effect in record.stamped(Stamp { time_ms: self.unix_millis(), position: None }) {
+            self.effects_made += 1;
+            let (key, value) = effect.feed_row(self.session_number(), self.effects_made);
+            self.transaction()?.put(key, value);
+        }
         Ok(())
     }
 

@@ -1,12 +1,12 @@
-//! Feed Copier: sends the initial snapshot of each new changefeed, at the first group's leader.
+//! Feed Copier: sends the snapshots of changefeeds, at the first group's leader.
 //!
 //! Each step is one transaction in a session of its own, and all progress lies in rows. So a new
 //! leader goes on where the last one stopped, and two copiers at once only conflict. Not here: what
 //! a step does (`sql::changefeeds`).
 
 use crate::limits::{
-    BLOCKED_COPY_PAUSE, COPY_LOCK_TIMEOUT, COPY_POLL, COPY_WAITING_RECORDS, FAILED_COPY_PAUSE,
-    FULL_LANE_PAUSE,
+    BLOCKED_COPY_PAUSE, COPY_LOCK_TIMEOUT, COPY_POLL, COPY_WAITING_BYTES, COPY_WAITING_ROWS,
+    FAILED_COPY_PAUSE, FULL_LANE_PAUSE,
 };
 use crate::own_session::OwnSession;
 use crate::shared_locks::SharedLocks;
@@ -49,6 +49,8 @@ impl FeedCopier {
             postponed.retain(|_, due| *due > now);
             let due = work.copies.iter().filter(|copy| !postponed.contains_key(&copy.feed));
             let in_turn = due.min_by_key(|copy| (copy.feed <= last_feed, copy.feed));
+            let is_full =
+                work.waiting_rows >= COPY_WAITING_ROWS || work.waiting_bytes >= COPY_WAITING_BYTES;
             match in_turn {
                 None => {
                     self.host.pause(COPY_POLL).await;
@@ -56,7 +58,7 @@ impl FeedCopier {
                         change.await;
                     }
                 }
-                Some(_) if work.waiting_records >= COPY_WAITING_RECORDS => {
+                Some(_) if is_full => {
                     self.host.pause(FULL_LANE_PAUSE).await;
                 }
                 Some(copy) => {

@@ -33,8 +33,9 @@ pub(crate) const BOOKKEEPING_ROWS: i64 = 1000;
 
 /// How often the leader looks for new changefeeds.
 pub(crate) const COPY_POLL: Duration = Duration::from_millis(250);
-/// The copier pauses while so many records of changefeeds wait …
-pub(crate) const COPY_WAITING_RECORDS: u64 = 4_000;
+/// The copier pauses while so many rows with records of changefeeds wait, or so many bytes …
+pub(crate) const COPY_WAITING_ROWS: u64 = 4_000;
+pub(crate) const COPY_WAITING_BYTES: u64 = 4 << 20;
 /// … for this long at a time.
 pub(crate) const FULL_LANE_PAUSE: Duration = Duration::from_millis(10);
 /// How long a step waits for a lock. The first step keeps new writers waiting meanwhile.

@@ -6,7 +6,7 @@ use crate::limits::DELIVERY_TIMEOUT;
 use crate::{Tables, relay};
 use clocks::GroupId;
 use outbox::limits::FEED_RECORD_BYTES;
-use outbox::{Lane, PendingCopy, waiting_count};
+use outbox::{Lane, PendingCopy, waiting_bytes, waiting_count};
 use replica::RequestError;
 use std::sync::Arc;
 use store::StoreFailure;
@@ -20,8 +20,9 @@ const HISTORY_MS: u64 = 7 * 24 * 3_600_000;
 #[derive(Debug, Default)]
 pub struct CopyWork {
     pub copies: Vec<PendingCopy>,
-    /// Records of all changefeeds that are not delivered yet.
-    pub waiting_records: u64,
+    /// Rows with the undelivered records of all changefeeds, and their bytes.
+    pub waiting_rows: u64,
+    pub waiting_bytes: u64,
 }
 
 /// Why a changefeed has no topic.
@@ -49,9 +50,11 @@ impl Tables {
         let Some(first) = first else { return Ok(CopyWork::default()) };
         let reader = self.newest.of(host, first)?;
         let copies = PendingCopy::all(&reader)?.unwrap_or_default();
-        let waiting_records =
-            if copies.is_empty() { 0 } else { waiting_count(&reader, Lane::Feeds)? };
-        Ok(CopyWork { copies, waiting_records })
+        if copies.is_empty() {
+            return Ok(CopyWork::default());
+        }
+        let waiting_rows = waiting_count(&reader, Lane::Feeds)?;
+        Ok(CopyWork { copies, waiting_rows, waiting_bytes: waiting_bytes(&reader, Lane::Feeds)? })
     }
 }
 

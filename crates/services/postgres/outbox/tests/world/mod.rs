@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, NodeId, Term};
 use outbox::limits::ENVELOPE_LEVEL;
-use outbox::{DeadLetter, Effect, Errand, Failures, Lane, Message, Relay, Shipment, Topic};
+use outbox::{
+    DeadLetter, Effect, Errand, Failures, FeedRecord, Lane, Message, Relay, Shipment, Tail, Topic,
+};
 use sql_rows::{Commit, Write};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -92,6 +94,8 @@ pub(crate) struct World {
     transactions: u8,
     /// The greatest number of rows that a round has changed.
     pub(crate) most_changes: usize,
+    /// The relays' wall clock.
+    pub(crate) now_ms: i64,
 }
 
 /// A relay, and its shipments that are not answered.
@@ -132,6 +136,7 @@ impl World {
             session: 10_000,
             transactions: 0,
             most_changes: 0,
+            now_ms: 1000,
         }
     }
 
@@ -195,6 +200,19 @@ impl World {
         self.write((0..).zip(writes).map(change).collect());
     }
 
+    /// Commits a pack with an update for each key. [`World::check`] does not expect them.
+    pub(crate) fn commit_pack(&mut self, keys: &[&'static str]) {
+        let tail = Tail { operation: b'u', is_wrapped: false };
+        let record = |key: &&'static str| FeedRecord {
+            topic: TOPICS[0],
+            key: (*key).into(),
+            head: Bytes::new(),
+            tail,
+        };
+        let records: Vec<FeedRecord> = keys.iter().map(record).collect();
+        self.write(vec![FeedRecord::pack(&Vec::from_iter(&records), self.session, 0)]);
+    }
+
     /// Commits a transaction with effects of all kinds.
     pub(crate) fn commit(&mut self) {
         self.transactions += 1;
@@ -216,7 +234,7 @@ impl World {
     pub(crate) fn next(&self, worker: &mut Worker) -> Errand {
         let reader =
             sql_rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
-        worker.relay.next(&reader, 1000).expect("memory does not fail")
+        worker.relay.next(&reader, self.now_ms).expect("memory does not fail")
     }
 
     /// Returns whether there was something to do.

@@ -3,13 +3,11 @@
 //! The records are rows of the outbox, so a rollback takes them back. Not here: what they hold
 //! (`envelope`), and which rows send (`progress`).
 
-use bytes::Bytes;
-use outbox::Effect;
 use sql_types::value::datum::Datum;
 
-use super::Changefeed;
 use super::envelope::{self, RowChange};
 use super::progress::is_copied;
+use super::{Changefeed, key_columns};
 use crate::catalog::Relation;
 use crate::context::Context;
 use crate::outcome::Result;
@@ -45,23 +43,28 @@ pub(crate) fn has_other_key(
     old: &[Datum],
     new: &[Datum],
 ) -> Result<bool> {
+    let is_same = |at: usize| match (&old[at], &new[at]) {
+        (Datum::Int(old), Datum::Int(new)) => old == new,
+        (Datum::Text(old), Datum::Text(new)) => old == new,
+        (Datum::Bytes(old), Datum::Bytes(new)) => old == new,
+        _ => false,
+    };
+    if key_columns(table).all(is_same) {
+        return Ok(false);
+    }
     Ok(envelope::key(context, table, old)? != envelope::key(context, table, new)?)
 }
 
-/// Returns the bytes of the record. A tombstone follows a deletion, for compaction.
+/// Returns the bytes of the record.
 pub(super) fn send(
     context: &mut Context,
     table: &Relation,
     feed: &Changefeed,
     change: RowChange<'_>,
 ) -> Result<usize> {
-    let (key, value) = envelope::record(context, table, feed, change)?;
-    let (key, bytes) = (Bytes::from(key), value.len());
+    let record = envelope::record(context, table, feed, change)?;
+    let bytes = record.bytes();
     context.burn(2 + bytes / 256)?;
-    let tombstone = matches!(change, RowChange::Delete(_)).then_some(None);
-    for value in std::iter::once(Some(Bytes::from(value))).chain(tombstone) {
-        let (topic, timestamp_ms) = (feed.topic_id(), context.unix_millis());
-        context.add_change(&Effect::Send { topic, key: Some(key.clone()), value, timestamp_ms })?;
-    }
-    Ok(key.len() + bytes)
+    context.add_change(record)?;
+    Ok(bytes)
 }

@@ -1,11 +1,12 @@
 //! Envelope: a change as Debezium's JSON.
 //!
 //! Invariant: a value's form depends on no setting of the session, so each `before` equals the
-//! `after` of the record before it.
+//! `after` of the record before it. Not here: the end of a value, with its time (`outbox`).
 
 use std::fmt::Write;
 
 use outbox::limits::FEED_RECORD_BYTES;
+use outbox::{FeedRecord, Tail};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, element_of, is_integer, oid};
 use sql_types::value::datum::Datum;
@@ -48,18 +49,18 @@ pub(super) fn key(context: &Context, table: &Relation, row: &[Datum]) -> Result<
     Ok(out)
 }
 
-/// Key and value. Fails with 54000 if they are too large.
+/// Fails with 54000 if it is too large.
 pub(super) fn record(
     context: &Context,
     table: &Relation,
     feed: &Changefeed,
     change: RowChange<'_>,
-) -> Result<(String, String), Error> {
+) -> Result<FeedRecord, Error> {
     let (operation, row, before, after) = match change {
-        RowChange::Read(row) => ('r', row, None, Some(row)),
-        RowChange::Create(row) => ('c', row, None, Some(row)),
-        RowChange::Update { old, new } => ('u', new, Some(old), Some(new)),
-        RowChange::Delete(row) => ('d', row, Some(row), None),
+        RowChange::Read(row) => (b'r', row, None, Some(row)),
+        RowChange::Create(row) => (b'c', row, None, Some(row)),
+        RowChange::Update { old, new } => (b'u', new, Some(old), Some(new)),
+        RowChange::Delete(row) => (b'd', row, Some(row), None),
     };
     let (mut key, mut out) = (String::new(), String::with_capacity(512));
     let (arrays, end) = if feed.has_schemas { (Arrays::Flat, "}") } else { (Arrays::Nested, "") };
@@ -88,10 +89,12 @@ pub(super) fn record(
         let _ = write!(out, ",\"{field}\":");
         write_string(name, &mut out);
     }
-    let (is_snapshot, time) = (operation == 'r', context.unix_millis());
-    let _ = write!(out, ",\"snapshot\":\"{is_snapshot}\",\"ts_ms\":{time}}}");
-    let _ = write!(out, ",\"op\":\"{operation}\",\"ts_ms\":{time}}}{end}");
-    if key.len() + out.len() > RECORD_BYTES { Err(too_large(table)) } else { Ok((key, out)) }
+    let _ = write!(out, ",\"snapshot\":\"{}\"", operation == b'r');
+    if key.len() + out.len() > RECORD_BYTES {
+        return Err(too_large(table));
+    }
+    let tail = Tail { operation, is_wrapped: feed.has_schemas };
+    Ok(FeedRecord { topic: feed.topic_id(), key: key.into(), head: out.into(), tail })
 }
 
 fn too_large(table: &Relation) -> Error {

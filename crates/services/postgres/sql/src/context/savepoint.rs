@@ -4,6 +4,7 @@ use sql_transactions::{Savepoint as Written, Transaction};
 
 use super::reliance::RelianceMark;
 use super::{Context, Isolation};
+use crate::changefeeds::OpenPack;
 use crate::write::{AfterMark, DeferredMark};
 
 /// What a transaction had written, and which checks it had left for COMMIT. The default is its
@@ -11,6 +12,7 @@ use crate::write::{AfterMark, DeferredMark};
 #[derive(Clone, Default)]
 pub(crate) struct Savepoint {
     written: Written,
+    open_pack: OpenPack,
     reliance: RelianceMark,
     deferred: DeferredMark,
     new_keys: usize,
@@ -42,6 +44,7 @@ impl Context {
     pub(crate) fn savepoint(&self) -> Savepoint {
         Savepoint {
             written: self.written_so_far(),
+            open_pack: self.transaction.open_pack.clone(),
             reliance: self.reliance_mark(),
             deferred: self.transaction.deferred.mark(),
             new_keys: self.transaction.row_sets.new_keys,
@@ -63,6 +66,7 @@ impl Context {
         if self.transaction.isolation == Isolation::ReadCommitted {
             self.forget_reliance_since(&savepoint.reliance);
         }
+        self.transaction.open_pack.clone_from(&savepoint.open_pack);
         self.transaction.deferred.go_back_to(&savepoint.deferred);
         self.transaction.row_sets.new_keys = savepoint.new_keys;
         self.transaction.destructive.truncate(savepoint.destructive);

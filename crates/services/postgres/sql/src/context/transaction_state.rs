@@ -13,6 +13,7 @@ use super::shared_locks::Held;
 use super::table_locks::TableLocks;
 use super::{Context, Isolation};
 use crate::access::AccountChange;
+use crate::changefeeds::OpenPack;
 use crate::ddl::DatabaseCopy;
 use crate::plpgsql::cursors::Cursors;
 use crate::write::Deferred;
@@ -41,6 +42,8 @@ pub(crate) struct TransactionState {
     pub(crate) sequences_asked_at: Option<Timestamp>,
     /// What the host does once it is committed.
     pub(crate) account_changes: Vec<AccountChange>,
+    /// Records of changefeeds that are not among its writes yet.
+    pub(crate) open_pack: OpenPack,
     /// One of its statements is a DELETE.
     pub(crate) deletes: bool,
     /// Descriptions of what it drops or empties.

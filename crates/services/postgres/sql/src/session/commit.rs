@@ -102,6 +102,7 @@ impl Session {
                 self.attempt(Run::default(), |session| check_deferred(&mut session.context))?;
                 self.context.end_attempts(true);
             }
+            self.context.close_pack();
             self.context.check_guard()?;
             self.context.prepare_listens()?;
             self.context.commit_table_locks()?;

@@ -409,11 +409,21 @@ impl MemoryHost {
         };
         rows.sort_by_key(|(committed, _)| *committed);
         let text = |bytes: Bytes| String::from_utf8(bytes.to_vec()).unwrap();
-        let record = |(_, row): (_, Option<Bytes>)| match outbox::Effect::decode(row.unwrap()) {
-            Ok(outbox::Effect::Send { key, value, .. }) => (text(key.unwrap()), value.map(text)),
+        let mut effects = Vec::new();
+        for (_, row) in rows {
+            let (row, stamp) = (row.unwrap(), outbox::Stamp { time_ms: 1, position: Some([2, 3]) });
+            match outbox::FeedRecord::unpack(&row).unwrap() {
+                Some(records) => {
+                    effects.extend(records.into_iter().flat_map(|it| it.stamped(stamp)))
+                }
+                None => effects.push(outbox::Effect::decode(row).unwrap()),
+            }
+        }
+        let record = |effect| match effect {
+            outbox::Effect::Send { key, value, .. } => (text(key.unwrap()), value.map(text)),
             other => panic!("{other:?}"),
         };
-        rows.into_iter().map(record).collect()
+        effects.into_iter().map(record).collect()
     }
 
     pub(crate) fn connect(&mut self) -> Client {

@@ -104,7 +104,14 @@ fn two_rows_a_step() -> ShrunkThresholds {
 #[test]
 fn a_record_has_debeziums_envelope() {
     let mut feed = Feed::live(TABLE);
-    works(&mut feed.client, "insert into t values (7, 'new'); update t set v = 'paid'");
+    works(&mut feed.client, "insert into t values (7, 'new')");
+    let source = feed.records().remove(0).1.unwrap()["source"].take();
+    assert_eq!(
+        ["ts_ms", "txId", "lsn"].map(|field| source[field].clone()),
+        [1, 2, 3].map(Value::from)
+    );
+    feed.host.set_feature_level(6);
+    works(&mut feed.client, "update t set v = 'paid'");
     let (key, value) = feed.records().pop().unwrap();
     let time = 1_700_000_000_000_i64;
     let source = json!({
@@ -502,4 +509,16 @@ fn with_schemas_a_record_describes_itself() {
         assert!(fields.iter().all(|it| value.get(it["field"].as_str().unwrap()).is_some()));
     }
     feed.refuses("alter table t alter id type bigint", "55000");
+}
+
+#[test]
+fn a_rollback_takes_records_from_open_and_closed_packs() {
+    let mut feed = Feed::live(TABLE);
+    let closes = "insert into t values (9, repeat('x', 70000))";
+    let undone = format!("savepoint s; insert into t values (2); {closes}; rollback to s");
+    let caught = format!("do $$ begin {closes}; perform 1 / 0; exception when others then end $$");
+    let kept = format!("insert into t values (3); {closes}; insert into t values (4)");
+    feed.sends(&format!("begin; insert into t values (1); {undone}; {caught}; {kept}"), "");
+    feed.sends("commit", "c1 c3 c9 c4");
+    feed.sends("begin; delete from t; rollback; insert into t values (5)", "c5");
 }
