@@ -11,7 +11,7 @@ use clocks::GroupId;
 use determinism::MILLISECOND;
 use serde_json::Value;
 use sql::{Error, state};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use store::StoreFailure;
 use tasks::Host;
 use topics::{BatchContents, BatchHeader};
@@ -28,6 +28,14 @@ struct Lag {
     detail: String,
     /// In all topics up to this one.
     records: usize,
+}
+
+/// A record that is no tombstone.
+struct Record {
+    change: Change,
+    is_snapshot: bool,
+    /// Its time and number, from the feature level on that has them.
+    stamp: Option<(i64, u64)>,
 }
 
 pub(super) async fn judge_feeds(
@@ -56,10 +64,11 @@ async fn compare(connection: &mut Connection, ledger: &SharedLedger) -> Result<O
     let mut records = 0;
     for name in (1..=last_feed).map(|number| format!("feed_{number}")) {
         let mut chain = ChangeChain::default();
-        for change in changes(&*connection.host, name.clone()).await? {
+        for partition in partitions(&*connection.host, name.clone()).await? {
             let broken = |why| Violation { invariant: CHAIN, detail: format!("{name}: {why}") };
-            chain.apply(change).map_err(broken)?;
-            records += 1;
+            records += partition.len();
+            let may_repeat = ledger.lock().feeds.snapshot_again.contains(&name);
+            replay(&mut chain, partition, may_repeat).map_err(broken)?;
         }
         let Some(state) = feeds.get(&name) else { continue };
         if state != "live" {
@@ -71,6 +80,25 @@ async fn compare(connection: &mut Connection, ledger: &SharedLedger) -> Result<O
         ledger.reach(Mark::ChangefeedReplayed);
     }
     Ok(None)
+}
+
+/// With `may_repeat`, a snapshot may send a row again, as the records before have left it.
+fn replay(chain: &mut ChangeChain, records: Vec<Record>, may_repeat: bool) -> Result<(), String> {
+    let (mut present, mut last) = (BTreeSet::new(), None);
+    for Record { mut change, is_snapshot, stamp } in records {
+        if let Some(((last_ms, last_number), (time_ms, number))) = last.zip(stamp)
+            && (time_ms < last_ms || number <= last_number)
+        {
+            return Err(format!("the stamp {stamp:?} of {change:?} follows {last:?}"));
+        }
+        last = stamp.or(last);
+        if present.remove(&change.key) && is_snapshot && may_repeat {
+            change.before.clone_from(&change.after);
+        }
+        present.extend(change.after.is_some().then(|| change.key.clone()));
+        chain.apply(change).map_err(|why| why.to_string())?;
+    }
+    Ok(())
 }
 
 fn check_written(
@@ -85,36 +113,40 @@ fn check_written(
 }
 
 /// The records of a topic, partition by partition. One that does not exist has none.
-async fn changes(host: &dyn Host, name: String) -> Result<Vec<Change>, Error> {
+async fn partitions(host: &dyn Host, name: String) -> Result<Vec<Vec<Record>>, Error> {
     let unread = |why: String| Error::new(state::IO_ERROR, why);
     host.barrier(GroupId::CONSISTENT_CORE).await.map_err(|why| unread(why.to_string()))?;
     let topic = host.cluster().and_then(|core| core.topic_named(&name));
     let topic = topic.map_err(|why| unread(why.to_string()))?;
-    let mut changes = Vec::new();
+    let mut partitions = Vec::new();
     for place in topic.into_iter().flat_map(|topic| topic.partitions) {
         host.barrier(place.group).await.map_err(|why| unread(why.to_string()))?;
         let read = host.read(move |engine| -> Result<_, StoreFailure> {
             topics::Reader::open(engine, place.group)?.fetch(place.id, 0, u64::MAX, usize::MAX)
         });
         let read = read.await.ok_or_else(|| unread("the member stops".to_owned()))?;
+        let mut records = Vec::new();
         for batch in read.map_err(|why| unread(why.to_string()))?.batches {
             let header = BatchHeader::read(&batch).expect("the partition has checked it");
             let contents = BatchContents::of(&batch, header).expect("the relay has made it");
-            changes.extend(contents.records().filter_map(|one| Some(change(one.key?, one.value?))));
+            records.extend(contents.records().filter_map(|one| Some(record(one.key?, one.value?))));
         }
+        partitions.push(records);
     }
-    Ok(changes)
+    Ok(partitions)
 }
 
-fn change(key: &[u8], value: &[u8]) -> Change {
+fn record(key: &[u8], value: &[u8]) -> Record {
     let [key, value] =
         [key, value].map(|text| serde_json::from_slice::<Value>(text).expect("records are JSON"));
     let row = |row: &Value| {
         Some(format!("{} {} {}", row["id"], row["version"], row["filler"].as_str()?.len()))
     };
-    Change {
+    let change = Change {
         key: key["id"].to_string(),
         before: row(&value["before"]),
         after: row(&value["after"]),
-    }
+    };
+    let stamp = value["source"]["ts_ms"].as_i64().zip(value["source"]["lsn"].as_u64());
+    Record { change, is_snapshot: value["op"] == "r", stamp }
 }

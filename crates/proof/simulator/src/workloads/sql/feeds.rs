@@ -9,7 +9,7 @@ use crate::mark::Mark;
 use bytes::Bytes;
 use determinism::{MILLISECOND, Rng};
 use sql::{Activity, Error, Outside, Reach, StatementCost, state};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Ids are drawn below this. The table begins with every second one.
 const IDS: u64 = 48;
@@ -32,6 +32,8 @@ pub(super) struct FeedLedger {
     pub(super) written: BTreeMap<u64, Vec<String>>,
     /// By name: the last version that was given out before the feed was seen live.
     pub(super) live_since: BTreeMap<String, u64>,
+    /// The feeds that were asked for a later snapshot.
+    pub(super) snapshot_again: BTreeSet<String>,
 }
 
 /// A host at which every topic's name is free, as those of the workload are.
@@ -108,11 +110,28 @@ pub(super) async fn manage_feeds(
         1 if rng.below(4) == 0 => "truncate items",
         2 if may_move => "alter table items move",
         3 if may_move => &format!("alter table items split at values ({})", rng.below(IDS)),
+        4 if feeds.last().is_some_and(|feed| feed[1] == "live") => {
+            return snapshot_again(connection, ledger, &feeds[feeds.len() - 1][0]).await;
+        }
         _ if feeds.len() > FEEDS_MAX => &format!("drop changefeed if exists {}", feeds[0][0]),
         _ => return create_feed(connection, ledger).await,
     };
     connection.query(statement).await?;
     Ok(())
+}
+
+async fn snapshot_again(
+    connection: &mut Connection,
+    ledger: &SharedLedger,
+    name: &str,
+) -> Result<(), Stop> {
+    ledger.lock().feeds.snapshot_again.insert(name.to_owned());
+    // A drop with an unknown outcome may commit late.
+    let harmless = [state::FEATURE_NOT_SUPPORTED, state::UNDEFINED_OBJECT];
+    match connection.query(&format!("alter changefeed {name} snapshot")).await {
+        Err(error) if !harmless.contains(&error.code) => Err(error.into()),
+        _ => Ok(()),
+    }
 }
 
 async fn create_feed(connection: &mut Connection, ledger: &SharedLedger) -> Result<(), Stop> {
