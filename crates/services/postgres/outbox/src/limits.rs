@@ -31,6 +31,8 @@ pub const FEED_RECORD_BYTES: usize = 8 << 20;
 pub const FEED_PATIENCE: Duration = Duration::from_secs(5);
 /// The feature level from which the records of changefeeds are packed, and stamped by the relay.
 pub const PACKS_LEVEL: u32 = 7;
+/// [`ROUND_BYTES`] for packs.
+pub(crate) const PACKS_ROUND_BYTES: usize = 1 << 20;
 /// A transaction writes its records as one row once they have so many bytes.
 pub const PACK_BYTES: usize = 64 << 10;
 /// Commits whose times a relay remembers. With more of them, some get a later time.

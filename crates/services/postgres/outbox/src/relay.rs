@@ -16,8 +16,8 @@ use crate::dead_letter::{self, Failures};
 use crate::effect::{Effect, Lane};
 use crate::feed_record::FeedRecord;
 use crate::limits::{
-    BACKLOGS_LEVEL, BACKLOGS_MAX, ENVELOPE_LEVEL, READ_BYTES, ROUND_BYTES, ROUND_EFFECTS,
-    SHIPMENT_BYTES,
+    BACKLOGS_LEVEL, BACKLOGS_MAX, ENVELOPE_LEVEL, PACKS_LEVEL, PACKS_ROUND_BYTES, READ_BYTES,
+    ROUND_BYTES, ROUND_EFFECTS, SHIPMENT_BYTES,
 };
 use crate::message::Message;
 use crate::next_round::NextRound;
@@ -181,6 +181,12 @@ impl Relay {
         self.is_drained
     }
 
+    /// Whether it has read more effects than the last round has taken.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        !self.waiting.is_empty() || !self.round.backlogs.is_empty()
+    }
+
     /// Whether the lane has never had a round.
     #[must_use]
     pub fn is_unused(&self) -> bool {
@@ -287,7 +293,7 @@ impl Relay {
     /// Whether all waiting effects fit into a round, and the last one's commit has unread ones.
     fn would_end_within_commit(&self, reader: &Reader) -> Result<bool, StoreFailure> {
         let is_cut = self.waiting.back().is_some_and(|(last, _)| *last == self.next);
-        if !is_cut || self.next_effects(0) < self.waiting.len() {
+        if !is_cut || self.next_effects(reader, 0) < self.waiting.len() {
             return Ok(false);
         }
         let unread = reader.feed(self.lane.storage(), &self.next, 1)?.rows;
@@ -374,7 +380,7 @@ impl Relay {
         let may_drain = self.round.backlogs.keys().any(has_answered);
         // Behind a bulk write, a backlog would never end, and each record would be written twice.
         let drains_first = may_drain && self.lane == Lane::Feeds;
-        let count = if drains_first { 0 } else { self.next_effects(left_bytes) };
+        let count = if drains_first { 0 } else { self.next_effects(reader, left_bytes) };
         if count == 0 && is_delivered && !may_drain {
             self.is_drained = self.round.backlogs.is_empty() && !self.has_effects(reader)?;
             return Ok(Errand::Rest);
@@ -448,7 +454,7 @@ impl Relay {
 
     /// How many of the waiting effects the next round has, if it writes `bytes` of this one's. It
     /// only goes on with backlogs if there are too many, or if one becomes dead letters.
-    fn next_effects(&self, mut bytes: usize) -> usize {
+    fn next_effects(&self, reader: &Reader, mut bytes: usize) -> usize {
         let backlogs = &self.round.backlogs;
         let is_given_up = |partition| self.unanswered.is_given_up(partition);
         if Threshold::Backlogs.is_exceeded(backlogs.len(), BACKLOGS_MAX)
@@ -456,10 +462,12 @@ impl Relay {
         {
             return 0;
         }
+        let has_packs = self.lane == Lane::Feeds && reader.feature_level() >= PACKS_LEVEL;
+        let most_bytes = if has_packs { PACKS_ROUND_BYTES } else { ROUND_BYTES };
         let fits = |(_, effect): &&(FeedPosition, Bytes)| {
             let is_first = bytes == 0;
             bytes += effect.len();
-            is_first || !Threshold::RoundBytes.is_exceeded(bytes, ROUND_BYTES)
+            is_first || !Threshold::RoundBytes.is_exceeded(bytes, most_bytes)
         };
         let most = Threshold::RoundEffects.of(ROUND_EFFECTS);
         let count = self.waiting.iter().take(most).take_while(fits).count();

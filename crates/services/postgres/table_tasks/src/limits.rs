@@ -148,6 +148,9 @@ pub(crate) const LEAD_INTERVAL: Duration = Duration::from_millis(100);
 /// Effects wait at most this long for others, so that a busy group does not wake the relay with
 /// each commit.
 pub(crate) const RELAY_REST: Duration = Duration::from_millis(5);
+/// Least time between two rounds of changefeeds, unless records pile up. A round costs two commits,
+/// however few records it has.
+pub(crate) const FEED_REST: Duration = Duration::from_millis(50);
 /// How long a group may take for a delivery.
 pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -4,7 +4,7 @@
 //! Each lane works on its own. If a member still believes that it leads, two relays work at once
 //! for a while, and none of their effects takes place twice.
 
-use crate::limits::{DELIVERY_TIMEOUT, LEAD_INTERVAL, RELAY_REST, RETRY_INTERVAL};
+use crate::limits::{DELIVERY_TIMEOUT, FEED_REST, LEAD_INTERVAL, RELAY_REST, RETRY_INTERVAL};
 use crate::{Tables, workflow_starts};
 use clocks::{GroupId, LogIndex, Monotonic, Term};
 use outbox::limits::{FEED_PATIENCE, PATIENCE};
@@ -64,6 +64,7 @@ async fn deliver(
     let mut under_way = UnderWay::new();
     let patience = if lane == Lane::Feeds { FEED_PATIENCE } else { PATIENCE };
     let mut is_silent_at = host.now().after(patience);
+    let mut rests_until = host.now();
     while host.leads(outbox) == Some(term) {
         if host.now() >= is_silent_at {
             relay.on_silence();
@@ -79,6 +80,9 @@ async fn deliver(
         (relay, errand) = next.await.ok_or_else(|| Interrupted("the node stops".to_owned()))??;
         match errand {
             Errand::Record(command) => {
+                if lane == Lane::Feeds && !relay.is_behind() {
+                    rests_until = host.now().after(FEED_REST);
+                }
                 record(host, tables, (outbox, lane), command, relay.take_failures()).await?;
                 // Otherwise no backlog would be sent while further effects keep coming.
                 for _ in 0..under_way.len() {
@@ -97,17 +101,11 @@ async fn deliver(
             }
             Errand::Await => {
                 hear(&mut relay, &mut under_way, host.sleep(is_silent_at)).await?;
+                if under_way.is_empty() && host.now() < rests_until {
+                    host.sleep(rests_until).await;
+                }
             }
-            Errand::Write(delivery) => {
-                let (caller, delivery) = (Some(Caller::Cluster), delivery.into());
-                let written = host.write_within::<keyspace::Delivery>(
-                    caller,
-                    GroupId::KEYSPACE,
-                    delivery,
-                    DELIVERY_TIMEOUT,
-                );
-                relay.on_written(&written.await?);
-            }
+            Errand::Write(delivery) => write_keys(host, &mut relay, delivery).await?,
             Errand::Start { round, requests, keeps_refusals } => {
                 let round = Round { number: round, requests, keeps_refusals };
                 on_started(tables, &mut relay, workflow_starts::run(host, round).await?);
@@ -144,6 +142,17 @@ async fn record(
     {
         tables.undelivered.on_dead_letters(lane, &reasons);
     }
+    Ok(())
+}
+
+async fn write_keys(
+    host: &dyn Host,
+    relay: &mut Relay,
+    delivery: keyspace::Delivery,
+) -> Result<(), RequestError> {
+    let (caller, group, keys) = (Some(Caller::Cluster), GroupId::KEYSPACE, delivery.into());
+    let written = host.write_within::<keyspace::Delivery>(caller, group, keys, DELIVERY_TIMEOUT);
+    relay.on_written(&written.await?);
     Ok(())
 }
 
