@@ -14,6 +14,9 @@ pub const EVENTS_SUGGESTED: i64 = 4096;
 pub const BYTES_SUGGESTED: u64 = 4 << 20;
 /// Most activities, timers, children and so on of one run that are open at once, of each kind.
 pub const PENDING_MAX: u32 = 2000;
+/// Events of one record, and their bytes if there are several. Reading one decodes all of them.
+pub(crate) const RECORD_EVENTS_MAX: usize = 32;
+pub(crate) const RECORD_EVENT_BYTES: usize = 32 << 10;
 /// Events from outside that wait while a workflow task is under way, and their bytes.
 pub const BUFFERED_EVENTS: u32 = 100;
 pub const BUFFERED_BYTES: u32 = 2 << 20;

@@ -1,6 +1,7 @@
 //! Run: one execution of a workflow, with its history.
 
 use crate::events::Event;
+use crate::limits::{RECORD_EVENT_BYTES, RECORD_EVENTS_MAX};
 use crate::names::{self, Part};
 use crate::records::{ParentRecord, RunRecord};
 use crate::runs::run_ids::run_id;
@@ -104,9 +105,20 @@ impl Run {
         if self.record != self.stored {
             draft.put(self.part(Part::Run, 0), self.record.encode_to_vec().into());
         }
-        if let Some(first) = self.new.first() {
-            let name = self.part(Part::Events, first.event_id as u64);
-            draft.put(name, History { events: self.new }.encode_to_vec().into());
+        let mut events = self.new.into_iter().peekable();
+        while let Some(first) = events.next() {
+            let name =
+                names::part(self.namespace, self.number, Part::Events, first.event_id as u64);
+            let (mut bytes, mut record) = (first.encoded_len(), History { events: vec![first] });
+            while record.events.len() < RECORD_EVENTS_MAX
+                && let Some(next) = events.next_if(|next| {
+                    bytes += next.encoded_len();
+                    bytes <= RECORD_EVENT_BYTES
+                })
+            {
+                record.events.push(next);
+            }
+            draft.put(name, record.encode_to_vec().into());
         }
         has_events
     }

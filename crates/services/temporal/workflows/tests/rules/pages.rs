@@ -172,3 +172,18 @@ fn the_list_for_operators_names_an_open_breaker() {
         open_workflows(&server.reader(), "default", true, 9, &open, 0).expect("it is listed").0;
     assert_eq!(stuck[0].waits_for, "the open breaker of queue q for activity Pay");
 }
+
+#[test]
+fn handing_out_an_activity_reads_few_events_of_a_wide_task() {
+    let mut server = Server::new();
+    let run = server.start("a");
+    let task = server.poll().0.expect("it is scheduled");
+    server.complete(&task, (0..500).map(|id| crate::activity(&id.to_string())).collect());
+    let ids = server.events("a", &run).into_iter().map(|event| event.event_id);
+    assert!(ids.eq(1..=504));
+    let token = server.poll_activity().expect("it is scheduled").task_token;
+    let (reader, given) = (server.reader(), workflows::Given::decode(token).expect("a token"));
+    let mut budget = Budget::of_read(None, None).with_fuel(8 << 10);
+    let task = budget.run(|| reading::activity_task(&reader, &given));
+    assert!(matches!(task, Ok(Ok(Some(_)))), "{task:?}");
+}
