@@ -4,6 +4,7 @@ BINARY DIRECTORY FIRST_PORT
 """
 
 import asyncio
+import contextlib
 import pathlib
 import socket
 import sys
@@ -21,6 +22,7 @@ FILM = b"".join(noise(8))
 SLOW_SECONDS, PIECE_BYTES = 70, 32 << 10
 # Then one in so many takes the rest at once, and the others leave.
 FINISHING = 10
+STALLED_VISITORS = 300
 
 
 async def watch(number: int, begun: list[float]) -> None:
@@ -63,6 +65,24 @@ async def slow_downloads_fit_into_a_small_node() -> None:
     print(f"{len(begun)} downloads began within {max(begun):.1f} s; the node took {most} MiB")
 
 
+def visitors_leave_room_for_signed_downloads() -> None:
+    """More visitors than `clients-mib` has room for ask for the film, and take none of it."""
+    with FileCluster(BINARY, DIRECTORY, int(FIRST_PORT) + 10, 1, "--bcrypt-cost=4", "--clients-mib=32") as small:
+        at = small.nodes[0].at["s3"]
+        signed, (host, port) = client(at, small.guard()), at.split(":")
+        signed.create_bucket(Bucket="web")
+        signed.put_object(Bucket="web", Key="film", Body=FILM, ACL="public-read")
+        with contextlib.ExitStack() as stack:
+            visitors = [stack.enter_context(socket.socket()) for _ in range(STALLED_VISITORS)]
+            for visitor in visitors:
+                visitor.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4 << 10)
+                visitor.settimeout(60)
+                visitor.connect((host, int(port)))
+                visitor.sendall(f"GET /web/film HTTP/1.1\r\nhost: {at}\r\n\r\n".encode())
+            equal({visitor.recv(12) for visitor in visitors}, {b"HTTP/1.1 200", b"HTTP/1.1 503"})
+            assert read(signed, "web", "film") == FILM
+
+
 with memory_group("downloads", 1 << 30) as group:
     cluster = FileCluster(BINARY, DIRECTORY, int(FIRST_PORT), 1, "--bcrypt-cost=4")
     cluster.group = group
@@ -71,4 +91,4 @@ with memory_group("downloads", 1 << 30) as group:
         s3 = client(AT, cluster.guard())
         s3.create_bucket(Bucket="web")
         s3.put_object(Bucket="web", Key="film", Body=FILM, ACL="public-read")
-        report.run([slow_downloads_fit_into_a_small_node], 600)
+        report.run([slow_downloads_fit_into_a_small_node, visitors_leave_room_for_signed_downloads], 600)

@@ -6,8 +6,8 @@
 use crate::call::Call;
 use crate::front_end::{Connection, Memory};
 use crate::limits::{
-    LONG_READ_BYTES, MEMORY_WAIT, READ_EIGHTHS, SHORT_READ_BYTES, SILENCE, SMALL_REPLY_BYTES,
-    UNSENT_EIGHTHS,
+    DownloadBounds, LONG_READ_BYTES, MEMORY_WAIT, PUBLIC_BOUNDS, SHORT_READ_BYTES, SIGNED_BOUNDS,
+    SILENCE, SMALL_REPLY_BYTES,
 };
 use crate::outgoing::{Outflow, ReplyBody};
 use crate::refusal::Result;
@@ -21,13 +21,15 @@ struct Source {
     connection: Connection,
     download: Download,
     file_bytes: u64,
+    bounds: DownloadBounds,
 }
 
 /// Reads the first piece before the answer begins, so that most failures get a status.
 pub(crate) async fn begin(call: &Call<'_>, file: &File, range: Range<u64>) -> Result<ReplyBody> {
     let (connection, bytes) = (call.connection.clone(), range.end - range.start);
     let download = call.store().download(file, range);
-    let mut source = Source { connection, download, file_bytes: file.bytes };
+    let bounds = if call.visit.is_some() { PUBLIC_BOUNDS } else { SIGNED_BOUNDS };
+    let mut source = Source { connection, download, file_bytes: file.bytes, bounds };
     let mut next = source.read(MEMORY_WAIT).await?;
     if source.download.is_done() && bytes < SMALL_REPLY_BYTES as u64 {
         return Ok(ReplyBody::whole(next.0.concat().into()));
@@ -68,8 +70,8 @@ impl Source {
         let blocks = self.download.left() + 2 * self.block_bytes();
         let taken = stride.max(self.block_bytes()).min(blocks).min(self.file_bytes);
         let kept = taken.min(stride);
-        let memory = connection.reserve_within(kept, UNSENT_EIGHTHS, patience).await?;
-        let _rest = connection.reserve_within(taken - kept, READ_EIGHTHS, patience).await?;
+        let memory = connection.reserve_within(kept, self.bounds.unsent, patience).await?;
+        let _rest = connection.reserve_within(taken - kept, self.bounds.read, patience).await?;
         let Some(blocks) = self.download.next_within(stride).await? else {
             return Ok((Vec::new(), memory));
         };
@@ -79,9 +81,9 @@ impl Source {
 
     /// The most bytes of the next read.
     fn stride(&self) -> u64 {
-        match self.connection.eighths_taken() {
-            0 => LONG_READ_BYTES,
-            1 => self.block_bytes(),
+        match self.connection.sixteenths_taken() {
+            0 | 1 => LONG_READ_BYTES,
+            2 | 3 => self.block_bytes(),
             _ => SHORT_READ_BYTES,
         }
     }

@@ -152,16 +152,16 @@ impl Connection {
         self.reserve_within(bytes, usize::MAX, MEMORY_WAIT).await
     }
 
-    /// Waits so long until the bytes fit, and less than so many eighths of the memory are taken.
+    /// Waits so long until the bytes fit, and less than so many sixteenths of the memory are taken.
     pub(crate) async fn reserve_within(
         &self,
         bytes: u64,
-        eighths: usize,
+        sixteenths: usize,
         patience: Duration,
     ) -> Result<Memory> {
         let give_up = Instant::now() + patience;
         loop {
-            let reserved = match bytes == 0 || self.eighths_taken() < eighths {
+            let reserved = match bytes == 0 || self.sixteenths_taken() < sixteenths {
                 true => self.reserve(bytes as usize),
                 false => refuse("SlowDown", "there are too many transfers for clients-mib"),
             };
@@ -173,8 +173,8 @@ impl Connection {
     }
 
     /// Of this face's memory, rounded down.
-    pub(crate) fn eighths_taken(&self) -> usize {
-        self.pool().taken() / (self.pool().most() / 8).max(1)
+    pub(crate) fn sixteenths_taken(&self) -> usize {
+        self.pool().taken() / (self.pool().most() / 16).max(1)
     }
 
     fn pool(&self) -> &Arc<Pool> {

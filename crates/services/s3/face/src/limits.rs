@@ -69,10 +69,20 @@ pub(crate) const COPY_BYTES: u64 = 3 << 20;
 pub(crate) const LONG_READ_BYTES: u64 = 1 << 20;
 pub(crate) const SHORT_READ_BYTES: u64 = 64 << 10;
 
-/// Downloads wait while so many eighths of this face's memory are taken: before they keep more
-/// bytes for their clients, and before they read a block. The rest is for uploads and listings.
-pub(crate) const UNSENT_EIGHTHS: usize = 6;
-pub(crate) const READ_EIGHTHS: usize = 7;
+/// A download waits while so many sixteenths of this face's memory are taken.
+#[derive(Clone, Copy)]
+pub(crate) struct DownloadBounds {
+    /// Before it keeps more bytes for its client.
+    pub(crate) unsent: usize,
+    /// Before it reads a block.
+    pub(crate) read: usize,
+}
+
+/// Visitors of public files stop first, so they cannot take the share of signed downloads. These
+/// leave the rest to uploads and listings.
+pub(crate) const PUBLIC_BOUNDS: DownloadBounds = DownloadBounds { unsent: 10, read: 11 };
+pub(crate) const SIGNED_BOUNDS: DownloadBounds = DownloadBounds { unsent: 13, read: 14 };
+const _: () = assert!(PUBLIC_BOUNDS.read < SIGNED_BOUNDS.unsent);
 
 /// How long a transfer waits for memory before it is refused, and how often it looks.
 pub(crate) const MEMORY_WAIT: Duration = Duration::from_secs(10);

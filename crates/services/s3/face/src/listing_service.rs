@@ -2,7 +2,7 @@
 
 use crate::call::Call;
 use crate::front_end::Memory;
-use crate::limits::{ENTRY_BYTES, WHOLE_ENTRY_BYTES};
+use crate::limits::{ENTRY_BYTES, PUBLIC_BOUNDS, WHOLE_ENTRY_BYTES};
 use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result};
 use crate::upload_service::upload_path;
@@ -45,6 +45,9 @@ impl Listing {
         // A public listing does not make the files' metadata public.
         let is_whole = call.head.parameter("metadata") == Some("true") && call.visit.is_none();
         let entry_bytes = if is_whole { WHOLE_ENTRY_BYTES } else { ENTRY_BYTES };
+        if call.visit.is_some() && call.connection.sixteenths_taken() >= PUBLIC_BOUNDS.read {
+            return Err(Refusal::new("SlowDown", "there are too many visitors for clients-mib"));
+        }
         let memory = call.connection.reserve(query.count * entry_bytes)?;
         Ok(Listing { query, is_escaped, is_whole, _memory: memory })
     }
