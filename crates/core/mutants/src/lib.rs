@@ -329,6 +329,10 @@ pub enum Bug {
     RevivedPartsIgnored,
     /// A repair overlooks rows that have left a revived group in the lost end of its log.
     LostMoveIgnored,
+    /// A Redis pipeline's first write is answered before its entry is committed.
+    PipelineAnsweredEarly,
+    /// A decision wakes only the clients that wait for its first key.
+    WakeUpMissed,
     /// The collection removes a storage whose drop was rolled back.
     RevokedDropCollected,
     /// The conflict check ignores committed stages.
@@ -388,6 +392,9 @@ impl Bug {
     /// Those that generated schedules catch in running servers, beside PostgreSQL.
     pub const OF_SCHEDULES: [Bug; 3] =
         [Bug::CommitNotRechecked, Bug::RowSetsNotLocked, Bug::OpenChangeIgnored];
+
+    /// Those that `quorate chaos` catches in running servers.
+    pub const OF_CHAOS: [Bug; 1] = [Bug::PipelineAnsweredEarly];
 
     /// Those that scripted tests of tables catch. Random seeds rarely meet them.
     pub const OF_SCRIPTS: [Bug; 3] =

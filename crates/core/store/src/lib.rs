@@ -12,6 +12,7 @@ extern crate mutants;
 
 mod budget;
 mod chain_hash;
+mod changes;
 pub mod codec;
 mod counting_engine;
 mod decider;
@@ -36,6 +37,7 @@ mod state_view;
 
 pub use budget::{Allowance, Budget, BudgetExceeded, EvictionPolicy, GroupBudget, Usage};
 pub use chain_hash::ChainHash;
+pub use changes::{Changes, Subject};
 pub use codec::DecodeError;
 pub use counting_engine::{CountingEngine, Looks};
 pub use decider::Decider;

@@ -46,6 +46,9 @@ impl Default for StoreLimits {
 /// A leader that decides requests goes on to log them once their decisions have so many bytes.
 pub(crate) const DECIDED_BYTES: usize = 16 << 20;
 
+/// Subjects that one batch names for waiting clients. With more, all of them are woken.
+pub(crate) const CHANGED_SUBJECTS_MAX: usize = 1 << 16;
+
 /// One of so many deleted keys becomes a mark (`gaps`). To pass twice as many tombstones takes
 /// about as long as to begin a scan anew.
 pub(crate) const MARK_RATE: u64 = 32;

@@ -9,6 +9,7 @@
 //! A machine has no clock. If it needs time, its [`LeaderSide`] puts the time into commands.
 
 use crate::chain_hash::ChainHash;
+use crate::changes::Changes;
 use crate::codec::DecodeError;
 use crate::decider::Decider;
 use crate::engine::{Checkpoint, EngineSnapshot, WriteBatch};
@@ -133,6 +134,8 @@ pub struct Batch {
     pub layout: Layout,
     /// The machine adds every logical change to this hash.
     pub hash: ChainHash,
+    /// The machine adds what clients may wait for.
+    pub changes: Changes,
     /// The entry that is being applied.
     pub position: LogPosition,
     /// The feature level whose rules apply. The effect of a logged entry must never change, so a

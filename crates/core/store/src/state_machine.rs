@@ -8,6 +8,7 @@
 mod deciding;
 
 use crate::chain_hash::{ChainHash, Effect};
+use crate::changes::Changes;
 use crate::codec::DecodeError;
 use crate::decider::Decider;
 use crate::envelope::{Envelope, FrameCommand, SessionId};
@@ -94,6 +95,7 @@ pub struct StateMachine {
     limits: StoreLimits,
     applied: LogPosition,
     hash: ChainHash,
+    changes: Changes,
     feature_level: u32,
     membership: Option<Bytes>,
     receiver: IdempotentReceiver,
@@ -137,6 +139,7 @@ impl StateMachine {
             limits,
             applied: record.applied,
             hash: ChainHash(record.chain_hash),
+            changes: Changes::default().restarted(record.applied.index),
             feature_level: record.feature_level,
             staging: None,
             garbage: Some(Bytes::new()),
@@ -170,6 +173,12 @@ impl StateMachine {
     #[must_use]
     pub fn chain_hash(&self) -> u64 {
         self.hash.0
+    }
+
+    /// What the last batch has changed.
+    #[must_use]
+    pub fn changes(&self) -> &Changes {
+        &self.changes
     }
 
     /// See [`StateView::feature_level`].
@@ -252,11 +261,12 @@ impl StateMachine {
         if level > known { Err(StoreFailure::NewerRules { level, known }) } else { Ok(()) }
     }
 
-    fn begin(&self) -> Batch {
+    fn begin(&mut self) -> Batch {
         Batch {
             overlay: Overlay::new(self.engine.snapshot()),
             layout: self.layout,
             hash: self.hash,
+            changes: std::mem::take(&mut self.changes).restarted(self.applied.index),
             position: self.applied,
             feature_level: self.feature_level,
             bytes: 0,
@@ -267,6 +277,7 @@ impl StateMachine {
     fn commit(&mut self, mut batch: Batch) -> Result<(), StoreFailure> {
         self.applied = batch.position;
         self.hash = batch.hash;
+        self.changes = batch.changes;
         self.feature_level = batch.feature_level;
         self.receiver.write_changes(self.layout, &mut batch.overlay);
         let record = self.record().encode();

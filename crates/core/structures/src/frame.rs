@@ -188,6 +188,26 @@ pub fn traversal<T>(work: impl FnOnce() -> T) -> T {
     result
 }
 
+/// Runs a part of the request on at most the fuel in `share`, and leaves the rest there. Its
+/// traversals burn fuel too. If the share is not enough, the whole request ends.
+pub fn within<T>(share: &mut usize, work: impl FnOnce() -> T) -> T {
+    let before = FRAME.with_borrow_mut(|frame| {
+        let budget = &mut frame.as_mut()?.budget;
+        let withheld = budget.fuel.saturating_sub(*share);
+        budget.fuel -= withheld;
+        Some((withheld, std::mem::replace(&mut budget.is_first_attempt, true)))
+    });
+    let result = work();
+    FRAME.with_borrow_mut(|frame| {
+        if let (Some(Frame { budget, .. }), Some((withheld, was_first))) = (frame, before) {
+            *share = budget.fuel.min(*share);
+            budget.fuel = budget.fuel.saturating_add(withheld);
+            budget.is_first_attempt = was_first;
+        }
+    });
+    result
+}
+
 /// The processor time that the request may take even beyond its limit: a multiple of its longest
 /// traversal. So a few traversals of any length succeed, and a loop of them ends.
 #[must_use]
@@ -207,6 +227,12 @@ pub fn reserve(bytes: usize) -> Result<(), Stopped> {
 #[must_use]
 pub fn fuel_left() -> usize {
     FRAME.with_borrow(|frame| frame.as_ref().map_or(usize::MAX, |frame| frame.budget.fuel))
+}
+
+/// Whether the work gets more fuel elsewhere if this is not enough.
+#[must_use]
+pub fn is_first_attempt() -> bool {
+    FRAME.with_borrow(|frame| frame.as_ref().is_some_and(|frame| frame.budget.is_first_attempt))
 }
 
 /// Leaves at least this much fuel, for what must follow work that has succeeded.

@@ -28,6 +28,7 @@ mod restored_clock;
 mod snapshot;
 mod space;
 mod structure_machine;
+mod subjects;
 
 pub use command::{Change, Command, Decision, Outcome, Request};
 pub use decisions::{Decisions, Input};
@@ -40,3 +41,4 @@ pub use reader::Reader;
 pub use restored_clock::{OtherClocks, RestoredClock, RestoredFrom};
 pub use space::Space;
 pub use structure_machine::{CODE, NewDecider, kind, kind_with, watched_kind};
+pub use subjects::subject_of;

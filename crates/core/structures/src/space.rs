@@ -4,8 +4,8 @@
 use store::DecodeError;
 
 // Lengths of the parts of names.
-const DATABASE: usize = size_of::<u32>();
-const STRUCTURE: usize = size_of::<u64>();
+pub(crate) const DATABASE: usize = size_of::<u32>();
+pub(crate) const STRUCTURE: usize = size_of::<u64>();
 const DEADLINE: usize = size_of::<u64>();
 
 /// A kind of record. Spaces 1 and 5 belong to the common part of the state.

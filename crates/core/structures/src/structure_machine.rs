@@ -10,6 +10,7 @@ use crate::progress::Progress;
 use crate::restored_clock::{RestoredFrom, date_in};
 use crate::snapshot::RECORDS;
 use crate::space::Space;
+use crate::subjects;
 use bytes::{Bytes, BytesMut};
 use std::fmt;
 use std::sync::Arc;
@@ -31,7 +32,8 @@ pub fn kind(decider: NewDecider) -> Kind {
     watched_kind(CODE, None, decider)
 }
 
-/// A kind of groups whose keys clients can watch. Their leaders should serve the protocol `face`.
+/// A kind of groups whose keys clients can watch and wait for. Their leaders should serve the
+/// protocol `face`.
 #[must_use]
 pub fn watched_kind(code: u8, face: Option<&'static str>, decider: NewDecider) -> Kind {
     let gives_way_at = Shortage::Streams;
@@ -162,6 +164,7 @@ impl StructureMachine {
         self.has_changed |= !changes.is_empty();
         if let Some(deleted) = &mut self.deleted {
             deleted.note(number, &changes);
+            subjects::note(&mut batch.changes, &changes);
         }
         let mut tried = 0;
         // One buffer for all keys. The last byte of a prefix is the space, which names begin with.

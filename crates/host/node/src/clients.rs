@@ -14,4 +14,5 @@ pub(crate) mod scram;
 pub(crate) mod seal;
 mod submission;
 pub(crate) mod tls;
+pub(crate) mod waiters;
 pub(crate) mod watch_streams;

@@ -13,6 +13,7 @@ use crate::clients::leased_reads::LeasedReads;
 use crate::clients::mailbox::Mailbox;
 use crate::clients::pending_replies::{Answer, PendingReplies};
 use crate::clients::tls::CertificateRotation;
+use crate::clients::waiters::Waiters;
 use crate::clients::watch_streams::{WatchReceiver, WatchSender, WatchStreams, Wording};
 use crate::console::report_queue::ReportQueue;
 use crate::freeze::Freeze;
@@ -190,6 +191,7 @@ pub(crate) struct Progress {
     pub(crate) marks: StageMarks,
     /// Notified each time `applied` grows.
     pub(crate) news: Notify,
+    pub(crate) waiters: Waiters,
 }
 
 impl Progress {

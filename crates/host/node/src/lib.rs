@@ -57,6 +57,7 @@ pub use clients::tls::{
     AcceptError, Acceptor, CertificateDescription, Cipher, OwnCertificate, Purpose, SecureStream,
     TlsHandshaker, TlsPort, Versions,
 };
+pub use clients::waiters::{Changed, Waiter};
 pub use clients::watch_streams::{WatchDelivery, WatchReceiver, WatchSender, Wording};
 pub use cluster_time::agreed_date;
 pub use config::{

@@ -340,6 +340,7 @@ impl LogTask {
                 progress.led.store(if leads { term.0 } else { 0 }, Ordering::Release);
                 let leader = leader.map_or(0, |leader| leader.0);
                 let before = progress.leader.swap(leader, Ordering::AcqRel);
+                progress.waiters.wake_all();
                 if group == GroupId::KEYSPACE && leader != 0 && leader != before {
                     self.shared.meters.leader_changes.increment();
                 }
@@ -357,7 +358,9 @@ impl LogTask {
                 let applied = self.shared.progress_of(group).applied.load(Ordering::Acquire);
                 self.shared.copies.read_from(group, applied);
                 self.shared.copies.read_at(group, members);
-                self.shared.progress_of(group).news.notify_waiters();
+                let progress = self.shared.progress_of(group);
+                progress.news.notify_waiters();
+                progress.waiters.wake_all();
             }
             LogEffect::ReadFrom { group, index } => self.shared.copies.read_from(group, index),
             LogEffect::ReadAnew { group } => self.shared.copies.read_anew(group),
@@ -578,7 +581,8 @@ impl ApplierThread {
                 (*group, position.index)
             }
             LogEvent::GivenUp { group } => {
-                return self.shared.progress_of(*group).applied.store(0, Ordering::Release);
+                self.shared.progress_of(*group).applied.store(0, Ordering::Release);
+                return self.wake_waiters(*group);
             }
             // Until there is room, the first chunk is refused again and again.
             LogEvent::SnapshotTooLarge { group, chunk: 1.., .. } => {
@@ -600,9 +604,16 @@ impl ApplierThread {
         let progress = self.shared.progress_of(group);
         progress.applied.fetch_max(index, Ordering::AcqRel);
         progress.news.notify_waiters();
+        self.wake_waiters(group);
         if is_core {
             self.network.directory_changed();
         }
+    }
+
+    fn wake_waiters(&self, group: GroupId) {
+        let machine = self.applier.machine(group).expect("an applier tells of its own groups");
+        let waiters = &self.shared.progress_of(group).waiters;
+        waiters.on_applied(machine.applied().index, machine.changes());
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! All decisions depend only on the entry and the state, so all members assign the same offsets to
 //! the same batches. Deleted records disappear at once for readers. The machine removes them from
-//! the engine later, a few at a time.
+//! the engine later, a few at a time. A partition's id is the subject that its consumers wait for.
 
 use crate::command::{
     Append, Appended, Command, CommittedOffset, Compaction, Marker, Outcome, Producer, Refusal,
@@ -30,7 +30,7 @@ use store::codec::get_i64;
 use store::{
     Batch, Caller, DecodeError, EngineSnapshot, Kind, Layout, Machine, MachineKind, Needs,
     PREFIX_LENGTH, Parcel, Proposable, Proposal, SnapshotParts, SnapshotSink, StateView, Stop,
-    StoreFailure, WriteBatch, as_slices,
+    StoreFailure, Subject, WriteBatch, as_slices,
 };
 
 /// The number of this kind (`store::MachineKind::code`).
@@ -274,6 +274,7 @@ impl TopicMachine {
         let layout = batch.layout;
         batch.overlay.put(key_layout::partition(layout, key_layout::DROPPED, id), Bytes::new());
         self.partitions.remove(&id);
+        batch.changes.add(Subject(id));
         batch.overlay.delete(key_layout::partition(layout, PARTITIONS, id));
         self.producers.remove_partition(id);
         self.compactions.drop_partition(batch, id);
@@ -541,6 +542,7 @@ pub(crate) fn put_segment(batch: &mut Batch, id: u64, segment: &ClosedSegment) {
 pub(crate) fn put_partition(batch: &mut Batch, id: u64, partition: &Partition) {
     let key = key_layout::partition(batch.layout, PARTITIONS, id);
     batch.overlay.put(key, encode_partition(partition));
+    batch.changes.add(Subject(id));
 }
 
 pub(crate) fn put_producer(
