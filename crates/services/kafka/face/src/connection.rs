@@ -1,15 +1,18 @@
 //! One client's connection: frames come in, and answers go out in the same order.
 //!
 //! Producers send ahead: their batches are handed to the log in the order in which they came, and
-//! each answer waits for its turn. Any other request waits until those before it are answered.
+//! each answer waits for its turn. Small requests that have arrived together go as one
+//! (`produce_burst`). Any other request waits until those before it are answered.
 
 use crate::api;
 use crate::dispatch::{Caller, Dispatch, Request};
 use crate::front_end::Shared;
 use crate::limits::{
-    FREE_REQUEST_BYTES, IDLE_CLIENT, LOGIN_TIMEOUT, PIPELINED_MAX, PLAIN_REQUEST_BYTES_MAX,
-    REQUEST_BYTES_MAX, SHUTDOWN_GRACE, SLOWEST_CLIENT, STALLED_CLIENT, STRANGER_REQUEST_BYTES_MAX,
+    BURST_BYTES, FREE_REQUEST_BYTES, IDLE_CLIENT, LOGIN_TIMEOUT, PIPELINED_MAX,
+    PLAIN_REQUEST_BYTES_MAX, READ_AHEAD_BYTES, READ_AHEAD_BYTES_MIN, REQUEST_BYTES_MAX,
+    SHUTDOWN_GRACE, SLOWEST_CLIENT, STALLED_CLIENT, STRANGER_REQUEST_BYTES_MAX,
 };
+use crate::records::produce_burst::ProduceBurst;
 use crate::slow_answer::{SlowAnswer, StoredBatch, write_quickly};
 use bytes::{Bytes, BytesMut};
 use node::{NodeHandle, SecureStream};
@@ -18,7 +21,7 @@ use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -54,6 +57,8 @@ pub(crate) struct Connection {
     dispatch: Arc<Dispatch>,
     caller: Caller,
     received: BytesMut,
+    /// The next request, if it has not fitted into a burst.
+    ahead: Option<Bytes>,
     /// No request is read before.
     paused_until: Instant,
 }
@@ -72,7 +77,7 @@ impl Connection {
         let dispatch = Arc::new(Dispatch::new(node.clone(), Arc::clone(&shared), from));
         let caller = Caller::new(&node, from, certified);
         let (received, paused_until) = (BytesMut::new(), Instant::now());
-        Connection { node, shared, dispatch, caller, received, paused_until }
+        Connection { node, shared, dispatch, caller, received, ahead: None, paused_until }
     }
 
     pub(crate) async fn serve(&mut self, mut stream: SecureStream) -> io::Result<()> {
@@ -108,6 +113,7 @@ impl Connection {
                 self.send(stream, answer).await?;
                 continue;
             }
+            let room = BURST_BYTES.saturating_sub(frame.len());
             let request = Request::read(frame).map_err(refused)?;
             if request.key != api::PRODUCE {
                 while !waiting.is_empty() {
@@ -118,12 +124,23 @@ impl Connection {
                 self.send(stream, answer).await?;
                 continue;
             }
+            let mut burst = match ProduceBurst::new(request) {
+                Ok(burst) => burst,
+                Err(unreadable) => {
+                    waiting.push_back(Waiting::Answered(Err(unreadable)));
+                    continue;
+                }
+            };
+            // A trace is that of one request.
+            if room > 0 && !is_stranger && !self.node.exports_traces() {
+                self.gather(stream, &mut burst, room).await?;
+            }
             let (dispatch, caller) = (Arc::clone(&self.dispatch), self.caller.identity(&self.node));
-            // No later request may overtake this one meanwhile.
-            let checked = dispatch.read_batches(&request, &caller).await;
+            // No later request may overtake these meanwhile.
+            let findings = dispatch.check_records(&burst.joined, &caller).await;
             let mut answering: Answering = Box::pin(async move {
                 let _memory = memory;
-                dispatch.produce(request, checked?, caller).await
+                dispatch.produce(burst, findings, caller).await
             });
             // The first step hands its batches to the log, before any request behind it.
             let begun = poll_fn(|context| Poll::Ready(answering.as_mut().poll(context))).await;
@@ -131,6 +148,41 @@ impl Connection {
                 Poll::Ready(answer) => Waiting::Answered(answer),
                 Poll::Pending => Waiting::UnderWay(answering),
             });
+        }
+    }
+
+    /// Adds the requests with records that have arrived already, up to `room` bytes.
+    async fn gather(
+        &mut self,
+        stream: &mut SecureStream,
+        burst: &mut ProduceBurst,
+        mut room: usize,
+    ) -> io::Result<()> {
+        loop {
+            if let [a, b, c, d, e, f, ..] = self.received[..] {
+                let length = 4 + u32::from_be_bytes([a, b, c, d]) as usize;
+                if i16::from_be_bytes([e, f]) != api::PRODUCE || length > room {
+                    return Ok(());
+                }
+                if length <= self.received.len() {
+                    let frame = self.received.split_to(length).freeze().slice(4..);
+                    if !Request::read(frame.clone()).is_ok_and(|request| burst.add(request)) {
+                        self.ahead = Some(frame);
+                        return Ok(());
+                    }
+                    room -= length;
+                    continue;
+                }
+            }
+            if self.received.capacity() - self.received.len() < READ_AHEAD_BYTES_MIN {
+                self.received.reserve(READ_AHEAD_BYTES);
+            }
+            let mut read = pin!(stream.read_buf(&mut self.received));
+            let read = poll_fn(|context| Poll::Ready(read.as_mut().poll(context))).await;
+            match read? {
+                Poll::Ready(1..) => {}
+                Poll::Ready(0) | Poll::Pending => return Ok(()),
+            }
         }
     }
 
@@ -142,6 +194,9 @@ impl Connection {
     ) -> io::Result<Option<(Bytes, Option<OwnedSemaphorePermit>)>> {
         // The length, and which call it is.
         const HEAD: usize = 6;
+        if let Some(frame) = self.ahead.take() {
+            return Ok(Some((frame, None)));
+        }
         if !self.pause(stream).await? {
             return Ok(None);
         }

@@ -8,13 +8,11 @@ use crate::error_code::ErrorCode;
 use crate::front_end::Shared;
 use crate::records::fetch_service::Fetched;
 use crate::records::fetch_session::FetchSessions;
-use crate::records::record_check::Findings;
+use crate::records::partition_watch::PartitionWatch;
 use crate::sasl::Sasl;
-use crate::settings::quotas::{CONSUMED, PRODUCED};
+use crate::settings::quotas::CONSUMED;
 use crate::wire::group_messages::SaslAuthenticateRequest;
-use crate::wire::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, FetchRequest, ProduceRequest,
-};
+use crate::wire::messages::{ApiVersionsRequest, ApiVersionsResponse, FetchRequest};
 use crate::wire::operator_messages::{AclFilter, ListReassignmentsRequest};
 use crate::wire::{Input, Malformed, Output, Wire};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -59,7 +57,7 @@ impl Request {
         Ok(Request { key, correlation_id, client_id, api, body: input })
     }
 
-    fn parse<T: Wire>(&self) -> io::Result<T> {
+    pub(crate) fn parse<T: Wire>(&self) -> io::Result<T> {
         T::read(&mut self.body.clone()).map_err(|Malformed(why)| {
             let (key, version) = (self.key, self.body.version);
             let why = format!("call {key}, version {version}, cannot be read: {why}");
@@ -80,7 +78,7 @@ impl Request {
         Answer { bytes, memory, batches, failure, ..Answer::default() }
     }
 
-    fn write<T: Wire>(&self, response: &T) -> Output {
+    pub(crate) fn write<T: Wire>(&self, response: &T) -> Output {
         let mut out = Output::new(self.body.version, self.body.is_flexible);
         out.bytes = BytesMut::with_capacity(256);
         out.bytes.put_i32(0);
@@ -103,6 +101,7 @@ pub(crate) struct Caller {
     pub(crate) identity: Identity,
     pub(crate) sasl: Sasl,
     fetches: FetchSessions,
+    watch: PartitionWatch,
 }
 
 /// On whose behalf requests are answered.
@@ -115,7 +114,8 @@ impl Caller {
             store::Caller::User { name, revision }
         });
         let (host, sasl) = (format!("/{}", from.ip()), Sasl::default());
-        Caller { host, from, identity, sasl, fetches: FetchSessions::default() }
+        let (fetches, watch) = Default::default();
+        Caller { host, from, identity, sasl, fetches, watch }
     }
 
     /// A password counts at the login, as in Kafka: the connection outlives a new one.
@@ -131,7 +131,7 @@ impl Caller {
 }
 
 /// The span of a call. Kafka's requests name no trace of the caller; only records do.
-fn summary(call: &str, failure: Option<String>) -> CallSummary {
+pub(crate) fn summary(call: &str, failure: Option<String>) -> CallSummary {
     let summary = CallSummary::new(format!("kafka/{call}"));
     summary.text("rpc.system", "kafka").text("rpc.method", call).failure(failure)
 }
@@ -221,49 +221,6 @@ impl Dispatch {
         }
     }
 
-    /// Reads what a producer sends, and looks at the records.
-    pub(crate) async fn read_batches(
-        &self,
-        request: &Request,
-        who: &Identity,
-    ) -> io::Result<(ProduceRequest, Findings)> {
-        let produce = request.parse()?;
-        let findings = self.check_records(&produce, who).await;
-        Ok((produce, findings))
-    }
-
-    pub(crate) async fn produce(
-        &self,
-        request: Request,
-        (produce, findings): (ProduceRequest, Findings),
-        who: Identity,
-    ) -> io::Result<Answer> {
-        let (wants_answer, begun) = (produce.acks != 0, Instant::now());
-        let client = (&who, request.client_id.as_str());
-        let pause = self.throttle(client, (PRODUCED, produce.record_bytes()));
-        let trace = self.node.begin_trace(|| None);
-        let mut response = trace.follow(pin!(self.append(produce, findings, &who))).await;
-        response.throttle_time_ms = response.throttle_time_ms.max(pause.as_millis() as i32);
-        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-        let codes = partitions.map(|one| one.error_code);
-        let failed = codes.clone().find(|code| *code != 0);
-        if failed.is_some() {
-            let denied = codes.filter(|code| audit::denial(*code).is_some()).take(1);
-            denied.for_each(|code| self.audit_failure(&who, api::PRODUCE, code));
-        }
-        self.shared.calls.add("Produce", begun.elapsed(), failed.is_some());
-        trace.end(|| summary("Produce", failed.map(|code| code.to_string())));
-        match failed {
-            _ if wants_answer => Ok(Answer { pause, ..request.reply(&response) }),
-            None => Ok(Answer { pause, ..Answer::default() }),
-            // So the producer notices, and looks for the leader.
-            Some(code) => {
-                let why = format!("a batch that wants no answer has failed with error {code}");
-                Err(io::Error::other(why))
-            }
-        }
-    }
-
     async fn consume(
         &self,
         request: &Request,
@@ -273,7 +230,7 @@ impl Dispatch {
         let mut asked: FetchRequest = request.parse()?;
         let most = self.consumed_at_once(who, &request.client_id);
         asked.max_bytes = asked.max_bytes.min(i32::try_from(most).unwrap_or(i32::MAX));
-        let mut fetched = self.fetch(asked, &mut caller.fetches, who).await;
+        let mut fetched = self.fetch(asked, &mut caller.fetches, &mut caller.watch, who).await;
         let taken = (CONSUMED, fetched.response.record_bytes());
         let pause = self.throttle((who, &request.client_id), taken);
         fetched.response.throttle_time_ms = pause.as_millis() as i32;

@@ -8,6 +8,7 @@ use crate::directory::{Directories, FACE};
 use crate::in_sync;
 use crate::limits::{
     BUDGET_UNIT_BYTES, FETCH_BUDGET_BYTES, FETCH_BYTES_MAX, SESSIONS_PARTITIONS_MAX,
+    WATCHED_PARTITIONS_MAX,
 };
 use crate::records::first_batches::FirstBatches;
 use crate::request_budget::RequestBudget;
@@ -47,6 +48,8 @@ pub(crate) struct Shared {
     pub(crate) fetch_budget: Arc<Semaphore>,
     /// Partitions that fetch sessions may still remember.
     pub(crate) session_room: Arc<Semaphore>,
+    /// Partitions whose offsets connections may still remember between their fetches.
+    pub(crate) watch_room: Arc<Semaphore>,
     pub(crate) calls: Arc<CallMeters>,
     pub(crate) reads: Arc<TopicReads>,
 }
@@ -62,6 +65,7 @@ impl Default for KafkaFace {
             consumption: Consumption::default(),
             request_budget: RequestBudget::default(),
             session_room: Arc::new(Semaphore::new(SESSIONS_PARTITIONS_MAX)),
+            watch_room: Arc::new(Semaphore::new(WATCHED_PARTITIONS_MAX)),
             fetch_budget: budget(buffer_bytes(FETCH_BYTES_MAX, FETCH_BUDGET_BYTES)),
             reads: Arc::default(),
             calls: Arc::new(CallMeters::new(FACE, api::NAMES.map(|(_, name)| name))),

@@ -32,8 +32,15 @@ pub(crate) const FETCH_BUDGET_BYTES: usize = 256 << 20;
 /// Partitions that the fetch session of one connection remembers, and all sessions together.
 pub(crate) const SESSION_PARTITIONS_MAX: usize = 20_000;
 pub(crate) const SESSIONS_PARTITIONS_MAX: usize = 200_000;
-/// Requests of one connection that are under way at once: producers send ahead.
+/// Partitions whose offsets all connections remember between their fetches.
+pub(crate) const WATCHED_PARTITIONS_MAX: usize = 200_000;
+/// Requests, or bursts of them, that one connection has under way: producers send ahead.
 pub(crate) const PIPELINED_MAX: usize = 16;
+/// Small requests that have arrived together form a burst of up to this size, which is free.
+pub(crate) const BURST_BYTES: usize = FREE_REQUEST_BYTES;
+/// Room for what arrives behind such a request, and the least of it that is still used.
+pub(crate) const READ_AHEAD_BYTES: usize = 8 << 10;
+pub(crate) const READ_AHEAD_BYTES_MIN: usize = 512;
 /// How long a producer is asked to pause after admission control has rejected its batch.
 pub(crate) const OVERLOAD_THROTTLE_MS: i32 = 500;
 /// Producers of one partition that are listed for an operator.

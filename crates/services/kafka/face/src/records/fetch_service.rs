@@ -7,25 +7,24 @@ use crate::dispatch::{Dispatch, Identity};
 use crate::error_code::ErrorCode;
 use crate::limits::{BUDGET_UNIT_BYTES, CALL_TIMEOUT, FETCH_BYTES_MAX, FETCH_WAIT_MAX};
 use crate::records::fetch_session::FetchSessions;
+use crate::records::partition_watch::{Offsets, PartitionWatch};
 use crate::slow_answer::StoredBatch;
 use crate::wire::fields::Records;
 use crate::wire::messages::{
     AbortedTransaction, FetchPartition, FetchRequest, FetchResponse, FetchedPartition,
     FetchedTopic, LeaderAndEpoch,
 };
-use clocks::{GroupId, LogIndex};
+use clocks::GroupId;
 use cluster::PartitionPlace;
 use keyspace::command::PermissionKind;
 use node::NodeHandle;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 use store::StoreFailure;
 use tokio::sync::OwnedSemaphorePermit;
-use topics::{Presence, Reader};
+use topics::{Partition, Presence, Reader};
 
 const READ_COMMITTED: i8 = 1;
 
@@ -47,8 +46,6 @@ struct Look {
     is_full: bool,
     /// There is an error, or something else that the client must hear at once.
     has_errors: bool,
-    /// Where the groups stood.
-    seen: BTreeMap<GroupId, LogIndex>,
     /// Groups of which the client has read more than this node has.
     behind: BTreeSet<GroupId>,
     readers: BTreeMap<GroupId, Reader>,
@@ -62,11 +59,13 @@ impl Dispatch {
         &self,
         request: FetchRequest,
         sessions: &mut FetchSessions,
+        watch: &mut PartitionWatch,
         who: &Identity,
     ) -> Fetched {
         match sessions.begin(request, &self.shared.session_room) {
             Ok((request, extent)) => {
-                let mut fetched = self.read_records(request, who).await;
+                let mut fetched = self.read_records(request, watch, who).await;
+                watch.end_fetch(&self.shared.watch_room);
                 sessions.end(&mut fetched.response, extent);
                 fetched
             }
@@ -78,7 +77,12 @@ impl Dispatch {
         }
     }
 
-    async fn read_records(&self, request: FetchRequest, who: &Identity) -> Fetched {
+    async fn read_records(
+        &self,
+        request: FetchRequest,
+        watch: &mut PartitionWatch,
+        who: &Identity,
+    ) -> Fetched {
         let most = usize::try_from(request.max_bytes).unwrap_or(0).clamp(1, FETCH_BYTES_MAX);
         let wait = Duration::from_millis(request.max_wait_ms.max(0) as u64).min(FETCH_WAIT_MAX);
         let deadline = tokio::time::Instant::now() + wait;
@@ -88,7 +92,10 @@ impl Dispatch {
             let units = most.div_ceil(BUDGET_UNIT_BYTES) as u32;
             let budget = Arc::clone(&self.shared.fetch_budget);
             let mut memory = budget.acquire_many_owned(units).await.expect("it is never closed");
-            let look = self.look(&request, most, who, &confirmed);
+            let directory_seen = self.node.applied(GroupId::CONSISTENT_CORE);
+            watch.begin_look();
+            let look = self.look(&request, most, who, &confirmed, watch);
+            watch.end_look();
             if !look.behind.is_empty() {
                 drop((look.topics, look.readers, memory));
                 // A new leader first applies what those before it acknowledged.
@@ -109,9 +116,11 @@ impl Dispatch {
                 return Fetched { response, batches: look.batches, memory: Some(memory) };
             }
             drop((look.topics, look.readers, memory));
-            let news = self.news(look.seen);
-            // Whether there was any shows at the next look.
-            let _ = tokio::time::timeout_at(deadline, news).await;
+            tokio::select! {
+                () = watch.changed() => {}
+                () = self.node.applied_beyond(GroupId::CONSISTENT_CORE, directory_seen) => {}
+                () = tokio::time::sleep_until(deadline) => {}
+            }
         }
     }
 
@@ -131,25 +140,13 @@ impl Dispatch {
         }
     }
 
-    /// Returns once one of the groups has applied more.
-    async fn news(&self, seen: BTreeMap<GroupId, LogIndex>) {
-        type Hearing<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
-        let hear =
-            |(group, index)| -> Hearing<'_> { Box::pin(self.node.applied_beyond(group, index)) };
-        let mut hearing: Vec<Hearing<'_>> = seen.into_iter().map(hear).collect();
-        poll_fn(|context| {
-            let has_news = hearing.iter_mut().any(|one| one.as_mut().poll(context).is_ready());
-            if has_news { Poll::Ready(()) } else { Poll::Pending }
-        })
-        .await;
-    }
-
     fn look(
         &self,
         request: &FetchRequest,
         most: usize,
         who: &Identity,
         confirmed: &Confirmed,
+        watch: &mut PartitionWatch,
     ) -> Look {
         let directory = self.directory();
         let mut look = Look::default();
@@ -179,7 +176,8 @@ impl Dispatch {
                         let is_committed = request.isolation_level == READ_COMMITTED;
                         let nearer = self.nearer_replica(&directory, place.group, &request.rack_id);
                         let most = if nearer.is_some() { 0 } else { most };
-                        let read = look.read(&self.node, place, partition, (is_committed, most));
+                        let read =
+                            look.read(&self.node, watch, place, partition, (is_committed, most));
                         let read = read.map_err(|failure| self.unreadable(&failure));
                         read.map(|read| look.referred(read, nearer))
                     }
@@ -250,19 +248,26 @@ impl Look {
     fn read(
         &mut self,
         node: &NodeHandle,
+        watch: &mut PartitionWatch,
         place: PartitionPlace,
         asked: &FetchPartition,
         (is_committed, most): (bool, usize),
     ) -> Result<FetchedPartition, StoreFailure> {
-        let (left, is_first) = (most.saturating_sub(self.bytes), self.bytes == 0);
-        let reader = match self.readers.remove(&place.group) {
-            Some(reader) => reader,
-            None => Reader::open(node.engine(), place.group)?,
+        let quiet = |known| without_records(asked, known, is_committed);
+        if let Some(answer) = watch.known(place).and_then(quiet) {
+            return Ok(answer);
+        }
+        let room = (most.saturating_sub(self.bytes), self.bytes == 0);
+        let reader = match self.readers.entry(place.group) {
+            Entry::Occupied(reader) => reader.into_mut(),
+            Entry::Vacant(reader) => reader.insert(Reader::open(node.engine(), place.group)?),
         };
-        self.seen.insert(place.group, reader.applied().index);
-        let read = read(&reader, place.id, asked, is_committed, (left, is_first));
-        self.readers.insert(place.group, reader);
-        let (read, is_cut_off) = read?;
+        let partition = reader.partition(place.id)?;
+        watch.note(node, place, offsets_of(&partition), reader.applied().index);
+        if let Some(answer) = quiet(offsets_of(&partition)) {
+            return Ok(answer);
+        }
+        let (read, is_cut_off) = read(reader, (place.id, &partition), asked, is_committed, room)?;
         self.is_full |= is_cut_off;
         let stored = |batch: &bytes::Bytes| {
             let header = topics::BatchHeader::read(batch);
@@ -286,23 +291,44 @@ fn failed(index: i32, error: ErrorCode) -> FetchedPartition {
     }
 }
 
+fn offsets_of(partition: &Partition) -> Offsets {
+    Offsets { start: partition.start, stable: partition.last_stable_offset(), end: partition.end }
+}
+
+fn with_offsets(index: i32, Offsets { start, stable, end }: Offsets) -> FetchedPartition {
+    FetchedPartition {
+        high_watermark: end as i64,
+        last_stable_offset: stable as i64,
+        log_start_offset: start as i64,
+        ..failed(index, ErrorCode::None)
+    }
+}
+
+/// The answer for a partition of which the client has read all that it may.
+fn without_records(
+    asked: &FetchPartition,
+    offsets: Offsets,
+    is_committed: bool,
+) -> Option<FetchedPartition> {
+    let until = if is_committed { offsets.stable } else { offsets.end };
+    let from = u64::try_from(asked.fetch_offset).ok()?;
+    (until.max(offsets.start)..=offsets.end).contains(&from).then(|| FetchedPartition {
+        aborted_transactions: is_committed.then(Vec::new),
+        ..with_offsets(asked.index, offsets)
+    })
+}
+
 /// Reads one partition; `left` is what the response may still take, and `is_first` whether it has
 /// no records yet. Also returns whether there were records without room.
 fn read(
     reader: &Reader,
-    id: u64,
+    (id, partition): (u64, &Partition),
     asked: &FetchPartition,
     is_committed: bool,
     (left, is_first): (usize, bool),
 ) -> Result<(FetchedPartition, bool), StoreFailure> {
-    let partition = reader.partition(id)?;
     let stable = partition.last_stable_offset();
-    let mut answer = FetchedPartition {
-        high_watermark: partition.end as i64,
-        last_stable_offset: stable as i64,
-        log_start_offset: partition.start as i64,
-        ..failed(asked.index, ErrorCode::None)
-    };
+    let mut answer = with_offsets(asked.index, offsets_of(partition));
     let from = u64::try_from(asked.fetch_offset).unwrap_or(u64::MAX);
     if from < partition.start || from > partition.end {
         // This node may not know yet that the partition has moved.

@@ -64,6 +64,14 @@ impl Server {
         }
     }
 
+    /// The entries of the logs that hold partitions.
+    pub(crate) fn applied(&self) -> u64 {
+        let groups = self.node.handle().cluster().and_then(|core| core.groups());
+        let groups = groups.expect("the engine works").into_values();
+        let of_topics = groups.filter(|group| group.kind == topics::CODE);
+        of_topics.map(|group| self.node.handle().applied(group.id)).sum()
+    }
+
     /// The calls that have failed, with their counts, as `/metrics` has them.
     pub(crate) fn failed_calls(&self) -> Vec<String> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -214,6 +222,13 @@ impl Client {
         let frame = frame_in(version, call, self.sent);
         self.sent += 1;
         self.stream.write_all(&frame).expect("it listens");
+    }
+
+    /// Sends requests so that they arrive together.
+    pub(crate) fn send_all<C: Call>(&mut self, calls: &[C]) {
+        let frames = calls.iter().zip(self.sent..).flat_map(|(call, number)| frame(call, number));
+        self.stream.write_all(&frames.collect::<Vec<u8>>()).expect("it listens");
+        self.sent += i32::try_from(calls.len()).expect("they are few");
     }
 
     /// The answer to the oldest request without one.

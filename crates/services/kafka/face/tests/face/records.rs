@@ -62,6 +62,51 @@ fn a_consumer_that_waits_gets_the_next_record_at_once() {
 }
 
 #[test]
+fn a_consumer_that_has_read_everything_still_hears_of_each_change() {
+    let server = Server::start();
+    let (mut producer, mut reader) = (server.with_topic("orders", 1), server.connect());
+    for offset in 0..20 {
+        assert_eq!(reader.fetch("orders", offset).high_watermark, offset);
+        producer.produce(produce("orders", batch(ANYONE, &["a"])));
+        assert_eq!(reader.values("orders", offset), ["a"], "it was acknowledged");
+    }
+    let partition = DeleteRecordsPartition::default().with_offset(5);
+    let topic = DeleteRecordsTopic::default().with_name(name("orders"));
+    let topics = vec![topic.with_partitions(vec![partition])];
+    producer.ask(DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(10_000));
+    assert_eq!(reader.fetch("orders", 20).log_start_offset, 5);
+    reader.send(&fetch("orders", 20).with_max_wait_ms(600_000).with_min_bytes(1));
+    let deletion = DeleteTopicsRequest::default().with_topic_names(vec![name("orders")]);
+    producer.ask(deletion.with_timeout_ms(10_000));
+    assert_ne!(reader.receive::<FetchRequest>().responses[0].partitions[0].error_code, 0);
+}
+
+#[test]
+fn requests_that_arrive_together_share_entries_and_keep_their_answers() {
+    let server = Server::start();
+    let mut client = server.with_topic("orders", 50);
+    client.produce(produce("orders", batch(ANYONE, &["first"])));
+    let request = |number: i32| {
+        let mut request = produce("orders", batch(ANYONE, &["a"]));
+        // The last partition does not exist, and one request waits for fewer replicas.
+        request.topic_data[0].partition_data[0].index = 1 + number % 50;
+        request.with_acks(if number == 70 { 1 } else { -1 })
+    };
+    let before = server.applied();
+    client.send_all(&(0..150).map(request).collect::<Vec<_>>());
+    for number in 0..150 {
+        let answer = client.receive::<ProduceRequest>().responses.remove(0).partition_responses;
+        let expected = match number % 50 {
+            49 => (ResponseError::UnknownTopicOrPartition.code(), -1),
+            _ => (0, i64::from(number / 50)),
+        };
+        assert_eq!((answer[0].error_code, answer[0].base_offset), expected, "{number}");
+        assert_eq!(answer[0].index, 1 + number % 50);
+    }
+    assert!(server.applied() - before < 20, "{} entries", server.applied() - before);
+}
+
+#[test]
 fn a_repeated_batch_is_written_once() {
     let server = Server::start();
     let mut client = server.with_topic("orders", 1);
