@@ -11,7 +11,7 @@ use super::source_tree::{SourceFile, SourceTree};
 const FEATURE: &str = "planted";
 
 /// Who may name it, and in which section: the crate that has the bugs, and those that plant them.
-const NAMED_BY: [(&str, &str); 10] = [
+const NAMED_BY: [(&str, &str); 11] = [
     ("xtask/unify/Cargo.toml", "dependencies"),
     ("crates/core/mutants/Cargo.toml", "features"),
     ("crates/core/replica/Cargo.toml", "dev-dependencies"),
@@ -21,11 +21,12 @@ const NAMED_BY: [(&str, &str); 10] = [
     ("crates/services/postgres/sql_tasks/Cargo.toml", "dev-dependencies"),
     ("crates/services/postgres/sql_types/Cargo.toml", "dev-dependencies"),
     ("crates/services/postgres/table_tasks/Cargo.toml", "dev-dependencies"),
+    ("crates/services/redis/commands/Cargo.toml", "dev-dependencies"),
     ("crates/lab/catalogue/Cargo.toml", "dependencies"),
 ];
 
 /// Who may name the function that plants.
-const PLANTERS: [&str; 9] = [
+const PLANTERS: [&str; 10] = [
     "crates/core/mutants/",
     "crates/core/replica/tests/",
     "crates/proof/simulator/",
@@ -34,10 +35,11 @@ const PLANTERS: [&str; 9] = [
     "crates/services/postgres/sql_tasks/tests/",
     "crates/services/postgres/sql_types/tests/",
     "crates/services/postgres/table_tasks/tests/",
+    "crates/services/redis/commands/tests/",
     "crates/lab/catalogue/",
 ];
 
-/// It may plant a bug in its whole process, for the generator of schedules.
+/// It may plant a bug in its whole process, for tests of running servers.
 const SERVER: &str = "crates/quorate/src/main.rs";
 
 /// Looks for the feature in every manifest, and for the crates that turn it on.

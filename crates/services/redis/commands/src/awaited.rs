@@ -1,5 +1,7 @@
 //! Awaited: for what a client waits, how long, and how any member sees whether it is there.
 
+pub(crate) mod subjects;
+
 use crate::answer::Answer;
 use crate::arguments::positive;
 use crate::command::Command;

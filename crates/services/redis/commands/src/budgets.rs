@@ -17,10 +17,10 @@ pub(crate) mod upkeep;
 pub(crate) mod usage;
 
 use crate::answer::Answer;
-use crate::command::{Access, Command, Merging, command};
 use crate::decider::run_each;
 use crate::failure::{Failure, Result, refuse};
 use crate::limits::{BOOKKEEPING_BYTES, DATABASES, SIZES_FEATURE_LEVEL, TELLING_BYTES};
+use crate::program::pipeline::{END_OF_TRANSACTION, ReadFuel, is_mark, next_stretch};
 use crate::program::{Call, Ending};
 use crate::state::State;
 use crate::value::{Counting, DatabaseRecord};
@@ -35,10 +35,6 @@ use usage::Tally;
 /// The budget that `maxmemory` sets, and the same at the port of Redis Cluster.
 pub const PORT_BUDGET: &str = "redis";
 pub const CLUSTER_PORT_BUDGET: &str = "redis-cluster";
-
-/// No command of clients. As the last call of a program, it has all calls rejected if one is.
-pub const END_OF_TRANSACTION: Command =
-    command("multi|end", 1, Access::Free, Merging::Apart, |_, _| Ok(Answer::OK));
 
 const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 const SHORT_DISK: &str = "OOM command not allowed while a node is short of disk space.";
@@ -226,45 +222,95 @@ pub(crate) fn run_calls<C: AsRef<Call>>(
     calls: &[C],
     run: impl Fn(&mut State<'_>, &C) -> Result<Answer>,
 ) -> std::result::Result<Ending, StoreFailure> {
-    let is_end = |call: &C| call.as_ref().arguments[0] == END_OF_TRANSACTION.name;
-    let is_limited = state.budgets.is_some();
-    // Members of older versions do not mark their transactions.
-    let is_whole = is_limited
-        && (calls.last().is_some_and(is_end)
-            || state.records.reader.feature_level() < SIZES_FEATURE_LEVEL);
-    let judged = |state: &mut State<'_>, call: &C| {
-        let expired = state.expired;
-        state.may_grow &= is_whole;
-        let answer = run(state, call)?;
-        // The next call may be in another range.
-        if state.scope.is_some() {
-            sizes::settle(state)?;
-        }
-        let judged = state.with_budgets(|budgets, state| {
-            budgets.note_call(call.as_ref());
-            if is_whole { Ok(()) } else { budgets.judge(state) }
-        });
-        judged.inspect_err(|_| state.expired = expired).map(|()| answer)
+    let read_fuel = ReadFuel::of(calls);
+    let run = |state: &mut State<'_>, call: &C| match &read_fuel {
+        Some(fuel) if call.as_ref().only_reads() => fuel.spend(|| run(state, call)),
+        _ => run(state, call),
     };
     let mut run_all = || {
         state.with_budgets(|budgets, state| budgets.measure(state))?;
-        state.records.keeps_calls = is_whole;
-        let ending = run_each(state, calls, DECISION_BYTES, judged)?;
-        frame::grant(TELLING_BYTES);
-        sizes::settle(state)?;
-        if is_whole && matches!(ending, Ending::Done(_)) {
-            state.records.join_calls();
-            let judged = state.with_budgets(Budgets::judge);
-            state.records.end_call(judged.is_ok());
-            judged.inspect_err(|_| state.expired = 0)?;
+        let (mut answers, mut left) = (Vec::new(), calls);
+        loop {
+            let (length, is_whole) = match (&state.budgets, &read_fuel) {
+                (None, _) => (left.len(), false),
+                (Some(_), Some(_)) => next_stretch(left),
+                (Some(_), None) => (left.len(), is_transaction(state, left)),
+            };
+            let (stretch, rest) = left.split_at(length);
+            let stretch = Stretch { calls: stretch, is_whole, is_last: rest.is_empty() };
+            match stretch.run(state, run)? {
+                Ending::Done(first) if answers.is_empty() => answers = first,
+                Ending::Done(more) => answers.extend(more),
+                ending => return Ok(ending),
+            }
+            if rest.is_empty() {
+                return Ok(Ending::Done(answers));
+            }
+            left = rest;
         }
-        Ok(ending)
     };
     match run_all() {
         Ok(ending) => Ok(ending),
         Err(Failure::Refused(why)) => Ok(Ending::Done(vec![Answer::Error(why); calls.len()])),
         Err(Failure::TooLarge) => Ok(Ending::TooLarge),
         Err(Failure::Broken(failure)) => Err(failure),
+    }
+}
+
+/// Members of older versions do not mark their transactions.
+fn is_transaction<C: AsRef<Call>>(state: &State<'_>, calls: &[C]) -> bool {
+    calls.last().is_some_and(|last| is_mark(last, &END_OF_TRANSACTION))
+        || state.records.reader.feature_level() < SIZES_FEATURE_LEVEL
+}
+
+/// Consecutive calls of a program that budgets judge alike.
+struct Stretch<'a, C> {
+    calls: &'a [C],
+    /// All of them are rejected if one is.
+    is_whole: bool,
+    is_last: bool,
+}
+
+impl<C: AsRef<Call>> Stretch<'_, C> {
+    fn run(
+        &self,
+        state: &mut State<'_>,
+        run: impl Fn(&mut State<'_>, &C) -> Result<Answer>,
+    ) -> Result<Ending> {
+        let judged = |state: &mut State<'_>, call: &C| {
+            let expired = state.expired;
+            state.may_grow &= self.is_whole;
+            let answer = run(state, call)?;
+            // The next call may be in another range.
+            if state.scope.is_some() {
+                sizes::settle(state)?;
+            }
+            let judged = state.with_budgets(|budgets, state| {
+                budgets.note_call(call.as_ref());
+                if self.is_whole { Ok(()) } else { budgets.judge(state) }
+            });
+            judged.inspect_err(|_| state.expired = expired).map(|()| answer)
+        };
+        let expired = state.expired;
+        (state.may_grow, state.records.keeps_calls) = (false, self.is_whole);
+        let ending = run_each(state, self.calls, DECISION_BYTES, judged)?;
+        if self.is_last {
+            frame::grant(TELLING_BYTES);
+            sizes::settle(state)?;
+        }
+        if !self.is_whole || !matches!(ending, Ending::Done(_)) {
+            return Ok(ending);
+        }
+        state.records.join_calls();
+        let judged = state.with_budgets(Budgets::judge);
+        state.records.end_call(judged.is_ok());
+        match judged {
+            Err(Failure::Refused(why)) => {
+                state.expired = expired;
+                Ok(Ending::Done(vec![Answer::Error(why); self.calls.len()]))
+            }
+            judged => judged.map(|()| ending),
+        }
     }
 }
 

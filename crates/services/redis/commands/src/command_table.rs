@@ -2,9 +2,9 @@
 //!
 //! Each command has its row beside its function. A module with commands is listed here.
 
-use crate::budgets::END_OF_TRANSACTION;
 use crate::command::Command;
 use crate::notifications::changed_keys::TRACK;
+use crate::program::pipeline::{END_OF_TRANSACTION, START_OF_PIPELINE, START_OF_TRANSACTION};
 use crate::{
     first_pops, geo, hashes, keys, lists, notifications, random_elements, scripts, sets, settings,
     sorted_sets, streams, strings,
@@ -58,7 +58,8 @@ static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(|| {
 static BY_NAME: LazyLock<[Option<&Command>; SLOTS]> = LazyLock::new(|| {
     assert!(COMMANDS.len() < SLOTS / 2, "every search meets a free slot");
     let mut slots = [None; SLOTS];
-    for command in COMMANDS.iter().chain([&TRACK, &END_OF_TRANSACTION]) {
+    let unlisted = [&TRACK, &START_OF_PIPELINE, &START_OF_TRANSACTION, &END_OF_TRANSACTION];
+    for command in COMMANDS.iter().chain(unlisted) {
         let mut slot = slot_of(command.name.as_bytes());
         while slots[slot].is_some() {
             slot = (slot + 1) % SLOTS;

@@ -2,6 +2,7 @@
 //! they only read.
 
 use crate::answer::Answer;
+use crate::awaited::subjects::{Found, groups_subject, key_subject};
 use crate::budgets::upkeep::Upkeep;
 use crate::budgets::usage::{Layout, databases};
 use crate::budgets::{Budgets, eviction, run_calls};
@@ -471,30 +472,45 @@ impl KeyReader {
     }
 }
 
-/// How many clients have a reason to try again what they wait for, by a call of [`Call::looks`].
+/// Runs a call of [`Call::looks`].
 ///
 /// # Errors
 /// The node must stop.
-pub fn found(reader: &Reader, look: &Call) -> Checked<usize> {
-    if look.only_reads() {
-        return Ok(match read(reader, std::slice::from_ref(look), &Surroundings::default())? {
-            // A key of another type is an error, and has nothing for them.
-            Ending::Done(answers) => answers.first().map_or(0, Answer::found),
-            _ => 0,
-        });
-    }
+pub fn found(reader: &Reader, look: &Call) -> Checked<Found> {
     let (reader, pending) = (KeyReader::new(reader), Pending::default());
     let mut state = reading(&reader, &pending, &Surroundings::default());
+    found_in(&mut state, look, |_| Ok(true))
+}
+
+/// As [`found`]. `enter` prepares the state, and returns whether it has the key.
+pub(crate) fn found_in(
+    state: &mut State<'_>,
+    look: &Call,
+    enter: impl FnOnce(&mut State<'_>) -> Result<bool>,
+) -> Checked<Found> {
+    let mut subjects = vec![key_subject(look)];
     let counted = Budget::of_read(None, None).run(|| {
+        if !enter(state)? {
+            return Ok(0);
+        }
+        if look.only_reads() {
+            return match call_in(state, look) {
+                // A key of another type has nothing for them.
+                Err(Failure::Refused(_)) => Ok(0),
+                answer => answer.map(|answer| answer.found()),
+            };
+        }
         state.select(look.index())?;
-        reads::new_entries(&state, &look.arguments)
+        subjects.extend(groups_subject(state, look));
+        reads::new_entries(state, &look.arguments)
     });
-    match counted.unwrap_or(Err(Failure::TooLarge)) {
-        Ok(found) => Ok(found),
+    let clients = match counted.unwrap_or(Err(Failure::TooLarge)) {
+        Ok(clients) => clients,
         // Their next try tells them why.
-        Err(Failure::Refused(_) | Failure::TooLarge) => Ok(usize::MAX),
-        Err(Failure::Broken(failure)) => Err(failure),
-    }
+        Err(Failure::Refused(_) | Failure::TooLarge) => usize::MAX,
+        Err(Failure::Broken(failure)) => return Err(failure),
+    };
+    Ok(Found { clients, subjects })
 }
 
 pub(crate) fn reading<'a>(

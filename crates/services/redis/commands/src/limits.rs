@@ -51,6 +51,10 @@ pub(crate) const SMALL_RECORD_BYTES: usize = 128;
 pub(crate) const LOOKUP_RECORDS: u64 = 8;
 /// Answers of calls that are read together take about so much. Larger ones are read one by one.
 pub(crate) const READ_TOGETHER_BYTES: usize = 16 << 20;
+/// What the reads between the writes of a pipeline may read and answer together.
+pub(crate) const PIPELINE_READ_FUEL: usize = 2 << 20;
+/// From this feature level on, all leaders know the marks of a pipeline.
+pub const PIPELINES_FEATURE_LEVEL: u32 = 7;
 /// Answers of a transaction that only reads.
 pub(crate) const TRANSACTION_BYTES: usize = 64 << 20;
 /// An answer can name one value again and again. One of this weight fits into no decision, and is

@@ -1,5 +1,7 @@
 //! Program: calls that run together, as a member sends them to the leader.
 
+pub(crate) mod pipeline;
+
 use crate::answer::Answer;
 use crate::command_table::named;
 use bytes::{BufMut, Bytes, BytesMut};

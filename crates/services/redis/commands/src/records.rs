@@ -364,9 +364,9 @@ impl<'a> Records<'a> {
         self.call_start = self.undo.len();
     }
 
-    /// All calls that were kept are the current one now.
+    /// All calls that were kept are the current one now, and end with it.
     pub(crate) fn join_calls(&mut self) {
-        self.call_start = 0;
+        (self.call_start, self.keeps_calls) = (0, false);
     }
 
     /// The names that the current call has changed, some of them several times.

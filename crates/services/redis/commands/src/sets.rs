@@ -300,6 +300,9 @@ impl Operands {
         if costs <= most {
             return Ok(());
         }
+        if structures::frame::is_first_attempt() {
+            return Err(crate::failure::Failure::TooLarge);
+        }
         refuse(format!("ERR these sets are too large: {costs} members to read, and {most} at most"))
     }
 

@@ -1,7 +1,9 @@
 //! What traces say of Redis' commands: their names, never their arguments.
 
+use crate::slots::unserved;
 use node::CallSummary;
 use redis_commands::{Answer, Command, Ending};
+use redis_slot_tasks::Served;
 
 /// Of one command with its answer.
 pub(crate) fn of_command(name: &str, database: u8, answer: &Answer) -> CallSummary {
@@ -23,6 +25,15 @@ pub(crate) fn of_run(
         Ok(_) => None,
         Err(text) => Some(error_code(text)),
     })
+}
+
+/// Of so many commands and transactions that ran as one program.
+pub(crate) fn of_pipeline(commands: usize, database: u8, served: &[Served]) -> CallSummary {
+    let summary = named("pipeline", database).number("db.operation.batch.size", commands as u64);
+    summary.failure(served.iter().find_map(|served| match served {
+        Ok(answer) => failure(answer),
+        Err(why) => Some(error_code(&unserved(why.clone()))),
+    }))
 }
 
 fn named(name: &str, database: u8) -> CallSummary {

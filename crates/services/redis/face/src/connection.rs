@@ -1,7 +1,9 @@
 //! One client's connection: requests come in, and answers go out in their order.
 //!
 //! What a client sends without waiting is answered together: consecutive calls that read share one
-//! read barrier, and consecutive calls that write travel to the leader as one request.
+//! read barrier, and writes travel to the leader as one request (`pipeline`).
+
+pub(crate) mod pipeline;
 
 use crate::available::Written;
 use crate::available::group::has_moved;
@@ -32,6 +34,7 @@ use crate::wire::request_reader::{ReadError, Received, RequestReader};
 use bytes::{Buf, Bytes, BytesMut};
 use memory::Share;
 use node::{Access as _, NodeHandle, SecureStream};
+use pipeline::{Part, Pipeline};
 use redis_commands::ranges::Route;
 use redis_commands::{Access, Answer, Call, Command, Ending, Merging, Program, named};
 use std::io;
@@ -185,7 +188,7 @@ impl Connection {
     async fn requests(&mut self, stay: &mut Stay) -> Result<Option<Arc<FrontEnd>>, Ended> {
         let node = self.node.clone();
         let mut stopping = WhenWoken::new(node.stopping());
-        let (mut requests, mut run) = (Vec::new(), Run::default());
+        let (mut requests, mut pipeline) = (Vec::new(), Pipeline::default());
         while !self.session.is_leaving {
             if let Some(next) = self.shared.front_ends.next_for(stay) {
                 return Ok(Some(next));
@@ -218,7 +221,7 @@ impl Connection {
             if self.shared.slots.is_some() {
                 Box::pin(self.choose_redirects(&requests)).await;
             }
-            self.answer(&mut requests, &mut run).await?;
+            self.answer(&mut requests, &mut pipeline).await?;
             clear(&mut requests);
             match wrong {
                 None => self.flush().await?,
@@ -233,21 +236,25 @@ impl Connection {
         Ok(None)
     }
 
-    async fn answer(&mut self, requests: &mut Vec<Received>, run: &mut Run) -> Result<(), Ended> {
+    async fn answer(
+        &mut self,
+        all: &mut Vec<Received>,
+        pipeline: &mut Pipeline,
+    ) -> Result<(), Ended> {
         let mut shares = Vec::new();
-        for Received { arguments, memory } in requests.drain(..) {
+        for Received { arguments, memory } in all.drain(..) {
             // Kept until all are answered.
             shares.extend(memory);
             if arguments.is_empty() {
                 continue;
             }
             if [Replies::Skip, Replies::SkipNext].contains(&self.session.replies) {
-                self.finish(run).await?;
+                self.finish(pipeline).await?;
                 let is_next = self.session.replies == Replies::SkipNext;
                 self.session.replies = if is_next { Replies::Skip } else { Replies::All };
             }
             if self.only_listens() && !is_for_subscribers(&arguments[0]) {
-                self.finish(run).await?;
+                self.finish(pipeline).await?;
                 let name = String::from_utf8_lossy(&arguments[0]).to_ascii_lowercase();
                 self.put(&Answer::Error(format!(
                     "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / \
@@ -255,50 +262,56 @@ impl Connection {
                 )));
                 continue;
             }
-            if self.shared.sentinel.is_some() {
-                let answer = match is_for_sentinel(&arguments[0]) {
+            let answer = match named(&arguments[0]) {
+                _ if self.shared.sentinel.is_some() => match is_for_sentinel(&arguments[0]) {
                     true => Box::pin(self.own(arguments)).await,
                     false => Some(Answer::Error(unknown_command(&arguments))),
-                };
-                answer.iter().for_each(|answer| self.put(answer));
-                if self.session.is_leaving {
-                    return Ok(());
-                }
-                continue;
-            }
-            let answer = match named(&arguments[0]) {
+                },
                 Some(command) if !self.session.transaction.is_open() => {
                     match self.admit(self.session.database, command, &arguments) {
                         Ok(()) if command.is_waiting(&arguments) => {
-                            self.finish(run).await?;
+                            self.finish(pipeline).await?;
                             self.flush().await?;
                             // The client may wait for hours, and others need the room.
                             shares.clear();
-                            Box::pin(self.wait_traced(command, arguments)).await?
+                            Some(Box::pin(self.wait_traced(command, arguments)).await?)
                         }
                         Ok(()) => {
-                            self.add(run, command, arguments).await?;
+                            self.add(pipeline, command, arguments).await?;
                             continue;
                         }
-                        Err(why) => Answer::Error(why),
+                        Err(why) => Some(Answer::Error(why)),
                     }
                 }
-                Some(command) => self.queue(command, arguments),
-                None => {
-                    self.finish(run).await?;
-                    match Box::pin(self.own(arguments)).await {
-                        Some(answer) => answer,
-                        None => continue,
-                    }
-                }
+                Some(command) => Some(self.queue(command, arguments)),
+                None => Box::pin(self.own_in_turn(pipeline, arguments)).await?,
             };
-            self.finish(run).await?;
-            self.put_and_send(answer).await?;
+            match answer {
+                Some(answer) if pipeline.is_empty() => self.put_and_send(answer).await?,
+                Some(answer) => pipeline.add(Part::Answer(answer)),
+                None => {}
+            }
             if self.session.is_leaving {
-                return Ok(());
+                break;
             }
         }
-        self.finish(run).await
+        self.finish(pipeline).await
+    }
+
+    /// Answers a command that is not about keys. `None`: its answer is written already, or later.
+    async fn own_in_turn(
+        &mut self,
+        pipeline: &mut Pipeline,
+        arguments: Vec<Bytes>,
+    ) -> Result<Option<Answer>, Ended> {
+        if let Some(transaction) = self.take_transaction(&arguments) {
+            pipeline.add(transaction);
+            return Ok(None);
+        }
+        if !self.is_independent(&arguments[0]) {
+            self.finish(pipeline).await?;
+        }
+        Ok(self.own(arguments).await)
     }
 
     /// Answers a command that waits for keys.
@@ -396,31 +409,44 @@ impl Connection {
         Call { database, arguments }
     }
 
-    /// Adds a call to those that run together, or runs them first if it does not fit.
+    /// Adds a call to those that run together, or begins another part if it does not fit.
     async fn add(
         &mut self,
-        run: &mut Run,
+        pipeline: &mut Pipeline,
         command: &'static Command,
         arguments: Vec<Bytes>,
     ) -> Result<(), Ended> {
         let only_reads = command.only_reads(&arguments);
         let call = self.call(self.session.database, command, arguments);
+        let run = &pipeline.run;
         let is_other = run.calls.last().is_some_and(|last| {
             last.index() != call.index() || self.is_merged(last) != self.is_merged(&call)
         });
         // Later writes must run under the `maxmemory` that it sets.
         let follows_config = run.commands.last().is_some_and(|last| last.name == "config");
-        if !run.calls.is_empty() && (run.only_reads != only_reads || is_other || follows_config) {
-            self.finish(run).await?;
+        if follows_config {
+            Box::pin(self.finish(pipeline)).await?;
+        } else if run.only_reads != only_reads || is_other {
+            pipeline.end_run();
         }
+        let run = &mut pipeline.run;
         run.only_reads = only_reads;
         run.calls.push(call);
         run.commands.push(command);
         Ok(())
     }
 
-    /// Runs what was gathered. If the results are too large together, the calls run one by one.
-    async fn finish(&mut self, run: &mut Run) -> Result<(), Ended> {
+    /// Runs and answers what was gathered.
+    async fn finish(&mut self, pipeline: &mut Pipeline) -> Result<(), Ended> {
+        if !pipeline.parts.is_empty() {
+            pipeline.end_run();
+            Box::pin(self.finish_parts(&mut pipeline.parts)).await?;
+            pipeline.parts.shrink_to(PIPELINED_KEPT);
+        }
+        self.finish_run(&mut pipeline.run).await
+    }
+
+    async fn finish_run(&mut self, run: &mut Run) -> Result<(), Ended> {
         if run.calls.is_empty() {
             return Ok(());
         }
@@ -431,11 +457,24 @@ impl Connection {
             Box::pin(self.configure_budget(&run.calls, &mut ending)).await;
         }
         trace.end(|| call_spans::of_run(&run.commands, run.calls[0].index(), &ending));
+        let ended = Instant::now();
+        self.note_if_slow(run.commands[0].name, &run.calls[0], ended - begun);
+        self.conclude(run, begun..ended, ending).await
+    }
+
+    /// Answers calls that have run. If the results are too large together, they run one by one.
+    async fn conclude(
+        &mut self,
+        run: &mut Run,
+        time: Range<Instant>,
+        mut ending: Result<Ending, String>,
+    ) -> Result<(), Ended> {
         // A client may be slow to take its answers.
         if run.only_reads {
             self.share = share_for(&self.node, &mut ending);
         }
-        self.count(run, begun..Instant::now(), &ending);
+        let begun = time.start;
+        self.count(run, time, &ending);
         if !run.only_reads && run.has(|command| !command.is_plain()) {
             if let Ok(Ending::Done(answers)) = &mut ending {
                 self.report_flushes(&run.calls, answers, begun);
@@ -522,17 +561,21 @@ impl Connection {
             Ok(Ending::Done(answers)) => &answers[..],
             _ => &[],
         };
-        let (took, now) = (time.end - time.start, time.end.into_std());
+        let now = time.end.into_std();
         self.count_calls(&run.calls, &run.commands, time, answers);
         if run.only_reads {
             self.shared.statistics.count_reads(&run.calls, &run.commands, answers);
         }
         self.show_at(run.commands.last().map_or("", |command| command.name), now);
-        self.node.tell_if_slow(took, || format!("Redis {:?}", run.commands[0].name));
+    }
+
+    /// `first` is the first of the calls that took so long together.
+    fn note_if_slow(&self, name: &str, first: &Call, took: Duration) {
+        self.node.tell_if_slow(took, || format!("Redis {name:?}"));
         if took >= SLOW_REQUEST {
             let client = self.entry.client.peer.map_or_else(String::new, |peer| peer.to_string());
             let name = &self.session.name;
-            self.shared.slow_log.add(&run.calls[0].arguments, took, client, name);
+            self.shared.slow_log.add(&first.arguments, took, client, name);
         }
     }
 

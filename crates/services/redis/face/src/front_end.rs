@@ -27,7 +27,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use store::Caller;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
 
 const FACE: &str = "redis";
 
@@ -59,8 +59,6 @@ pub(crate) struct Shared {
     pub(crate) hears_available: AtomicBool,
     /// Whether this node asks to hear of changed keys.
     pub(crate) is_tracking: AtomicBool,
-    /// Another client has begun to wait.
-    pub(crate) look_again: Notify,
     /// Whether this is the port on which clients only look for a server.
     pub(crate) sentinel: Option<Names>,
     /// On the port of the cluster, which uses neither `group` nor `available` for its keys.
@@ -121,7 +119,6 @@ impl Shared {
             is_watching: AtomicBool::new(false),
             hears_available: AtomicBool::new(false),
             is_tracking: AtomicBool::new(false),
-            look_again: Notify::new(),
             sentinel,
             slots,
             last_client: AtomicU64::new(0),

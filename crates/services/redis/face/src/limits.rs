@@ -22,6 +22,10 @@ pub(crate) const PIPELINED_BYTES: usize = 1 << 20;
 pub(crate) const PIPELINED_BYTES_MIN: usize = 1 << 10;
 /// Nor is it after a request with more arguments.
 pub(crate) const CHEAP_ARGUMENTS_MAX: usize = 16;
+/// Nor after a script, once it has so many requests.
+pub(crate) const PIPELINED_SCRIPTS_MAX: usize = 32;
+/// More reads than these between two writes are worth an entry of the log, and stay at this node.
+pub(crate) const JOINED_READS_MAX: usize = 200;
 /// A connection keeps room for so many requests while it is idle.
 pub(crate) const PIPELINED_KEPT: usize = 64;
 /// Writes of a connection up to this size share a program with those of others …
@@ -141,8 +145,6 @@ pub(crate) const REDIRECTED_WITHIN: Duration = Duration::from_millis(250);
 pub(crate) const REDIRECT_KEPT: Duration = Duration::from_secs(2);
 /// How long a report on the slots waits for each group.
 pub(crate) const REPORTED_WITHIN: Duration = Duration::from_millis(500);
-/// While clients wait, a node looks this often whether it still has its copy of a group.
-pub(crate) const PLACED_INTERVAL: Duration = Duration::from_secs(1);
 /// Keys of further ranges that a step of SCAN takes, at most.
 pub(crate) const SCANNED_KEYS: i64 = 10_000;
 /// A command on all keys, which each range of slots gets a copy of.

@@ -3,6 +3,7 @@
 use crate::administration::replica_counts::Blocking;
 use crate::client_commands::{WRONG_NAME, is_name};
 use crate::command_info;
+use crate::connection::pipeline::Ran;
 use crate::connection::{Connection, Session, TOO_LARGE};
 use crate::information::{self, Facts};
 use crate::limits::{
@@ -54,12 +55,8 @@ impl Connection {
         let (begun, trace) = (Instant::now(), self.node.begin_trace(|| None));
         let answer = trace.follow(std::pin::pin!(self.own_answer(arguments))).await;
         let counted_as = known.map_or("other", |known| known.name);
-        if let Answer::Error(why) = &answer {
-            self.audit_error(counted_as, why);
-        }
         trace.end(|| crate::call_spans::of_command(counted_as, self.session.database, &answer));
-        self.show(known.map_or("", |known| known.name));
-        self.shared.statistics.count(1, Instant::now().into_std());
+        self.count_own(known.map(|known| known.name), &answer);
         match known {
             Some(known) if is_right => {
                 self.shared.calls.add(known.name, begun.elapsed(), Some(&answer));
@@ -68,6 +65,25 @@ impl Connection {
             None => {}
         }
         Some(answer)
+    }
+
+    /// Answers the EXEC of a transaction in a pipeline, and runs it unless it has run.
+    pub(crate) async fn execute_part(&mut self, queued: Queued, ran: Option<Ran>) -> Answer {
+        let begun = ran.as_ref().map_or_else(Instant::now, |ran| ran.begun);
+        let trace = self.node.begin_trace(|| None);
+        let answer = trace.follow(std::pin::pin!(self.execute_queued(queued, &[], ran))).await;
+        trace.end(|| crate::call_spans::of_command("exec", self.session.database, &answer));
+        self.count_own(Some("exec"), &answer);
+        self.shared.calls.add("exec", begun.elapsed(), Some(&answer));
+        answer
+    }
+
+    fn count_own(&self, name: Option<&'static str>, answer: &Answer) {
+        if let Answer::Error(why) = answer {
+            self.audit_error(name.unwrap_or("other"), why);
+        }
+        self.show(name.unwrap_or_default());
+        self.shared.statistics.count(1, Instant::now().into_std());
     }
 
     async fn own_answer(&mut self, arguments: Vec<Bytes>) -> Answer {
@@ -197,19 +213,36 @@ impl Connection {
     }
 
     async fn execute(&mut self) -> Answer {
-        let (mut queued, watched) = match self.session.transaction.end() {
+        let (queued, watched) = match self.session.transaction.end() {
             Ok(ended) => ended,
             Err(why) => return error(why),
         };
-        // The client may have lost a right since the commands were queued.
+        match self.check_queued(&queued.calls) {
+            Ok(()) => self.execute_queued(queued, &watched, None).await,
+            Err(why) => error(why),
+        }
+    }
+
+    /// The client may have lost a right since the commands were queued.
+    pub(crate) fn check_queued(&self, calls: &[Call]) -> Result<(), String> {
         let check =
             |call: &Call| self.check(call.index(), find(&call.arguments[0])?, &call.arguments);
-        if let Err(why) = queued.calls.iter().try_for_each(check) {
-            return error(why);
-        }
-        self.note_reads(&queued.calls, Together::Yes);
-        let begun = Instant::now();
-        let mut ending = self.run_queued(&queued, &watched).await;
+        calls.iter().try_for_each(check)
+    }
+
+    async fn execute_queued(
+        &mut self,
+        mut queued: Queued,
+        watched: &[Watched],
+        ran: Option<Ran>,
+    ) -> Answer {
+        let Ran { begun, mut ending } = match ran {
+            Some(ran) => ran,
+            None => {
+                self.note_reads(&queued.calls, Together::Yes);
+                Ran { begun: Instant::now(), ending: self.run_queued(&queued, watched).await }
+            }
+        };
         Box::pin(self.configure_budget(&queued.calls, &mut ending)).await;
         // Others have changed something, which their clients must hear.
         if queued.calls.iter().all(Call::only_reads) {

@@ -104,7 +104,7 @@ pub(crate) fn unserved(why: Unserved) -> Failed {
     match why {
         Unserved::Request(error) => failed(&error),
         Unserved::TooLarge => TOO_LARGE.to_owned(),
-        Unserved::Failed(why) if why.starts_with("OOM ") => why,
+        Unserved::Failed(why) if why.starts_with("OOM ") || why.starts_with("READONLY ") => why,
         why => format!("ERR {why}"),
     }
 }

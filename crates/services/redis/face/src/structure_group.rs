@@ -4,6 +4,7 @@ use crate::administration::upkeep::UpkeepState;
 use crate::available::Available;
 use crate::group_clock::GroupClock;
 use crate::limits::{INFORMED_WITHIN, LONG_READS, OUTPUT_BYTES, QUICK_READ_FUEL, WATCHED_AT_ONCE};
+use crate::slots::unserved;
 use crate::thread_share::ThreadShare;
 use bytes::Bytes;
 use clocks::GroupId;
@@ -12,6 +13,7 @@ use node::{DecidedGroup, NodeHandle, wall_now};
 use redis_commands::{
     Access, Answer, BROKEN, Call, Ending, Keyspace, Layout, Program, Surroundings, Watched, named,
 };
+use redis_slot_tasks::Unserved;
 use replica::RequestError;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
@@ -141,9 +143,18 @@ impl StructureGroup {
         takes_space: bool,
         program: Bytes,
     ) -> Result<Ending, Failed> {
-        let ending = self.group.run(node, self.upkeep.takes_space(takes_space), program).await;
-        let ending = ending.map_err(|error| failed(&error))?;
-        Ending::decode(ending).map_err(|error| format!("ERR {error}"))
+        self.try_run(node, takes_space, program).await.map_err(unserved)
+    }
+
+    /// As `run`. The error tells whether the program may have taken effect.
+    pub(crate) async fn try_run(
+        &self,
+        node: &NodeHandle,
+        takes_space: bool,
+        program: Bytes,
+    ) -> Result<Ending, Unserved> {
+        let ending = self.group.run(node, self.upkeep.takes_space(takes_space), program).await?;
+        Ending::decode(ending).map_err(|error| Unserved::Failed(error.to_string()))
     }
 
     /// Runs calls that only read. They see everything that was acknowledged before. If the future

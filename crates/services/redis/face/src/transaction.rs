@@ -108,6 +108,13 @@ impl Transaction {
         }
     }
 
+    /// The queued calls, if they are few, and EXEC has nothing else to check or run.
+    pub(crate) fn plain_calls(&self) -> Option<&[Call]> {
+        let queued = self.queued.as_ref().filter(|_| self.watched.is_empty())?;
+        let is_plain = !queued.is_void && queued.own.is_empty() && queued.memory.is_none();
+        (is_plain && !queued.calls.is_empty()).then_some(&queued.calls[..])
+    }
+
     pub(crate) fn length(&self) -> Option<usize> {
         self.queued.as_ref().map(Queued::length)
     }

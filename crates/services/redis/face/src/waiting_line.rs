@@ -3,17 +3,17 @@
 //! A key that has something calls those who have waited longest, one for each element, or one alone
 //! that may take several. They then try to take it at the leader, where another member's client may
 //! be faster. Those who find nothing go on waiting in their place. So an element is only taken for
-//! a client that is still there.
+//! a client that is still there. Not here: when a key is looked at (`change_watch`).
 
 use bytes::Bytes;
+use clocks::GroupId;
 use redis_commands::Call;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use store::StoreFailure;
 use tokio::sync::Notify;
 
 /// A call that tells whether a key has something: its database and arguments.
-type Look = (u8, Vec<Bytes>);
+pub(crate) type Look = (u8, Vec<Bytes>);
 
 #[derive(Default)]
 pub(crate) struct WaitingLine {
@@ -25,6 +25,23 @@ struct Line {
     last: u64,
     /// In the order in which they came.
     waiting: BTreeMap<Look, BTreeMap<u64, Client>>,
+    watches: BTreeMap<GroupId, Watch>,
+}
+
+/// The task that looks at the keys of one group.
+struct Watch {
+    /// Those where a client has come or gone since it last asked.
+    due: BTreeSet<Look>,
+    wake: Arc<Notify>,
+}
+
+impl Line {
+    fn tell_watches(&mut self, keys: &[Look]) {
+        for watch in self.watches.values_mut() {
+            watch.due.extend(keys.iter().cloned());
+            watch.wake.notify_one();
+        }
+    }
 }
 
 #[derive(Clone)]
@@ -36,7 +53,7 @@ struct Client {
 /// The clients to call when a key has `found` elements. One that may take several is called alone:
 /// others that are called with it could take its elements first.
 fn next(waiting: &BTreeMap<u64, Client>, found: usize) -> impl Iterator<Item = &Client> {
-    let alone = waiting.values().position(|client| client.takes_several);
+    let alone = waiting.values().take(found).position(|client| client.takes_several);
     waiting.values().take(found.min(alone.unwrap_or(usize::MAX).max(1)))
 }
 
@@ -63,6 +80,7 @@ impl WaitingLine {
         for key in &keys {
             line.waiting.entry(key.clone()).or_default().insert(number, client.clone());
         }
+        line.tell_watches(&keys);
         Place { line: Arc::clone(self), number, keys, called }
     }
 
@@ -83,26 +101,36 @@ impl WaitingLine {
         [line.waiting.len(), of_groups.count()]
     }
 
-    /// Calls clients whose keys have something. `found` tells how much, see
-    /// `redis_commands::found`.
-    pub(crate) fn call(
-        &self,
-        found: impl Fn(&Call) -> Result<usize, StoreFailure>,
-    ) -> Result<(), StoreFailure> {
-        let keys: Vec<Look> = self.line().waiting.keys().cloned().collect();
-        for key in keys {
-            let call = Call { database: key.0, arguments: key.1.clone() };
-            let found = found(&call)?;
-            if found == 0 {
-                continue;
-            }
-            let line = self.line();
-            let clients = line.waiting.get(&key).into_iter();
-            clients.flat_map(|waiting| next(waiting, found)).for_each(|client| {
-                client.called.notify_one();
-            });
+    /// From now on, `wake` is notified when there is something to [`WaitingLine::take_due`].
+    pub(crate) fn add_watch(&self, group: GroupId, wake: &Arc<Notify>) {
+        self.line().watches.insert(group, Watch { due: BTreeSet::new(), wake: Arc::clone(wake) });
+    }
+
+    pub(crate) fn wake_watches(&self) {
+        self.line().tell_watches(&[]);
+    }
+
+    /// The keys where a client has come or gone since the last call for this group.
+    pub(crate) fn take_due(&self, group: GroupId) -> BTreeSet<Look> {
+        let mut line = self.line();
+        line.watches.get_mut(&group).map(|watch| std::mem::take(&mut watch.due)).unwrap_or_default()
+    }
+
+    pub(crate) fn looks(&self) -> Vec<Look> {
+        self.line().waiting.keys().cloned().collect()
+    }
+
+    pub(crate) fn has(&self, key: &Look) -> bool {
+        self.line().waiting.contains_key(key)
+    }
+
+    /// Calls the clients of a key that has so much, see `redis_commands::found`.
+    pub(crate) fn call(&self, key: &Look, found: usize) {
+        if found > 0
+            && let Some(waiting) = self.line().waiting.get(key)
+        {
+            next(waiting, found).for_each(|client| client.called.notify_one());
         }
-        Ok(())
     }
 }
 
@@ -117,6 +145,8 @@ impl Drop for Place {
                 }
             }
         }
+        // What this client was called for may still be there. Then it is the next one's turn.
+        line.tell_watches(&self.keys);
     }
 }
 

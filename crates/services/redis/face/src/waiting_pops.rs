@@ -107,15 +107,9 @@ impl Connection {
                     // Waiting is no work.
                     self.count_attempt(call, Instant::now(), answer);
                 }
-                drop(place);
-                // It may have been called just now. Then it is the next one's turn.
-                self.shared.look_again.notify_one();
                 return ended;
             }
             if let Some(answer) = self.take(call).await {
-                drop(place);
-                // What it was called for may still be there.
-                self.shared.look_again.notify_one();
                 return Ok(answer);
             }
         }

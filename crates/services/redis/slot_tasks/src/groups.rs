@@ -101,7 +101,10 @@ pub async fn catch_up(host: &(impl DirectHost + ?Sized), group: GroupId) -> Resu
 }
 
 /// The answers to so many calls or steps.
-pub(crate) fn answers(ending: Ending, expected: usize) -> Result<Vec<Answer>, Unserved> {
+///
+/// # Errors
+/// The ending has none, or another number of them.
+pub fn answers(ending: Ending, expected: usize) -> Result<Vec<Answer>, Unserved> {
     match ending {
         Ending::Done(answers) if answers.len() == expected => Ok(answers),
         // The leader could not read the order, and says so once.

@@ -23,7 +23,7 @@ mod router;
 mod script_cache;
 
 pub use controller::{acknowledge_losses, control, want};
-pub use groups::{FACE, Unserved, catch_up, decide, kind, slot_groups};
+pub use groups::{FACE, Unserved, answers, catch_up, decide, kind, slot_groups};
 pub use mover::{PartSizes, move_range, move_ranges};
 pub use repair::without_copy;
 pub use router::{Router, Served};

@@ -3,12 +3,13 @@
 //! Invariant: a call sees the phase of its range and its keys in the same state.
 
 use super::order::{Order, SlotCall, SlotProgram};
-use super::record::{Phase, RangeRecord};
+use super::record::{Phase, RangeRecord, record_name};
 use super::scope::Reach;
 use super::{deadlines, journal, range_of, slot, slot_keys, steps};
 use crate::answer::Answer;
+use crate::awaited::subjects::{Found, subject};
 use crate::budgets::run_calls;
-use crate::decider::{call_in, objection, read_each, reading, run_each};
+use crate::decider::{call_in, found_in, objection, read_each, reading, run_each};
 use crate::failure::{Failure, Result};
 use crate::keys::watched_keys;
 use crate::limits::{RANGE_CHANGES_BYTES, TELLING_BYTES};
@@ -17,7 +18,6 @@ use crate::records::key_reader::KeyReader;
 use crate::scripts::store as script_store;
 use crate::settings;
 use crate::state::State;
-use crate::streams::reads;
 use crate::surroundings::Surroundings;
 use bytes::Bytes;
 use mutants::{Bug, planted};
@@ -188,29 +188,17 @@ pub fn read(reader: &Reader, calls: &[SlotCall], beside: &Surroundings<'_>) -> C
     Ok(ending)
 }
 
-/// As [`crate::found`], for a key of this slot. 0 if the group does not serve it.
+/// As [`crate::found`], for a key of this slot. It finds nothing while the group does not serve it.
 ///
 /// # Errors
 /// The node must stop.
-pub fn found(reader: &Reader, slot: u16, look: &Call) -> Checked<usize> {
+pub fn found(reader: &Reader, slot: u16, look: &Call) -> Checked<Found> {
     let (reader, pending) = (KeyReader::new(reader), Pending::default());
     let mut state = reading(&reader, &pending, &Surroundings::default());
     state.begin_scope();
-    let counted = frame::Budget::of_read(None, None).run(|| {
-        match enter(&mut state, Some(slot), Bug::ReadIgnoresFence)? {
-            Err(_) => Ok(0),
-            Ok(_) if look.only_reads() => match call_in(&mut state, look) {
-                // A key of another type has nothing for them.
-                Err(Failure::Refused(_)) => Ok(0),
-                answer => answer.map(|answer| answer.found()),
-            },
-            Ok(_) => reads::new_entries(&state, &look.arguments),
-        }
-    });
-    match counted.unwrap_or(Err(Failure::TooLarge)) {
-        Ok(found) => Ok(found),
-        // Their next try tells them why.
-        Err(Failure::Refused(_) | Failure::TooLarge) => Ok(usize::MAX),
-        Err(Failure::Broken(failure)) => Err(failure),
-    }
+    let serves =
+        |state: &mut State<'_>| Ok(enter(state, Some(slot), Bug::ReadIgnoresFence)?.is_ok());
+    let mut found = found_in(&mut state, look, serves)?;
+    found.subjects.push(subject(&record_name(range_of(slot))));
+    Ok(found)
 }

@@ -6,6 +6,7 @@ mod eviction;
 mod large_structures;
 mod near_the_ends;
 mod pieces;
+mod pipelines;
 mod programs;
 mod ranges;
 mod ranks;
@@ -15,6 +16,7 @@ mod scripting;
 mod scripts;
 mod sets;
 mod sizes;
+mod wake_ups;
 mod watched_keys;
 
 use bytes::Bytes;

@@ -2,13 +2,15 @@
 
 use super::{answer_of, told, unserved, write_in};
 use crate::connection::Connection;
+use crate::connection::pipeline::without_first_mark;
 use crate::structure_group::{Failed, Stored, may_share, wall_ms};
 use crate::transaction::Queued;
 use bytes::Bytes;
 use clocks::GroupId;
 use redis_commands::ranges::{self, CROSS_SLOT, Order, Route, SlotCall, SlotProgram, Stamp};
 use redis_commands::{
-    Access, Answer, Call, Command, Ending, Keyspace, Layout, Watched, find, named,
+    Access, Answer, Call, Command, Ending, Keyspace, Layout, START_OF_PIPELINE, Watched, find,
+    named,
 };
 use redis_slot_tasks::{Served, Unserved, decide, slot_groups};
 use store::StoreFailure;
@@ -18,6 +20,13 @@ use structures::Reader;
 pub(super) fn route_of(call: &Call) -> Route {
     let route = find(&call.arguments[0]).and_then(|command| Route::of(command, &call.arguments));
     route.unwrap_or(Route::Anywhere)
+}
+
+/// The slot in which a transaction without watched keys runs.
+fn slot_of(queued: &Queued) -> Option<u16> {
+    let routes = || queued.calls.iter().map(route_of);
+    let of_keys = routes().find(|route| matches!(route, Route::Keys(_)));
+    of_keys.into_iter().chain(routes()).find_map(Route::slot)
 }
 
 fn any(calls: &[SlotCall], is_so: impl Fn(&Command) -> bool) -> bool {
@@ -88,16 +97,44 @@ impl Connection {
         Box::pin(write_in(&self.node, group, takes_space, calls)).await
     }
 
+    /// Whether a call goes to all ranges or groups.
+    pub(crate) fn is_wide(&self, call: &Call) -> bool {
+        self.shared.slots.is_some() && matches!(route_of(call), Route::Ranges | Route::Groups)
+    }
+
+    /// Gives each call its slot, or that of the transaction that they all belong to.
+    pub(crate) fn slot_calls<'a>(
+        calls: impl Iterator<Item = &'a Call>,
+        transaction: Option<&Queued>,
+    ) -> impl Iterator<Item = SlotCall> {
+        let common = transaction.map(slot_of);
+        calls.map(move |call| {
+            SlotCall::new(common.unwrap_or_else(|| route_of(call).slot()), call.arguments.clone())
+        })
+    }
+
+    /// Runs the calls of a pipeline, as one program in each of their groups.
+    pub(crate) async fn run_pipeline_in_slots(
+        &self,
+        calls: &[SlotCall],
+        takes_space: bool,
+    ) -> Vec<Served> {
+        let (node, takes_space) = (&self.node, self.shared.group.upkeep.takes_space(takes_space));
+        let write = |group, mut calls: Vec<SlotCall>| async move {
+            calls.insert(0, SlotCall::new(None, vec![START_OF_PIPELINE.name.into()]));
+            write_in(node, group, takes_space, calls).await.map(without_first_mark)
+        };
+        self.shared.slots().router.run(node, calls, write).await
+    }
+
     /// Runs what was queued between MULTI and EXEC. All of it has one slot.
     pub(crate) async fn run_transaction_in_slots(
         &self,
         queued: &Queued,
         watched: &[Watched],
     ) -> Result<Ending, Failed> {
-        let routes = || queued.calls.iter().map(route_of);
-        let of_keys = routes().find(|route| matches!(route, Route::Keys(_)));
         let of_watched = watched.first().map(|first| ranges::slot(&first.key));
-        let slot = of_watched.or_else(|| of_keys.into_iter().chain(routes()).find_map(Route::slot));
+        let slot = of_watched.or_else(|| slot_of(queued));
         let in_slot = |call: &Call| SlotCall::new(slot, call.arguments.clone());
         let mut calls: Vec<SlotCall> = queued.calls.iter().map(in_slot).collect();
         // Without calls, nothing would bring the watched keys to their group.

@@ -7,8 +7,8 @@
 use crate::limits::{
     ARGUMENT_BYTES, ARGUMENTS_MAX, ARRIVAL_BYTES, ARRIVAL_CHECK, BUDGET_UNIT_BYTES,
     CHEAP_ARGUMENTS_MAX, FREE_BYTES, LINE_BYTES_MAX, PIPELINED_BYTES, PIPELINED_BYTES_MIN,
-    PIPELINED_MAX, READ_AHEAD_UNITS, READ_BYTES, REQUEST_BYTES_MAX, SLOWEST_CLIENT,
-    SMALL_BUDGET_UNITS, SMALL_SHARE_BYTES, STALLED_CLIENT, STRANGER_ARGUMENTS_MAX,
+    PIPELINED_MAX, PIPELINED_SCRIPTS_MAX, READ_AHEAD_UNITS, READ_BYTES, REQUEST_BYTES_MAX,
+    SLOWEST_CLIENT, SMALL_BUDGET_UNITS, SMALL_SHARE_BYTES, STALLED_CLIENT, STRANGER_ARGUMENTS_MAX,
     STRANGER_BYTES_MAX, budget_units,
 };
 use crate::wire::short_request;
@@ -32,10 +32,13 @@ pub(crate) struct Received {
 }
 
 impl Received {
-    /// Whether many such requests can run together while other clients wait.
-    fn is_cheap(&self) -> bool {
+    /// Whether more than `gathered` such requests can run together while other clients wait.
+    fn is_cheap(&self, gathered: usize) -> bool {
         let command = self.arguments.first().and_then(|name| redis_commands::named(name));
-        self.arguments.len() <= CHEAP_ARGUMENTS_MAX && !command.is_some_and(Command::is_scripting)
+        match command.is_some_and(Command::is_scripting) {
+            true => gathered < PIPELINED_SCRIPTS_MAX,
+            false => self.arguments.len() <= CHEAP_ARGUMENTS_MAX,
+        }
     }
 }
 
@@ -162,7 +165,7 @@ impl RequestReader {
                 requests.push(next);
             } else if bytes >= PIPELINED_BYTES_MIN
                 && read < PIPELINED_BYTES
-                && requests[checked..].iter().all(Received::is_cheap)
+                && requests[checked..].iter().all(|one| one.is_cheap(requests.len()))
                 && let Some(more @ 1..) = self.read_arrived(stream, &mut requests[0].memory)
             {
                 (read, checked) = (read + more, requests.len());
@@ -498,13 +501,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn costly_requests_are_not_gathered_from_the_socket() {
-        for (name, word) in [("EVAL", "xx"), ("SADD", " x")] {
-            let sent = format!("{name} {}\r\n", word.repeat(5000)).repeat(10);
+    async fn few_costly_requests_are_gathered_from_the_socket() {
+        let scripts = PIPELINED_SCRIPTS_MAX..2 * PIPELINED_SCRIPTS_MAX;
+        for (name, word, gathered) in [("EVAL", "xx", scripts), ("SADD", " x", 1..2)] {
+            let sent = format!("{name} {}\r\n", word.repeat(5000)).repeat(100);
             let (mut reader, mut stream, mut batch) = (reader(), sent.as_bytes(), Vec::new());
             let first = reader.next(&mut stream).await.expect("it is right").expect("it is whole");
             reader.add_pipelined(first, &mut stream, &mut batch).expect("it is right");
-            assert_eq!(batch.len(), 1, "{name}");
+            assert!(gathered.contains(&batch.len()), "{name}: {}", batch.len());
         }
     }
 

@@ -18,20 +18,25 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn start() -> Server {
-        Server::serving("redis")
+        Server::serving("redis", "")
     }
 
     /// Its clients get the port of the cluster.
     pub(crate) fn start_with_slots() -> Server {
-        Server::serving("redis-cluster")
+        Server::serving("redis-cluster", "")
     }
 
-    fn serving(face: &str) -> Server {
+    /// As long as members of the release with this feature level may be about.
+    pub(crate) fn start_at_level(level: u32) -> Server {
+        Server::serving("redis", &format!("test-feature-level = {level}"))
+    }
+
+    fn serving(face: &str, settings: &str) -> Server {
         let root = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).expect("a directory");
         let text = format!(
             "data-dir = '{}'\netcd = '127.0.0.1:0'\npeer = '127.0.0.1:0'\nadmin = '127.0.0.1:0'\n\
              {face} = '127.0.0.1:0'\nsentinel = '127.0.0.1:0'\nfront-ends = 1\nreserve-mib = 0\n\
-             cache-mib = 8\n",
+             cache-mib = 8\n{settings}",
             root.path().join("n1").display(),
         );
         let config = Settings::from_file(&text, "test", redis::PROTOCOLS).expect("sound").resolve();
@@ -69,12 +74,24 @@ impl Server {
         map.expect("the engine works").expect("a client has used the slots")
     }
 
-    /// The last entry of the log that holds the keys.
+    /// The entries of the logs that hold the keys.
     pub(crate) fn applied(&self) -> u64 {
         let groups = self.node.handle().cluster().and_then(|core| core.groups());
-        let groups = groups.expect("the engine works");
-        let group = groups.values().find(|group| group.kind == structures::CODE);
-        self.node.handle().applied(group.expect("it was founded").id)
+        let groups = groups.expect("the engine works").into_values();
+        let of_keys =
+            groups.filter(|one| [structures::CODE, cluster::SLOTS_KIND].contains(&one.kind));
+        of_keys.map(|group| self.node.handle().applied(group.id)).sum()
+    }
+
+    /// Has all writes rejected, as when a standby takes over.
+    pub(crate) fn fence_writes(&self) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let handle = self.node.handle();
+        let (core, fence) = (clocks::GroupId::CONSISTENT_CORE, cluster::WriteFence::Permanent);
+        let change =
+            cluster::FenceChange { fence, term: handle.term(core), made: node::monotonic_now() };
+        let written = handle.write(core, cluster::Command::Fence(change), PATIENCE);
+        runtime.expect("a runtime").block_on(written).expect("it is committed");
     }
 
     /// Where clients find the node.

@@ -7,6 +7,7 @@ mod logins;
 mod management;
 mod maxmemory;
 mod notices;
+mod pipelines;
 mod reads;
 mod sharing;
 mod slots;

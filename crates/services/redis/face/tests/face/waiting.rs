@@ -223,3 +223,30 @@ fn a_subscriber_hears_all_of_a_burst() {
         assert_eq!(listener.answer(), format!("*[message c {number}]"));
     }
 }
+
+#[test]
+fn clients_are_woken_by_changes_that_write_none_of_their_keys() {
+    let server = Server::start();
+    let (mut giver, mut client) = (server.connect(), server.connect());
+    for line in ["select 1", "rpush l a", "select 0", "xadd x 1-1 f v", "xgroup create x g $"] {
+        giver.say(line);
+    }
+    let in_group = "xreadgroup group g c block 0 streams x >";
+    for (waiting, change, expected) in [
+        (in_group, "xgroup setid x g 0", "*[*[x *[*[1-1 *[f v]]]]]"),
+        (in_group, "flushdb", "-NOGROUP"),
+        ("blpop l 0", "swapdb 0 1", "*[l a]"),
+    ] {
+        client.write(&typed(waiting));
+        await_blocked(&mut giver, 1);
+        // A wake-up for another client shows that the first look at the key is over.
+        let mut other = server.connect();
+        other.write(&typed("blpop other 0"));
+        await_blocked(&mut giver, 2);
+        giver.say("rpush other a");
+        assert_eq!(other.answer(), "*[other a]");
+        assert_eq!(giver.say(change), "+OK");
+        let answer = client.answer();
+        assert!(answer.starts_with(expected), "{change}: {answer}");
+    }
+}
