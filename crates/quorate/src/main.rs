@@ -28,12 +28,16 @@ static ALLOCATOR: memory::CountingAllocator<memory::ThreadCache<mimalloc::MiMall
     memory::CountingAllocator(unsafe { memory::ThreadCache::new(mimalloc::MiMalloc) });
 
 fn main() -> ExitCode {
-    // The generator of schedules is tested with running servers.
+    // The generator of schedules and the checkers of `chaos` are tested with running servers.
     if mutants::COMPILED_IN
-        && let Ok(name) = std::env::var("PLANTED_SQL_BUG")
+        && let Ok(name) = std::env::var("PLANTED_BUG")
     {
-        let named = mutants::Bug::OF_SCHEDULES.into_iter().find(|bug| format!("{bug:?}") == name);
-        assert!(named.is_some_and(mutants::plant_in_process), "{name} is no bug of schedules");
+        let mut known = mutants::Bug::OF_SCHEDULES.into_iter().chain(mutants::Bug::OF_CHAOS);
+        let named = known.find(|bug| format!("{bug:?}") == name);
+        assert!(
+            named.is_some_and(mutants::plant_in_process),
+            "{name} is no bug of running servers"
+        );
     }
     let code = cli::run(&Quorate);
     node::audit::flush();

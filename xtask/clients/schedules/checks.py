@@ -4,7 +4,7 @@ Usage: checks.py BINARY DIRECTORY FIRST_PORT FIRST_SEED COUNT [STRIDE]
        checks.py BINARY DIRECTORY FIRST_PORT SCRIPT…
 
 PYTHONPATH must name xtask/clients/shared. A schedule that differs is shrunk, printed, and saved in
-DIRECTORY as a script for the second form. `SHRINK=0` turns shrinking off. With `PLANTED_SQL_BUG`,
+DIRECTORY as a script for the second form. `SHRINK=0` turns shrinking off. With `PLANTED_BUG`,
 which an unoptimised server obeys, the program passes at the first schedule that differs.
 """
 
@@ -25,7 +25,7 @@ sys.path.append(str(pathlib.Path(__file__).parent.parent / "postgres"))
 from stock_server import stock_server
 
 SHRINK_ATTEMPTS = int(os.environ.get("SHRINK", "100"))
-PLANTED_BUG = os.environ.get("PLANTED_SQL_BUG")
+PLANTED_BUG = os.environ.get("PLANTED_BUG")
 # With an immediate check, the session that closes a cycle is the victim, as in Quorate.
 POSTGRES_OPTIONS = "-c deadlock_timeout=1ms -c jit=off -c log_min_messages=fatal"
 

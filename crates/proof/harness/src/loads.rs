@@ -19,7 +19,9 @@ pub(crate) mod workflow_load;
 
 pub(crate) mod file_load;
 mod kafka_routes;
+mod pipeline_load;
 mod record_producer;
 mod transaction_producer;
+mod waiting_load;
 
 pub(crate) use load::{client_load, open_loop};

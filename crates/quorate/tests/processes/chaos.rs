@@ -80,6 +80,19 @@ fn topics_keep_their_records_while_a_node_is_killed() {
 
 #[test]
 #[ignore = "processes"]
+fn a_pipeline_that_is_answered_early_makes_the_report_red() {
+    let scratch = Scratch::new("chaos-pipelines");
+    let arguments = ["--for", "4s", "--faults", "kill", "--workload", "structures"];
+    let mut command = chaos(&scratch, &arguments);
+    command.args(["--offset", "3050"]).env("PLANTED_BUG", "PipelineAnsweredEarly");
+    let said = said(&command.output().expect("the binary runs"));
+    for verdict in ["BROKEN     pipelines", "held       counters", "held       wake-ups"] {
+        assert!(said.contains(verdict), "{verdict} is missing: {said}");
+    }
+}
+
+#[test]
+#[ignore = "processes"]
 fn a_lost_region_is_measured_and_an_own_check_decides() {
     let scratch = Scratch::new("chaos-own");
     let load = r#"(while :; do echo '{"service": "beat", "ok": true}'; sleep 0.1; done) & cat"#;

@@ -65,12 +65,36 @@ impl RedisConnection {
     /// # Errors
     /// One sentence: it may have taken effect, and the connection is of no further use.
     pub async fn ask(&mut self, words: &[&str]) -> Result<Answer, String> {
-        let mut request = format!("*{}\r\n", words.len());
-        for word in words {
-            request += &format!("${}\r\n{word}\r\n", word.len());
+        self.send(&[words]).await?;
+        self.answer().await
+    }
+
+    /// Sends commands at once, without waiting for their answers.
+    ///
+    /// # Errors
+    /// As for `ask`.
+    pub async fn send(&mut self, commands: &[&[&str]]) -> Result<(), String> {
+        let mut request = String::new();
+        for words in commands {
+            request += &format!("*{}\r\n", words.len());
+            for word in *words {
+                request += &format!("${}\r\n{word}\r\n", word.len());
+            }
         }
-        let asking = timeout(ANSWERED_WITHIN, self.exchange(request.as_bytes()));
-        asking.await.map_err(|_| "no answer in time".to_owned())?
+        let sending = timeout(ANSWERED_WITHIN, async {
+            self.stream.write_all(request.as_bytes()).await?;
+            self.stream.flush().await
+        });
+        sending.await.map_err(|_| "no answer in time".to_owned())?.map_err(|why| why.to_string())
+    }
+
+    /// The answer to the oldest command without one.
+    ///
+    /// # Errors
+    /// As for `ask`.
+    pub async fn answer(&mut self) -> Result<Answer, String> {
+        let answering = timeout(ANSWERED_WITHIN, self.answer_patiently());
+        answering.await.map_err(|_| "no answer in time".to_owned())?
     }
 
     /// As `ask`. If the answer is `MOVED`, it goes on at that node, without a login.
@@ -90,9 +114,11 @@ impl RedisConnection {
         self.ask(words).await
     }
 
-    async fn exchange(&mut self, request: &[u8]) -> Result<Answer, String> {
-        self.stream.write_all(request).await.map_err(|error| error.to_string())?;
-        self.stream.flush().await.map_err(|error| error.to_string())?;
+    /// As `answer`, without a time limit. Nothing is lost if the future is dropped.
+    ///
+    /// # Errors
+    /// One sentence: the connection is of no further use.
+    pub async fn answer_patiently(&mut self) -> Result<Answer, String> {
         loop {
             if let Some((answer, length)) = parse(&self.received)? {
                 self.received.advance(length);

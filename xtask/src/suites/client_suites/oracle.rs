@@ -85,7 +85,7 @@ fn planted_schedules(context: &Context, tally: &mut Tally) {
     for bug in PLANTED_BUGS {
         let checks =
             schedule_checks(context, &context.target.join("debug/quorate"), FIRST_SCHEDULES);
-        let run = |mut checks: Command| told(tally, "planted", checks.env("PLANTED_SQL_BUG", bug));
+        let run = |mut checks: Command| told(tally, "planted", checks.env("PLANTED_BUG", bug));
         if let Err(why) = checks.and_then(run) {
             tally.fail(&format!("{bug}: the suite runs to its end"), &why);
         }

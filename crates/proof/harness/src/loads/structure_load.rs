@@ -1,5 +1,6 @@
 //! The load on Redis' structures in a chaos run: clients that raise a counter, read it, and use a
-//! list as a queue. They talk to any member.
+//! list as a queue. They talk to any member. Others send pipelines (`pipeline_load`) and block
+//! (`waiting_load`).
 //!
 //! Counts are judged by the checker that judges simulated clusters, too (`checkers::tally`).
 
@@ -13,6 +14,8 @@ use clients::redis_connection::{Answer, RedisConnection};
 use tokio::task::{JoinHandle, spawn_local};
 
 use crate::loads::client_load::Load;
+use crate::loads::pipeline_load::PipelineLoad;
+use crate::loads::waiting_load::WaitingLoad;
 use crate::verdicts::verdict::{Verdict, shortened};
 
 /// Clients for each member. The first ones count, the others use the queue.
@@ -44,6 +47,8 @@ pub(crate) struct StructureLoad {
     members: Rc<[String]>,
     told: Rc<RefCell<Told>>,
     tasks: Vec<JoinHandle<()>>,
+    pipelines: PipelineLoad,
+    waiting: WaitingLoad,
 }
 
 impl StructureLoad {
@@ -63,7 +68,9 @@ impl StructureLoad {
             spawn_local(client.run())
         };
         let tasks = clients.map(start).collect();
-        StructureLoad { members, told, tasks }
+        let pipelines = PipelineLoad::start(load, &members);
+        let waiting = WaitingLoad::start(load, &members);
+        StructureLoad { members, told, tasks, pipelines, waiting }
     }
 
     /// Waits for the clients once the whole load is finished, looks at every member, and judges.
@@ -81,6 +88,7 @@ impl StructureLoad {
             }
         }
         let Told { counted, put, wrong_counts, wrong_queue, .. } = told;
+        let [pipelines, pipeline_order] = self.pipelines.end().await;
         vec![
             Verdict::new(
                 "counters",
@@ -94,6 +102,9 @@ impl StructureLoad {
                 put.len(),
                 shortened(wrong_queue),
             ),
+            pipelines,
+            pipeline_order,
+            self.waiting.end().await,
         ]
     }
 }
