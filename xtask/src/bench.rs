@@ -1,7 +1,7 @@
 //! `cargo xtask bench etcd`: Quorate and etcd in turns on this machine, beside the null baseline.
 //! `cargo xtask bench raft`: the Raft core alone, beside raft-rs.
-//! `cargo xtask bench batch`, `instructions`, `kafka`, `postgres`, `redis`, `scale`, `sql`,
-//! `startup` and `workflows`: see their modules.
+//! `cargo xtask bench batch`, `bullmq`, `instructions`, `kafka`, `postgres`, `recipes`, `redis`,
+//! `scale`, `sql`, `startup` and `workflows`: see their modules.
 //!
 //! Invariant: every cell of the plan is in the report, with numbers or with why there are none.
 //! Not here: the load itself, which is `quorate bench` for both servers.
@@ -78,6 +78,9 @@ pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str
     if let ["bulk", words @ ..] = words {
         return bulk::TURNS.run(context, words);
     }
+    if let ["bullmq", words @ ..] = words {
+        return redis::bullmq::TURNS.run(context, words);
+    }
     if let ["files", words @ ..] = words {
         return files::run(context, words);
     }
@@ -89,6 +92,9 @@ pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str
     }
     if let ["postgres", words @ ..] = words {
         return postgres::TURNS.run(context, words);
+    }
+    if let ["recipes", words @ ..] = words {
+        return redis::recipes::TURNS.run(context, words);
     }
     if let ["redis", words @ ..] = words {
         return redis::TURNS.run(context, words);

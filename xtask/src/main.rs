@@ -55,7 +55,7 @@ fn usage() -> ExitCode {
     eprintln!("       cargo xtask bench etcd|raft [option…]");
     eprintln!("       cargo xtask bench kafka [--quick] [load…]");
     eprintln!("       cargo xtask bench postgres|redis [--quick] [--long] [--rounds N]");
-    eprintln!("       cargo xtask bench bulk|sql [--quick] [--rounds N]");
+    eprintln!("       cargo xtask bench bulk|bullmq|recipes|sql [--quick] [--rounds N]");
     eprintln!("       cargo xtask bench instructions [--quorate-binary PATH]");
     eprintln!("       cargo xtask bench batch [--quick | --rounds N]");
     eprintln!("       cargo xtask bench files|scale|startup [--quick]");

@@ -6,6 +6,7 @@
 //! Not here: starting the servers (`brokers`), and what is measured (`loads`).
 
 mod brokers;
+mod idle_consumers;
 mod loads;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use super::statistics::{Summary, summarize};
 use crate::suites::Context;
 use crate::suites::java_programs;
 use brokers::{Brokers, Server};
+use idle_consumers::IdleConsumers;
 use loads::{Figure, LOADS, Load, Tools};
 
 /// Rounds of a run whose figures are kept.
@@ -153,7 +155,10 @@ fn measure(
 fn one(tools: &Tools, brokers: &Brokers, load: &Load, column: Column) -> Result<Cell, String> {
     let topic = format!("{}-{}", load.name, column as u8);
     load.prepare(tools, brokers, &topic, column.topic_settings())?;
+    let start = || IdleConsumers::start(tools, brokers, format!("{topic}-quiet"));
+    let consumers = load.has_idle_consumers.then(start).transpose()?;
     let figures = load.measure(tools, brokers, &topic);
+    consumers.map(|consumers| consumers.stop(tools, brokers)).transpose()?;
     // The partitions of one load are not to burden the next.
     load.clean_up(tools, brokers, &topic)?;
     figures

@@ -8,6 +8,9 @@
 //!
 //! All keys exist before the first load, and lie in the tables of Quorate's engine.
 
+pub(super) mod bullmq;
+pub(super) mod recipes;
+
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -97,10 +100,8 @@ const FROM_COPIES: &str = "GET from copies";
 const READS_FROM_COPIES: u32 = 8_000_000;
 
 fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
-    ensure_installed("redis-benchmark", "redis-tools")?;
-    ensure_installed("redis-server", "redis-server")?;
-    let part = if options.is_quick { QUICK_PART } else { 1 };
-    let server = Server { processes: Processes::start(name, options)?, name, part };
+    let server = Server::start(name, options)?;
+    let part = server.part;
     server.fill()?;
     let mut cells = Cells::new();
     if let Some(long) = options.long_run() {
@@ -139,9 +140,23 @@ struct Server {
 struct Served {
     requests: u32,
     per_second: f64,
+    p99_ms: Option<f64>,
+}
+
+impl Served {
+    fn within(requests: u32, seconds: f64) -> Served {
+        Served { requests, per_second: f64::from(requests) / seconds, p99_ms: None }
+    }
 }
 
 impl Server {
+    fn start(name: &'static str, options: &Options) -> Result<Server, String> {
+        ensure_installed("redis-benchmark", "redis-tools")?;
+        ensure_installed("redis-server", "redis-server")?;
+        let part = if options.is_quick { QUICK_PART } else { 1 };
+        Ok(Server { processes: Processes::start(name, options)?, name, part })
+    }
+
     fn fill(&self) -> Result<(), String> {
         let mut client = RedisClient::connect(&self.processes.port()?)?;
         for database in ["0", AVAILABLE_DATABASE] {
@@ -158,9 +173,9 @@ impl Server {
     fn measure(&self, load: impl FnOnce(&str) -> Result<Served, String>) -> Result<Cell, String> {
         let timed = |port: &str| {
             let before = self.processes.processor_seconds()?;
-            let Served { requests, per_second } = load(port)?;
+            let Served { requests, per_second, p99_ms } = load(port)?;
             let spent = self.processes.processor_seconds()? - before;
-            Ok(Cell { per_second, per_server_second: f64::from(requests) / spent, p99_ms: None })
+            Ok(Cell { per_second, per_server_second: f64::from(requests) / spent, p99_ms })
         };
         at_one_port(|| self.processes.port(), timed)
     }
@@ -184,7 +199,7 @@ impl Server {
         let per_second = per_second.and_then(|figure| figure.parse().ok());
         let per_second =
             per_second.ok_or_else(|| format!("redis-benchmark gave no figure: {said}"))?;
-        Ok(Served { requests, per_second })
+        Ok(Served { requests, per_second, p99_ms: None })
     }
 
     /// Each client has a thread, and goes through all keys from a place of its own.
@@ -208,13 +223,13 @@ impl Server {
             let written = clients.into_iter().map(|client| client.join().expect("no panic"));
             written.sum::<Result<u32, String>>()
         })?;
-        Ok(Served { requests, per_second: f64::from(requests) / begun.elapsed().as_secs_f64() })
+        Ok(Served::within(requests, begun.elapsed().as_secs_f64()))
     }
 
     fn read_copies(&self, port: &str, program: &Path) -> Result<Served, String> {
         let (address, requests) = (format!("127.0.0.1:{port}"), READS_FROM_COPIES / self.part);
         let said = output(Command::new(program).args([address, requests.to_string()]))?;
-        Ok(Served { requests, per_second: f64::from(requests) / turns::figure(&said, "seconds")? })
+        Ok(Served::within(requests, turns::figure(&said, "seconds")?))
     }
 }
 

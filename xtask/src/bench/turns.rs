@@ -153,7 +153,10 @@ fn take_flag(words: &mut Vec<&str>, flag: &str) -> bool {
 }
 
 fn told(cell: Cell) -> String {
-    let waits = cell.p99_ms.map_or_else(String::new, |waits| format!(", p99 {waits:.0} ms"));
+    let waits = cell.p99_ms.map_or_else(String::new, |waits| match waits < 10.0 {
+        true => format!(", p99 {:.0} µs", waits * 1000.0),
+        false => format!(", p99 {waits:.0} ms"),
+    });
     format!("{:.0}/s, {:.0} per CPU s{waits}", cell.per_second, cell.per_server_second)
 }
 
@@ -193,10 +196,10 @@ pub(super) fn start_quorate(
     ClientCluster::from_command(&mut command, directory)
 }
 
-/// Builds a load in Go from a package below `xtask/clients`.
+/// Builds a load in Go from a package, whose path begins at `xtask/clients`.
 pub(super) fn go_load(directory: &str, package: &str) -> Result<PathBuf, String> {
     ensure_installed("go", "golang-go")?;
-    let name = directory.replace('/', "-");
+    let name = directory.replace("../", "").replace('/', "-");
     let binary = std::env::temp_dir().join(format!("quorate-bench-{name}"));
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients").join(directory);
     let mut build = Command::new("go");

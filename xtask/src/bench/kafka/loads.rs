@@ -63,6 +63,7 @@ pub(super) struct Load {
     partitions: u32,
     record_bytes: u32,
     records: u32,
+    pub(super) has_idle_consumers: bool,
 }
 
 const fn produce(
@@ -77,10 +78,11 @@ const fn produce(
         partitions,
         record_bytes,
         records,
+        has_idle_consumers: false,
     }
 }
 
-pub(super) const LOADS: [Load; 7] = [
+pub(super) const LOADS: [Load; 8] = [
     produce("one", "100 B, 1 partition", (1, 100, 600_000)),
     produce("small", "100 B, 16 partitions", (16, 100, 600_000)),
     produce("large", "1 KiB, 16 partitions", (16, 1024, 200_000)),
@@ -88,6 +90,11 @@ pub(super) const LOADS: [Load; 7] = [
     Load {
         kind: Kind::Produce { per_second: Some(2_000) },
         ..produce("steady", "2,000 a second of 100 B", (16, 100, 20_000))
+    },
+    Load {
+        kind: Kind::Produce { per_second: Some(2_000) },
+        has_idle_consumers: true,
+        ..produce("idle-consumers", "… beside idle consumers", (16, 100, 20_000))
     },
     Load { kind: Kind::Consume, ..produce("catch-up", "reading, 100 B", (16, 100, 2_000_000)) },
     Load { kind: Kind::Idle, ..produce("idle", "1,000 idle partitions", (1000, 100, 0)) },
