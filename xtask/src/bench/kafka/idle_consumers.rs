@@ -26,7 +26,7 @@ impl IdleConsumers {
             &[&["--create", "--topic", &topic][..], &size].concat(),
         )?;
         let mut command = tools.java(&["-Xmx512m"], "IdleConsumers");
-        command.args([&brokers.endpoints(), &topic, CONSUMERS]).stdout(Stdio::piped());
+        command.arg(brokers.endpoints()).args([topic.as_str(), CONSUMERS]).stdout(Stdio::piped());
         let process = command.spawn().map_err(|error| format!("cannot start java: {error}"))?;
         let mut consumers = IdleConsumers { process, topic };
         let said = BufReader::new(consumers.process.stdout.as_mut().expect("it is piped"));

@@ -33,7 +33,7 @@ fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
     for (load, recipe) in LOADS.into_iter().filter(|load| name != REDIS || load.1 != LIMITER) {
         let run = |port: &str| {
             let address = format!("127.0.0.1:{port}");
-            let said = output(Command::new(&program).args([&address, recipe, time]))?;
+            let said = output(Command::new(&program).args([address.as_str(), recipe, time]))?;
             let [count, seconds] = ["count", "seconds"].map(|name| turns::figure(&said, name));
             let p99_ms = turns::figure(&said, "p99_ms").ok();
             Ok(Served { p99_ms, ..Served::within(count? as u32, seconds?) })
