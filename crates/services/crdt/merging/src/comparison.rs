@@ -32,6 +32,10 @@ impl Decided {
         *name <= self.up_to && self.has.has(dot)
     }
 
+    fn includes(&self, other: &Decided) -> bool {
+        other.up_to <= self.up_to && self.has.covers(&other.has)
+    }
+
     fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         put_bytes(&mut out, &self.up_to);
@@ -291,8 +295,21 @@ impl Merger {
         });
         let decided: Vec<Decided> = std::iter::once(whole).chain(parts).collect();
         for (number, decided) in (comparison.number..).zip(decided) {
+            // Members pass these records back and forth, so copies would double with each round.
+            if self.decided.values().any(|known| known.includes(&decided)) {
+                continue;
+            }
+            self.forget_decided(|known| decided.includes(known));
             self.overlay().put(LAYOUT.key(DECIDED, &number.to_be_bytes()), decided.encode());
             self.decided.insert(number, decided);
+        }
+    }
+
+    fn forget_decided(&mut self, is_needless: impl Fn(&Decided) -> bool) {
+        let needless = self.decided.iter().filter(|(_, decided)| is_needless(decided));
+        for number in needless.map(|(number, _)| *number).collect::<Vec<_>>() {
+            self.decided.remove(&number);
+            self.overlay().delete(LAYOUT.key(DECIDED, &number.to_be_bytes()));
         }
     }
 
@@ -353,11 +370,9 @@ impl Merger {
             self.ahead = self.ahead.saturating_sub(arrived.len());
             arrived.into_iter().for_each(|key| self.overlay().delete(key));
         }
-        let is_covered = |decided: &Decided| self.seen.covers(&decided.has);
-        let known = self.decided.iter().filter(|(_, decided)| is_covered(decided));
-        for number in known.map(|(number, _)| *number).collect::<Vec<_>>() {
-            self.decided.remove(&number);
-            self.overlay().delete(LAYOUT.key(DECIDED, &number.to_be_bytes()));
+        if !self.decided.is_empty() {
+            let seen = self.seen.clone();
+            self.forget_decided(|decided| seen.covers(&decided.has));
         }
         Ok(())
     }
@@ -454,5 +469,28 @@ mod tests {
         assert!(!compare(2, &Bytes::new(), &known, "aaaa"));
         assert!(compare(3, &Bytes::new(), &unknown, "bbbb"));
         assert!(compare(2, &name("aaaa"), &known, "bbbb"));
+    }
+
+    #[test]
+    fn members_that_interrupt_their_comparisons_again_and_again_remember_each_once() {
+        let open = |member| {
+            let origin = Origin(member);
+            let start = Start { member: NodeId(member), origin, is_founder: true };
+            Merger::open(Arc::new(MemEngine::new()), start, Monotonic(0)).expect("it is empty")
+        };
+        let mut mergers = [open(1), open(2)];
+        let name = element_name(b"\x08placedkey", Kind::Text, b"");
+        for round in 0..12 {
+            let (own, other) = (round % 2, 1 - round % 2);
+            let decided = mergers[other].decided.values().cloned().collect();
+            let memory = Memory { decided, ..Memory::default() }.encode();
+            let has = [Dot { origin: Origin(8 + other as u64), number: 5 }].into_iter().collect();
+            let records = vec![(name.clone(), ElementState::default().encode())];
+            let begun =
+                mergers[own].compare(NodeId(9), &Bytes::new(), (&has, memory), records, true);
+            assert_eq!(begun, Ok(true));
+            mergers[own].finish().expect("memory works");
+        }
+        assert_eq!(mergers.map(|merger| merger.decided.len()), [2, 2]);
     }
 }
