@@ -101,6 +101,9 @@ fn run(seed: u64, options: &Options, listener: Option<Listener>) -> SeedReport {
     let _planted = mutants::plant(bug, options.assertions);
     let mut swarm = Swarm::draw(Seed(seed));
     swarm.nodes = options.nodes.unwrap_or(swarm.nodes);
+    if options.draw == FeatureDraw::All {
+        swarm.fit_window_to_network();
+    }
     swarm.thresholds = options.thresholds.values(Seed(seed));
     let mut features = match (&options.features, options.mutant) {
         (Some(features), _) => features.clone(),

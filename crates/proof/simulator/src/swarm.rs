@@ -241,6 +241,16 @@ impl Swarm {
 }
 
 impl Swarm {
+    /// Widens a replication window that carries no more than the clients write. With 2 KiB for
+    /// each round trip of 20 ms, a replica that was away takes a minute to catch up.
+    pub(crate) fn fit_window_to_network(&mut self) {
+        let window_bytes = self.sizes.inflight_messages * self.sizes.append_bytes;
+        let one_way = self.network.min_delay + self.network.mean_jitter;
+        if window_bytes <= 2 << 10 && one_way >= 2 * MILLISECOND {
+            self.sizes.inflight_messages = 16;
+        }
+    }
+
     /// Puts every machine into one of three regions; members and clients wait longer for answers.
     fn go_far_apart(&mut self, rng: &mut Rng) {
         let machines = self.nodes + SPARES;

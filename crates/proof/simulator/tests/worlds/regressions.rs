@@ -1,6 +1,8 @@
 //! Seeds that once failed, each named after what it found.
 
-use simulator::{Bug, Feature, Mark, Mutant, Options, run_seed};
+use simulator::{
+    Bug, Feature, FeatureDraw, Mark, Mutant, Options, Profile, ThresholdChoice, run_seed,
+};
 
 fn must_pass(seed: u64, features: &'static [Feature]) {
     let report = run_seed(
@@ -154,4 +156,27 @@ fn a_lost_member_of_an_old_build_is_removed_in_the_end() {
 fn a_member_without_a_copy_stops_no_voter_that_is_needed() {
     let report = run_seed(209_479_621, &Options::default());
     assert!(report.violation.is_none(), "{report}");
+}
+
+/// Runs a seed as `quorate sim` does.
+fn must_pass_as_drawn(seed: u64, profile: Profile, nodes: usize) {
+    let (thresholds, draw) = (ThresholdChoice::Drawn, FeatureDraw::All);
+    let options = Options { thresholds, draw, profile, nodes: Some(nodes), ..Options::default() };
+    let report = run_seed(seed, &options);
+    assert!(report.violation.is_none(), "{report}");
+}
+
+/// A fault of the world: its window carried 118 entries a second, while clients wrote 90.
+#[test]
+#[ignore = "slow"]
+fn a_replica_that_was_away_catches_up_over_a_slow_network() {
+    must_pass_as_drawn(16, Profile::default(), 5);
+}
+
+/// Members of an active-active database copied each other's unfinished comparisons, which doubled
+/// with each round until memory ran out.
+#[test]
+#[ignore = "slow"]
+fn interrupted_comparisons_do_not_multiply() {
+    must_pass_as_drawn(55, Profile::Archive, 4);
 }
