@@ -70,6 +70,9 @@ pub async fn follow_until_promoted(
     if config.force_new_cluster {
         return takeover::force(config, services).await;
     }
+    if config.takeover.is_some() {
+        return Err("--takeover needs --force-new-cluster".to_owned());
+    }
     let source = config.standby.as_ref().ok_or("standby-of is not set")?;
     let store = source.location.open().map_err(plain)?;
     config.archive.iter().try_for_each(|own| own.location.open().map(drop)).map_err(plain)?;

@@ -199,6 +199,10 @@ fn a_spread_standby_at_two_cuts_takes_over_with_the_nodes_of_the_newer_one() {
     running.into_iter().for_each(stop);
     let forcing = format!("{following} --force-new-cluster");
     west.refused(&line(0, &forcing), "add the --takeover option");
+    west.refused(
+        &line(0, &format!("{following} --takeover {option}")),
+        "needs --force-new-cluster",
+    );
     let forcing = format!("{forcing} --takeover {option}");
     west.refused(&line(2, &forcing), "not at cut:");
     let _cluster = [0, 1].map(|node| start(node, &forcing));

@@ -33,13 +33,16 @@ pub(super) async fn force(config: &NodeConfig, services: &[Service]) -> Result<(
         Error::WrongKey { .. } => refused(format!("{error}; keep --standby-of in its settings")),
         error => refused(error.to_string()),
     })?;
+    let is_together = is_at_chosen_cut(config, takeover);
     let founders = match takeover {
+        _ if is_together => chosen(config, last.cut.number),
+        _ if config.takeover.is_some() => {
+            Err("--takeover is for spread Raft groups, without --drop-missing-groups".to_owned())
+        }
         Takeover::Alone => only(config, &[&config.name]),
-        Takeover::Together if !config.drop_missing_groups => chosen(config, last.cut.number),
         _ => Ok(config.cluster.clone()),
     };
     let founders = founders.map_err(refused)?;
-    let is_together = takeover == Takeover::Together && !config.drop_missing_groups;
     let taken = node.take_over(standby, cluster, (&last, takeover), founders, &mut directory);
     taken.map_err(refused)?;
     tracing::warn!(
@@ -84,15 +87,17 @@ impl StandbyNode<'_> {
             directory.record(plan.cluster.id, plan.cluster.node, founders(&plan.cluster))?;
         }
         // Otherwise the option makes a cluster of one at the start that follows.
-        if takeover == Takeover::Alone
-            || takeover == Takeover::Together && !config.drop_missing_groups
-        {
+        if takeover == Takeover::Alone || is_at_chosen_cut(config, takeover) {
             directory.force_is_done()?;
         }
         directory.finish_promotion()?;
         tracing::info!("promoted at cut:{} to the cluster {:x}", last.cut.number, plan.cluster.id);
         Ok(())
     }
+}
+
+fn is_at_chosen_cut(config: &NodeConfig, takeover: Takeover) -> bool {
+    takeover == Takeover::Together && !config.drop_missing_groups
 }
 
 /// The nodes that `takeover` names. Nodes at different cuts would each found a cluster without a
