@@ -191,10 +191,15 @@ pub(crate) async fn run(node: NodeHandle, mut file: OffsetFile) {
         // The first call to a member has to connect, so a second round follows at once.
         let is_starting = !is_measured && started.elapsed() < STARTING_TIME;
         is_measured |= node.measure_time().await;
-        let is_starting = is_starting || agreed_date().is_none();
+        let pause = match (is_starting, agreed_date()) {
+            (true, _) => STARTING_INTERVAL,
+            // Expiries wait for this time, but a majority may be long in coming.
+            (false, None) => (started.elapsed() / 50).clamp(STARTING_INTERVAL, INTERVAL),
+            (false, Some(_)) => INTERVAL,
+        };
         file.update();
         tokio::select! {
-            () = tokio::time::sleep(if is_starting { STARTING_INTERVAL } else { INTERVAL }) => {}
+            () = tokio::time::sleep(pause) => {}
             () = node.stopping() => return,
         }
     }
