@@ -15,8 +15,9 @@ use sql_types::value::derivation::{DEFAULT, Derivation};
 
 use super::{Binder, Fields, Typed};
 use crate::access::Privileges;
-use crate::catalog::Routine;
 use crate::catalog::collations::builtin_named;
+use crate::catalog::{Relation, Routine};
+use crate::context::Context;
 use crate::functions::TextOrder;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, OutputColumn};
@@ -95,6 +96,20 @@ impl Binder<'_> {
             }
         }
         Ok(TextOrder::default())
+    }
+
+    /// The same for each of the columns that a foreign key refers to; none if all are plain.
+    pub(crate) fn equalities_of_key(
+        context: &mut Context,
+        table: &Relation,
+        columns: &[usize],
+    ) -> Result<Vec<TextOrder>> {
+        let types = || columns.iter().map(|column| table.columns[*column].data_type);
+        if types().all(|kind| kind.collation.is_default()) {
+            return Ok(Vec::new());
+        }
+        let mut binder = Binder::of_kept(context);
+        types().map(|kind| binder.equality_of(&[kind])).collect()
     }
 
     /// For what would compare the bytes of these values.

@@ -3,7 +3,7 @@
 //! Invariant: `collation_locales.txt` grows only at its end, since a locale's place gives the
 //! numbers that descriptors store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
@@ -11,6 +11,7 @@ use sql_syntax::lexer::{Token, tokenize};
 use sql_syntax::tree::ExprKind;
 use sql_types::collation::is_byte_order;
 use sql_types::identifier::quoted;
+use sql_types::value::data_type::{DataType, element_of};
 use sql_types::value::derivation::{C, DEFAULT, POSIX};
 
 use super::stored_text::has_expression;
@@ -138,6 +139,24 @@ impl Catalog {
 
     pub(crate) fn collation(&self, oid: u32) -> Option<&Collation> {
         self.collations.get(&oid).map(|one| &**one).or_else(|| BUILTINS.get(&oid))
+    }
+
+    /// Whether a type, or a field at any depth within it, has a nondeterministic collation.
+    pub(crate) fn is_nondeterministic(&self, kind: DataType) -> bool {
+        let (mut open, mut seen) = (vec![kind], BTreeSet::new());
+        while let Some(kind) = open.pop() {
+            let collation = kind.collation.oid().and_then(|oid| self.collation(oid));
+            if collation.is_some_and(|it| it.is_nondeterministic) {
+                return true;
+            }
+            let row = element_of(kind.oid).unwrap_or(kind.oid);
+            if seen.insert(row)
+                && let Some(fields) = self.row_fields(row)
+            {
+                open.extend(fields.iter().map(|(_, field)| *field));
+            }
+        }
+        false
     }
 
     pub(crate) fn collation_in(&self, schema: u32, name: &str) -> Option<&Collation> {

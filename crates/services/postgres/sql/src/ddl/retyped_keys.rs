@@ -57,7 +57,9 @@ fn is_cast_of(using: &Expr, column: &str, from: DataType) -> bool {
 
 /// Whether each value stays equal to what it was, unless it is refused.
 fn keeps_values(from: DataType, to: DataType) -> bool {
-    is_integer(from.oid) && is_integer(to.oid) || is_wider(from, to)
+    // Texts may be equal only in a nondeterministic collation.
+    let keeps_equals = from.collation.is_default() || from.collation == to.collation;
+    is_integer(from.oid) && is_integer(to.oid) || is_wider(from, to) && keeps_equals
 }
 
 /// The foreign keys that have a column of this table or its partitions on either side, each with

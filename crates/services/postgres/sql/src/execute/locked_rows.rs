@@ -24,8 +24,10 @@ use sql_types::value::datum::Datum;
 use sql_types::value::key_encoding::{encode, is_same};
 
 use super::{stored_columns, stored_row, visit_rows};
-use crate::catalog::{ConstraintKind, Index, Relation, storage_prefix};
+use crate::bind::Binder;
+use crate::catalog::{Catalog, ConstraintKind, Index, Relation, storage_prefix};
 use crate::context::{Context, TableUse};
+use crate::functions::TextOrder;
 use crate::outcome::Result;
 use crate::partitions::{Layout, leaves, referring};
 use crate::plan::RowLock;
@@ -47,6 +49,7 @@ struct Referring {
     table: Arc<Relation>,
     /// Its columns, and those that they refer to.
     pairs: Vec<(usize, usize)>,
+    equalities: Vec<TextOrder>,
     entries: Entries,
 }
 
@@ -55,6 +58,7 @@ pub(crate) struct Children {
     pub(crate) table: Arc<Relation>,
     columns: Vec<usize>,
     values: Vec<Datum>,
+    equalities: Vec<TextOrder>,
 }
 
 impl Children {
@@ -65,7 +69,7 @@ impl Children {
         context: &mut Context,
     ) -> Result<bool> {
         let (mut earlier, mut are_known) = (Transaction::new(view.clone()), true);
-        visit_rows(&self.table, &self.columns, &self.values, context, |row, context| {
+        visit_rows(&self.table, &self.columns, &self.values, &self.equalities, context, |row, context| {
             let Some(Datum::Bytes(key)) = row.last() else { return Ok(ControlFlow::Continue(())) };
             let key = Bytes::copy_from_slice(key);
             are_known = false;
@@ -150,8 +154,10 @@ impl LockedRows {
                 let pairs: Vec<_> = pairs
                     .filter_map(|(from, to)| theirs.place(*from).zip(own.place(*to)))
                     .collect();
-                let entries = references(&leaf, &rows.table, &pairs);
-                rows.referring.push(Referring { table: leaf, pairs, entries });
+                let entries = references(&catalog, &leaf, &rows.table, &pairs);
+                let columns: Vec<usize> = pairs.iter().map(|(_, column)| *column).collect();
+                let equalities = Binder::equalities_of_key(context, &rows.table, &columns)?;
+                rows.referring.push(Referring { table: leaf, pairs, equalities, entries });
             }
         }
         let parts = rows.referred.iter().flat_map(|entries| &entries.parts);
@@ -196,11 +202,12 @@ impl LockedRows {
                 if let Some(witness) = witness.filter(|_| self.table.lacks_witnesses) {
                     context.transaction()?.put(witness, Bytes::new());
                 }
-                for Referring { table, pairs, entries } in &self.referring {
+                for Referring { table, pairs, equalities, entries } in &self.referring {
                     let Some(prefix) = entries.prefix(&row) else { continue };
                     let (columns, values) =
                         pairs.iter().map(|(own, other)| (*own, row[*other].clone())).unzip();
-                    let children = Children { table: table.clone(), columns, values };
+                    let (table, equalities) = (table.clone(), equalities.clone());
+ let children = Children { table, columns, values, equalities };
                     context.note_references(children, Span::prefix(&prefix))?;
                 }
             }
@@ -235,11 +242,13 @@ fn rewrite(key: Bytes, context: &mut Context) -> Result<()> {
 
 /// Where a table has the rows that refer to one row: in the index that begins with most of the
 /// referring columns, or anywhere. `pairs` are these columns, and those that they refer to.
-fn references(referring: &Relation, referred: &Relation, pairs: &[(usize, usize)]) -> Entries {
+fn references(catalog: &Catalog, referring: &Relation, referred: &Relation, pairs: &[(usize, usize)]) -> Entries {
     let place = |column: usize| {
         let (_, other) = pairs.iter().find(|(own, _)| *own == column)?;
         let (own, referred) = (&referring.columns[column], &referred.columns[*other]);
-        have_same_keys(own.data_type.oid, referred.data_type.oid).then_some(*other)
+        let has_same_bytes = have_same_keys(own.data_type.oid, referred.data_type.oid)
+            && !catalog.is_nondeterministic(referred.data_type);
+        has_same_bytes.then_some(*other)
     };
     let is_whole =
         |one: &&Index| one.is_searchable() && one.predicate.is_none() && !one.is_inverted();

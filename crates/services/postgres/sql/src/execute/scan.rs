@@ -29,6 +29,7 @@ use crate::catalog::relation_rows::{self, Wanted};
 use crate::catalog::system::SystemRelation;
 use crate::catalog::{ConstraintKind, Relation, storage_prefix};
 use crate::context::Context;
+use crate::functions::TextOrder;
 use crate::limits::{CHUNK_BYTES, PREFETCHED_KEYS, PREFETCHED_ROWS};
 use crate::outcome::Result;
 use crate::plan::{Access, Expr, KeyPart, Node, Scan};
@@ -436,17 +437,20 @@ pub(crate) fn row_key(table: &Relation, place: &[u8]) -> Bytes {
 
 /// Visits the rows of a table in which columns have these values, with their keys as last
 /// column. They are checked at commit, whatever the isolation. `visit` must not write.
+/// Columns without an entry in `equalities` compare as they are.
 pub(crate) fn visit_rows(
     table: &Arc<Relation>,
     columns: &[usize],
     values: &[Datum],
+    equalities: &[TextOrder],
     context: &mut Context,
     mut visit: impl FnMut(Row, &mut Context) -> Result<ControlFlow<()>>,
 ) -> Result<()> {
-    let equal = |(&column, value): (&usize, &Datum)| {
-        Expr::equal(Expr::Column(column), Expr::Constant(value.clone()))
+    let equal = |(place, (&column, value)): (usize, (&usize, &Datum))| {
+        let order = equalities.get(place).cloned().unwrap_or_default();
+        Expr::equal(order.key(Expr::Column(column)), order.key(Expr::Constant(value.clone())))
     };
-    let condition = Expr::and(columns.iter().zip(values).map(equal).collect());
+    let condition = Expr::and(columns.iter().zip(values).enumerate().map(equal).collect());
     let all = match table.partitioning {
         Some(_) => partition_rows(context, table, true)?,
         None => {

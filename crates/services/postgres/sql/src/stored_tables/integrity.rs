@@ -149,7 +149,11 @@ fn violations(catalog: &Catalog, child: &Relation, key: &ForeignKey, parent: &Re
     for (own, referred) in key.columns.iter().zip(&key.referred) {
         let own = quoted(&child.columns[*own].name);
         set.push(format!("c.{own} is not null"));
-        equal.push(format!("p.{} = c.{own}", quoted(&parent.columns[*referred].name)));
+        let referred = &parent.columns[*referred];
+        let collation = Some(referred.data_type).filter(|kind| catalog.is_nondeterministic(*kind));
+        let collation = collation.and_then(|it| catalog.shown_collation(it.collation_oid(), &[]));
+        let collate = collation.map(|name| format!(" collate {name}")).unwrap_or_default();
+        equal.push(format!("p.{} = c.{own}{collate}", quoted(&referred.name)));
     }
     let (child, parent) = (source(child), source(parent));
     let (set, equal) = (set.join(" and "), equal.join(" and "));

@@ -1,4 +1,6 @@
 //! Foreign keys: checked when a statement ends, or when the transaction does.
+//!
+//! Keys are equal by the collation of the referred columns.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -19,12 +21,14 @@ use super::keys::is_witnessed;
 use super::prefetch::{prefetch_from, prefetch_referring, prefetch_rows};
 use super::{Change, Queue, Queued, Referring, TableWriter, Window};
 use crate::access::{Privileges, denied};
+use crate::bind::Binder;
 use crate::catalog::{
     Constraint, ConstraintKind, Deferral, ForeignKey, Index, ReferentialAction, Relation,
     TriggerEvent, storage_prefix,
 };
 use crate::context::{ChangedRows, Context, TableMode, TableUse};
 use crate::execute::{row_key, visit_rows};
+use crate::functions::TextOrder;
 use crate::limits;
 use crate::locks::Strength;
 use crate::outcome::{Result, refuse};
@@ -112,6 +116,13 @@ impl DeferredCheck {
             || key.table == table.oid && key.referred.contains(&column)
     }
 
+    /// See [`Binder::equalities_of_key`].
+    fn equalities(&self, context: &mut Context) -> Result<Vec<TextOrder>> {
+        let (key, catalog) = (foreign_key(&self.constraint), context.catalog()?);
+        let Some(referred) = catalog.relation(key.table) else { return Ok(Vec::new()) };
+        Binder::equalities_of_key(context, referred, &key.referred)
+    }
+
     /// Runs a search for rows with its values. The commit only needs that none is an orphan.
     fn search<T>(
         &self,
@@ -129,10 +140,10 @@ impl DeferredCheck {
         let (key, catalog) = (foreign_key(&self.constraint), context.catalog()?);
         let Some(referred) = catalog.relation(key.table) else { return Ok(false) };
         let has_parent = |context: &mut Context| {
-            first_row(referred, &key.referred, &self.values, context).map(|row| row.is_some())
+            first_row(referred, &key.referred, self, context).map(|row| row.is_some())
         };
         Ok((matches!(self.kind, CheckKind::Refers) && has_parent(context)?)
-            || first_row(&self.table, &key.columns, &self.values, context)?.is_none()
+            || first_row(&self.table, &key.columns, self, context)?.is_none()
             || has_parent(context)?)
     }
 
@@ -339,7 +350,9 @@ fn is_there(
     context: &mut Context,
 ) -> Result<bool> {
     let key = foreign_key(&check.constraint);
-    let Some((index, entry)) = referred_entry(&check.table, referred, key, &check.values) else {
+    let equalities = Binder::equalities_of_key(context, referred, &key.referred)?;
+    let entry = referred_entry(&check.table, referred, key, &check.values);
+    let Some((index, entry)) = entry.filter(|_| equalities.iter().all(TextOrder::is_plain)) else {
         return is_among_rows(referred, check, context);
     };
     if matches!(check.kind, CheckKind::Refers) && !context.transaction()?.writes(&entry) {
@@ -391,7 +404,7 @@ fn is_among_rows(
     context: &mut Context,
 ) -> Result<bool> {
     let columns = &foreign_key(&check.constraint).referred;
-    let found = check.search(context, |it| first_row(referred, columns, &check.values, it))?;
+    let found = check.search(context, |it| first_row(referred, columns, check, it))?;
     let Some(found) = found else { return Ok(false) };
     if matches!(check.kind, CheckKind::Refers) {
         share_key(referred, &found, context)?;
@@ -408,15 +421,15 @@ fn share_key(table: &Arc<Relation>, row: &[Datum], context: &mut Context) -> Res
     context.lock_key(&leaf, &Bytes::copy_from_slice(key), Strength::Shared, true).map(drop)
 }
 
-/// One of the rows in which columns have these values, with its key as last column.
+/// One of the rows in which columns have the values of a check, with its key as last column.
 fn first_row(
     table: &Arc<Relation>,
     columns: &[usize],
-    values: &[Datum],
+    check: &DeferredCheck,
     context: &mut Context,
 ) -> Result<Option<Row>> {
-    let mut first = None;
-    visit_rows(table, columns, values, context, |row, _| {
+    let (mut first, equalities) = (None, check.equalities(context)?);
+    visit_rows(table, columns, &check.values, &equalities, context, |row, _| {
         first = Some(row);
         Ok(ControlFlow::Break(()))
     })?;
@@ -442,7 +455,7 @@ fn check_reference(check: &DeferredCheck, context: &mut Context) -> Result<()> {
         return Ok(());
     }
     // A deferred check counts only if the row is still there.
-    let find_child = |it: &mut Context| first_row(&check.table, &key.columns, &check.values, it);
+    let find_child = |it: &mut Context| first_row(&check.table, &key.columns, check, it);
     if context.transaction.deferred.is_used() && check.search(context, find_child)?.is_none() {
         return Ok(());
     }
@@ -467,10 +480,10 @@ fn refuse_referring(check: &DeferredCheck, strictly: bool, context: &mut Context
     let Some(referred) = catalog.relation(key.table) else { return Ok(()) };
     use_referring(&check.table, TableUse::Refer, context)?;
     let orphan = check.search(context, |context| {
-        let child = first_row(&check.table, &key.columns, &check.values, context)?;
+        let child = first_row(&check.table, &key.columns, check, context)?;
         let has_parent = child.is_some()
             && !strictly
-            && first_row(referred, &key.referred, &check.values, context)?.is_some();
+            && first_row(referred, &key.referred, check, context)?.is_some();
         Ok(child.filter(|_| !has_parent))
     })?;
     let Some(orphan) = orphan else { return Ok(()) };
@@ -601,6 +614,7 @@ fn referring_rows(
     let (mut found, mut seen) = (Queue::default(), KeySet::default());
     let mut changed = ChangedRows::new(mode, context);
     use_referring(table, TableUse::Write, context)?;
+    let equalities = first.equalities(context)?;
     for (position, check) in checks.items(0).enumerate() {
         let check = check?;
         prefetch_referring(table, checks, position, context);
@@ -614,7 +628,8 @@ fn referring_rows(
             }
             Ok(ControlFlow::Continue(()))
         };
-        check.search(context, |it| visit_rows(table, columns, &check.values, it, visit))?;
+        let values = &check.values;
+        check.search(context, |it| visit_rows(table, columns, values, &equalities, it, visit))?;
     }
     context.lock_changed(changed)?;
     Ok(found)
