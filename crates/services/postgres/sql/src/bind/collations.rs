@@ -85,20 +85,48 @@ impl Binder<'_> {
     }
 
     /// The order whose keys decide whether values of these types are equal. It is plain unless
-    /// their collation is nondeterministic.
+    /// their collation, or that of a field, is nondeterministic.
     pub(crate) fn equality_of(&mut self, types: &[DataType]) -> Result<TextOrder> {
-        for collation in types.iter().filter_map(|kind| kind.collation.oid()) {
-            if collation >= oid::FIRST_USER
-                && self.catalog()?.collation(collation).is_some_and(|it| it.is_nondeterministic)
-            {
-                let order = self.order_within(types, Vec::new(), 0)?;
-                return Ok(if order.is_nondeterministic() { order } else { TextOrder::default() });
-            }
-        }
-        Ok(TextOrder::default())
+        self.equality_within(types, Vec::new())
     }
 
-    /// The same for each of the columns that a foreign key refers to; none if all are plain.
+    /// The same for values, which also tell the fields of anonymous records.
+    pub(super) fn equality_of_values(&mut self, values: &[Typed]) -> Result<TextOrder> {
+        let records = self.fields_of_records(values)?;
+        let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
+        self.equality_within(&types, records)
+    }
+
+    pub(super) fn equality_of_column(&mut self, column: &OutputColumn) -> Result<TextOrder> {
+        let fields = column.fields.iter().filter(|_| column.data_type.oid == oid::RECORD);
+        self.equality_within(&[column.data_type], fields.cloned().collect())
+    }
+
+    fn equality_within(&mut self, types: &[DataType], records: Vec<Fields>) -> Result<TextOrder> {
+        let fields = records.iter().flat_map(|fields| fields.iter()).map(|(_, kind)| *kind);
+        let mut is_nondeterministic = false;
+        for kind in types.iter().copied().chain(fields) {
+            let is_of_user = kind.collation.oid().is_some_and(|it| it >= oid::FIRST_USER);
+            if is_of_user || has_fields(kind) {
+                is_nondeterministic |= self.catalog()?.is_nondeterministic(kind);
+            }
+        }
+        if !is_nondeterministic {
+            return Ok(TextOrder::default());
+        }
+        let order = self.order_within(types, records, 0)?;
+        Ok(if order.is_nondeterministic() { order } else { TextOrder::default() })
+    }
+
+    fn fields_of_records(&mut self, values: &[Typed]) -> Result<Vec<Fields>> {
+        let mut records = Vec::new();
+        for value in values.iter().filter(|value| value.data_type.oid == oid::RECORD) {
+            records.extend(self.fields_of(value)?);
+        }
+        Ok(records)
+    }
+
+    /// The equality of each column that a foreign key refers to. It may be empty if all are plain.
     pub(crate) fn equalities_of_key(
         context: &mut Context,
         table: &Relation,
@@ -114,16 +142,13 @@ impl Binder<'_> {
 
     /// For what would compare the bytes of these values.
     pub(crate) fn require_deterministic(&mut self, types: &[DataType], what: &str) -> Result<()> {
-        if self.equality_of(types)?.is_plain() {
-            return Ok(());
-        }
-        let message = format!("nondeterministic collations are not supported for {what}");
-        refuse(state::FEATURE_NOT_SUPPORTED, message)
+        self.equality_of(types)?.require_plain(what)
     }
 
     /// Rejects a call that looks for a part of a text or an element of an array by its bytes.
     pub(super) fn check_search(&mut self, function: &str, values: &[Typed]) -> Result<()> {
-        if values.iter().all(|value| value.data_type.collation.is_default()) {
+        let types = || values.iter().map(|value| value.data_type);
+        if types().all(|kind| kind.collation.is_default() && !has_fields(kind)) {
             return Ok(());
         }
         let what = match function {
@@ -138,16 +163,16 @@ impl Binder<'_> {
             | "array_replace" => "searches in arrays",
             _ => return Ok(()),
         };
-        let types = values.iter().map(|value| value.data_type).filter(|kind| kind.is_collatable());
+        let types = types().filter(|kind| kind.is_collatable() || has_fields(*kind));
         self.require_deterministic(&types.collect::<Vec<_>>(), what)
     }
 
-    /// The keys by which DISTINCT tells rows of these types apart; `None` for the whole rows.
-    pub(super) fn distinct_keys(
+    /// The keys by which DISTINCT tells rows with these columns apart; `None` for the whole rows.
+    pub(super) fn distinct_keys<'c>(
         &mut self,
-        types: impl Iterator<Item = DataType>,
+        columns: impl Iterator<Item = &'c OutputColumn>,
     ) -> Result<Option<Vec<Expr>>> {
-        let orders = types.map(|kind| self.equality_of(&[kind])).collect::<Result<Vec<_>>>()?;
+        let orders = columns.map(|it| self.equality_of_column(it)).collect::<Result<Vec<_>>>()?;
         let keys = orders.iter().enumerate().map(|(at, order)| order.key(Expr::Column(at)));
         Ok((!orders.iter().all(TextOrder::is_plain)).then(|| keys.collect()))
     }
@@ -205,10 +230,7 @@ impl Binder<'_> {
 
     /// The order in which these values are compared with each other.
     pub(crate) fn order_of(&mut self, values: &[Typed]) -> Result<TextOrder> {
-        let mut records = Vec::new();
-        for value in values.iter().filter(|value| value.data_type.oid == oid::RECORD) {
-            records.extend(self.fields_of(value)?);
-        }
+        let records = self.fields_of_records(values)?;
         let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
         self.order_within(&types, records, 0)
     }
@@ -256,6 +278,11 @@ impl Binder<'_> {
         let name = collation.and_then(|oid| catalog.shown_collation(oid, path));
         Ok(Typed::new(Expr::Constant(name.map_or(Datum::Null, Datum::text)), oid::TEXT))
     }
+}
+
+/// Whether it is a composite type, or an array of one.
+fn has_fields(kind: DataType) -> bool {
+    relation_of_rows(element_of(kind.oid).unwrap_or(kind.oid)).is_some()
 }
 
 fn not_collatable(kind: DataType) -> Error {

@@ -438,11 +438,11 @@ impl Binder<'_> {
             aggregate.extreme().map(|_| self.order_of(&values)).transpose()?.unwrap_or_default();
         let mut equality = TextOrder::default();
         if arguments.distinct && function.name.last() == "count" {
-            equality = self.equality_of(&types)?;
+            equality = self.equality_of_values(&values)?;
         } else if arguments.distinct && aggregate.extreme().is_none() {
-            types
-                .chunks(1)
-                .try_for_each(|it| self.require_deterministic(it, "this use of DISTINCT"))?;
+            for value in values.chunks(1) {
+                self.equality_of_values(value)?.require_plain("this use of DISTINCT")?;
+            }
         }
         let mut coerced = Vec::with_capacity(values.len());
         for (value, &wanted) in values.into_iter().zip(&wanted) {
@@ -492,7 +492,7 @@ impl Binder<'_> {
         let (partition, order, frame) = self.at(Place::Window, |binder| {
             let partition = spec.partition_by.iter().map(|value| {
                 let value = binder.expression(value)?;
-                Ok(binder.equality_of(&[value.data_type])?.key(value.expr))
+                Ok(binder.equality_of_values(std::slice::from_ref(&value))?.key(value.expr))
             });
             let partition = partition.collect::<Result<Vec<Expr>>>()?;
             let frame = binder.frame(spec.frame.as_ref(), &spec.order_by)?;

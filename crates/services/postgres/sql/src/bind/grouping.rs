@@ -81,12 +81,12 @@ pub(super) fn check_set_count(count: usize) -> Result<()> {
 impl Binder<'_> {
     /// Returns the value's place among the groups.
     pub(super) fn add_group(&mut self, groups: &mut Groups, value: Typed) -> Result<usize> {
-        let equality = self.equality_of(&[value.data_type])?;
+        let equality = self.equality_of_values(std::slice::from_ref(&value))?;
         if equality.is_plain() {
             return Ok(groups.add(value.expr));
         }
         if holds_set(&value.expr) {
-            self.require_deterministic(&[value.data_type], "grouping by a set-returning function")?;
+            equality.require_plain("grouping by a set-returning function")?;
         }
         let place = groups.add(equality.key(value.expr.clone()));
         // A group shows one of its values, unless the grouping set leaves it out.

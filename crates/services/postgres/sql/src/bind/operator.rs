@@ -326,7 +326,7 @@ impl Binder<'_> {
         match comparison {
             Comparison::Equal | Comparison::NotEqual => {
                 self.derived(sides)?;
-                self.equality_of(&[sides[0].data_type, sides[1].data_type])
+                self.equality_of_values(sides)
             }
             _ => self.order_of(sides),
         }

@@ -214,14 +214,17 @@ impl Binder<'_> {
                 *known = common.collated(self.common_collation(both)?);
             }
         }
+        let compared = first.iter().zip(&types);
+        let compared: Vec<OutputColumn> =
+            compared.map(|(column, &data_type)| OutputColumn { data_type, ..column.clone() }).collect();
         let columns = first.iter().zip(&types);
         let columns =
             columns.map(|(column, kind)| OutputColumn::computed(&column.name, *kind)).collect();
         let nodes = operands.into_iter().map(|operand| self.with_types(operand, &types));
         let nodes = nodes.collect::<Result<_>>()?;
         if operator != SetOperator::Union {
-            types.chunks(1).try_for_each(|kind| self.require_deterministic(kind, name))?;
-        } else if !all && let Some(keys) = self.distinct_keys(types.into_iter())? {
+            compared.iter().try_for_each(|it| self.equality_of_column(it)?.require_plain(name))?;
+        } else if !all && let Some(keys) = self.distinct_keys(compared.iter())? {
             let input = Arc::new(balanced(nodes, operation, true));
             return Ok(Bound { node: Node::Distinct { input, on: Some(keys) }, columns });
         }

@@ -387,8 +387,8 @@ impl Binder<'_> {
             _ => None,
         };
         let is_distinct = select.distinct.is_some() && distinct_on.is_none();
-        let types = items.iter().map(|item| item.column.data_type);
-        let distinct_keys = if is_distinct { self.distinct_keys(types)? } else { None };
+        let columns = items.iter().map(|item| &item.column);
+        let distinct_keys = if is_distinct { self.distinct_keys(columns)? } else { None };
         Ok(Rest { order: keys, is_distinct, distinct_keys, distinct_on, having })
     }
 

@@ -5,6 +5,7 @@
 use std::sync::{Arc, LazyLock};
 
 use sql_types::collation::{NONDETERMINISTIC, sort_key};
+use sql_types::error::state;
 use sql_types::functions::fields;
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Array, Datum, Record};
@@ -12,7 +13,7 @@ use sql_types::value::datum::{Array, Datum, Record};
 use super::{Function, function};
 use crate::bind::Fields;
 use crate::context::Context;
-use crate::outcome::Result;
+use crate::outcome::{Result, refuse};
 use crate::plan::{Call, Expr, Signature};
 
 /// What making a key may take for each byte of its text. One character can expand to 18.
@@ -58,6 +59,15 @@ impl TextOrder {
     /// Whether values need no sort keys.
     pub(crate) fn is_plain(&self) -> bool {
         self.0.is_null()
+    }
+
+    /// For an equality, and a feature that would compare bytes instead.
+    pub(crate) fn require_plain(&self, what: &str) -> Result<()> {
+        if self.is_plain() {
+            return Ok(());
+        }
+        let message = format!("nondeterministic collations are not supported for {what}");
+        refuse(state::FEATURE_NOT_SUPPORTED, message)
     }
 
     /// What is compared in the place of a value.

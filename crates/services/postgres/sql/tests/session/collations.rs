@@ -257,3 +257,27 @@ fn a_long_locale_is_rejected() {
     fails(&client.query(&create(29), ""), "22023");
     works(&mut client, &create(28));
 }
+
+#[test]
+fn keys_that_would_compare_bytes_in_spite_of_their_collation_are_rejected() {
+    let mut host = MemoryHost::default();
+    host.set_feature_level(7);
+    let mut client = host.connect();
+    for statement in [
+        "create collation ci (provider = icu, locale = 'und-u-ks-level2', deterministic = false)",
+        "create type person as (name text collate ci); create type place as (code int)",
+        "create table places (one place unique)",
+        "create table users (name text collate ci unique); insert into users values ('ann')",
+        "create table posts (author text references users (name))",
+        "insert into posts values ('ANN')",
+    ] {
+        works(&mut client, statement);
+    }
+    for (statement, code) in [
+        ("create table people (one person unique)", "0A000"),
+        ("alter type place add attribute name text collate ci", "0A000"),
+        ("alter table users alter name type text collate \"C\"", "23503"),
+    ] {
+        fails(&client.query(statement, ""), code);
+    }
+}

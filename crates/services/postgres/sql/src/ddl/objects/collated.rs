@@ -25,6 +25,9 @@ use crate::ddl::{has_level_6, rebuild};
 use crate::outcome::{Result, refuse};
 use crate::plan::Expr;
 
+/// A collated copy has one locale for each key, and none for its fields.
+const COMPOSITE_KEYS: &str = "unique keys of composite values";
+
 /// Must run before a changed catalog is saved.
 pub(crate) fn settle_collations(
     context: &mut Context,
@@ -43,6 +46,7 @@ pub(crate) fn settle_collations(
             after.relations.insert(oid, table);
         }
     }
+    check_composite_keys(after)?;
     let storages = |catalog: &Catalog| -> BTreeSet<u32> {
         let copies = catalog.relations.values().flat_map(|table| &table.collated_copies);
         copies.map(|copy| copy.storage).collect()
@@ -88,6 +92,23 @@ fn check_columns(relation: &Relation) -> Result<()> {
     };
     let message = format!("no collation was derived for column \"{}\"", column.name);
     refuse(state::INDETERMINATE_COLLATION, message)
+}
+
+/// A composite type can get its field after the index is built.
+fn check_composite_keys(catalog: &Catalog) -> Result<()> {
+    if !catalog.collations.values().any(|it| it.is_nondeterministic) {
+        return Ok(());
+    }
+    for table in catalog.relations.values() {
+        let keys = table.indexes.iter().filter(|index| index.unique).flat_map(|index| &index.keys);
+        let mut types = keys.filter_map(|key| key.column).map(|at| table.columns[at].data_type);
+        if types.any(|kind| !kind.is_collatable() && catalog.is_nondeterministic(kind)) {
+            let message =
+                format!("nondeterministic collations are not supported for {COMPOSITE_KEYS}");
+            return refuse(state::FEATURE_NOT_SUPPORTED, message);
+        }
+    }
+    Ok(())
 }
 
 /// Rows are placed by bytes: another version of the collations would look in another partition.
@@ -178,6 +199,8 @@ fn orders_in(
             binder.require_deterministic(&[kind], "the operator classes for patterns")?;
         } else if index.rule.is_some() || index.excludes {
             binder.require_deterministic(&[kind], "deferrable and exclusion constraints")?;
+        } else if index.unique && !kind.is_collatable() {
+            binder.require_deterministic(&[kind], COMPOSITE_KEYS)?;
         }
         let is_ordered = category(kind.oid) == 'S' || !binder.equality_of(&[kind])?.is_plain();
         if is_tree && !is_for_patterns && is_ordered {
