@@ -8,6 +8,7 @@ mod call;
 mod expression;
 mod from;
 mod json;
+mod json_table;
 mod name;
 mod operand;
 mod query;

@@ -1,7 +1,7 @@
 //! Calls of functions, their windows, and the functions that have a syntax of their own.
 
 use super::Parser;
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::keywords::Class;
 use crate::tree::{
     Argument, Call, CastForm, Expr, ExprKind, Frame, FrameBound, FrameExclusion, FrameUnits,
@@ -39,14 +39,12 @@ impl Parser<'_> {
     /// A call that lacks its closing parenthesis.
     pub(super) fn open_call(&mut self, name: Name) -> Result<Call> {
         let mut call = Call::new(name, Vec::new());
-        match self.fill_arguments(&mut call) {
-            Ok(()) => Ok(call),
-            Err(error) => Err(self.in_arguments_of(&call.name, error)),
-        }
+        self.fill_arguments(&mut call)?;
+        Ok(call)
     }
 
     pub(super) fn close_call(&mut self, call: Call) -> Result<Call> {
-        self.expect(")").map_err(|error| self.in_arguments_of(&call.name, error))?;
+        self.expect(")")?;
         Ok(call)
     }
 
@@ -82,16 +80,6 @@ impl Parser<'_> {
             call.order_by = self.order_by()?;
         }
         Ok(())
-    }
-
-    /// What is no ordinary call of `json_table` is taken for its own syntax.
-    fn in_arguments_of(&self, function: &Name, error: Error) -> Error {
-        match &function.0[..] {
-            [name] if error.code == "42601" && name.value == "json_table" => {
-                self.unsupported("JSON_TABLE")
-            }
-            _ => error,
-        }
     }
 
     fn at_named_argument(&self) -> bool {

@@ -3,7 +3,7 @@
 use super::Parser;
 use crate::error::Result;
 use crate::tree::{
-    Alias, ExprKind, FromItem, Join, JoinCondition, JoinKind, Literal, Query, Sample, Span,
+    Alias, ExprKind, FromItem, Ident, Join, JoinCondition, JoinKind, Literal, Query, Sample, Span,
     TableFunction,
 };
 
@@ -78,6 +78,12 @@ impl Parser<'_> {
             }
             let query = Box::new(self.enclosed(Self::query)?);
             return Ok(FromItem::Subquery { lateral, query, alias: self.alias()? });
+        }
+        if self.at_json_table() {
+            let query = Box::new(self.nested(Self::json_table)?);
+            let own = || Alias { name: Ident::new("json_table"), columns: Vec::new() };
+            let alias = Some(self.alias()?.unwrap_or_else(own));
+            return Ok(FromItem::Subquery { lateral: true, query, alias });
         }
         let is_function = self.at_function() && !self.at("only");
         if lateral || is_function || self.at_all(&["rows", "from"]) {

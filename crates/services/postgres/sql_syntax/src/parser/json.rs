@@ -58,7 +58,7 @@ impl Parser<'_> {
     }
 
     /// What follows PASSING.
-    fn json_variables(&mut self, call: &mut Call, clauses: &mut JsonClauses) -> Result<()> {
+    pub(super) fn json_variables(&mut self, call: &mut Call, clauses: &mut JsonClauses) -> Result<()> {
         loop {
             let (position, value) = (call.arguments.len(), self.expression()?);
             self.add_json_argument(call, clauses, Argument { name: None, value })?;
@@ -83,7 +83,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    fn json_format(&mut self) -> Result<bool> {
+    pub(super) fn json_format(&mut self) -> Result<bool> {
         let has_format = self.take_all(&["format", "json"]);
         if has_format && self.take("encoding") && !self.take("utf8") {
             return Err(self.unsupported("A JSON encoding other than UTF8"));
@@ -91,7 +91,7 @@ impl Parser<'_> {
         Ok(has_format)
     }
 
-    fn json_clauses(&mut self, clauses: &mut JsonClauses, function: JsonFunction) -> Result<()> {
+    pub(super) fn json_clauses(&mut self, clauses: &mut JsonClauses, function: JsonFunction) -> Result<()> {
         if function.makes_object() || function.makes_array() {
             clauses.omits_nulls = self.take_any(&["absent", "null"]).map(|word| word == "absent");
             if clauses.omits_nulls.is_some() {
@@ -148,7 +148,7 @@ impl Parser<'_> {
         self.expect("wrapper").map(|()| Some(wrapper))
     }
 
-    fn json_behavior(&mut self) -> Result<Option<JsonBehavior>> {
+    pub(super) fn json_behavior(&mut self) -> Result<Option<JsonBehavior>> {
         let words = ["error", "null", "true", "false", "unknown", "empty", "default"];
         Ok(Some(match self.take_any(&words) {
             None => return Ok(None),

@@ -22,7 +22,6 @@ fn valid_syntax_that_is_not_implemented_names_its_feature() {
         ("select xmlelement(name a)", "XMLELEMENT"),
         ("select * from xmltable('a' passing b columns c int)", "XMLTABLE"),
         ("select a is document", "IS DOCUMENT"),
-        ("select * from json_table(a, '$' columns (b int))", "JSON_TABLE"),
         ("with recursive w as (select 1) search depth first by a set b table w", "SEARCH"),
         ("with recursive w as (select 1) cycle a set b using c table w", "CYCLE"),
         ("delete from t where current of c", "WHERE CURRENT OF"),

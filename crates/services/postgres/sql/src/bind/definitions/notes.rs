@@ -114,7 +114,7 @@ fn address(text: &Arc<str>) -> usize {
 }
 
 impl Binder<'_> {
-    fn takes_notes(&self) -> bool {
+    pub(in crate::bind) fn takes_notes(&self) -> bool {
         self.notes.level == Some(self.views)
     }
 

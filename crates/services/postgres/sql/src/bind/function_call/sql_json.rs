@@ -40,6 +40,7 @@ impl Binder<'_> {
         check_arguments(function, call, clauses)?;
         let returned = clauses.returning.as_ref().map(|name| self.type_with_domain(name));
         let returned = returned.transpose()?;
+        let function = if clauses.is_column { self.function_of_column(returned)? } else { function };
         if matches!(function, JsonFunction::ObjectAggregate | JsonFunction::ArrayAggregate) {
             let made = self.function(&as_aggregate(function, call, clauses, returned))?;
             return self.json_as(made, returned);
@@ -79,6 +80,19 @@ impl Binder<'_> {
             }
             _ => self.json_query(function, call, clauses, values, returned),
         }
+    }
+
+    /// What fills a column of JSON_TABLE whose clauses leave that to its type.
+    fn function_of_column(&self, returned: Option<Returned>) -> Result<JsonFunction> {
+        let is_document = returned.is_some_and(|(kind, _)| {
+            matches!(kind.oid, oid::JSON | oid::JSONB) || matches!(category(kind.oid), 'A' | 'C')
+        });
+        if is_document && self.takes_notes() {
+            // The stored text would say JSON_VALUE.
+            let what = "A stored JSON_TABLE with a column of this type";
+            return Err(Error::unsupported(what).hint("Add KEEP QUOTES to the column.").into());
+        }
+        Ok(if is_document { JsonFunction::Query } else { JsonFunction::Value })
     }
 
     pub(in crate::bind) fn is_json(
