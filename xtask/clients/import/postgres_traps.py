@@ -179,6 +179,7 @@ def finish_names_each_difference_of_the_schemas():
             kind varchar(9) default 'a' check (kind in ('a', 'b')), made timestamp default current_timestamp, unique (item, kind),
             price numeric(6, 2) default 0 check (price >= 0), size int generated always as (length(kind) * 2) stored)""": "notes",
         "grant select on items to public": "TABLE public.items: its privileges",
+        "alter default privileges grant select on tables to public": "DEFAULT PRIVILEGES FOR TABLES is missing",
         "alter table events enable row level security": "TABLE public.events: its definition",
     }
     with following(old, new) as importer:

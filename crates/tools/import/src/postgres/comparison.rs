@@ -23,7 +23,7 @@ const OWN_TYPES: &str = "pg_type t join pg_namespace n on n.oid = t.typnamespace
     and t.typtype in ('e', 'd', 'r') and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'";
 const OWN_SCHEMAS: &str =
     "pg_namespace n where n.nspname !~ '^pg_|^(information_schema|quorate_import)$'";
-/// Every object has this part.
+/// Every object but default privileges has this part.
 const DEFINITION: &str = "definition";
 const PRIVILEGES: &str = "privileges";
 
@@ -297,6 +297,12 @@ fn of_others() -> Vec<String> {
     let extension = "'EXTENSION ' || e.extname";
     let extensions = "pg_extension e join pg_namespace n on n.oid = e.extnamespace";
     queries.push(query(extension, extension, &part, "''", extensions));
+    let defaults = "'DEFAULT ACL ' || coalesce(n.nspname || '.', '') || 'DEFAULT PRIVILEGES FOR ' \
+        || case d.defaclobjtype when 'r' then 'TABLES' when 'S' then 'SEQUENCES' \
+        when 'f' then 'FUNCTIONS' when 'T' then 'TYPES' else 'SCHEMAS' end";
+    let creator = format!("'{PRIVILEGES} for objects of ' || pg_get_userbyid(d.defaclrole)");
+    let from = "pg_default_acl d left join pg_namespace n on n.oid = d.defaclnamespace";
+    queries.push(query(defaults, defaults, &creator, "array_to_string(d.defaclacl, ',')", from));
     queries
 }
 
