@@ -123,10 +123,14 @@ impl Shape {
             let is_exact = !data_type.contains('.')
                 && EXACT_TYPES.iter().any(|exact| data_type.starts_with(exact));
             // Some types have no equality, and others take different values for equal.
-            conditions.push(match self.is_unique || is_exact {
-                true => format!("{name} = {parameter}"),
-                false => format!("{name}::text = {parameter}::text"),
-            });
+            if self.is_unique || is_exact {
+                conditions.push(format!("{name} = {parameter}"));
+            }
+            // So does a nondeterministic collation.
+            let is_text = data_type.starts_with("text") || data_type.starts_with("character");
+            if !self.is_unique && (!is_exact || is_text) {
+                conditions.push(format!("{name}::text collate \"C\" = {parameter}::text"));
+            }
             let text = String::from_utf8_lossy(&text[..text.len().min(SHOWN_KEY_BYTES)]);
             shown.push(format!("{name} = '{}'", text.escape_debug()));
         }
@@ -222,7 +226,8 @@ mod tests {
     #[test]
     fn of_equal_rows_one_is_changed() {
         let change = Change::Delete(values(["1", "{}", "null"]));
-        let row = "id = $1::integer and doc::text = $2::json::text and note::text is null limit 1";
+        let row = "id = $1::integer and doc::text collate C = $2::json::text \
+            and note::text is null limit 1";
         let expected = format!(
             "delete from only s.t where ctid = (select ctid from only s.t where {row}) <- 1 {{}}"
         );
@@ -231,6 +236,12 @@ mod tests {
             written(&shape(true, true), &change),
             "delete from only s.t where id = $1::integer <- 1"
         );
+    }
+
+    #[test]
+    fn a_row_without_a_key_is_found_by_the_bytes_of_its_texts() {
+        let sql = written(&shape(true, false), &Change::Delete(values(["1", "null", "Ann"])));
+        assert!(sql.contains("note = $2::text and note::text collate C = $2::text::text"), "{sql}");
     }
 
     #[test]
