@@ -118,6 +118,14 @@ def the_check_names_causes_roles_and_functions():
     mentions(fails("postgres", old, new, "--check", "--skip=ROLE web"), "1 obstacle")
 
 
+def missing_roles_are_created():
+    old, new = pair(ITEMS + "create role clerks; create role clerk login in role clerks; grant select on items to clerks")
+    with following(old, new) as importer:
+        mentions(importer.said(), "ROLE clerks: created", "ROLE clerk: created")
+    succeeds("postgres", old, new, "--finish")
+    equal(sql(new, "select has_table_privilege('clerk', 'items', 'select') and not rolcanlogin from pg_roles where rolname = 'clerk'"), "t")
+
+
 def functions_find_what_they_name_without_its_schema():
     # From version 17 on, PostgreSQL itself refreshes a view without the session's path.
     own_path = "set search_path = public" if int(sql(databases(SERVER, CLUSTER)[0], "show server_version_num")) >= 170000 else ""
@@ -276,7 +284,6 @@ def a_table_that_is_truncated_after_the_snapshot_gets_another_one():
 def an_owner_logs_in_with_tls_and_passwords():
     old, new = pair("""create role scram login replication password 'p@ss:word';
         set password_encryption = md5; create role hashed login password 'other';""")
-    sql(new, "create role scram")
     name, passwords = old.rsplit("/", 1)[1], folder("login") / "pgpass"
     sql(old, f"alter database {name} owner to scram; set role scram; {ITEMS}")
     place = f"host={HOST} port={SERVER.port} dbname={name}"
@@ -285,7 +292,7 @@ def an_owner_logs_in_with_tls_and_passwords():
     mentions(fails("postgres", f"{place} user=scram password=wrong", new), "password authentication failed")
     verified = f"{place} user=scram sslmode=verify-full sslrootcert="
     mentions(fails("postgres", f"{verified}{certificate()[0]}", new), "TLS fails")
-    succeeds("postgres", f"host={SERVER.directory} port={SERVER.port} dbname={name}", new, "--check")
+    succeeds("postgres", f"host={SERVER.directory} port={SERVER.port} dbname={name}", new, "--check", "--skip=ROLE scram")
     passwords.touch(0o600)
     passwords.write_text(f"{HOST}:*:*:scram:p@ss\\:word\n")
     arguments, variables = ("postgres", f"{verified}{SERVER.cert}", new), {"PGPASSFILE": str(passwords)}
@@ -302,6 +309,7 @@ with Postgres() as SERVER, quorate(1) as CLUSTER:
         the_check_lists_every_obstacle_and_the_old_application_is_unharmed,
         skipped_objects_stay_behind,
         the_check_names_causes_roles_and_functions,
+        missing_roles_are_created,
         functions_find_what_they_name_without_its_schema,
         a_running_import_outlasts_migrations,
         finish_names_each_difference_of_the_schemas,

@@ -190,9 +190,12 @@ impl Import {
         match skips::dump(self, &mut sessions.old, &skipped) {
             Ok(dump) => {
                 found.extend(skips::unknown(&mut sessions.old, &dump, named, &skipped)?);
-                found.extend(roles::differences(sessions, &dump, &skipped)?);
+                let mut roles = roles::Missing::find(sessions, &dump, &skipped)?;
+                if wanted == Outcome::RollBack {
+                    found.extend(std::mem::take(&mut roles).differences());
+                }
                 let outcome = if found.is_empty() { wanted } else { Outcome::RollBack };
-                found.extend(schema::load(self, sessions, &dump, &skipped, outcome)?);
+                found.extend(schema::load(self, sessions, &dump, &roles, &skipped, outcome)?);
             }
             Err(Failure::Permanent(why)) => found.push(why),
             Err(failure) => return Err(failure),

@@ -58,7 +58,8 @@ pub(super) fn compare(
     drop_scratch(new, state)?;
     new.execute(&format!("create database {}", state.name))?;
     let mut scratch = Session::open(&import.new.with_database(&state.name))?;
-    let mut loaded = schema::begin(old, &mut scratch, dump, &state.skipped)?;
+    schema::begin(&mut scratch, dump)?;
+    let mut loaded = schema::create_objects(old, &mut scratch, dump, &state.skipped)?;
     loaded.add_postponed(&mut scratch)?;
     let mut wanted = describe(&mut scratch)?;
     scratch.execute("rollback")?;

@@ -136,11 +136,8 @@ pub(super) fn compare_schemas(
         let sessions = &mut import.connect()?;
         let dump = skips::dump(import, &mut sessions.old, &state.skipped)?;
         let mut schemas = comparison::compare(import, sessions, (state, &dump), accepted)?;
-        schemas.differences.extend(roles::differences(
-            sessions,
-            &dump,
-            &(&state.skipped | accepted),
-        )?);
+        let missing = roles::Missing::find(sessions, &dump, &(&state.skipped | accepted))?;
+        schemas.differences.extend(missing.differences());
         Ok((dump, schemas))
     })?;
     schemas.differences.iter().for_each(object);

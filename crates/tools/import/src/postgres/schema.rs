@@ -10,6 +10,7 @@ use clients::sql_connection::{SqlError, refusal};
 
 use super::dump::{Definition, Dump};
 use super::refusals::{ADDITIONS, Absence, Refusals, listed};
+use super::roles::Missing;
 use super::session::{Session, literal};
 use super::state::State;
 use super::{Import, Sessions, catalog, trial};
@@ -38,10 +39,13 @@ pub(super) fn load(
     import: &Import,
     sessions: &mut Sessions,
     dump: &Dump,
+    roles: &Missing,
     skipped: &BTreeSet<String>,
     outcome: Outcome,
 ) -> Result<Vec<String>> {
-    let mut loaded = begin(&mut sessions.old, &mut sessions.new, dump, skipped)?;
+    begin(&mut sessions.new, dump)?;
+    let role_warnings = roles.create(&mut sessions.new)?;
+    let mut loaded = create_objects(&mut sessions.old, &mut sessions.new, dump, skipped)?;
     sessions.new.execute("savepoint trial")?;
     loaded.add_postponed(&mut sessions.new)?;
     sessions.new.execute("rollback to trial")?;
@@ -64,19 +68,24 @@ pub(super) fn load(
         new.execute(&change)?;
     }
     new.execute("commit")?;
+    role_warnings.iter().for_each(warn);
     say(format!("loaded the schema: {}", counted(loaded.created.len() as u64, "object")));
     Ok(obstacles)
 }
 
-/// Begins a transaction at `new`, and creates the objects in it.
-pub(super) fn begin<'a>(
+/// Begins a transaction with the settings of a dump.
+pub(super) fn begin(new: &mut Session, dump: &Dump) -> Result<()> {
+    new.execute(&dump.preamble)?;
+    new.execute("set standard_conforming_strings = on; begin").map(drop)
+}
+
+/// Must follow [`begin`].
+pub(super) fn create_objects<'a>(
     old: &mut Session,
     new: &mut Session,
     dump: &'a Dump,
     skipped: &BTreeSet<String>,
 ) -> Result<Loaded<'a>> {
-    new.execute(&dump.preamble)?;
-    new.execute("set standard_conforming_strings = on; begin")?;
     let mut loaded = Loaded::default();
     dump.excluded.schemas.iter().for_each(|name| loaded.refusals.add_name(name, Absence::Skipped));
     for table in &dump.excluded.tables {
