@@ -65,8 +65,7 @@ impl Missing {
             }
         }
         let absent = roles.difference(&new_roles).filter(|role| !role.starts_with("pg_"));
-        let mut missing =
-            Missing { roles: absent.cloned().collect(), ..Missing::default() };
+        let mut missing = Missing { roles: absent.cloned().collect(), ..Missing::default() };
         let kept = memberships(new)?;
         wanted.retain(|pair, _| roles.contains(&pair[1]) && !kept.contains_key(pair));
         for (pair, grant) in wanted {

@@ -215,8 +215,9 @@ impl Binder<'_> {
             }
         }
         let compared = first.iter().zip(&types);
-        let compared: Vec<OutputColumn> =
-            compared.map(|(column, &data_type)| OutputColumn { data_type, ..column.clone() }).collect();
+        let compared: Vec<OutputColumn> = compared
+            .map(|(column, &data_type)| OutputColumn { data_type, ..column.clone() })
+            .collect();
         let columns = first.iter().zip(&types);
         let columns =
             columns.map(|(column, kind)| OutputColumn::computed(&column.name, *kind)).collect();

@@ -69,17 +69,26 @@ impl Children {
         context: &mut Context,
     ) -> Result<bool> {
         let (mut earlier, mut are_known) = (Transaction::new(view.clone()), true);
-        visit_rows(&self.table, &self.columns, &self.values, &self.equalities, context, |row, context| {
-            let Some(Datum::Bytes(key)) = row.last() else { return Ok(ControlFlow::Continue(())) };
-            let key = Bytes::copy_from_slice(key);
-            are_known = false;
-            if let Some(stored) = earlier.get(&key, Check::Never)? {
-                let whole = super::whole_row(&earlier, &key, &stored)?;
-                let old = stored_row(&self.table, &key, &whole, context)?;
-                are_known = self.columns.iter().all(|at| is_same(&old[*at], &row[*at]));
-            }
-            Ok(if are_known { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
-        })?;
+        visit_rows(
+            &self.table,
+            &self.columns,
+            &self.values,
+            &self.equalities,
+            context,
+            |row, context| {
+                let Some(Datum::Bytes(key)) = row.last() else {
+                    return Ok(ControlFlow::Continue(()));
+                };
+                let key = Bytes::copy_from_slice(key);
+                are_known = false;
+                if let Some(stored) = earlier.get(&key, Check::Never)? {
+                    let whole = super::whole_row(&earlier, &key, &stored)?;
+                    let old = stored_row(&self.table, &key, &whole, context)?;
+                    are_known = self.columns.iter().all(|at| is_same(&old[*at], &row[*at]));
+                }
+                Ok(if are_known { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+            },
+        )?;
         Ok(are_known)
     }
 }
@@ -207,7 +216,7 @@ impl LockedRows {
                     let (columns, values) =
                         pairs.iter().map(|(own, other)| (*own, row[*other].clone())).unzip();
                     let (table, equalities) = (table.clone(), equalities.clone());
- let children = Children { table, columns, values, equalities };
+                    let children = Children { table, columns, values, equalities };
                     context.note_references(children, Span::prefix(&prefix))?;
                 }
             }
@@ -242,7 +251,12 @@ fn rewrite(key: Bytes, context: &mut Context) -> Result<()> {
 
 /// Where a table has the rows that refer to one row: in the index that begins with most of the
 /// referring columns, or anywhere. `pairs` are these columns, and those that they refer to.
-fn references(catalog: &Catalog, referring: &Relation, referred: &Relation, pairs: &[(usize, usize)]) -> Entries {
+fn references(
+    catalog: &Catalog,
+    referring: &Relation,
+    referred: &Relation,
+    pairs: &[(usize, usize)],
+) -> Entries {
     let place = |column: usize| {
         let (_, other) = pairs.iter().find(|(own, _)| *own == column)?;
         let (own, referred) = (&referring.columns[column], &referred.columns[*other]);

@@ -58,7 +58,11 @@ impl Parser<'_> {
     }
 
     /// What follows PASSING.
-    pub(super) fn json_variables(&mut self, call: &mut Call, clauses: &mut JsonClauses) -> Result<()> {
+    pub(super) fn json_variables(
+        &mut self,
+        call: &mut Call,
+        clauses: &mut JsonClauses,
+    ) -> Result<()> {
         loop {
             let (position, value) = (call.arguments.len(), self.expression()?);
             self.add_json_argument(call, clauses, Argument { name: None, value })?;
@@ -91,7 +95,11 @@ impl Parser<'_> {
         Ok(has_format)
     }
 
-    pub(super) fn json_clauses(&mut self, clauses: &mut JsonClauses, function: JsonFunction) -> Result<()> {
+    pub(super) fn json_clauses(
+        &mut self,
+        clauses: &mut JsonClauses,
+        function: JsonFunction,
+    ) -> Result<()> {
         if function.makes_object() || function.makes_array() {
             clauses.omits_nulls = self.take_any(&["absent", "null"]).map(|word| word == "absent");
             if clauses.omits_nulls.is_some() {

@@ -224,7 +224,8 @@ impl Expansion {
         }
         let (inner, has_siblings) =
             (format!("json path {}", self.joined.len() + 1), path.nested.len() > 1);
-        let rows = path.nested.iter().map(|it| self.rows(own(ITEM), false, it.path.clone(), &inner));
+        let rows =
+            path.nested.iter().map(|it| self.rows(own(ITEM), false, it.path.clone(), &inner));
         let mut rows: Vec<FromItem> = rows.collect();
         self.joined.extend(if has_siblings { union_of(rows, &inner) } else { rows.pop() });
         for (branch, nested) in path.nested.into_iter().enumerate() {
