@@ -23,7 +23,7 @@ const URGENT_MAX: usize = 8192;
 /// Weight of a message beyond its payload.
 const OVERHEAD: usize = 64;
 /// Bytes of small messages that a lane sends in one turn. A message with more is large.
-pub(super) const SMALL_BYTES_MAX: usize = 64 << 10;
+const SMALL_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Default)]
 pub(super) struct OutgoingQueue {

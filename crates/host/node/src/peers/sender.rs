@@ -3,7 +3,7 @@
 //! On a slow link, a large message goes in fragments, with the waiting small messages between them.
 //! A fast link saves the copies that this takes.
 
-use super::outgoing_queue::{Large, SMALL_BYTES_MAX};
+use super::outgoing_queue::Large;
 use super::{Network, Peer};
 use crate::clients::tls::SecureStream;
 use bytes::BytesMut;
@@ -15,10 +15,12 @@ use std::io;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncWriteExt, WriteHalf};
 
-/// A link counts as slow if a large message has taken this long …
-const SLOW_SEND: Duration = Duration::from_millis(25);
-/// … until so many in a row have not.
-const FAST_SENDS: u32 = 4;
+/// A link counts as slow if a mebibyte of large messages takes longer than this.
+const SLOW_MEBIBYTE: Duration = Duration::from_millis(10);
+/// Its speed is judged by about so many of the last bytes.
+const JUDGED_BYTES: u64 = 8 << 20;
+/// Small messages wait for one fragment, and for what the socket holds.
+const FRAGMENT_BYTES: usize = 16 << 10;
 /// A larger buffer is freed after its message.
 const KEPT_BYTES: usize = 1 << 20;
 
@@ -36,7 +38,7 @@ impl Sender<'_> {
     }
 
     pub(super) async fn run(mut self, network: &Network) -> io::Result<Infallible> {
-        let mut fast_sends = 0;
+        let mut speed = LinkSpeed::default();
         loop {
             let large = self.peer.outgoing.take(&mut self.batch).await;
             self.encode_batch();
@@ -45,27 +47,29 @@ impl Sender<'_> {
                 continue;
             };
             let begun = Instant::now();
-            if fast_sends < FAST_SENDS && network.directory.feature_level() >= FRAGMENTS_LEVEL {
-                self.send_fragments(group, &message).await?;
+            let bytes = if speed.is_slow() && network.directory.feature_level() >= FRAGMENTS_LEVEL {
+                self.send_fragments(group, &message).await?
             } else {
                 encode_message(&mut self.bytes, &message);
+                let bytes = self.bytes.len();
                 self.write().await?;
-            }
-            let is_slow = begun.elapsed() >= SLOW_SEND;
-            fast_sends = if is_slow { 0 } else { FAST_SENDS.min(fast_sends + 1) };
+                bytes
+            };
+            speed.on_sent(bytes, begun.elapsed());
         }
     }
 
-    async fn send_fragments(&mut self, group: GroupId, message: &PeerMessage) -> io::Result<()> {
+    /// Returns the bytes of the message.
+    async fn send_fragments(&mut self, group: GroupId, message: &PeerMessage) -> io::Result<usize> {
         let mut frame = BytesMut::new();
         encode_message(&mut frame, message);
-        for piece in frame.chunks(SMALL_BYTES_MAX) {
+        for piece in frame.chunks(FRAGMENT_BYTES) {
             self.peer.outgoing.take_beside(&mut self.batch, group);
             self.encode_batch();
             encode_fragment(&mut self.bytes, piece);
             self.write().await?;
         }
-        Ok(())
+        Ok(frame.len())
     }
 
     fn encode_batch(&mut self) {
@@ -83,5 +87,47 @@ impl Sender<'_> {
         }
         self.bytes.clear();
         Ok(())
+    }
+}
+
+/// The bytes of the last large messages, and the time that they took. A single message proves
+/// nothing: the buffers of a slow link take it at once.
+#[derive(Default)]
+struct LinkSpeed {
+    bytes: u64,
+    time: Duration,
+}
+
+impl LinkSpeed {
+    fn on_sent(&mut self, bytes: usize, time: Duration) {
+        (self.bytes, self.time) = (self.bytes + bytes as u64, self.time + time);
+        while self.bytes > JUDGED_BYTES {
+            (self.bytes, self.time) = (self.bytes / 2, self.time / 2);
+        }
+    }
+
+    fn is_slow(&self) -> bool {
+        let mebibytes = (self.bytes >> 20) as u32;
+        self.time >= SLOW_MEBIBYTE * mebibytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_link_stays_slow_while_its_buffers_take_some_messages_at_once() {
+        let mut speed = LinkSpeed::default();
+        // 300 kB take 12 ms at 25 MB/s.
+        for millis in [0, 0, 12, 12, 12, 12].into_iter().cycle().take(100) {
+            assert!(speed.is_slow());
+            speed.on_sent(300_000, Duration::from_millis(millis));
+        }
+        for _ in 0..16 {
+            speed.on_sent(1 << 20, Duration::from_millis(1));
+        }
+        speed.on_sent(1 << 20, Duration::from_millis(25));
+        assert!(!speed.is_slow(), "one pause does not make a fast link slow");
     }
 }
