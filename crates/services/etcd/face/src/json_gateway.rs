@@ -26,6 +26,7 @@ use prost_reflect::{
 };
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
+use tokio::sync::Semaphore;
 use tokio_stream::StreamExt;
 use tonic::body::Body as ReplyBody;
 use tonic::codegen::Service;
@@ -106,6 +107,9 @@ const METADATA_PREFIX: &str = "grpc-metadata-";
 const SMALL_BODY: usize = 64 << 10;
 /// How long a body may take.
 const SLOWEST_BODY: Duration = Duration::from_secs(120);
+/// Larger bodies take turns, one part for each round of a front end. Otherwise a small request
+/// would wait for all that hundreds of connections have sent.
+static LARGE_BODY_TURN: Semaphore = Semaphore::const_new(1);
 
 /// Whether the gateway handles this path.
 pub(super) fn is_for_gateway(path: &str) -> bool {
@@ -206,6 +210,11 @@ async fn whole(body: Bytestream, most: usize, memory: &Arc<Pool>) -> Result<Whol
             return Err(Status::resource_exhausted(format!("a request has at most {most} bytes")));
         }
         share.resize(bytes).map_err(large_reply::no_memory)?;
+        if bytes / SMALL_BODY > read.len() / SMALL_BODY {
+            // It is never held while a client sends, so a slow one delays no other.
+            let _turn = LARGE_BODY_TURN.acquire().await;
+            tokio::task::yield_now().await;
+        }
         read.extend_from_slice(&part);
     }
     Ok((read.freeze(), share))
@@ -342,6 +351,21 @@ mod tests {
         drop(share);
         assert!(whole(body(), 4 << 20, &memory).await.is_ok());
         assert!(whole(body(), 1 << 20, &memory).await.is_err(), "it is too large");
+    }
+
+    #[tokio::test]
+    async fn a_small_body_passes_large_ones() {
+        let memory = Arc::new(Pool::new(64 << 20));
+        let read = |bytes: usize| {
+            let (body, memory) = (Bytestream::from(vec![b' '; bytes]), Arc::clone(&memory));
+            tokio::spawn(async move { whole(body, 1 << 20, &memory).await.is_ok() })
+        };
+        let large: Vec<_> = (0..20).map(|_| read(2 * SMALL_BODY)).collect();
+        assert!(read(100).await.expect("it ends"));
+        assert!(large.iter().filter(|one| one.is_finished()).count() < 10);
+        for one in large {
+            assert!(one.await.expect("it ends"));
+        }
     }
 
     #[test]
