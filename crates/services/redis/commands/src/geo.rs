@@ -107,10 +107,27 @@ fn find(state: &State<'_>, key: &[u8], member: &[u8]) -> Result<Option<Place>> {
 
 fn coordinates(place: Place) -> Answer {
     let text = |number: f64| {
-        let text = format!("{number:.17}");
+        let text = degrees_text(number);
         Answer::Decimal(text.trim_end_matches('0').trim_end_matches('.').to_owned().into())
     };
     Answer::List(vec![text(place.longitude), text(place.latitude)])
+}
+
+/// The text of `{number:.17}`, which needs slow arithmetic of long numbers for so many digits.
+fn degrees_text(number: f64) -> String {
+    const SCALE: u64 = 10_u64.pow(17);
+    if !(1e-9..=180.0).contains(&number.abs()) {
+        return format!("{number:.17}");
+    }
+    // The number is `mantissa / 2^shift`.
+    let bits = number.abs().to_bits();
+    let (mantissa, shift) = ((bits & ((1 << 52) - 1)) | (1 << 52), 1075 - (bits >> 52));
+    let scaled = u128::from(mantissa) * u128::from(SCALE);
+    // A tie goes to the even digit.
+    let rounding = (1_u128 << (shift - 1)) - 1 + ((scaled >> shift) & 1);
+    let digits = ((scaled + rounding) >> shift) as u64;
+    let sign = if number < 0.0 { "-" } else { "" };
+    format!("{sign}{}.{:017}", digits / SCALE, digits % SCALE)
 }
 
 fn positions(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
@@ -426,4 +443,18 @@ fn store_search(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let options = Arguments::all(&call[3..]);
     let search = Search::new().read(state, &call[2], options, Form::Store)?;
     Search { target: Some(&call[1]), ..search }.answer(state, &call[2])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn degrees_have_the_digits_of_the_standard_library() {
+        let spread = (-5000..=5000).map(|step| f64::from(step) * 0.035_999_9);
+        let ties = (1..100).map(|step| f64::from(step) / f64::from(1 << 18));
+        for number in spread.chain(ties).chain([1e-9, 1e-10, -180.0, 180.0]) {
+            assert_eq!(degrees_text(number), format!("{number:.17}"));
+        }
+    }
 }
