@@ -376,12 +376,12 @@ fn copy(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
         Value::Structure(structure) => {
             let number = state.new_number(NEXT_STRUCTURE)?;
             let copied = Structure { number, ..structure };
-            put_records(state, &copied, elements);
+            put_records(state, &copied, &elements);
             field_deadlines::copy_to(state, &copied, to)?;
             sweep::schedule(state, to, &copied);
             for (mut group, records) in groups {
                 group.records.number = state.new_number(NEXT_STRUCTURE)?;
-                put_records(state, &group.records, records);
+                put_records(state, &group.records, &records);
                 put_group(state, &copied, &group);
             }
             Value::Structure(copied)
@@ -411,12 +411,15 @@ fn move_key(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 /// Records of a structure: space, rest of the name, value.
 type Inner = Vec<(Space, Bytes, Bytes)>;
 
-fn put_records(state: &mut State<'_>, structure: &Structure, records: Inner) {
-    for (space, rest, value) in records {
-        let mut name = state.within(space, structure);
-        name.extend_from_slice(&rest);
-        state.records.put(name.freeze(), value);
+fn put_records(state: &mut State<'_>, structure: &Structure, records: &[(Space, Bytes, Bytes)]) {
+    let mut named = Vec::with_capacity(records.len());
+    for same_space in records.chunk_by(|one, next| one.0 == next.0) {
+        let prefix = state.within(same_space[0].0, structure);
+        for (_, rest, value) in same_space {
+            named.push((state.records.join(&prefix, rest), value.clone()));
+        }
     }
+    state.records.put_sorted(named);
 }
 
 /// The consumer groups of a stream, which are structures within it.

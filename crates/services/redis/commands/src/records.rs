@@ -338,6 +338,26 @@ impl<'a> Records<'a> {
         self.change(name, None, Some(bytes));
     }
 
+    /// As `put` for each of these records, whose names differ. If they are many and in the order of
+    /// their names, it saves a search for each.
+    pub(crate) fn put_sorted(&mut self, records: Vec<Pair>) {
+        // The merge below passes all earlier changes.
+        if records.len() <= self.changes.len() {
+            return records.into_iter().for_each(|(name, value)| self.put(name, value));
+        }
+        (*self.last_key.get_mut(), *self.last_database.get_mut()) = (None, None);
+        self.undo.reserve(records.len());
+        for (name, value) in &records {
+            self.changed_bytes += name.len() + value.len();
+            self.heads.get_mut().on_put(name);
+            let _ = frame::burn(0);
+            let replaced = self.changes.get(name).cloned();
+            self.undo.push(Undo { name: name.clone(), replaced, bytes: None });
+        }
+        let changes = records.into_iter().map(|(name, value)| (name, Some(value)));
+        self.changes.append(&mut changes.collect());
+    }
+
     fn change(&mut self, name: Bytes, value: Option<Bytes>, bytes: Option<usize>) {
         self.changed_bytes += name.len() + value.as_ref().map_or(0, Bytes::len);
         if value.is_some() {

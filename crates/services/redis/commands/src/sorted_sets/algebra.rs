@@ -278,11 +278,7 @@ pub(crate) fn put_all(state: &mut State<'_>, key: &Bytes, found: &[Scored]) -> R
         return Ok(Answer::Integer(0));
     }
     let mut edit = Edit::of(state.structure_or_new(key, Kind::SortedSet)?);
-    // The set is new, so no member is looked up. A dump may name one twice: its last score counts.
-    let members: BTreeMap<_, _> = found.iter().map(|(member, score)| (member, *score)).collect();
-    for (member, score) in members {
-        edit.replace(state, member, None, score)?;
-    }
+    edit.fill(state, found)?;
     edit.finish(state, key)?;
     Ok(Answer::count(found.len()))
 }

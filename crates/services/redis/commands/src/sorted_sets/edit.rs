@@ -4,7 +4,7 @@
 //! away. So a small set that has left many moves to a new structure. A large one gets counts.
 
 use crate::arguments::check_name;
-use crate::failure::Result;
+use crate::failure::{Failure, Result};
 use crate::limits::{
     COUNTED_MEMBERS_MIN, CUT_AT_ONCE, LARGE_VALUES_FEATURE_LEVEL, RENEWED_BYTES_MAX,
     UPKEEP_RESERVE_BYTES,
@@ -12,16 +12,20 @@ use crate::limits::{
 use crate::records::counts::{Counts, Step};
 use crate::records::tombstones::{self, Tombstone, behind};
 use crate::sorted_sets::ranks::{before, whole_order};
+use crate::sorted_sets::scores::order_of;
 use crate::sorted_sets::{Scored, order_name, scored};
 use crate::state::State;
-use crate::value::{NEXT_STRUCTURE, Structure};
+use crate::value::{NEXT_STRUCTURE, Structure, hash};
 use bytes::Bytes;
 use std::ops::Range;
+use structures::limits::DECISION_BYTES;
 
 /// A set moves only after it has left so many deleted records …
 const LEFT_MIN: u64 = 500;
 /// … and so many for each of its members.
 const LEFT_FOR_EACH: u64 = 8;
+/// Bytes of a member's two records, beside the member itself in their names.
+const MEMBER_BYTES: usize = 46;
 
 /// The lowest bit of a sorted set's `first` says so. The others count the records that it has left.
 pub(super) fn has_counts(set: &Structure) -> bool {
@@ -55,10 +59,43 @@ impl Edit {
         }
         let name = order_name(state, &self.set, member, score);
         let element = state.element(&self.set, member);
-        state.records.put(element, Bytes::copy_from_slice(&score.to_be_bytes()));
-        tombstones::put(state, &self.set, name.clone(), Bytes::new())?;
+        let value = state.records.join(&score.to_be_bytes(), &[]);
+        if self.set.flags.has_tombstones || state.is_available {
+            // A member that is not in the set may still have records.
+            state.records.put(element, value);
+            tombstones::put(state, &self.set, name.clone(), Bytes::new())?;
+        } else {
+            let old = old.map(f64::to_be_bytes);
+            state.records.replace(element, old.as_ref().map(<[u8; 8]>::as_slice), value);
+            state.records.put_new(name.clone(), Bytes::new());
+        }
         self.steps.extend(has_counts(&self.set).then_some((name, 1)));
         (self.set.length, self.added) = (self.set.length + 1, self.added + 1);
+        Ok(())
+    }
+
+    /// Gives a new set its members. A dump may name one twice: its last score counts.
+    pub(super) fn fill(&mut self, state: &mut State<'_>, members: &[Scored]) -> Result<()> {
+        members.iter().try_for_each(|(member, _)| check_name(member))?;
+        let hashed = members.iter().rev().map(|(member, score)| (hash(member), member, *score));
+        let mut members: Vec<_> = hashed.collect();
+        members.sort_by_key(|(hashed, member, _)| (*hashed, *member));
+        members.dedup_by_key(|(hashed, member, _)| (*hashed, *member));
+        let bytes: usize = members.iter().map(|(_, member, _)| 2 * member.len()).sum();
+        if state.records.changed_bytes() + bytes + MEMBER_BYTES * members.len() > DECISION_BYTES {
+            return Err(Failure::TooLarge);
+        }
+        let mut records = Vec::with_capacity(2 * members.len());
+        for (_, member, score) in &members {
+            let value = state.records.join(&score.to_be_bytes(), &[]);
+            records.push((state.element(&self.set, member), value));
+        }
+        members.sort_unstable_by_key(|(_, member, score)| (order_of(*score), *member));
+        for (_, member, score) in &members {
+            records.push((order_name(state, &self.set, member, *score), Bytes::new()));
+        }
+        state.records.put_sorted(records);
+        (self.set.length, self.added) = (members.len() as u64, members.len());
         Ok(())
     }
 

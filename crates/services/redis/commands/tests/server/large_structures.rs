@@ -36,6 +36,21 @@ fn entries_are_found_after_the_last_id_was_lowered() {
 }
 
 #[test]
+fn a_stored_sorted_set_is_whole_and_can_be_changed_in_the_same_program() {
+    let mut server = Server::new();
+    let members: Vec<String> = (0..600).map(|at| format!("{} m{at}", at / 2)).collect();
+    server.expect(&[(format!("zadd from {}", members.join(" ")).as_str(), "600")]);
+    let calls = ["zunionstore to 1 from", "zrem to m0", "copy to other"].map(call).to_vec();
+    server.run(&Program { wall_ms: 1_000_000, watched: vec![], calls });
+    server.expect(&[
+        ("zcard other", "599"),
+        ("zrange other 0 2", "[m1 m2 m3]"),
+        ("zrank other m599", "598"),
+        ("zintercard 2 from other", "599"),
+    ]);
+}
+
+#[test]
 fn lists_are_cut_without_being_read() {
     let mut server = Server::new();
     server.repeat((80, 1), &with_value("rpush large", 1 << 20));
