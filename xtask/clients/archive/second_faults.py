@@ -320,7 +320,7 @@ def revive(scene: Scene, fault: str) -> None:
         equal(ask(node, "select count(*) from orders where id = 0"), [(1,)])
         if fault == "killed":
             process, output = scene.spawn((*words, "--roll-back"))
-            until(lambda: "goes on with" in output.read_text(), PATIENCE, "nothing is revived")
+            until(lambda: "continues with" in output.read_text(), PATIENCE, "nothing is revived")
             kill(process)
         quorate(*words, "--roll-back")
         scene.ledger.goes_on(node)

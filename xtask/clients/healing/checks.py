@@ -334,7 +334,7 @@ def a_table_goes_on_with_its_last_copy():
         for node in lost:
             until(lambda: remove(asked, members[node.name]), 90, f"{node.name} cannot be removed")
         said = cluster.run(*revive)
-        assert f"goes on with the copy of {voters[0]}" in said, said
+        assert f"continues with the replica of {voters[0]}" in said, said
         with connect(asked) as connection:
             equal(connection.execute("select count(*) from t").fetchone(), (1000,))
             connection.execute("insert into t values (0)")

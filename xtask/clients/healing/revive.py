@@ -175,7 +175,7 @@ def an_interrupted_revive_rolls_torn_transactions_back() -> None:
         lose(lost, late)
         assert "no group 999" in revive(late, "999", status=1)
         with subprocess.Popen(command(late, "revive"), stdout=subprocess.PIPE, text=True) as first:
-            assert any(line.startswith(f"group {group} goes on") for line in first.stdout or [])
+            assert any(line.startswith(f"group {group} continues") for line in first.stdout or [])
             first.kill()
         # The coordinator dies once it has stored its plan.
         with subprocess.Popen(command(late, "revive"), stdout=subprocess.DEVNULL) as second:
@@ -204,10 +204,10 @@ def the_first_group_is_revived_by_its_number() -> None:
         said = ""
         for number, (_, voters) in groups.items():
             # A group that was changing its voters is revived together with the last named one.
-            is_revived = f"group {number} goes on" in said
+            is_revived = f"group {number} continues" in said
             if all(node.name in voters for node in lost) and not is_revived:
                 said += revive(late, number)
-        assert f"group {group} goes on" in said, said
+        assert f"group {group} continues" in said, said
         with session, contextlib.suppress(psycopg.OperationalError):
             session.execute("select 1")
             raise AssertionError("a session has outlived the repair")
@@ -274,7 +274,7 @@ def the_more_current_of_two_survivors_wins() -> None:
         # After 30 s, another node would take the place of the older one.
         ask(lost[0], TRANSFER)
         lose(lost, older, newer)
-        assert f"group {group} goes on with the copy of {newer.name}" in revive(older)
+        assert f"group {group} continues with the replica of {newer.name}" in revive(older)
         check_recovered(cluster, lost, expected)
 
 
@@ -289,8 +289,8 @@ def a_non_voting_copy_has_what_the_last_voter_lacks() -> None:
                 equal(contents(node), expected)
         lose(lost, late)
         said = revive(late)
-        assert f"group {group} goes on with the copy of" in said, said
-        assert f"group {group} goes on with the copy of {late.name}" not in said, said
+        assert f"group {group} continues with the replica of" in said, said
+        assert f"group {group} continues with the replica of {late.name}" not in said, said
         for node in cluster.nodes:
             if node not in lost:
                 equal(contents(node), expected)

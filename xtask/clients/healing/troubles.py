@@ -63,7 +63,7 @@ def a_directory_of_another_member_is_refused(_, first, late):
     # Its own process may go on.
     shutil.copytree(first.data, late.data)
     late.start()
-    expect(last_words(late)[0], "members cannot share or swap directories")
+    expect(last_words(late)[0], "nodes cannot share or swap directories")
     shutil.rmtree(late.data)
     late.data = own
     comes_back(late)

@@ -69,7 +69,7 @@ impl DistantCopy {
 }
 
 fn cannot<T>(what: &str) -> Result<T, EngineError> {
-    Err(EngineError(format!("a copy at another member {what}")))
+    Err(EngineError(format!("a replica at another node {what}")))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -276,7 +276,7 @@ impl View {
             if opening.is_none() {
                 opening = self.begin_opening(self.holders.members().into_iter(), 0, Vec::new());
             }
-            let mut failure = format!("no member is known to keep group {}", self.group);
+            let mut failure = format!("no node is known to keep group {}", self.group);
             while let Some(Opening { link, answer, index, wanted, others }) = opening {
                 match answer().and_then(|found| self.on_opened(link, &wanted, found)) {
                     Ok(opened) => return Ok(opened),

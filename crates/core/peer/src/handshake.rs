@@ -40,7 +40,7 @@ pub struct NotAPeer;
 
 impl fmt::Display for NotAPeer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("this is the port for members of the cluster; clients use the etcd port")
+        f.write_str("this is the port for nodes of the cluster; clients use the etcd port")
     }
 }
 
@@ -158,7 +158,7 @@ impl LocalMember {
             return refuse(
                 RefusalReason::OtherCluster,
                 format!(
-                    "member {} belongs to cluster {:x}, this member to cluster {:x}",
+                    "node {} belongs to cluster {:x}, this node to cluster {:x}",
                     hello.sender, hello.cluster_id, self.cluster_id
                 ),
             );
@@ -166,20 +166,20 @@ impl LocalMember {
         if hello.receiver != self.id {
             return refuse(
                 RefusalReason::OtherMember,
-                format!("member {} was called, but {} answers here", hello.receiver, self.id),
+                format!("node {} was called, but {} answers here", hello.receiver, self.id),
             );
         }
         if hello.sender == self.id || hello.sender == NodeId(0) {
             return refuse(
                 RefusalReason::ImpossibleSender,
-                format!("member id {} cannot be the caller's", hello.sender),
+                format!("node id {} cannot be the caller's", hello.sender),
             );
         }
         if hello.feature_level < self.cluster_feature_level {
             return refuse(
                 RefusalReason::FeatureLevel,
                 format!(
-                    "member {} speaks feature level {}, the cluster already uses {}: \
+                    "node {} speaks feature level {}, the cluster already uses {}: \
                      start a newer version",
                     hello.sender, hello.feature_level, self.cluster_feature_level
                 ),

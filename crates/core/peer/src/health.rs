@@ -95,7 +95,7 @@ impl HealthReport {
             tag => return Err(DecodeError::UnknownTag { field: "the frame's kind", tag }),
         }
         let mut input = Cursor::new(frame.payload);
-        let (member, is_sound) = (input.node("the member")?, input.flag("whether it is sound")?);
+        let (member, is_sound) = (input.node("the node")?, input.flag("whether it is sound")?);
         let count = input.count("the report's groups", GROUP_BYTES_MIN, GROUPS_MAX)?;
         let groups = (0..count).map(|_| group(&mut input)).collect::<Result<_, _>>()?;
         input.finish()?;

@@ -382,7 +382,7 @@ fn open_log(
     };
     match Wal::recover(config.wal.clone(), disk) {
         Err(corrupt @ WalError::Corrupt { .. }) if is_sole_voter(applied) => Err(format!(
-            "{corrupt}; this member is the only voter, so no other member has what was lost: \
+            "{corrupt}; this node is the only voter, so no other node has what was lost: \
              restore its data directory from a copy"
         )),
         Err(WalError::Corrupt { .. }) => {
@@ -543,7 +543,7 @@ impl LogMachine {
         if let Some(diverged) = verdicts.first() {
             self.fatal(format!(
                 "the state of group {group} at index {} has hash {:016x} here and {:016x} on a \
-                 majority: this member's data is wrong; stop it for good and replace the member",
+                 majority: this node's data is wrong; stop it permanently and replace the node",
                 diverged.index, diverged.ours, diverged.theirs
             ));
         }
@@ -748,9 +748,9 @@ impl LogMachine {
                     self.damaged.insert(group);
                 }
                 Effect::Contradicted { index } => self.fatal(format!(
-                    "the leader of group {group} contradicts entry {index}, which this member \
-                     knows to be committed: a disk lost what it had synced, or there is a defect; \
-                     keep every member's data directory and compare them"
+                    "the leader of group {group} contradicts entry {index}, which this node \
+                     knows to be committed: a disk lost what it had fsynced, or there is a defect; \
+                     keep every node's data directory and compare them"
                 )),
             }
         }

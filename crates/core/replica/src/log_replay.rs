@@ -161,7 +161,7 @@ fn read_membership(
     let record = found.ok_or_else(|| format!("entry {position} is missing"))?;
     match log_record_codec::decode_entry(record).map_err(|error| error.to_string())?.payload {
         Payload::Membership(membership) => Ok(*membership),
-        _ => Err(format!("entry {position} names no members")),
+        _ => Err(format!("entry {position} names no nodes")),
     }
 }
 

@@ -153,7 +153,7 @@ impl fmt::Display for RequestError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             RequestError::Refused(Refusal::SESSION_EXPIRED) => {
-                f.write_str("refused: the member's session has expired")
+                f.write_str("refused: the node's session has expired")
             }
             RequestError::Refused(Refusal::WRONG_GROUP) => {
                 f.write_str("refused: the group is unknown or of another kind")
@@ -162,21 +162,21 @@ impl fmt::Display for RequestError {
             RequestError::Overloaded => {
                 f.write_str("too many requests wait; retry later (nothing was changed)")
             }
-            RequestError::NoSpace => f.write_str("a member is short of disk space; free some"),
+            RequestError::NoSpace => f.write_str("a node is short of disk space; free some"),
             RequestError::Fenced => {
                 f.write_str("this cluster is read-only: a standby takes its place")
             }
             RequestError::NotCapable => {
-                f.write_str("a member runs an older build that does not know this; upgrade it")
+                f.write_str("a node runs an older build that does not know this; upgrade it")
             }
-            RequestError::TooLarge => f.write_str("the request is larger than members take"),
+            RequestError::TooLarge => f.write_str("the request is larger than nodes take"),
             RequestError::TimedOut => f.write_str("timed out; a write may still take effect"),
-            RequestError::Behind => f.write_str("timed out while this member catches up"),
+            RequestError::Behind => f.write_str("timed out while this node catches up"),
             RequestError::OutcomeUnknown => {
                 f.write_str("may have taken effect; its reply was lost")
             }
             RequestError::Stopping => f.write_str("the node is stopping"),
-            RequestError::NotLeader => f.write_str("this member does not lead"),
+            RequestError::NotLeader => f.write_str("this node does not lead"),
             RequestError::BadLeaderTransferee => {
                 f.write_str("leadership can be handed only to another voter")
             }

@@ -50,7 +50,7 @@ impl fmt::Display for WalError {
             WalError::StateLost { damage: Damage { file, offset }, detail } => write!(
                 f,
                 "log file {} is corrupt at byte {offset}: {detail}; a vote may have been lost \
-                 with it, so this member must be replaced",
+                 with it, so this node must be replaced",
                 file.0
             ),
             WalError::UnknownVersion { file, version } => write!(

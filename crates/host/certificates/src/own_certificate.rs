@@ -78,7 +78,7 @@ pub fn own_certificate(
     let key = signing_key(key)?;
     let shown = chain.first().and_then(public_key);
     if shown.is_none() {
-        return Err("the certificate is damaged".to_owned());
+        return Err("the certificate is corrupt".to_owned());
     }
     if key.public_key().is_some_and(|own| shown != Some(&own)) {
         return Err("the key belongs to another certificate".to_owned());

@@ -43,7 +43,7 @@ pub enum Problem {
     Unreported,
 }
 
-const KEEP_OTHERS: &str = "restart no other member now";
+const KEEP_OTHERS: &str = "restart no other node now";
 /// For how long the panic of a background task is a finding.
 const TASK_PANIC_SECONDS: u64 = 600;
 
@@ -111,7 +111,7 @@ fn own_state(member: &Member) -> Vec<Finding> {
     let refused = match report.shortage {
         Shortage::None => None,
         Shortage::Streams if !report.largest_services.is_empty() => Some(&*largest),
-        Shortage::Streams => Some("writes to topics, files and Redis keys"),
+        Shortage::Streams => Some("writes to topics, S3 objects and Redis keys"),
         Shortage::Tables => Some("all writes but those of etcd's keys"),
         Shortage::All => Some("all writes"),
     };
@@ -133,8 +133,8 @@ fn own_state(member: &Member) -> Vec<Finding> {
         note(Problem::TaskPanic, &cause, "read its log, and report the bug");
     }
     if report.is_damaged {
-        let remedy = "keep the others up until its log says that the damage is repaired";
-        note(Problem::Damage, "repairs damaged files", remedy);
+        let remedy = "keep the others up until its log says that the corruption is repaired";
+        note(Problem::Damage, "repairs corrupt files", remedy);
     }
     if report.is_joining {
         note(Problem::Joining, "does not vote in every group yet", KEEP_OTHERS);

@@ -56,7 +56,7 @@ impl GroupState {
     }
 
     pub(crate) fn service_title(&self) -> &str {
-        if self.group.is_some() { &self.service } else { "available databases" }
+        if self.group.is_some() { &self.service } else { "active-active databases" }
     }
 }
 

@@ -65,7 +65,7 @@ fn keys_by_list(members: &[Member]) -> GroupState {
         service: "keys".to_owned(),
         quorum: voters.len() / 2 + 1,
         members: voters,
-        doubt: Some("no member reports its groups".to_owned()),
+        doubt: Some("no node reports its groups".to_owned()),
         ..GroupState::default()
     }
 }
@@ -105,7 +105,7 @@ fn objection(
     }
     let linked = |one| fit.iter().filter(|other| are_linked(one, **other, trust)).count();
     let can_lead = fit.iter().any(|one| linked(*one) >= group.quorum);
-    (!can_lead).then(|| format!("the other members of {} do not reach each other", group.title()))
+    (!can_lead).then(|| format!("the other nodes of {} do not reach each other", group.title()))
 }
 
 /// The voters of a group that the reports prove to be caught up and free of damage.
@@ -127,7 +127,7 @@ fn unfitness(
     let state = match lag.caught_up {
         _ if member.is_some_and(|member| !member.runs()) => "is down".to_owned(),
         _ if member.and_then(Member::report).is_some_and(|report| report.is_damaged) => {
-            "repairs damaged files".to_owned()
+            "repairs corrupt files".to_owned()
         }
         _ if member.is_some_and(|member| member.has_parked(group.group)) => {
             format!("has parked {}", group.service_title())

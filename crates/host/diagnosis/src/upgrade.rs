@@ -28,7 +28,7 @@ pub(crate) fn of(members: &[Member]) -> Option<PendingUpgrade> {
     let lagging = names(members.iter().filter(lags));
     let advice = match lagging.as_str() {
         "" => format!(
-            "all members support feature level {supported}, and {in_force} is in force; run \
+            "all nodes support feature level {supported}, and {in_force} is in force; run \
              quorate upgrade finalize once you no longer need to roll back"
         ),
         lagging => format!(

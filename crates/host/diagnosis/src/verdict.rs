@@ -47,7 +47,7 @@ pub fn lost_majority(members: &[Member]) -> Option<String> {
     let (all, running) = (voters.clone().count(), voters.filter(|member| member.runs()).count());
     let answer = if running == 1 { "answers" } else { "answer" };
     (running <= all / 2)
-        .then(|| format!("no majority: {running} of {all} members {answer}; {}", remedy(members)))
+        .then(|| format!("no majority: {running} of {all} nodes {answer}; {}", remedy(members)))
 }
 
 /// How to get back the members that do not answer. An added member may still be on its way.

@@ -619,7 +619,7 @@ impl NodeConfig {
     /// One sentence about the first setting that is wrong.
     pub fn validate(&self) -> Result<(), String> {
         let own = self.cluster.members.iter().find(|member| member.name == self.name);
-        let own = own.ok_or("initial-cluster does not list this member")?;
+        let own = own.ok_or("initial-cluster does not list this node")?;
         let listeners = [("etcd", &self.etcd), ("peer", &self.peer), ("admin", &self.admin)];
         for (at, (first, left)) in listeners.iter().enumerate() {
             for (second, right) in &listeners[at + 1..] {
@@ -630,7 +630,7 @@ impl NodeConfig {
             }
         }
         if self.cluster.members.len() > 1 && own.address.ends_with(":0") {
-            return Err("a member of a cluster needs a fixed peer port".to_owned());
+            return Err("a node of a cluster needs a fixed peer port".to_owned());
         }
         let open = self.admin.iter().find(|listen| !listen.is_loopback());
         if let (true, Some(listen)) = (self.enable_faults, open) {
@@ -684,7 +684,7 @@ fn data_dir(set: Option<PathBuf>, name: &str) -> Result<PathBuf, String> {
     match set {
         Some(set) => Ok(set),
         None if is_file_name => Ok(PathBuf::from("quorate-data").join(name)),
-        None => Err(format!("this member's name, {name:?}, is no directory's: say data-dir")),
+        None => Err(format!("this node's name, {name:?}, is no directory's: set data-dir")),
     }
 }
 

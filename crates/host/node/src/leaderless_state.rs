@@ -139,7 +139,7 @@ pub enum Release {
 pub(crate) fn leaderless(services: &[Service]) -> Option<&Arc<dyn LeaderlessState>> {
     let mut states = services.iter().filter_map(|service| service.leaderless.as_ref());
     let state = states.next();
-    assert!(states.next().is_none(), "members have one channel for leaderless states");
+    assert!(states.next().is_none(), "nodes have one channel for leaderless states");
     state
 }
 

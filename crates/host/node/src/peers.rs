@@ -369,7 +369,7 @@ impl Peer {
         let announced = connection::Announced::new(self, &network.log);
         let end = tokio::select! {
             end = connection.run(self, network) => end,
-            () = &mut superseded => "another took its place, or the member left".to_owned(),
+            () = &mut superseded => "another took its place, or the node left".to_owned(),
         };
         drop(announced);
         drop(in_use);

@@ -787,8 +787,8 @@ fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<
 
 fn damage_sentence(damage: &wal::Damage) -> String {
     format!(
-        "log file {:016x}.log is corrupt at byte {}: this member lost what stood from there on, \
-         does not vote, and learns it anew from the others",
+        "log file {:016x}.log is corrupt at byte {}: this node lost what stood from there on, \
+         does not vote, and learns it again from the others",
         damage.file.0, damage.offset
     )
 }

@@ -86,7 +86,7 @@ impl fmt::Display for FinalizeError {
         match self {
             FinalizeError::NotUpgraded { members, level } => write!(
                 f,
-                "every member must be up and support feature level {level}; start or upgrade {}",
+                "every node must be up and support feature level {level}; start or upgrade {}",
                 members.join(", ")
             ),
             FinalizeError::Unfinished { level } => write!(

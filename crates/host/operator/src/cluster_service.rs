@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
-const NOT_HANDED_OVER: &str = "quorate: the member has changes of available databases that no \
+const NOT_HANDED_OVER: &str = "quorate: the node has changes of active-active databases that no \
      other one has yet; remove it again in a moment, or stop it before to lose them";
 
 /// How long a promotion waits for the learner to catch up, and the pause between attempts.

@@ -279,18 +279,18 @@ fn repair_request(asked: RepairServicesRequest) -> RepairRequest {
 fn no_revival(group: u32, revival: GroupRevival) -> Status {
     let refuse = |why: String| Status::failed_precondition(why);
     match revival {
-        GroupRevival::Begun { .. } => Status::internal("the group begins anew"),
+        GroupRevival::Begun { .. } => Status::internal("the group begins again"),
         GroupRevival::Unknown => Status::not_found(format!(
             "there is no group {group} of topics or tables: see quorate shards"
         )),
         GroupRevival::Led => refuse(format!("group {group} has a leader and needs no help")),
-        GroupRevival::NoCopy => refuse(format!("this member has no copy of group {group}")),
+        GroupRevival::NoCopy => refuse(format!("this node has no replica of group {group}")),
         GroupRevival::HasVoter(member) => refuse(format!(
-            "group {group} still counts on member {member}: start that again, or remove it from \
-             the cluster if it is lost for good"
+            "group {group} still counts on node {member}: start that again, or remove it from \
+             the cluster if it is permanently lost"
         )),
         GroupRevival::Busy => refuse(format!(
-            "this member is replacing its copy of group {group}: try again in a few seconds"
+            "this node is replacing its replica of group {group}: try again in a few seconds"
         )),
     }
 }

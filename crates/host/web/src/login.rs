@@ -135,7 +135,8 @@ pub(crate) fn caller(node: &NodeHandle, headers: &HeaderMap) -> Result<Option<Ca
 
 fn check_accounts_are_current(node: &NodeHandle) -> Result<(), Refusal> {
     if node.has_old_rights() {
-        let sentence = "this node is damaged and cannot check logins; use another node's console";
+        let sentence =
+            "this node has corrupt data and cannot check logins; use another node's console";
         return Err(Refusal::Unavailable(sentence.to_owned()));
     }
     Ok(())

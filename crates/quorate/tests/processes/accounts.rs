@@ -20,7 +20,7 @@ fn an_open_cluster_gets_users_and_is_opened_again() {
     assert_eq!(anonymous.done("auth status"), "authentication is off\n");
     assert_eq!(anonymous.done("auth enable"), "authentication is on\n");
     assert_eq!(anonymous.done("auth status"), "authentication is on\n");
-    anonymous.refused("user list", "say --user");
+    anonymous.refused("user list", "use --user");
 
     let (root, ann) = (anonymous.as_user("root", "top secret"), anonymous.as_user("ann", "first"));
     rights_add_up_and_are_taken_one_by_one(&root, &ann);

@@ -238,5 +238,5 @@ fn a_damaged_backup_is_refused_before_anything_is_made_and_an_interrupted_restor
     let forced = ["start", "--force-new-cluster", "--data-dir", &place("none")];
     let said = quorate(&[&forced[..], &addresses].concat());
     let said = String::from_utf8_lossy(&said.stderr).into_owned();
-    assert!(said.contains("needs the data directory of a member"), "{said}");
+    assert!(said.contains("needs the data directory of a node"), "{said}");
 }

@@ -121,6 +121,6 @@ fn without_syncs_acknowledged_writes_are_lost_and_found_missing() {
             assert!(report.complaints.iter().any(lost), "{report}");
         }
         // A member may notice first.
-        Err(said) => assert!(said.contains("a disk lost what it had synced"), "{said}"),
+        Err(said) => assert!(said.contains("a disk lost what it had fsynced"), "{said}"),
     }
 }

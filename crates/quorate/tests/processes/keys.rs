@@ -72,7 +72,7 @@ fn a_write_without_a_majority_names_the_cause_and_the_remedy() {
     let put = command(&members[0].etcd, &["put", "key", "value"]).output().expect("it runs");
     let said = String::from_utf8_lossy(&put.stderr).into_owned();
     assert_eq!(put.status.code(), Some(1), "{said}");
-    assert!(said.contains("no majority: 1 of 2 members answers; start n2"), "{said}");
+    assert!(said.contains("no majority: 1 of 2 nodes answers; start n2"), "{said}");
     dev.signal("-INT");
     dev.wait();
 }

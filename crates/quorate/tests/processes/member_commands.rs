@@ -17,8 +17,8 @@ fn a_learner_is_added_promoted_made_leader_moved_and_removed() {
     let mut dev = Running::start(&["dev", "--json", "--nodes", "2", "--offset", "940"], &scratch.0);
     let terminal = Terminal::at(&dev.members()[0].etcd);
     terminal.eventually("status");
-    terminal.refused("member remove n7", "the members are n");
-    terminal.refused("member add n2 --peer 127.0.0.1:3351", "is a member already");
+    terminal.refused("member remove n7", "the nodes are n");
+    terminal.refused("member add n2 --peer 127.0.0.1:3351", "is in the cluster already");
     terminal.refused("member add n3 --peer https://127.0.0.1:3351", "by http://");
 
     let added = terminal.done("member add n3 --learner --peer 127.0.0.1:3351");

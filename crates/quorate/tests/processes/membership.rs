@@ -251,7 +251,7 @@ fn members_come_and_go_for_good_and_nothing_acknowledged_is_lost() {
         let mut again = world.run(2, &found);
         assert_eq!(ended(&world, 2, &mut again).await.code(), Some(3));
         let last = world.said(2).lines().last().unwrap_or("").to_owned();
-        assert!(last.contains("is of a member that was removed from its cluster"), "{last}");
+        assert!(last.contains("is of a node that was removed from its cluster"), "{last}");
         count.check(&world, &[1, 3, 4]).await;
 
         n3.0.kill().expect("killed");
@@ -289,7 +289,7 @@ fn a_member_that_was_added_by_hand_finds_its_id_and_strangers_are_refused() {
         let mut stranger = world.run(2, &existing);
         assert_eq!(ended(&world, 2, &mut stranger).await.code(), Some(1));
         let said = world.said(2);
-        assert!(said.contains("knows no member with the peer address 127.0.0.1:27221"), "{said}");
+        assert!(said.contains("knows no node with the peer address 127.0.0.1:27221"), "{said}");
 
         let first = client(&world.etcd(1)).await;
         let (id, _) = until("n2 is added", async || {

@@ -133,11 +133,11 @@ fn a_secure_cluster_serves_under_tls_those_who_say_who_they_are() {
     // The list of members is for users only.
     let refused = status.arg("--cacert").arg(&authority).output().expect("it runs");
     let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(refused.status.code() == Some(1) && said.contains("say --user"), "{said}");
+    assert!(refused.status.code() == Some(1) && said.contains("use --user"), "{said}");
     let mut plain = Command::new(env!("CARGO_BIN_EXE_quorate"));
     plain.args(["sequence", "orders", "--endpoints", &members[0].etcd]);
     let said = String::from_utf8(plain.output().expect("it runs").stderr).expect("text");
-    assert!(said.contains("speaks TLS: say --cacert") && !said.contains("unknown"), "{said}");
+    assert!(said.contains("speaks TLS: use --cacert") && !said.contains("unknown"), "{said}");
     let user = format!("root:{}", password.trim());
     until_it_says(status.args(["--user", &user]), |_, table| {
         table.contains("leader") && !table.contains("unreachable")

@@ -250,7 +250,8 @@ fn a_slow_or_full_disk_is_named_and_only_its_member_may_be_restarted() {
     assert!(caught_up.contains(" 503 ") && caught_up.contains("redis"), "{caught_up}");
 
     cluster.inject(2, json!({ "free_bytes": 900 << 20 }));
-    let short = "n2 is short of space, so its groups refuse writes to topics, files and Redis keys";
+    let short =
+        "n2 is short of space, so its groups refuse writes to topics, S3 objects and Redis keys";
     cluster.until(|status| causes(status) == [short]);
     assert_eq!(cluster.status(&[]).0, Some(0), "all members answer");
     cluster.inject(2, json!({}));

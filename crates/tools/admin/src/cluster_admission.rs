@@ -112,11 +112,11 @@ fn with_removal(sentence: String, removal: Option<Removal>) -> String {
     match removal {
         None => sentence,
         Some(Removal::Asked(id)) => format!(
-            "{sentence}; member {id:x} may have been removed: if it is not listed any more, the \
-             same command without --replace goes on"
+            "{sentence}; node {id:x} may have been removed: if it is not listed any more, the \
+             same command without --replace continues"
         ),
         Some(Removal::Done(id)) => format!(
-            "{sentence}; member {id:x} was removed: the same command without --replace goes on"
+            "{sentence}; node {id:x} was removed: the same command without --replace continues"
         ),
     }
 }
@@ -130,7 +130,7 @@ async fn try_to_admit(
         ConnectError::Unreachable(sentence) => Setback::NotNow(sentence),
         ConnectError::Refused(sentence) => Setback::Final(sentence),
     })?;
-    let listing = |error: CallError| Setback::of("the members cannot be listed", &error);
+    let listing = |error: CallError| Setback::of("the nodes cannot be listed", &error);
     let mut members = client.members_now().await.map_err(listing)?;
     loop {
         match next_step(&members, wanted, *removal).map_err(Setback::Final)? {
@@ -143,7 +143,7 @@ async fn try_to_admit(
                     // This request was refused, but an earlier one may still take effect.
                     Err(CallError::Refused(_)) => {}
                 }
-                let step = format!("member {old:x} cannot be removed");
+                let step = format!("node {old:x} cannot be removed");
                 members = removed.map_err(|error| Setback::of(&step, &error))?;
             }
             Step::Add => break,
@@ -173,10 +173,10 @@ fn check_scheme(members: &[Member], wanted: &Admission) -> Result<(), String> {
     let started = members.iter().filter(|member| !member.name.is_empty());
     let others = started.filter_map(|member| member.peer_ur_ls.first()).map(|url| is_tls(url));
     match (others.into_iter().next(), is_tls(&wanted.peer_url)) {
-        (Some(true), false) => Err("the members speak TLS with each other: say --peer-cert-file, \
+        (Some(true), false) => Err("the nodes speak TLS with each other: use --peer-cert-file, \
                                     --peer-key-file and --peer-trusted-ca-file, too"
             .to_owned()),
-        (Some(false), true) => Err("the members speak without TLS with each other: leave the \
+        (Some(false), true) => Err("the nodes speak without TLS with each other: leave the \
                                     --peer-… certificates out"
             .to_owned()),
         _ => Ok(()),
@@ -210,10 +210,10 @@ fn next_step(
     if others.any(|member| member.name == wanted.name) {
         let name = &wanted.name;
         let or = match old {
-            None => format!(", or say --replace {name}"),
+            None => format!(", or use --replace {name}"),
             Some(_) => String::new(),
         };
-        return Err(format!("a member is called {name} already: choose another --name{or}"));
+        return Err(format!("a node is called {name} already: choose another --name{or}"));
     }
     let added_id = added.map(|added| added.id);
     let still_there = |id: &u64| members.iter().any(|member| member.id == *id);
@@ -243,7 +243,7 @@ fn find(members: &[Member], name_or_id: &str) -> Result<Option<u64>, String> {
     let mut called = members.iter().filter(|member| is_called(member, name_or_id));
     match (called.next(), called.next()) {
         (Some(_), Some(_)) => {
-            Err(format!("more than one member is called {name_or_id}: say --replace with an id"))
+            Err(format!("more than one node is called {name_or_id}: use --replace with an id"))
         }
         (one, _) => Ok(one.map(|one| one.id)),
     }
@@ -251,7 +251,7 @@ fn find(members: &[Member], name_or_id: &str) -> Result<Option<u64>, String> {
 
 fn unknown_member(members: &[Member], name_or_id: &str) -> String {
     format!(
-        "no member is called {name_or_id}: the members are {}; if it was removed before, or this \
+        "no node is called {name_or_id}: the nodes are {}; if it was removed before, or this \
          one joins in addition, leave --replace out",
         names(members)
     )
@@ -259,8 +259,8 @@ fn unknown_member(members: &[Member], name_or_id: &str) -> String {
 
 fn removed_before(members: &[Member], name_or_id: &str) -> String {
     format!(
-        "no member was removed: none is called {name_or_id}, which an earlier attempt may have \
-         removed; the members are {}",
+        "no node was removed: none is called {name_or_id}, which an earlier attempt may have \
+         removed; the nodes are {}",
         names(members)
     )
 }
@@ -268,7 +268,7 @@ fn removed_before(members: &[Member], name_or_id: &str) -> String {
 fn in_use(known: &Member, wanted: &Admission) -> String {
     format!(
         "{} is the address of {} ({:x}), which has started before, with another data directory: \
-         say --replace {:x} if that directory is lost",
+         use --replace {:x} if that directory is lost",
         wanted.peer_url, known.name, known.id, known.id
     )
 }
@@ -341,7 +341,7 @@ mod tests {
     fn a_replace_without_a_match_is_reported() {
         let members = [member(1, "n1", "http://a:1"), member(4, "", "http://d:1")];
         let note = started(next_step(&members, &wanted(Some("n2")), None)).note.expect("told");
-        assert!(note.starts_with("no member was removed: none is called n2"), "{note}");
+        assert!(note.starts_with("no node was removed: none is called n2"), "{note}");
         next_step(&members[..1], &wanted(Some("n2")), None).expect_err("nothing begun");
     }
 
@@ -357,7 +357,7 @@ mod tests {
     fn an_address_that_is_in_use_must_be_replaced_by_name() {
         let members = [member(0xa, "n1", "http://d:1")];
         let refused = next_step(&members, &wanted(None), None).expect_err("in use");
-        assert!(refused.ends_with("say --replace a if that directory is lost"), "{refused}");
+        assert!(refused.ends_with("use --replace a if that directory is lost"), "{refused}");
         for old in ["n1", "A"] {
             assert_eq!(next_step(&members, &wanted(Some(old)), None), Ok(Step::Remove(0xa)));
         }
@@ -368,7 +368,7 @@ mod tests {
     fn no_member_is_removed_on_a_guess() {
         let members = [member(1, "twin", "http://a:1"), member(2, "twin", "http://b:1")];
         let step = |old| next_step(&members, &wanted(Some(old)), None);
-        assert!(step("twin").expect_err("two").contains("say --replace with an id"));
+        assert!(step("twin").expect_err("two").contains("use --replace with an id"));
         let none = step("n9").expect_err("none");
         assert!(none.contains("twin (1), twin (2)") && none.contains("leave --replace out"));
         assert_eq!(step("2"), Ok(Step::Remove(2)));
@@ -378,9 +378,9 @@ mod tests {
     fn a_name_that_another_member_has_is_refused_before_a_member_is_removed() {
         let members = [member(1, "n1", "http://a:1"), member(4, "n4", "http://b:1")];
         let refused = next_step(&members, &wanted(Some("n1")), None).expect_err("n4 is taken");
-        assert_eq!(refused, "a member is called n4 already: choose another --name");
+        assert_eq!(refused, "a node is called n4 already: choose another --name");
         let refused = next_step(&members, &wanted(None), None).expect_err("n4 is taken");
-        assert!(refused.ends_with("or say --replace n4"), "{refused}");
+        assert!(refused.ends_with("or use --replace n4"), "{refused}");
         assert_eq!(next_step(&members, &wanted(Some("n4")), None), Ok(Step::Remove(4)));
     }
 
@@ -410,7 +410,7 @@ mod tests {
         let after = [member(1, "n1", "http://a:1"), member(7, "n2", "http://c:1")];
         assert_eq!(next_step(&after, &wanted, Some(Removal::Done(2))), Ok(Step::Add));
         let told = with_removal("no".to_owned(), Some(Removal::Done(2)));
-        assert_eq!(told, "no; member 2 was removed: the same command without --replace goes on");
+        assert_eq!(told, "no; node 2 was removed: the same command without --replace continues");
         assert!(with_removal("no".to_owned(), asked).contains("may have been removed"));
         assert_eq!(with_removal("no".to_owned(), None), "no");
     }

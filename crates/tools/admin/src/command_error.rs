@@ -8,16 +8,16 @@ use tonic::Status;
 
 /// The ends of the members' refusals, with what helps.
 const REMEDIES: [(&str, &str); 10] = [
-    ("user name is empty", "authentication is on: say --user"),
+    ("user name is empty", "authentication is on: use --user"),
     ("user name not found", "quorate user list shows the users"),
     ("role name not found", "quorate role add creates a role"),
     ("root user does not exist", "run quorate user add root first"),
     ("invalid auth management", "root keeps its user and role while authentication is on"),
     ("permission denied", "this needs a user with the role root"),
     ("not enough started members", "it would cost the majority: see quorate status"),
-    ("unhealthy cluster", "a member is down, or has only just started: see quorate status"),
+    ("unhealthy cluster", "a node is down, or has only just started: see quorate status"),
     ("in sync with leader", "try again once quorate status shows no lag for it"),
-    ("bad leader transferee", "only a member that votes can lead"),
+    ("bad leader transferee", "only a node that votes can lead"),
 ];
 
 /// Each variant holds one sentence.

@@ -164,7 +164,7 @@ pub async fn watch(
                 }
                 failures = if next > before { 0 } else { failures + 1 };
                 if failures >= PATIENCE {
-                    return Err("members answer, and end the watch each time".to_owned());
+                    return Err("nodes answer, and end the watch each time".to_owned());
                 }
             }
             // On the first attempt, report the error at once, because a user is waiting.

@@ -9,10 +9,10 @@ pub(crate) fn named<'a>(members: &'a [Member], name: &str) -> Result<&'a Member,
     let mut called = members.iter().filter(|member| is_called(member, name));
     let sentence = match (called.next(), called.next()) {
         (Some(one), None) => return Ok(one),
-        (Some(_), Some(_)) => format!("more than one member is called {name}, so say an id"),
-        (None, _) => format!("no member is called {name}"),
+        (Some(_), Some(_)) => format!("more than one node is called {name}, so give an id"),
+        (None, _) => format!("no node is called {name}"),
     };
-    Err(CommandError::Refused(format!("{sentence}: the members are {}", names(members))))
+    Err(CommandError::Refused(format!("{sentence}: the nodes are {}", names(members))))
 }
 
 pub(crate) fn is_called(member: &Member, name_or_id: &str) -> bool {

@@ -98,7 +98,8 @@ pub async fn add(
     if let Some(member) = members.iter().find(taken) {
         let (name, peer) = (&member.name, member.peer_ur_ls.join(","));
         return Err(CommandError::Refused(format!(
-            "{name} at {peer} is a member already: choose another name and address, or remove it"
+            "{name} at {peer} is in the cluster already: choose another name and address, \
+             or remove it"
         )));
     }
     let wanted = Admission {
@@ -190,7 +191,7 @@ fn peer_url(members: &[Member], address: &str) -> Result<String, CommandError> {
         None => Ok(format!("{scheme}://{address}")),
         Some((given, _)) if given == scheme => Ok(address.to_owned()),
         Some(_) => Err(CommandError::Refused(format!(
-            "{address} does not fit: the members reach each other by {scheme}://"
+            "{address} does not fit: the nodes reach each other by {scheme}://"
         ))),
     }
 }

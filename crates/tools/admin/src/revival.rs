@@ -16,7 +16,7 @@ use etcd_api::quorate::{
     ReplicationGroup, ReviveGroupRequest, ReviveGroupResponse,
 };
 
-use crate::shard_lists::describe;
+use crate::shard_lists::{describe, service_name};
 use crate::topic_lists::plain;
 
 /// Time limit of one request.
@@ -124,7 +124,7 @@ impl Revival<'_> {
             (self.say)(&format!("still without a majority: {due}"));
         }
         if let Some(lost) = listed(&chosen, |group| group.condition == Condition::Lost) {
-            return Err(format!("no member that is left has a copy of {lost}: restore a backup"));
+            return Err(format!("no node that is left has a replica of {lost}: restore a backup"));
         }
         match self.group {
             _ if has_worked => {}
@@ -141,16 +141,17 @@ impl Revival<'_> {
         nodes: &[NodeView],
     ) -> Result<(), String> {
         for Group { id, holds, condition } in chosen {
+            let service = service_name(holds);
             match *condition {
                 Condition::Healthy => {}
                 Condition::Revivable(place) => (self.say)(&format!(
-                    "group {id} ({holds}) would go on with the copy of {}; what only the lost \
-                     members had would be lost",
+                    "group {id} ({service}) would continue with the replica of {}; what only the \
+                     lost nodes had would be lost",
                     nodes[place].member.name
                 )),
-                Condition::Lost => {
-                    (self.say)(&format!("group {id} ({holds}) has no copy left: restore a backup"))
-                }
+                Condition::Lost => (self.say)(&format!(
+                    "group {id} ({service}) has no replica left: restore a backup"
+                )),
             }
         }
         if chosen.iter().all(|group| group.condition == Condition::Healthy) {
@@ -239,8 +240,8 @@ impl Revival<'_> {
         match first_answering(self.access, &member.client_ur_ls, TIMEOUT).await {
             Ok((node, _)) => Ok(ShardsClient::new(node.channel())),
             Err(_) => Err(format!(
-                "{} does not answer, and may have a newer copy of a group: start it, or remove it \
-                 from the cluster",
+                "{} does not answer, and may have a newer replica of a group: start it, or remove \
+                 it from the cluster",
                 member.name
             )),
         }
@@ -253,8 +254,8 @@ impl Revival<'_> {
         let revived = client.revive_group(request).await;
         let revived = revived.map_err(|error| format!("{name}: {}", plain(error)))?.into_inner();
         (self.say)(&format!(
-            "group {id} goes on with the copy of {name}, which ends at entry {}; what only the \
-             lost members had is lost",
+            "group {id} continues with the replica of {name}, which ends at entry {}; what only \
+             the lost nodes had is lost",
             revived.last_entry
         ));
         if let Some(damage) = damage(&group.holds, &revived) {
@@ -300,7 +301,7 @@ impl Revival<'_> {
 fn listed(groups: &[&Group], is_meant: impl Fn(&Group) -> bool) -> Option<String> {
     let meant = groups.iter().filter(|group| is_meant(group));
     let names: Vec<_> =
-        meant.map(|group| format!("group {} ({})", group.id, group.holds)).collect();
+        meant.map(|group| format!("group {} ({})", group.id, service_name(&group.holds))).collect();
     (!names.is_empty()).then(|| names.join(", "))
 }
 

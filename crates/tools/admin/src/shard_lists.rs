@@ -83,7 +83,7 @@ pub async fn drain(
         if begun.elapsed() > DRAIN_TIMEOUT {
             let seconds = DRAIN_TIMEOUT.as_secs();
             return Err(format!(
-                "{member} still leads or votes after {seconds} s, and goes on handing over; see \
+                "{member} still leads or votes after {seconds} s, and continues handing over; see \
                  quorate shards"
             ));
         }
@@ -187,9 +187,17 @@ pub fn show(groups: &[ReplicationGroup]) -> String {
     table(&rows)
 }
 
+/// Words of the column HOLDS, and the names that `quorate status` has for these services.
+const SERVICE_NAMES: [(&str, &str); 2] = [("structures", "redis"), ("slots", "redis-cluster")];
+
+/// The name that `quorate status` has for the service of a group that holds `holds`.
+pub(crate) fn service_name(holds: &str) -> &str {
+    SERVICE_NAMES.into_iter().find(|(word, _)| *word == holds).map_or(holds, |(_, name)| name)
+}
+
 /// Explains the words of the column HOLDS that differ from the services of `quorate status`.
 pub fn legend(groups: &[ReplicationGroup]) -> Option<String> {
-    let names = [("structures", "redis"), ("slots", "redis-cluster")].into_iter();
+    let names = SERVICE_NAMES.into_iter();
     let shown = names.filter(|(holds, _)| groups.iter().any(|group| group.holds == *holds));
     let lines: Vec<_> =
         shown.map(|(holds, name)| format!("\n{holds}: the service {name}")).collect();

@@ -86,10 +86,10 @@ impl SlotContact {
             }
         }
         Err(match errors.is_empty() {
-            true => "no member tells of a port for Redis Cluster: start the members with \
+            true => "no node tells of a port for Redis Cluster: start the nodes with \
                      --redis-cluster, or give its address here"
                 .to_owned(),
-            false => format!("no member tells of its slots: {}", errors.join("; ")),
+            false => format!("no node tells of its slots: {}", errors.join("; ")),
         })
     }
 
@@ -97,7 +97,7 @@ impl SlotContact {
         match self.0.ask(&[&["CLUSTER"], words].concat()).await? {
             Answer::Text(text) => Ok(text),
             Answer::Refused(why) => Err(why.trim_start_matches("ERR ").to_owned()),
-            other => Err(format!("the member answers {other:?}")),
+            other => Err(format!("the node answers {other:?}")),
         }
     }
 
@@ -123,7 +123,7 @@ impl SlotContact {
         loop {
             let report = self.report().await;
             let report =
-                report.map_err(|why| format!("{why}; the move goes on: see quorate slots"))?;
+                report.map_err(|why| format!("{why}; the move continues: see quorate slots"))?;
             let target = report.groups.iter().filter(|group| group.group == to);
             let arrived: u32 = target.map(|group| count(&group.slots)).sum();
             let moving = report.groups.iter().flat_map(|group| &group.moving);

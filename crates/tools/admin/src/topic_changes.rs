@@ -152,7 +152,7 @@ async fn ask<C: Call>(member: &mut KafkaConnection, call: &C) -> Result<C::Answe
 }
 
 fn no_topic() -> String {
-    "the member's answer names no topic".to_owned()
+    "the node's answer names no topic".to_owned()
 }
 
 /// Reads an error code about a topic.

@@ -49,14 +49,14 @@ pub async fn contact(at: Whereabouts<'_>) -> Result<KafkaConnection, String> {
         addresses.extend(guessed.collect::<Vec<_>>());
     } else if addresses.is_empty() {
         return Err(format!(
-            "say --kafka with a member's address for Kafka's clients, such as {}: without TLS, a \
+            "use --kafka with a node's address for Kafka clients, such as {}: without TLS, a \
              password is sent only to an address that you give",
             likely.first().map_or("127.0.0.1:9092", String::as_str)
         ));
     }
     let found = first_of(at.access, &addresses, Some(cluster)).await;
     found.map_err(|why| {
-        format!("{why}; say --kafka with the address that a member has for Kafka's clients")
+        format!("{why}; use --kafka with the address that a node has for Kafka clients")
     })
 }
 
@@ -74,7 +74,7 @@ async fn first_of(
             Err(_) => errors.push(format!("{address}: no answer to a Kafka client")),
         }
     }
-    Err(format!("no member answers Kafka's clients: {}", errors.join("; ")))
+    Err(format!("no node answers Kafka clients: {}", errors.join("; ")))
 }
 
 async fn open(
@@ -91,7 +91,7 @@ async fn open(
     })?;
     let known = connection.ask(&MetadataRequest::default().with_topics(Some(Vec::new()))).await;
     // Before a login, members close the connection without an answer.
-    let hint = if access.user().is_none() { " (if authentication is on: say --user)" } else { "" };
+    let hint = if access.user().is_none() { " (if authentication is on: use --user)" } else { "" };
     let known = known.map_err(|failure| format!("{failure}{hint}"))?;
     let wanted = cluster.map(|id| format!("{id:016x}"));
     match known.cluster_id.as_deref() {

@@ -48,7 +48,7 @@ impl<'a> TopicLeaders<'a> {
             .with_allow_auto_topic_creation(false);
         let known = contact(self.at).await?.ask(&about).await;
         let known = known.map_err(|failure| failure.to_string())?;
-        let topic = known.topics.first().ok_or("the member's answer names no topic")?;
+        let topic = known.topics.first().ok_or("the node's answer names no topic")?;
         match ResponseError::try_from_code(topic.error_code) {
             None => {}
             Some(ResponseError::UnknownTopicOrPartition) => {
@@ -67,7 +67,7 @@ impl<'a> TopicLeaders<'a> {
             let leader = place.and_then(|place| leaders.get_mut(place));
             let address =
                 broker(partition.leader_id).map(|it| format!("{}:{}", &*it.host, it.port));
-            *leader.ok_or("the member's answer lacks partitions")? = address;
+            *leader.ok_or("the node's answer lacks partitions")? = address;
         }
         (self.id, self.leaders) = (topic.topic_id.as_u128(), leaders);
         Ok(())

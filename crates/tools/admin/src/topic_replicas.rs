@@ -44,7 +44,7 @@ pub(crate) async fn too_few(member: &mut KafkaConnection, topic: &str) -> Option
     (needed > replicas).then(|| {
         format!(
             "{topic} has {SETTING}={needed} but a replication factor of {replicas}, so every write \
-             with acks=all fails with NotEnoughReplicas; to mend it: quorate topics alter {topic} \
+             with acks=all fails with NotEnoughReplicas; to fix it: quorate topics alter {topic} \
              --setting {SETTING}={replicas}"
         )
     })

@@ -25,7 +25,7 @@ pub async fn finalize(
     match ShardsClient::new(member.channel()).finalize_upgrade(FinalizeUpgradeRequest {}).await {
         Ok(response) => Ok(response.into_inner()),
         Err(status) if status.code() == Code::Unimplemented => {
-            Err("the member that answered runs an older version: upgrade every member first".into())
+            Err("the node that answered runs an older version: upgrade every node first".into())
         }
         Err(status) => Err(plain(status)),
     }

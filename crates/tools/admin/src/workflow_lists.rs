@@ -32,7 +32,7 @@ pub async fn addresses(cluster: TargetCluster<'_>) -> Result<Vec<String>, Comman
     let addresses = advertised::addresses(&asked, "temporal").await;
     if addresses.is_empty() {
         return Err(CommandError::Refused(format!(
-            "{} names no address for Temporal's clients that can be reached from here: say \
+            "{} names no address for Temporal clients that can be reached from here: use \
              --temporal HOST:PORT",
             asked.endpoint
         )));
@@ -51,7 +51,7 @@ async fn client(
             Err(error) => errors.push(String::from(error)),
         }
     }
-    Err(format!("no member answers Temporal's clients: {}", errors.join("; ")))
+    Err(format!("no node answers Temporal clients: {}", errors.join("; ")))
 }
 
 /// Open workflows, one in each line.

@@ -380,10 +380,10 @@ pub fn refuse(error: &clap::Error) -> ExitCode {
 fn choices(help: &str) -> String {
     let usage = help.lines().find_map(|line| line.strip_prefix("Usage: ")).unwrap_or_default();
     let Some(command) = usage.split(' ').nth(1).filter(|word| !word.starts_with(['<', '['])) else {
-        return "say start, join, dev, status or restore; quorate --help says more".to_owned();
+        return "use start, join, dev, status or restore; quorate --help says more".to_owned();
     };
     let all = Arguments::command();
     let tasks = all.find_subcommand(command).into_iter().flat_map(clap::Command::get_subcommands);
     let names: Vec<&str> = tasks.map(clap::Command::get_name).collect();
-    format!("say one of {}; quorate {command} --help says more", names.join(", "))
+    format!("use one of {}; quorate {command} --help says more", names.join(", "))
 }

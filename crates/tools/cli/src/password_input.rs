@@ -13,7 +13,7 @@ const LINE_BYTES_MAX: u64 = 4096;
 /// command's data, and is left alone.
 pub(crate) fn for_login(user: &str) -> Result<String, UsageError> {
     if !std::io::stdin().is_terminal() {
-        let sentence = "--user needs a password: set QUORATE_PASSWORD, or say --password";
+        let sentence = "--user needs a password: set QUORATE_PASSWORD, or use --password";
         return Err(UsageError(sentence.to_owned()));
     }
     ask(&format!("Password of {user}: "))

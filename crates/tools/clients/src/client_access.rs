@@ -112,9 +112,7 @@ impl ClientAccess {
         let tls = match (cacert, own_files(cert, key)?) {
             (None, None) => None,
             (None, Some(_)) => {
-                return Err(
-                    "--cert needs --cacert, the authority of the servers' certificates".to_owned()
-                );
+                return Err("--cert needs --cacert, the CA of the servers' certificates".to_owned());
             }
             (Some(authority), own) => Some(ClientTls::new(&read_file(authority)?, own)?),
         };
@@ -167,10 +165,10 @@ impl ClientAccess {
     fn address<'a>(&self, endpoint: &'a str) -> Result<&'a str, ConnectError> {
         let (scheme, bare) = endpoint.split_once("://").unwrap_or(("", endpoint));
         let refusal = match (scheme, self.is_secure()) {
-            ("https", false) => format!("{endpoint} needs --cacert, the authority to believe"),
+            ("https", false) => format!("{endpoint} needs --cacert, the CA certificate to trust"),
             ("http", true) => format!("{endpoint} is without TLS: leave --cacert out"),
             ("" | "http" | "https", _) => return Ok(bare.trim_end_matches('/')),
-            _ => format!("{endpoint} is no endpoint: say host:port, or a URL of http or https"),
+            _ => format!("{endpoint} is no endpoint: use host:port, or a URL of http or https"),
         };
         Err(ConnectError::Refused(refusal))
     }
@@ -202,7 +200,7 @@ impl ClientAccess {
             Err(_) => true,
         };
         if has_failed && self.lacks_tls(endpoint).await {
-            return Err(ConnectError::Refused(format!("{endpoint} speaks TLS: say --cacert")));
+            return Err(ConnectError::Refused(format!("{endpoint} speaks TLS: use --cacert")));
         }
         let channel = channel?;
         let key = self.user().map(|(name, password)| format!("Bearer {name}:{password}").parse());
@@ -394,11 +392,10 @@ fn client_config(authority: &[u8]) -> Result<ConfigBuilder<ClientConfig, WantsCl
     let algorithms = certificates::provider().signature_verification_algorithms;
     let authorities = match authority {
         [] => Vec::new(),
-        pem => certificates::certificates(pem)
-            .map_err(|error| format!("the authority's file: {error}"))?,
+        pem => certificates::certificates(pem).map_err(|error| format!("the CA file: {error}"))?,
     };
-    let verifier = ChainVerifier::new(authorities, algorithms)
-        .map_err(|error| format!("the authority: {error}"))?;
+    let verifier =
+        ChainVerifier::new(authorities, algorithms).map_err(|error| format!("the CA: {error}"))?;
     verifying_with(verifier)
 }
 
@@ -430,7 +427,7 @@ impl ClientTls {
     /// `authority` is the PEM text of the trusted CAs.
     fn new(authority: &[u8], own: OwnFiles) -> Result<ClientTls, String> {
         if authority.is_empty() {
-            return Err("the authority's file is empty".to_owned());
+            return Err("the CA file is empty".to_owned());
         }
         ClientTls::of(client_config(authority)?, own)
     }
@@ -463,7 +460,7 @@ impl ClientTls {
         if self.has_certificate {
             format!("{endpoint} does not take the certificate of --cert: {alert:?}")
         } else {
-            format!("{endpoint} wants a client's certificate: say --cert and --key")
+            format!("{endpoint} wants a client's certificate: use --cert and --key")
         }
     }
 }
@@ -492,7 +489,7 @@ async fn authenticate(
         }
     };
     let token = reply.token.parse();
-    let unfit = |_| ConnectError::Refused("the member's token cannot be sent back".to_owned());
+    let unfit = |_| ConnectError::Refused("the node's token cannot be sent back".to_owned());
     token.map(Some).map_err(unfit)
 }
 
@@ -590,7 +587,7 @@ mod tests {
             assert!(!secure.lacks_tls(&addresses[0]).await);
             let refused = plain.temporal_channel(&addresses[0], CONNECT_TIMEOUT).await;
             let Err(ConnectError::Refused(why)) = refused else { panic!("it needs TLS") };
-            assert!(why.contains("speaks TLS: say --cacert"), "{why}");
+            assert!(why.contains("speaks TLS: use --cacert"), "{why}");
             let advice = secure.lacks_https(&format!("http://{}", addresses[0])).await;
             let expected = format!("--advertise-etcd https://{}", addresses[0]);
             assert!(advice.is_some_and(|advice| advice.ends_with(&expected)));
@@ -672,7 +669,7 @@ mod tests {
             let none = ClientAccess::read(authority, None, None).expect("an authority");
             let (cert, key) = (others.member.as_path(), others.member_key.as_path());
             let strange = ClientAccess::read(authority, Some(cert), Some(key)).expect("they fit");
-            for (access, hint) in [(none, "say --cert and --key"), (strange, "does not take")] {
+            for (access, hint) in [(none, "use --cert and --key"), (strange, "does not take")] {
                 let refused = first_answering(&access, &endpoints, CONNECT_TIMEOUT).await;
                 let Err(ConnectError::Refused(why)) = refused else { panic!("it is not let in") };
                 assert!(why.contains(hint), "{why}");

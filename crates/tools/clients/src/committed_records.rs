@@ -40,7 +40,7 @@ impl Committed {
 /// The committed records from an offset on. An aborted transaction ends at its producer's next
 /// marker.
 pub fn committed(answered: PartitionData, from: i64) -> Result<Committed, Failure> {
-    let damaged = |why: String| Failure::Damaged(format!("a member sent damaged records: {why}"));
+    let damaged = |why: String| Failure::Damaged(format!("a node sent corrupt records: {why}"));
     let mut batches = answered.records.unwrap_or_default();
     let mut aborted = answered.aborted_transactions.unwrap_or_default();
     aborted.sort_unstable_by_key(|one| one.first_offset);

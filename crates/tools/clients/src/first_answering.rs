@@ -55,7 +55,7 @@ pub async fn first_answering(
 async fn explained(access: &ClientAccess, endpoint: &str, error: ConnectError) -> ConnectError {
     match error {
         ConnectError::Unreachable(_) if access.lacks_tls(endpoint).await => ConnectError::Refused(
-            format!("{endpoint} speaks TLS: say --cacert with the file of its authority"),
+            format!("{endpoint} speaks TLS: use --cacert with the file of its CA"),
         ),
         ConnectError::Unreachable(_) => {
             access.objection(endpoint).await.map_or(error, ConnectError::Refused)
@@ -80,7 +80,7 @@ async fn contact(
 fn of_all(errors: Vec<ConnectError>) -> ConnectError {
     let hopeless = errors.iter().all(|error| matches!(error, ConnectError::Refused(_)));
     let sentences: Vec<String> = errors.into_iter().map(String::from).collect();
-    let sentence = format!("no member could be asked: {}", sentences.join("; "));
+    let sentence = format!("no node could be asked: {}", sentences.join("; "));
     if hopeless { ConnectError::Refused(sentence) } else { ConnectError::Unreachable(sentence) }
 }
 

@@ -191,13 +191,13 @@ impl KafkaConnection {
                 break frame;
             }
             if self.stream.read_buf(&mut self.received).await.map_err(retry)? == 0 {
-                return Err(retry("the member closed the connection"));
+                return Err(retry("the node closed the connection"));
             }
         };
         let header_version = C::Answer::header_version(C::VERSION);
         let header = ResponseHeader::decode(&mut frame, header_version).map_err(retry)?;
         if header.correlation_id != self.answered {
-            return Err(retry("the member answered another request"));
+            return Err(retry("the node answered another request"));
         }
         self.answered += 1;
         C::Answer::decode(&mut frame, C::VERSION).map_err(retry)
@@ -207,7 +207,7 @@ impl KafkaConnection {
         let Some(length) = self.received.first_chunk::<4>() else { return Ok(None) };
         let length = usize::try_from(i32::from_be_bytes(*length)).unwrap_or(usize::MAX);
         if length > ANSWER_BYTES_MAX {
-            return Err(retry("the member's answer is too long"));
+            return Err(retry("the node's answer is too long"));
         }
         if self.received.len() < 4 + length {
             return Ok(None);

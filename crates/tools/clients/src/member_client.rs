@@ -64,7 +64,7 @@ impl From<Status> for CallError {
         // Without a user, changes of members are refused as if by an unknown one.
         let nameless = ["user name is empty", "user name not found"];
         if nameless.iter().any(|why| status.message().ends_with(why)) {
-            text.push_str(" (authentication is on: say --user)");
+            text.push_str(" (authentication is on: use --user)");
         }
         match status.code() {
             Code::InvalidArgument

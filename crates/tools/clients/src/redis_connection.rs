@@ -126,7 +126,7 @@ impl RedisConnection {
             }
             let read = self.stream.read_buf(&mut self.received).await;
             if read.map_err(|error| error.to_string())? == 0 {
-                return Err("the member has closed the connection".to_owned());
+                return Err("the node has closed the connection".to_owned());
             }
         }
     }

@@ -443,8 +443,8 @@ impl DevCluster<'_> {
         let member = (0..self.cluster.len()).find(|member| self.cluster.is_running(*member))?;
         let (spec, verdict) = (self.cluster.spec(member), report.verdict());
         Some(format!(
-            "{verdict}. If their data is lost for good, this makes a cluster of {} alone, with all \
-             that it has:\n  {} --force-new-cluster",
+            "{verdict}. If their data is permanently lost, this makes a cluster of {} alone, with \
+             all that it has:\n  {} --force-new-cluster",
             spec.name,
             self.guide().start(spec)
         ))
@@ -635,7 +635,7 @@ impl DevCluster<'_> {
         examples.iter().for_each(|line| text.push_str(&format!("  {line}\n")));
         for missing in missing {
             let name = &missing.name;
-            text.push_str(&format!("\n{name} is a member and does not run. "));
+            text.push_str(&format!("\n{name} is in the cluster and does not run. "));
             if let Some(place) = self.place_of(missing).or_else(|| next.clone()) {
                 let join = guide.join(report, &place, Some(name));
                 text.push_str(&format!("If its data is lost, replace it:\n  {join}\n"));
@@ -721,7 +721,7 @@ mod tests {
         let refused = || refuse_taken_ports([&spec].into_iter());
         let refusal = refused().expect_err("this test listens");
         assert!(refusal.starts_with(&format!("{address} is in use by ")), "{refusal}");
-        assert!(refusal.contains("or say --offset "), "{refusal}");
+        assert!(refusal.contains("or use --offset "), "{refusal}");
         // Once it has run, it stays where it is.
         std::fs::create_dir_all(root.join("n1")).expect("made");
         std::fs::write(root.join("n1/identity"), "").expect("written");

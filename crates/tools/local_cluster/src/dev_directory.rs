@@ -189,11 +189,11 @@ fn arrange(
     let count = members.len();
     if count == 0 {
         let why = left_out.join("; ");
-        return Err(format!("{directory} holds no node to run: {why}; say another --data-dir"));
+        return Err(format!("{directory} holds no node to run: {why}; use another --data-dir"));
     }
     if nodes.is_some_and(|nodes| nodes != count) {
         return Err(format!(
-            "{directory} holds a cluster of {count} nodes: leave --nodes out, or say another \
+            "{directory} holds a cluster of {count} nodes: leave --nodes out, or use another \
              --data-dir"
         ));
     }
@@ -254,7 +254,7 @@ fn sort_out<'a>(found: &'a [Found], directory: &str) -> (Vec<&'a Found>, Vec<Str
                 Some("was removed from the cluster, or replaced, and is left out".to_owned())
             }
             Standing::Member if !is_ours => Some(format!(
-                "is a member of the cluster, but nothing says where it listens: start it with \
+                "is a node of the cluster, but nothing says where it listens: start it with \
                  quorate start --data-dir {directory}/{name} and its addresses"
             )),
             Standing::Member => None,
@@ -299,7 +299,7 @@ fn offset_of(members: &[&Found], directory: &str, wanted: Option<u16>) -> Result
     let offsets: BTreeSet<u16> = offsets.collect();
     match (wanted, offsets.first()) {
         (Some(wanted), Some(offset)) if !offsets.contains(&wanted) => Err(format!(
-            "{directory} holds a cluster with --offset {offset}: leave --offset out, or say \
+            "{directory} holds a cluster with --offset {offset}: leave --offset out, or use \
              another --data-dir"
         )),
         (Some(wanted), _) => Ok(wanted),
@@ -313,7 +313,7 @@ fn refuse_shared_ports(
     directory: &str,
 ) -> Result<(), String> {
     let described = |member: &Found| match &member.owner {
-        Some(owner) => format!("{} (member {})", member.directory, owner.member),
+        Some(owner) => format!("{} (node {})", member.directory, owner.member),
         None => member.directory.clone(),
     };
     let mut taken: Vec<(&str, &Found)> = Vec::new();

@@ -51,7 +51,7 @@ impl LocalCluster {
         directory: &Path,
         output: Output,
     ) -> LocalCluster {
-        assert!(!addresses.is_empty(), "a cluster has members");
+        assert!(!addresses.is_empty(), "a cluster has nodes");
         let names: Vec<String> = (1..=addresses.len()).map(|n| format!("n{n}")).collect();
         addresses.iter_mut().for_each(|member| member.clients.truncate(1));
         let peers = addresses.iter().map(|member| member.peer.clone());
@@ -68,7 +68,7 @@ impl LocalCluster {
 
     /// A cluster of these members. Starts none.
     pub fn of(server: Server, specs: Vec<MemberSpec>, output: Output) -> LocalCluster {
-        assert!(!specs.is_empty(), "a cluster has members");
+        assert!(!specs.is_empty(), "a cluster has nodes");
         let processes = specs.iter().map(|_| None).collect();
         let servers = vec![server; specs.len()];
         let (orphan, access) = (Orphan::StopsByItself, ClientAccess::default());
@@ -209,7 +209,7 @@ impl LocalCluster {
     }
 
     pub fn start(&mut self, member: usize) -> Result<(), String> {
-        assert!(self.processes[member].is_none(), "a member is started once");
+        assert!(self.processes[member].is_none(), "a node is started once");
         let spec = &self.specs[member];
         let process = MemberProcess::start(spec, &self.servers[member], self.output, self.orphan)
             .map_err(|error| format!("cannot start {}: {error}", spec.name))?;
@@ -461,7 +461,7 @@ async fn is_ready(access: &ClientAccess, address: &str, running: usize) -> Resul
     let members = client.members().await.map_err(|error| error.to_string())?;
     let heard_of = members.iter().filter(|member| !member.client_ur_ls.is_empty());
     if heard_of.count() < running {
-        return Err("it has not heard of every member yet".to_owned());
+        return Err("it has not heard of every node yet".to_owned());
     }
     Ok(())
 }

@@ -114,7 +114,7 @@ pub fn recorded(data_dir: &Path) -> Result<Option<LocalMember>, String> {
     };
     let damaged = || {
         format!(
-            "{} is damaged: write the node's name and addresses into it, as in those of the other \
+            "{} is corrupt: write the node's name and addresses into it, as in those of the other \
              nodes",
             path.display()
         )
@@ -159,7 +159,7 @@ mod tests {
         assert_eq!(recorded(data_dir), Ok(Some(member)));
         for damaged in [&golden[1..], &golden[..40], "name \netcd a\npeer b\nadmin c\n", ""] {
             std::fs::write(&path, damaged).expect("written");
-            assert!(recorded(data_dir).expect_err("damaged").contains("is damaged"));
+            assert!(recorded(data_dir).expect_err("damaged").contains("is corrupt"));
         }
     }
 

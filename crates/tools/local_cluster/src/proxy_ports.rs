@@ -14,7 +14,7 @@ use crate::running_process::port_is_taken;
 /// # Errors
 /// One sentence about an address that cannot be used.
 pub fn start_proxies(proxies: &[String], members: &[String]) -> Result<LinkProxies, String> {
-    assert_eq!(proxies.len(), members.len(), "one proxy per member");
+    assert_eq!(proxies.len(), members.len(), "one proxy per node");
     let bind = |address: &String| {
         let listener = TcpListener::bind(address)?;
         listener.set_nonblocking(true)?;

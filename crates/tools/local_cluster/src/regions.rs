@@ -69,12 +69,12 @@ impl fmt::Display for RegionError {
             RegionError::DelayAlone => f.write_str("--region-delay needs --regions"),
             RegionError::Founded { count } => write!(
                 f,
-                "this cluster was founded with {count} regions: leave --regions out, or say \
+                "this cluster was founded with {count} regions: leave --regions out, or use \
                  another --data-dir"
             ),
             RegionError::Damaged(path) => write!(
                 f,
-                "{} is damaged: it needs the lines nodes N, regions N and round-trip-ms N",
+                "{} is corrupt: it needs the lines nodes N, regions N and round-trip-ms N",
                 path.display()
             ),
             RegionError::File(path, error) => write!(f, "cannot use {}: {error}", path.display()),

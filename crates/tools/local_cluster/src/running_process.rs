@@ -78,7 +78,7 @@ pub(crate) fn port_is_taken(address: &str, has_run: Option<&str>, offset: Option
         }
         None => {
             let offset = offset.map_or_else(|| "N".to_owned(), |offset| offset.to_string());
-            format!("{address} is in use by {by}: stop {stop}, or say --offset {offset}")
+            format!("{address} is in use by {by}: stop {stop}, or use --offset {offset}")
         }
     }
 }
@@ -118,7 +118,7 @@ mod tests {
             assert_eq!(listener(&address).map(|process| process.id), Some(std::process::id()));
             let own = named(std::process::id());
             let said = port_is_taken(&address, None, Some(7));
-            assert_eq!(said, format!("{address} is in use by {own}: stop it, or say --offset 7"));
+            assert_eq!(said, format!("{address} is in use by {own}: stop it, or use --offset 7"));
             let said = port_is_taken(&address, Some("n2"), None);
             assert!(
                 said.ends_with(&format!("where n2 listens, is in use by {own}: stop it first"))

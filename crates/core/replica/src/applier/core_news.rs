@@ -109,8 +109,8 @@ impl Applier {
     pub(super) fn on_core_refusal(&mut self, refusal: Refusal) {
         match ClusterError::of(refusal) {
             Some(ClusterError::ForeignDirectory) => self.fatal(
-                "the cluster knows this member with another data directory: its data was lost or \
-                 exchanged, and starting empty could undo acknowledged writes; replace the member"
+                "the cluster knows this node with another data directory: its data was lost or \
+                 exchanged, and starting empty could undo acknowledged writes; replace the node"
                     .into(),
             ),
             Some(ClusterError::Membership(MembershipRefusal::MemberRemoved)) => {

@@ -639,8 +639,8 @@ impl LogMachine {
         let node = self.config.node;
         self.stopped = true;
         self.effects.push_back(LogEffect::Removed(format!(
-            "member {node} was removed from the cluster and stops; its data is of no more use: to \
-             bring this machine back, add it as a new member and start it on an empty directory"
+            "node {node} was removed from the cluster and stops; its data is of no more use: to \
+             bring this machine back, add it as a new node and start it on an empty directory"
         )));
     }
 

@@ -44,9 +44,9 @@ impl LogMachine {
         }
         let node = self.config.node;
         self.fatal(format!(
-            "the data directory of member {node} was set back to an older copy: this is its start \
-             {own}, and the cluster has already seen start {number}; what the member acknowledged \
-             in between is gone, so its votes could undo acknowledged writes; replace the member"
+            "the data directory of node {node} was set back to an older copy: this is its start \
+             {own}, and the cluster has already seen start {number}; what the node acknowledged \
+             in between is gone, so its votes could undo acknowledged writes; replace the node"
         ));
     }
 }

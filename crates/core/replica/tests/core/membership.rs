@@ -486,6 +486,6 @@ fn a_member_told_by_a_peer_that_it_was_removed_stops() {
     assert_eq!(node.log.status().groups[0].membership.voters, nodes(&[1, 2, 3]));
     node.log.handle(LogEvent::Removed, now, &mut node.disk);
     cluster.settle();
-    assert!(cluster.fatal[&gone].contains("add it as a new member"));
+    assert!(cluster.fatal[&gone].contains("add it as a new node"));
     assert!(cluster.removed.contains(&gone));
 }

@@ -173,5 +173,5 @@ fn errors_are_plain_sentences() {
         WalError::Corrupt { damage: damage.clone(), detail: "batch 9 is not there".into() };
     assert_eq!(corrupt.to_string(), "log file 3 is corrupt at byte 8192: batch 9 is not there");
     let lost = WalError::StateLost { damage, detail: "batch 9 is not there".into() };
-    assert!(lost.to_string().ends_with("so this member must be replaced"));
+    assert!(lost.to_string().ends_with("so this node must be replaced"));
 }

@@ -61,7 +61,7 @@ fn a_group_on_three_of_five_members_counts_by_itself() {
 
 #[test]
 fn members_that_are_behind() {
-    let behind = |services| format!("n3 is behind in {services}; restart no other member now");
+    let behind = |services| format!("n3 is behind in {services}; restart no other node now");
     check_but(three().progress(3, TOPICS, Behind), "nny", &behind("topics"));
     let both = three().progress(3, TOPICS, Unconfirmed).progress(3, KEYS, Behind);
     check_but(both, "nny", &behind("keys, topics"));
@@ -69,7 +69,7 @@ fn members_that_are_behind() {
     let unaware = three().report(3, |report| report.groups.truncate(1));
     check_but(unaware, "nny", &behind("topics"));
     let joining = Cluster::of(4).report(4, |report| report.is_joining = true);
-    check_but(joining, "yyyy", "n4 does not vote in every group yet; restart no other member now");
+    check_but(joining, "yyyy", "n4 does not vote in every group yet; restart no other node now");
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_non_voting_copy_may_lag() {
         })
     };
     check(with_learner(true), "yyyy", "healthy: 4 of 4, leader n2");
-    check_but(with_learner(false), "yyyy", "n4 is behind in topics; restart no other member now");
+    check_but(with_learner(false), "yyyy", "n4 is behind in topics; restart no other node now");
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn available_databases_need_their_copies() {
     check(three().available(2), "yyy", "healthy: 3 of 3, leader n2");
     check(three().available(3), "nnn", "healthy: 3 of 3, leader n2");
     let behind = |needed| three().available(needed).copy(3, |copy| copy.is_caught_up = false);
-    let said = "n3 is behind in available databases; restart no other member now";
+    let said = "n3 is behind in active-active databases; restart no other node now";
     check_but(behind(1), "yyy", said);
     check_but(behind(2), "nny", said);
 }
@@ -109,11 +109,11 @@ fn links_that_are_down() {
 #[test]
 fn damage_shortage_and_alarms() {
     let damaged = three().report(1, |report| report.is_damaged = true);
-    let remedy = "keep the others up until its log says that the damage is repaired";
-    check_but(damaged, "ynn", &format!("n1 repairs damaged files; {remedy}"));
+    let remedy = "keep the others up until its log says that the corruption is repaired";
+    check_but(damaged, "ynn", &format!("n1 repairs corrupt files; {remedy}"));
     let short = three().report(1, |report| report.shortage = Shortage::Streams);
-    let said = "n1 is short of space, so its groups refuse writes to topics, files and Redis keys; \
-                delete data, or enlarge its disk or quota";
+    let said = "n1 is short of space, so its groups refuse writes to topics, S3 objects and Redis \
+                keys; delete data, or enlarge its disk or quota";
     check_but(short, "yyy", said);
     let alarm = three().answer(2, |answer| answer.complaint = "CORRUPT".to_owned());
     check_but(alarm, "yyy", "n2 reports CORRUPT");
@@ -200,11 +200,11 @@ fn less_knowledge_never_allows_more() {
 #[test]
 fn a_write_fails_for_lack_of_a_majority_of_voters() {
     let cause = lost_majority(&three().down(1).down(3).0);
-    assert_eq!(cause.as_deref(), Some("no majority: 1 of 3 members answers; start n1, n3"));
+    assert_eq!(cause.as_deref(), Some("no majority: 1 of 3 nodes answers; start n1, n3"));
     let mut learning = three().down(1).down(2);
     learning.0[2].is_voter = false;
     let cause = lost_majority(&learning.0);
-    assert_eq!(cause.as_deref(), Some("no majority: 0 of 2 members answer; start n1, n2"));
+    assert_eq!(cause.as_deref(), Some("no majority: 0 of 2 nodes answer; start n1, n2"));
     assert_eq!(lost_majority(&three().down(1).contact(3, Contact::Refused).0), None);
 }
 

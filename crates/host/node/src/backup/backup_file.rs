@@ -374,7 +374,7 @@ impl ChunkStream {
         match self.file.read_exact(&mut bytes) {
             Ok(()) => Ok(bytes),
             Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
-                Err(self.wrong("ends too early: it was cut off or is damaged"))
+                Err(self.wrong("ends too early: it was cut off or is corrupt"))
             }
             Err(error) => Err(format!("cannot read {}: {error}", self.path.display())),
         }
@@ -406,14 +406,14 @@ impl ChunkStream {
     fn description(&mut self) -> Result<BackupDescription, String> {
         let (preamble, length) = self.preamble()?;
         if length > DESCRIPTION_MAX {
-            return Err(self.wrong("is damaged at byte 10"));
+            return Err(self.wrong("is corrupt at byte 10"));
         }
         let body = self.read(length as usize)?;
         let checksum = crc32c::crc32c_append(crc32c::crc32c(&preamble), &body);
         let sound = self.u32()? == checksum;
         let version = u16::from_be_bytes([preamble[8], preamble[9]]);
         let description = BackupDescription::decode(version, &body).filter(|_| sound);
-        let description = description.ok_or_else(|| self.wrong("is damaged in its first bytes"))?;
+        let description = description.ok_or_else(|| self.wrong("is corrupt in its first bytes"))?;
         if description.bytes != self.length {
             let (found, expected) = (self.length, description.bytes);
             return Err(self.wrong(&format!("has {found} bytes where {expected} were written")));
@@ -433,7 +433,7 @@ impl ChunkStream {
             let place = format!("chunk {} of group {}", number + 1, snapshot.group);
             let length = self.u32()?;
             if length > CHUNK_MAX {
-                return Err(self.wrong(&format!("is damaged in {place}")));
+                return Err(self.wrong(&format!("is corrupt in {place}")));
             }
             let chunk = self.read(length as usize)?;
             take(&snapshot, number, &chunk, number + 1 == snapshot.chunks)
@@ -445,7 +445,7 @@ impl ChunkStream {
         let padded = padding.len().checked_sub(DIGEST).filter(|length| *length < BLOCK as usize);
         match padded {
             Some(length) if padding[..length].iter().all(|byte| *byte == 0) => Ok(()),
-            _ => Err(self.wrong("goes on behind its end")),
+            _ => Err(self.wrong("has data after its end")),
         }
     }
 }
@@ -467,7 +467,7 @@ fn check_digest(chunks: &mut ChunkStream) -> Result<String, String> {
     if digest.finalize()[..] == stored[..] {
         return Ok(stored.iter().map(|byte| format!("{byte:02x}")).collect());
     }
-    Err(chunks.wrong("is damaged: its SHA-256 is not the one written at its end"))
+    Err(chunks.wrong("is corrupt: its SHA-256 is not the one written at its end"))
 }
 
 /// Of a state that does not change meanwhile.

@@ -141,7 +141,7 @@ impl NodeHandle {
                         Ok(()) => return Some(group),
                         Err(RequestError::Behind) if !node.is_stopping() && !is_parked() => {}
                         Err(error) => {
-                            tracing::warn!(%group, %error, "a backup has what this member knows");
+                            tracing::warn!(%group, %error, "a backup has what this node knows");
                             return None;
                         }
                     }

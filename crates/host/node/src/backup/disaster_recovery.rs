@@ -94,7 +94,7 @@ pub fn force_new_cluster(
     };
     let Some(old) = directory.identity().cloned() else {
         return Err(format!(
-            "force-new-cluster needs the data directory of a member, and {} is new",
+            "force-new-cluster needs the data directory of a node, and {} is new",
             directory.path().display()
         ));
     };
@@ -123,7 +123,7 @@ pub fn force_new_cluster(
             && core.members().map_err(sentence)?.len() <= 1
             && logged.members.iter().all(|member| *member == old.node);
         if is_alone && !interrupted {
-            tracing::info!("force-new-cluster: this member is alone in its cluster already");
+            tracing::info!("force-new-cluster: this node is alone in its cluster already");
             // Other members may have joined by the next start with the same settings.
             directory.force_is_done()?;
             return Ok(None);
@@ -155,8 +155,8 @@ pub fn force_new_cluster(
 fn tell_forced(old: &DirectoryIdentity, Refounded { cluster, member, .. }: &Refounded) {
     let (old_cluster, old_member) = (old.cluster, old.node);
     tracing::warn!(
-        "forced a new cluster {cluster:x} in place of {old_cluster:x}: member {member}, which was \
-         {old_member}, is the only one in it; members of the old cluster are refused, and join the \
+        "forced a new cluster {cluster:x} in place of {old_cluster:x}: node {member}, which was \
+         {old_member}, is the only one in it; nodes of the old cluster are refused, and join the \
          new one with empty data directories"
     );
 }
@@ -174,9 +174,9 @@ fn refuse_missing(
     }
     let names: Vec<String> = missing.iter().map(ToString::to_string).collect();
     Err(format!(
-        "no new cluster is made, and nothing was changed: this member has no copy of {}, which \
-         hold topics or rows of tables; use a member that has them (`quorate shards` named them), \
-         or add --drop-missing-groups to go on without what they hold",
+        "no new cluster is made, and nothing was changed: this node has no replica of {}, which \
+         hold topics or rows of tables; use a node that has them (`quorate shards` named them), \
+         or add --drop-missing-groups to continue without what they hold",
         names.join(", ")
     ))
 }
@@ -278,7 +278,7 @@ fn check_log(
         let found = check_whole_log((group, &kind), &mut disk, applied).map_err(|why| {
             format!(
                 "no new cluster is made of {}, and nothing was changed, because of its log: {why}; \
-                 if a start without --force-new-cluster goes on with what comes before that, try \
+                 if a start without --force-new-cluster continues with what comes before that, try \
                  again afterwards, and otherwise restore a backup",
                 directory.path().display()
             )
@@ -296,7 +296,7 @@ fn check_log(
     }
     if contents.was_damaged {
         tracing::warn!(
-            "force-new-cluster: the log was damaged at an earlier start; what this member had \
+            "force-new-cluster: the log was corrupt at an earlier start; what this node had \
              acknowledged and lost then is not in the new cluster"
         );
     }
@@ -305,8 +305,8 @@ fn check_log(
 
 fn without_keys(directory: &DataDirectory) -> String {
     format!(
-        "no new cluster is made of {}, and nothing was changed: this member has not copied the \
-         cluster's members and keys yet; start another survivor with --force-new-cluster, or \
+        "no new cluster is made of {}, and nothing was changed: this node has not copied the \
+         cluster's nodes and keys yet; start another survivor with --force-new-cluster, or \
          restore a backup",
         directory.path().display()
     )

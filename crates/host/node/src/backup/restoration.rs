@@ -367,7 +367,7 @@ fn take_chunk(
     }
     match machine.write_snapshot_chunk(part.position, number, chunk, done).map_err(sentence)? {
         SnapshotWrite::Written | SnapshotWrite::Installed => Ok(()),
-        SnapshotWrite::Refused(SnapshotRefusal::Damaged) => Err("the chunk is damaged".to_owned()),
+        SnapshotWrite::Refused(SnapshotRefusal::Damaged) => Err("the chunk is corrupt".to_owned()),
         SnapshotWrite::Refused(SnapshotRefusal::Foreign(why)) => Err(why.to_owned()),
         SnapshotWrite::Refused(_) => Err("the chunk is out of order".to_owned()),
     }

@@ -39,12 +39,12 @@ const ALWAYS: &str = "it is always so";
 const CHECKED: &str = "replicas are compared all the time, whatever is set";
 const LEASES: &str = "leases survive a change of leader, whatever is set";
 const NO_V2: &str = "there is no v2 API and no v2 store";
-const TRACES: &str = "traces name the member";
+const TRACES: &str = "traces name the node";
 const ROTATION: &str = "have logrotate do it, with copytruncate";
 const NO_PROXY: &str = "there is no proxy mode";
 const ONE_CERTIFICATE: &str =
-    "the certificate of peer-cert-file is shown to other members, too: it must be valid for both";
-const NO_DISCOVERY: &str = "discovery services are not asked; say initial-cluster";
+    "the certificate of peer-cert-file is shown to other nodes, too: it must be valid for both";
+const NO_DISCOVERY: &str = "discovery services are not asked; set initial-cluster";
 
 /// The names are without `experimental-`, a prefix that some versions of etcd require.
 const FLAGS: &[(&str, Form, Meaning)] = &[
@@ -91,8 +91,8 @@ const FLAGS: &[(&str, Form, Meaning)] = &[
     ("tls-min-version", Value, Same),
     ("tls-max-version", Value, Same),
     ("cipher-suites", Value, Same),
-    ("client-cert-file", Value, Ignored("a member does not call its own clients' port")),
-    ("client-key-file", Value, Ignored("a member does not call its own clients' port")),
+    ("client-cert-file", Value, Ignored("a node does not call its own clients' port")),
+    ("client-key-file", Value, Ignored("a node does not call its own clients' port")),
     ("client-cert-allowed-cn", Value, Refused(&[], "give the users of these names a role")),
     ("peer-client-cert-file", Value, Ignored(ONE_CERTIFICATE)),
     ("peer-client-key-file", Value, Ignored(ONE_CERTIFICATE)),
@@ -130,7 +130,7 @@ const FLAGS: &[(&str, Form, Meaning)] = &[
     ("enable-lease-checkpoint", Switch, Ignored(LEASES)),
     ("enable-lease-checkpoint-persist", Switch, Ignored(LEASES)),
     ("downgrade-check-time", Value, Ignored("there is no downgrade to look for")),
-    ("max-learners", Value, Ignored("one member at a time may be a learner")),
+    ("max-learners", Value, Ignored("one node at a time may be a learner")),
     ("warning-apply-duration", Value, Ignored("durations are in the metrics")),
     ("warning-unary-request-duration", Value, Same),
     ("metrics", Value, Ignored("every metric is always there")),
@@ -142,10 +142,10 @@ const FLAGS: &[(&str, Form, Meaning)] = &[
     ("v2-deprecation", Value, Ignored(NO_V2)),
     // Flags of earlier versions of etcd.
     ("enable-v2v3", Value, Ignored(NO_V2)),
-    ("wait-cluster-ready-timeout", Value, Ignored("a member serves once there is a leader")),
-    ("debug", Switch, Ignored("say log-level")),
-    ("log-package-levels", Value, Ignored("say log-level")),
-    ("logger", Value, Ignored("say log-format")),
+    ("wait-cluster-ready-timeout", Value, Ignored("a node serves once there is a leader")),
+    ("debug", Switch, Ignored("set log-level")),
+    ("log-package-levels", Value, Ignored("set log-level")),
+    ("logger", Value, Ignored("set log-format")),
     ("log-format", Value, Same),
     ("log-outputs", Value, Same),
     ("enable-log-rotation", Switch, Ignored(ROTATION)),
@@ -182,7 +182,7 @@ const FLAGS: &[(&str, Form, Meaning)] = &[
     ("proxy-read-timeout", Value, Ignored(NO_PROXY)),
     ("wal-dir", Value, Refused(&[], "the log is kept in data-dir; put that on the fast disk")),
     ("config-file", Value, ConfigFile),
-    ("unsafe-no-fsync", Switch, Refused(&["false"], "nothing is acknowledged before its sync")),
+    ("unsafe-no-fsync", Switch, Refused(&["false"], "nothing is acknowledged before its fsync")),
 ];
 
 /// How the flag is handled; `None` if etcd has no flag of this name.

@@ -78,7 +78,7 @@ pub(super) fn read(settings: &Settings, has_certificate: bool) -> Result<Vec<Fac
         let Protocol { name: face, usual_port } = *protocol;
         let Some(places) = places else {
             if advertised.is_some() {
-                return Err(format!("advertise-{face} needs {face}: say where to listen"));
+                return Err(format!("advertise-{face} needs {face}: set a listen address"));
             }
             continue;
         };
@@ -102,7 +102,7 @@ pub(super) fn read(settings: &Settings, has_certificate: bool) -> Result<Vec<Fac
             let port = listen[0].address.rsplit_once(':').map_or("0", |(_, port)| port);
             return Err(format!(
                 "{face} listens on every address, and clients of other machines must be told one: \
-                 say for example --advertise-{face} {}:{port}",
+                 use, for example, --advertise-{face} {}:{port}",
                 settings.name.as_deref().unwrap_or("this-host")
             ));
         }

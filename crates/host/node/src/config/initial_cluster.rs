@@ -67,13 +67,12 @@ impl ClusterIdentity {
     /// salt.
     pub(crate) fn salted(&self, name: &str, salt: &str) -> Result<ClusterIdentity, String> {
         let salted = |kind, id: u64| stable_hash(&[kind, &format!("{id:016x}"), salt]);
-        let ids: Vec<_> =
-            self.ids.iter().map(|id| NodeId(salted("restored member", id.0))).collect();
+        let ids: Vec<_> = self.ids.iter().map(|id| NodeId(salted("restored node", id.0))).collect();
         let own = self.members.iter().position(|member| member.name == name);
         let own = own.ok_or_else(|| format!("initial-cluster does not list {name:?}"))?;
         let distinct: BTreeSet<NodeId> = ids.iter().copied().collect();
         if distinct.len() < ids.len() {
-            return Err("two members get the same id; say another token".to_owned());
+            return Err("two nodes get the same id; use another token".to_owned());
         }
         let (id, members) = (salted("restored cluster", self.id), self.members.clone());
         Ok(ClusterIdentity { id, node: ids[own], members, ids })
@@ -95,7 +94,7 @@ impl ClusterIdentity {
         }
         let distinct: BTreeSet<NodeId> = ids.iter().copied().collect();
         if distinct.len() < ids.len() {
-            return Err("two members get the same id; give one another name".to_owned());
+            return Err("two nodes get the same id; give one another name".to_owned());
         }
         let own = members.iter().position(|member| member.name == name);
         let own = own.ok_or_else(|| format!("initial-cluster does not list {name:?}"))?;
@@ -125,12 +124,12 @@ pub(super) fn members(
     };
     let members = parse(list, state)?;
     let own = members.iter().find(|member| member.name == name).ok_or_else(|| {
-        format!("initial-cluster does not list this member, {name:?} (set by name)")
+        format!("initial-cluster does not list this node, {name:?} (set by name)")
     })?;
     let own = own.address.clone();
     match advertised {
         Some(advertised) if advertised != own => Err(format!(
-            "initial-cluster has this member, {name:?}, at {own}, but {setting} is {advertised}"
+            "initial-cluster has this node, {name:?}, at {own}, but {setting} is {advertised}"
         )),
         _ => Ok((members, own)),
     }
@@ -159,7 +158,7 @@ fn parse(list: &str, state: ClusterState) -> Result<Vec<InitialMember>, String> 
     };
     if members.len() > most {
         let listed = members.len();
-        return Err(format!("initial-cluster lists {listed} members; at most {most} are possible"));
+        return Err(format!("initial-cluster lists {listed} nodes; at most {most} are possible"));
     }
     Ok(members)
 }

@@ -126,7 +126,7 @@ fn members_scheme(settings: &Settings) -> Result<Scheme, String> {
         let scheme = listen_url::place("initial-cluster", place)?.scheme;
         match (said, scheme) {
             (Scheme::Tls, Scheme::Plain) | (Scheme::Plain, Scheme::Tls) => {
-                let sentence = "peer URLs are https:// for all members or for none";
+                let sentence = "peer URLs are https:// for all nodes or for none";
                 return Err(sentence.to_owned());
             }
             (Scheme::Unsaid, scheme) => said = scheme,

@@ -116,9 +116,9 @@ fn contradictions_are_refused_in_one_sentence() {
         ("initial-cluster = 'default=https://a:1'", "peer says https://, but there is no"),
         (
             "peer-auto-tls = true\ninitial-cluster = 'default=https://a:1,b=http://b:1'",
-            "peer URLs are https:// for all members or for none",
+            "peer URLs are https:// for all nodes or for none",
         ),
-        ("initial-cluster = 'n1=a:1'", "does not list this member, \"default\""),
+        ("initial-cluster = 'n1=a:1'", "does not list this node, \"default\""),
         ("initial-cluster = 'default=a:1,default=b:1'", "lists \"default\" twice"),
         ("initial-cluster = 'default=a:1,b=a:1'", "lists the address a:1 twice"),
         ("initial-cluster = 'default'", "it should look like name=host:port"),
@@ -130,7 +130,7 @@ fn contradictions_are_refused_in_one_sentence() {
         ("heartbeat-ms = 0", "heartbeat-ms must not be 0"),
         ("lease-ms = 251", "lease-ms must be at most a quarter of election-ms"),
         ("front-ends = 0", "front-ends must be between 1 and 256"),
-        ("name = '../etc'", "name, \"../etc\", is no directory's: say data-dir"),
+        ("name = '../etc'", "name, \"../etc\", is no directory's: set data-dir"),
         ("max-request-bytes = 14680065", "it must be at most 14680064"),
         ("max-txn-ops = 16385", "max-txn-ops is 16385; it must be at most 16384"),
         ("name = ''", "the name \"\" is not possible"),
@@ -205,7 +205,7 @@ fn the_advertised_peer_url_is_the_listed_one_or_the_only_one() {
     let list = "initial-cluster = 'default=a:1'\n";
     let differs = format!("{list}initial-advertise-peer-urls = 'http://b:1'");
     let sentence = refusal(&differs);
-    let expected = "this member, \"default\", at a:1, but initial-advertise-peer-urls is b:1";
+    let expected = "this node, \"default\", at a:1, but initial-advertise-peer-urls is b:1";
     assert!(sentence.ends_with(expected), "{sentence}");
 }
 

@@ -79,7 +79,7 @@ impl Words<'_> {
             // Members connect to each other, and certificates are the only way to recognize them.
             || (self.purpose == Purpose::Members && !is_made);
         if needs_authority && self.trusted_ca.is_none() {
-            return Err(format!("{prefix}trusted-ca-file is needed: whom else to believe?"));
+            return Err(format!("{prefix}trusted-ca-file is needed: it names the CA to trust"));
         }
         if self.purpose == Purpose::Members && is_made && self.trusted_ca.is_some() {
             let sentence = "peer-auto-tls makes certificates that no peer-trusted-ca-file signs";

@@ -88,7 +88,7 @@ impl Reporters {
     fn begin(&self, node: &NodeHandle, question: &Question, caller: Option<&Caller>) -> Reporting {
         let mut faces = self.0.get(question.name.as_str()).into_iter().flatten();
         faces.find_map(|face| face.report(node.clone(), question, caller)).unwrap_or_else(|| {
-            let unknown = format!("this member does not know the question {:?}", question.name);
+            let unknown = format!("this node does not know the question {:?}", question.name);
             Box::pin(std::future::ready(Err(ReportError::Invalid(unknown))))
         })
     }

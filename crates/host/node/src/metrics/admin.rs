@@ -149,7 +149,7 @@ fn fault_routes(faults: &'static InjectedFaults, services: Vec<&'static str>) ->
         // Protects against web pages: a browser does not send this content type to another site
         // without asking that site first.
         if headers.get(header::CONTENT_TYPE).is_none_or(|kind| kind != "application/json") {
-            let sentence = "say Content-Type: application/json".to_owned();
+            let sentence = "use Content-Type: application/json".to_owned();
             return (StatusCode::UNSUPPORTED_MEDIA_TYPE, sentence).into_response();
         }
         let set = PretendedFaults::from_json(&body)

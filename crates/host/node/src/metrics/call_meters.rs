@@ -137,12 +137,12 @@ impl Protocols {
     pub(crate) fn render(&self, text: &mut String) {
         let known = self.rendered.lock().unwrap_or_else(PoisonError::into_inner);
         let name = "quorate_call_duration_seconds";
-        let _ = writeln!(text, "# HELP {name} Clients' calls.\n# TYPE {name} histogram");
+        let _ = writeln!(text, "# HELP {name} Client requests.\n# TYPE {name} histogram");
         for (labels, cost) in known.iter().flat_map(|calls| calls.used()) {
             cost.took.render_series(name, &labels, text);
         }
         let name = "quorate_call_errors_total";
-        let _ = writeln!(text, "# HELP {name} Calls that failed.\n# TYPE {name} counter");
+        let _ = writeln!(text, "# HELP {name} Requests that failed.\n# TYPE {name} counter");
         for (labels, cost) in known.iter().flat_map(|calls| calls.used()) {
             let labels = labels.trim_end_matches(',');
             let _ = writeln!(text, "{name}{{{labels}}} {}", cost.failed.get());

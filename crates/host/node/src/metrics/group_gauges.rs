@@ -11,10 +11,10 @@ use replica::{GroupStatus, NodeStatus};
 type Pick = fn(&GroupStatus) -> u64;
 
 const FAMILIES: [(&str, &str, Pick); 3] = [
-    ("quorate_group_has_leader", "Whether this member knows the group's leader.", |group| {
+    ("quorate_group_has_leader", "Whether this node knows the group's leader.", |group| {
         group.leader.is_some().into()
     }),
-    ("quorate_group_is_leader", "Whether this member leads the group.", |group| {
+    ("quorate_group_is_leader", "Whether this node leads the group.", |group| {
         (group.role == Role::Leader).into()
     }),
     ("quorate_group_term", "The group's term. Each election raises it.", |group| group.term.0),
@@ -36,7 +36,7 @@ impl NodeHandle {
     }
 
     pub(super) fn render_reachable(&self, text: &mut String) {
-        let help = "Whether the member's messages have arrived in the last three seconds.";
+        let help = "Whether the node's messages have arrived in the last three seconds.";
         let mut gauge = LabelledGauge::begin(text, "quorate_peer_reachable", help);
         for member in self.other_member_ids() {
             let id = member.to_string();

@@ -39,7 +39,7 @@ impl NodeHandle {
         for (kind, shortage) in KINDS {
             gauge.sample(&[("kind", kind)], self.shared.state.room_before(shortage) as f64);
         }
-        let help = "Whether this member lacks the space for writes of the kind.";
+        let help = "Whether this node lacks the space for writes of the kind.";
         let mut gauge = LabelledGauge::begin(text, "quorate_writes_refused", help);
         let now = self.space_shortage(status);
         for (kind, shortage) in KINDS {

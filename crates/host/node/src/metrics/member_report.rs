@@ -44,7 +44,7 @@ impl NodeHandle {
     /// What it still lacks, in words for operators.
     pub async fn await_groups(&self) -> Result<(), String> {
         if let Some(parked) = self.meters().panics.report().parked.first() {
-            return Err(format!("this member {parked}"));
+            return Err(format!("this node {parked}"));
         }
         let report = self.report_without_links().await.map_err(|error| error.to_string())?;
         let is_behind = |group: &&GroupReport| {
@@ -54,7 +54,7 @@ impl NodeHandle {
         let behind = report.groups.iter().filter(is_behind).map(|group| group.service.as_str());
         let mut behind: BTreeSet<&str> = behind.collect();
         if report.available.is_some_and(|copy| !copy.is_caught_up) {
-            behind.insert("available databases");
+            behind.insert("active-active databases");
         }
         match Vec::from_iter(behind).join(", ") {
             all if !all.is_empty() => Err(format!("behind in {all}")),

@@ -327,7 +327,7 @@ impl Meters {
             ),
             (
                 "quorate_snapshot_sends_total",
-                "Snapshots begun to be sent to members that lag.",
+                "Snapshots begun to be sent to nodes that lag.",
                 &self.snapshot_sends,
             ),
             (
@@ -342,7 +342,7 @@ impl Meters {
         [
             (
                 "etcd_disk_wal_fsync_duration_seconds",
-                "Durations of the log's synced writes.",
+                "Durations of the log's fsynced writes.",
                 &self.log_sync,
             ),
             (
@@ -357,7 +357,7 @@ impl Meters {
             ),
             (
                 "quorate_log_sync_duration_seconds",
-                "Durations of the log's synced writes.",
+                "Durations of the log's fsynced writes.",
                 &self.log_sync,
             ),
             (
@@ -385,10 +385,14 @@ impl Meters {
                 "Entries that one turn of the log machine appended to a log.",
                 &self.log_append_entries,
             ),
-            ("quorate_log_write_bytes", "Bytes of the log's synced writes.", &self.log_write_bytes),
+            (
+                "quorate_log_write_bytes",
+                "Bytes of the log's fsynced writes.",
+                &self.log_write_bytes,
+            ),
             (
                 "quorate_peer_append_entries",
-                "Entries of one append sent to another member.",
+                "Entries of one append sent to another node.",
                 &self.peer_append_entries,
             ),
             (
@@ -439,7 +443,7 @@ impl Meters {
             let _ = writeln!(text, "{name}{{Remote=\"{peer}\"}} {connected}");
         }
         let name = "etcd_network_peer_round_trip_time_seconds";
-        let help = "From a heartbeat to its answer, while this member leads.";
+        let help = "From a heartbeat to its answer, while this node leads.";
         let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} histogram");
         for (peer, meters) in &*peers {
             meters.round_trip.render_series(name, &format!("To=\"{peer}\","), text);

@@ -71,12 +71,12 @@ impl NodeHandle {
             ),
             gauge(
                 "etcd_server_is_leader",
-                "Whether this member leads.",
+                "Whether this node leads.",
                 f64::from(u8::from(leader == Some(self.member_id()))),
             ),
             gauge(
                 "etcd_server_is_learner",
-                "Whether this member only receives the log.",
+                "Whether this node only receives the log.",
                 f64::from(u8::from(self.is_learner())),
             ),
             gauge(
@@ -177,13 +177,13 @@ impl NodeHandle {
         };
         let exported = meters.traces_exported.get();
         let name = "quorate_traced_calls_exported_total";
-        begin(name, "Traced calls that the collector took.", &[("", exported)]);
+        begin(name, "Traced requests that the collector took.", &[("", exported)]);
         let dropped = [
             ("{reason=\"queue\"}", meters.traces_not_queued.get()),
             ("{reason=\"collector\"}", meters.traces_not_taken.get()),
         ];
         let name = "quorate_traced_calls_dropped_total";
-        begin(name, "Traced calls that no collector will hear of.", &dropped);
+        begin(name, "Traced requests that no collector will hear of.", &dropped);
         let rejected = meters.spans_rejected.get();
         let name = "quorate_trace_spans_rejected_total";
         begin(name, "Spans that the collector took and rejected.", &[("", rejected)]);
@@ -208,7 +208,7 @@ impl NodeHandle {
             let _ = writeln!(text, "{name}{{part=\"{part}\"}} {bytes}");
         }
         let name = "quorate_waiting_requests";
-        begin(text, name, "Requests of this member's clients that have no outcome yet.");
+        begin(text, name, "Requests of this node's clients that have no outcome yet.");
         for group in &status.groups {
             let _ = writeln!(text, "{name}{{group=\"{}\"}} {}", group.group.0, group.waiting);
         }
@@ -221,13 +221,13 @@ fn render_peers(status: &NodeStatus, text: &mut String) {
     let families: [(&str, &str, Pick); 3] = [
         (
             "quorate_peer_lag_entries",
-            "Entries that the member is not known to have.",
+            "Entries that the node is not known to have.",
             |group, peer| group.last_index.saturating_sub(peer.matched),
         ),
-        ("quorate_peer_inflight_bytes", "Bytes of entries on the way to the member.", |_, peer| {
+        ("quorate_peer_inflight_bytes", "Bytes of entries on the way to the node.", |_, peer| {
             peer.inflight_bytes as u64
         }),
-        ("quorate_peer_inflight_appends", "Appends on the way to the member.", |_, peer| {
+        ("quorate_peer_inflight_appends", "Appends on the way to the node.", |_, peer| {
             peer.inflight_messages as u64
         }),
     ];
@@ -241,7 +241,7 @@ fn render_peers(status: &NodeStatus, text: &mut String) {
         }
     }
     let name = "quorate_peer_state";
-    begin(text, name, "1 for the way in which the leader sends to the member.");
+    begin(text, name, "1 for the way in which the leader sends to the node.");
     for (group, peer) in peers() {
         for (state, label) in STATES {
             let (id, is) = (group.group.0, u8::from(peer.state == state));

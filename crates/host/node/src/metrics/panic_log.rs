@@ -84,7 +84,7 @@ impl PanicLog {
 
     /// Appends the metrics as Prometheus text.
     pub(crate) fn render(&self, text: &mut String) {
-        let help = "Groups that this member does not apply, since their applier has panicked.";
+        let help = "Groups that this node does not apply, since their applier has panicked.";
         let parked = self.parked_groups().len();
         LabelledGauge::begin(text, "quorate_parked_groups", help).sample(&[], parked as f64);
         let name = "quorate_task_panics_total";

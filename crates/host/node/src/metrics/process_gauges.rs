@@ -23,7 +23,7 @@ pub fn process_gauges() -> Vec<Gauge> {
     )];
     if let Some(times) = Times::read() {
         gauges.extend([
-            gauge("process_cpu_seconds_total", "Processor time spent.", times.cpu_seconds),
+            gauge("process_cpu_seconds_total", "CPU time spent.", times.cpu_seconds),
             gauge("process_virtual_memory_bytes", "Address space.", times.virtual_bytes),
             gauge("process_start_time_seconds", "Start, since the epoch.", times.started),
         ]);

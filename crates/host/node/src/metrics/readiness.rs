@@ -92,7 +92,7 @@ async fn tell_when_voting(handle: &NodeHandle) {
             return;
         }
         if !waited {
-            tracing::info!("this member copies the data and does not vote yet: keep the others up");
+            tracing::info!("this node copies the data and does not vote yet: keep the others up");
         }
         waited = true;
         tokio::time::sleep(VOTE_INTERVAL).await;

@@ -87,9 +87,9 @@ pub(super) async fn answer_health(
     let question = HealthQuestion::decode(frame).map_err(failed)?;
     let refusal = |reason, text: &str| Refusal { reason, text: text.to_owned() };
     let report = if question.cluster_id != network.local.cluster {
-        Err(refusal(RefusalReason::NotAMember, "this member is of another cluster"))
+        Err(refusal(RefusalReason::NotAMember, "this node is of another cluster"))
     } else if network.directory.feature_level() < HealthQuestion::FEATURE_LEVEL {
-        Err(refusal(RefusalReason::FeatureLevel, "a member runs an older version"))
+        Err(refusal(RefusalReason::FeatureLevel, "a node runs an older version"))
     } else {
         let report = network.directory.health().await;
         report.map_err(|text| refusal(RefusalReason::NotAMember, &text))

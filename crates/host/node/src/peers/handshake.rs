@@ -52,9 +52,9 @@ impl fmt::Display for HandshakeError {
             HandshakeError::Failed(reason) => f.write_str(reason),
             HandshakeError::Refused(refusal) => write!(f, "refused: {refusal}"),
             HandshakeError::OwnDirectoryRefused => {
-                f.write_str("it knows this member by another data directory")
+                f.write_str("it knows this node by another data directory")
             }
-            HandshakeError::OwnRemoval => f.write_str("this member was removed from the cluster"),
+            HandshakeError::OwnRemoval => f.write_str("this node was removed from the cluster"),
             HandshakeError::Answered => f.write_str("it only had a question"),
         }
     }
@@ -186,10 +186,10 @@ fn check_caller(network: &Network, hello: &Hello, is_to_read: bool) -> Result<Ar
         // A removed member may connect for as long as a group still needs it.
         let settled = network.tells_removed.load(Ordering::Acquire);
         if settled && network.directory.is_removed(hello.sender) {
-            let text = format!("member {} was removed from the cluster", hello.sender);
+            let text = format!("node {} was removed from the cluster", hello.sender);
             return Err(Refusal { reason: RefusalReason::Removed, text });
         }
-        let text = format!("{} is not a member that {own} knows", hello.sender);
+        let text = format!("{} is not a node that {own} knows", hello.sender);
         return Err(Refusal { reason: RefusalReason::NotAMember, text });
     };
     if hello.sender > own && !is_to_read {
@@ -242,7 +242,7 @@ fn check_directory(network: &Network, hello: &Hello) -> Result<(), Refusal> {
     if known == 0 || known == hello.directory_id {
         return Ok(());
     }
-    let text = format!("member {} had another data directory", hello.sender);
+    let text = format!("node {} had another data directory", hello.sender);
     Err(Refusal { reason: RefusalReason::OtherDirectory, text })
 }
 

@@ -207,13 +207,13 @@ pub(super) fn network(
 fn expulsion(own: NodeId, why: Expelled) -> String {
     match why {
         Expelled::OtherDirectory { by } => format!(
-            "member {by} knows this member, {own}, by another data directory: this one was emptied \
+            "node {by} knows this node, {own}, by another data directory: this one was emptied \
              or replaced, and what it had promised is lost; delete the directory and replace the \
-             member (quorate join --replace {own})"
+             node (quorate join --replace {own})"
         ),
         Expelled::Removed { by } => format!(
-            "this member, {own}, was removed from the cluster, says member {by}: it stops for \
-             good; to join again, as a new member, start with an empty data directory"
+            "this node, {own}, was removed from the cluster, says node {by}: it stops \
+             permanently; to join again, as a new node, start with an empty data directory"
         ),
     }
 }

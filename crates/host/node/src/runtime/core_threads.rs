@@ -352,7 +352,7 @@ impl LogTask {
             }
             LogEffect::ReadAt { group, members } => {
                 let at = members.iter().flatten().map(ToString::to_string).collect::<Vec<_>>();
-                let at = if members.is_some() { at.join(",") } else { "this member".to_owned() };
+                let at = if members.is_some() { at.join(",") } else { "this node".to_owned() };
                 tracing::debug!(%group, at, "where its state is read");
                 // A read may rely on what was applied since the log machine heard of it.
                 let applied = self.shared.progress_of(group).applied.load(Ordering::Acquire);
@@ -412,7 +412,7 @@ impl ApplierThread {
         if catch_unwind(AssertUnwindSafe(|| self.apply_events(&mut batch))).is_err() {
             let parked = self.as_parked();
             tracing::error!(
-                "this member {parked}; its other services go on: please report this bug with the \
+                "this node {parked}; its other services continue: please report this bug with the \
                  message above"
             );
             self.shared.meters.panics.park(self.kind, parked);
@@ -587,7 +587,7 @@ impl ApplierThread {
             // Until there is room, the first chunk is refused again and again.
             LogEvent::SnapshotTooLarge { group, chunk: 1.., .. } => {
                 return tracing::warn!(
-                    "the disk has no room for a new copy of group {group} beside what it holds"
+                    "the disk has no room for a new replica of group {group} beside what it holds"
                 );
             }
             _ => return,

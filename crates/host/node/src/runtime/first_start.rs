@@ -71,7 +71,7 @@ fn recall(
     let has_taken_over = has_joined && recorded.own_address() == Some(config.own_peer_address());
     if recorded.cluster == settings.id && recorded.node != settings.node && !has_taken_over {
         return Err(format!(
-            "the data directory {path} belongs to member {}, not to {}: members cannot share or \
+            "the data directory {path} belongs to node {}, not to {}: nodes cannot share or \
              swap directories",
             recorded.node, settings.node
         ));
@@ -99,7 +99,7 @@ fn recall(
     if founded_elsewhere && config.cluster_state == ClusterState::New {
         tracing::info!(
             "initial-cluster is not the one that cluster {:x} was founded with; it is ignored, \
-             since {path} says who this member is",
+             since {path} says who this node is",
             recorded.cluster
         );
     }
@@ -125,7 +125,7 @@ fn join(
         .map(|member| member.address.as_str())
         .collect();
     if others.is_empty() {
-        return Err("initial-cluster must list members of the cluster to join".to_owned());
+        return Err("initial-cluster must list nodes of the cluster to join".to_owned());
     }
     let question = Question { feature_level: config.feature_level, addresses: own };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -144,7 +144,7 @@ fn join(
         true => (Standing::Learner, "a learner"),
         false => (Standing::Voter, "a voter"),
     };
-    tracing::info!("joining cluster {:x} as {role}, member {}", answer.cluster_id, member.id);
+    tracing::info!("joining cluster {:x} as {role}, node {}", answer.cluster_id, member.id);
     Ok((directory.record(answer.cluster_id, member.id, known)?, standing))
 }
 
@@ -170,13 +170,13 @@ async fn discover(
         }
         if strangers.is_empty() {
             return Err(format!(
-                "no member of the cluster to join answers: {}",
+                "no node of the cluster to join answers: {}",
                 complaints.join("; ")
             ));
         }
         let own = question.addresses.join(",");
         return Err(format!(
-            "{} knows no member with the peer address {own}: add it first (quorate member add, or \
+            "{} knows no node with the peer address {own}: add it first (quorate member add, or \
              quorate join, which does both)",
             strangers.join(", ")
         ));
@@ -185,7 +185,7 @@ async fn discover(
 
 fn already_started(member: &DiscoveredMember) -> String {
     format!(
-        "member {} ({:?}) has started before, with another data directory: what it promised is \
+        "node {} ({:?}) has started before, with another data directory: what it promised is \
          lost with that; replace it (quorate join --replace {})",
         member.id, member.name, member.id
     )
@@ -249,7 +249,7 @@ mod tests {
         let first = identified(&first).expect("new");
         let second = config(root.path(), &format!("name = 'n2'\n{LIST}"));
         let sentence = identified(&second).expect_err("another's directory");
-        assert!(sentence.contains(&format!("belongs to member {}", first.node)), "{sentence}");
+        assert!(sentence.contains(&format!("belongs to node {}", first.node)), "{sentence}");
     }
 
     /// The settings of a replaced member still contain the cluster's first list of members.
@@ -292,7 +292,7 @@ mod tests {
                      initial-cluster = 'n4=127.0.0.1:1'";
         let alone = config(root.path(), lines);
         let sentence = identified(&alone).expect_err("no member answers");
-        assert!(sentence.contains("must list members of the cluster to join"), "{sentence}");
+        assert!(sentence.contains("must list nodes of the cluster to join"), "{sentence}");
         let directory = DataDirectory::open(root.path()).expect("it can be tried again");
         assert_eq!(directory.identity(), None);
     }

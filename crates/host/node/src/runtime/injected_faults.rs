@@ -210,7 +210,7 @@ impl SkewedClock {
 
 fn ids(texts: &[String]) -> Result<Vec<NodeId>, String> {
     let id = |text: &String| {
-        u64::from_str_radix(text, 16).map(NodeId).map_err(|_| format!("{text:?} is no member's id"))
+        u64::from_str_radix(text, 16).map(NodeId).map_err(|_| format!("{text:?} is no node's id"))
     };
     texts.iter().map(id).collect()
 }

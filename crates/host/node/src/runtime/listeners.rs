@@ -60,7 +60,7 @@ impl Listeners {
         let apart: Vec<&str> = apart.filter_map(|place| port(&place.address)).collect();
         let recorded = recorded.filter(|recorded| !recorded.ends_with(":0"));
         let known = recorded.filter(|_| !config.peer_is_said).and_then(|recorded| {
-            let refused = |why| tracing::warn!("{why}, where members know this one");
+            let refused = |why| tracing::warn!("{why}, where nodes know this one");
             bind("peer", recorded, &apart).map_err(refused).ok()
         });
         let (etcd, etcd_address) = bind_all("etcd", &config.etcd, &apart)?;
@@ -71,7 +71,7 @@ impl Listeners {
         if let Some(recorded) = recorded
             && port(recorded) != Some(&peer_address.port().to_string())
         {
-            tracing::info!("members know this one at {recorded}, and it listens at {peer_address}");
+            tracing::info!("nodes know this one at {recorded}, and it listens at {peer_address}");
         }
         let (admin, admin_address) = bind_admin(config, &apart)?;
         let addresses = Addresses { etcd: etcd_address, peer: peer_address, admin: admin_address };
@@ -131,7 +131,7 @@ fn bind_admin(
         return Err(refusal);
     }
     let (listener, address) = bind("admin", ANY_PORT, apart)?;
-    tracing::info!("{refusal}: operators are served on {address}; say admin to choose the place");
+    tracing::info!("{refusal}: operators are served on {address}; set admin to choose the place");
     Ok((vec![listener], address))
 }
 

@@ -63,7 +63,7 @@ impl MemberDirectory for ConsistentCoreDirectory {
     fn settle(&self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async {
             let barrier = self.handle.read_barrier(GroupId::CONSISTENT_CORE, SETTLE_TIMEOUT).await;
-            barrier.map_err(|error| format!("it cannot say who the members are: {error}"))
+            barrier.map_err(|error| format!("it cannot say who the nodes are: {error}"))
         })
     }
 }

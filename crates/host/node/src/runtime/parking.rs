@@ -66,7 +66,7 @@ impl NodeHandle {
         }
         let Some(parked) = self.meters().panics.parked_applier(group) else { return Ok(()) };
         if THROTTLE.may_log() {
-            tracing::warn!(%group, "a request is rejected, since this member {parked}");
+            tracing::warn!(%group, "a request is rejected, since this node {parked}");
         }
         self.meters().failed_requests.increment();
         // Boxed, so that the futures of other requests do not grow.

@@ -159,7 +159,7 @@ fn a_removed_member_remembers_it() {
     let Err(refusal) = Node::start(&plan.config(0), Vec::new()) else {
         panic!("it should be refused")
     };
-    assert!(refusal.contains("is of a member that was removed"), "{refusal}");
+    assert!(refusal.contains("is of a node that was removed"), "{refusal}");
 }
 
 #[test]

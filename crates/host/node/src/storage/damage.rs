@@ -219,7 +219,7 @@ impl DamageLog {
     /// Appends the metrics as Prometheus text.
     pub(crate) fn render(&self, text: &mut String) {
         let name = "quorate_damage_found_total";
-        let help = "Damaged places that were found in stored files.";
+        let help = "Corrupt locations that were found in stored files.";
         let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
         for (kind, found) in FileKind::ALL.iter().zip(&self.found) {
             let _ = writeln!(text, "{name}{{kind=\"{}\"}} {}", kind.label(), found.get());
@@ -229,9 +229,13 @@ impl DamageLog {
         let open = places.open.len().max(usize::from(places.stall.is_some() || is_copying));
         let scrubbed_at = self.scrubbed_at.load(Ordering::Relaxed);
         for (name, help, value) in [
-            ("quorate_damage_repaired_total", "Repairs of damage.", self.repaired.get()),
-            ("quorate_damage_unrepaired", "Damaged places that are not repaired.", open as u64),
-            ("quorate_failed_reads_total", "Reads that damage made fail.", self.failed_reads.get()),
+            ("quorate_damage_repaired_total", "Repairs of corruption.", self.repaired.get()),
+            ("quorate_damage_unrepaired", "Corrupt locations that are not repaired.", open as u64),
+            (
+                "quorate_failed_reads_total",
+                "Reads that corruption made fail.",
+                self.failed_reads.get(),
+            ),
             ("quorate_scrub_timestamp_seconds", "End of the last scrub.", scrubbed_at),
         ] {
             let kind = if name.ends_with("_total") { "counter" } else { "gauge" };

@@ -93,8 +93,8 @@ impl DataDirectory {
         };
         if DataDirectory::is_removed(path) {
             return Err(format!(
-                "the data directory {} is of a member that was removed from its cluster: to join \
-                 again, as a new member, start with an empty directory",
+                "the data directory {} is of a node that was removed from its cluster: to join \
+                 again, as a new node, start with an empty directory",
                 path.display()
             ));
         }
@@ -170,8 +170,8 @@ impl DataDirectory {
             return Ok(());
         }
         Err(format!(
-            "the data directory {} has lost its log, and with it what this member promised: \
-             restore the log from where it went, or replace the member",
+            "the data directory {} has lost its log, and with it what this node promised: \
+             restore the log from where it went, or replace the node",
             self.path.display()
         ))
     }
@@ -294,8 +294,8 @@ fn refuse_leftovers(path: &Path) -> Result<(), String> {
     for leftover in ["log", "state"] {
         if path.join(leftover).exists() {
             return Err(format!(
-                "the data directory {} holds data but no identity file: it is damaged, and the \
-                 member must be replaced",
+                "the data directory {} holds data but no identity file: it is corrupt, and the \
+                 node must be replaced",
                 path.display()
             ));
         }
@@ -547,7 +547,7 @@ mod tests {
         let file = root.path().join("identity");
         let sound = std::fs::read(&file).expect("read");
         std::fs::write(&file, &sound[1..]).expect("write");
-        assert!(sentence(root.path()).contains("identity is damaged"));
+        assert!(sentence(root.path()).contains("identity is corrupt"));
         std::fs::write(&file, &sound).expect("write");
         drop(DataDirectory::open(root.path()).expect("mended"));
         std::fs::remove_file(&file).expect("remove");

@@ -76,7 +76,7 @@ impl DirectoryIdentity {
     pub(crate) fn parse(text: &str, path: &Path) -> Result<DirectoryIdentity, String> {
         let damaged = || {
             let place = path.join("identity");
-            format!("{} is damaged; the member must be replaced", place.display())
+            format!("{} is corrupt; the node must be replaced", place.display())
         };
         let mut lines = text.lines();
         if lines.next() != Some(TITLE) {

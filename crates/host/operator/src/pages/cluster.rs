@@ -79,7 +79,7 @@ pub(super) async fn of_member(
     let (report, status) =
         tokio::join!(timeout(REPORT_TIMEOUT, node.report()), node.status(REPORT_TIMEOUT));
     let corrupt = status.ok().and_then(|status| status.corrupt.first().copied());
-    let complaint = corrupt.map(|group| format!("that the copies of group {group} differ"));
+    let complaint = corrupt.map(|group| format!("that the replicas of group {group} differ"));
     MemberState {
         term: node.term(GroupId::KEYSPACE).0,
         leader: node.leader(GroupId::KEYSPACE).map(|leader| leader.to_string()),

@@ -148,7 +148,8 @@ async fn begin(
     };
     if !port.documents.databases(node).is_declared(database).await {
         return Err(Reason::NoDocument.because(format!(
-            "documents need an available database: CONFIG SET database-{database} \"available w=1\""
+            "documents need an active-active database: \
+             CONFIG SET database-{database} \"available w=1\""
         )));
     }
     let (rooms, gate) =

@@ -119,7 +119,9 @@ impl Gate for TicketGate {
             return Ok(Admission { access: wire::Access::Write, time_left: Duration::MAX });
         }
         if node.has_old_rights() {
-            return Err(Reason::TryAgain.because("this node is damaged and cannot check tickets"));
+            return Err(
+                Reason::TryAgain.because("this node has corrupt data and cannot check tickets")
+            );
         }
         let opened = Seal::DocumentTicket.open(accounts.secret(), sealed);
         let ticket = opened.and_then(|opened| serde_json::from_slice(&opened.content).ok());

@@ -218,8 +218,8 @@ impl Workload {
     fn refuse(self, fault: Fault) -> Result<(), String> {
         if (self, fault) == (Workload::Available, Fault::Corrupt) {
             return Err(format!(
-                "{fault} may damage the only copy of a change to an available database: leave it \
-                 or --workload {} out",
+                "{fault} may damage the only copy of a change to an active-active database: leave \
+                 it or --workload {} out",
                 self.name()
             ));
         }
@@ -322,7 +322,7 @@ impl Target {
                 Fault::Kill | Fault::PowerLoss | Fault::Pause | Fault::Partition => Ok(()),
                 Fault::SlowNet | Fault::RollingRestart => Ok(()),
                 _ => Err(format!(
-                    "{fault} cannot be injected into the lab's processes: say --faults \
+                    "{fault} cannot be injected into the lab's processes: use --faults \
                      kill,power-loss,pause,partition,slow-net,rolling-restart"
                 )),
             },
@@ -333,7 +333,7 @@ impl Target {
                 | Fault::SlowNet
                 | Fault::RollingRestart => Ok(()),
                 _ => Err(format!(
-                    "{fault} cannot be injected into etcd, which has no switch for it: say \
+                    "{fault} cannot be injected into etcd, which has no switch for it: use \
                      --faults kill,pause,partition,slow-net,rolling-restart"
                 )),
             },
@@ -463,11 +463,11 @@ impl ChaosPlan {
         let survives = self.regions.is_some_and(|regions| regions.survive_a_loss());
         match fault {
             Fault::RegionLoss if !survives => Err(format!(
-                "{fault} needs regions that each have less than half of the nodes: say --regions 3 \
+                "{fault} needs regions that each have less than half of the nodes: use --regions 3 \
                  with 3 or 5 nodes"
             )),
             Fault::Dependency if self.application.is_none() => {
-                Err(format!("{fault} is injected by a load of your own: say --load"))
+                Err(format!("{fault} is injected by a load of your own: use --load"))
             }
             _ => Ok(()),
         }

@@ -118,7 +118,7 @@ pub fn refuse_directory(directory: &Path) -> Result<(), String> {
     match std::fs::read_dir(directory) {
         Ok(mut files) => match files.next() {
             None => Ok(()),
-            Some(_) => Err(format!("{} is not empty: say --report DIR", directory.display())),
+            Some(_) => Err(format!("{} is not empty: use --report DIR", directory.display())),
         },
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(format!("cannot use {}: {error}", directory.display())),
@@ -340,7 +340,7 @@ impl ChaosRun<'_> {
         if self.plan.faults.is_empty() {
             self.calm(&load, self.plan.duration).await?;
         }
-        (self.say)("the load is off; every member tells its history");
+        (self.say)("the load is off; every node tells its history");
         self.report(load, services, started).await
     }
 

@@ -95,8 +95,8 @@ fn column(
         let y = bottom - height;
         put(format_args!(
             "<rect class=\"{class} {share}\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" \
-             height=\"{height:.1}\"><title>{class}: half within {}, 99 of 100 within {}, all \
-             within {}; {} of {} served</title></rect>",
+             height=\"{height:.1}\"><title>{class}: p50 {}, p99 {}, \
+             max {}; {} of {} served</title></rect>",
             label_of(latency.p50_us),
             label_of(latency.p99_us),
             label_of(latency.max_us),
@@ -148,7 +148,7 @@ mod tests {
         faults.push(again);
         let svg = draw(Level::Put, &faults).expect("there is something to draw");
         assert_eq!(svg.matches("<title>").count(), 4, "nothing was served afterwards: {svg}");
-        assert!(svg.contains("99 of 100 within 700 ms") && svg.contains(">none<"), "{svg}");
+        assert!(svg.contains("p99 700 ms") && svg.contains(">none<"), "{svg}");
         assert_eq!(draw(Level::Txn, &faults), None);
     }
 }

@@ -24,7 +24,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const LOG_GROWN: Duration = Duration::from_secs(1);
 
 /// Part of the line that a member logs once it has replaced its state.
-const SAID_OF_RENEWAL: &str = "has all its copies again";
+const SAID_OF_RENEWAL: &str = "has all its replicas again";
 
 /// One round of the fault.
 pub(crate) struct Rot<'a> {

@@ -99,7 +99,7 @@ pub(crate) fn judge_regions(faults: &[FaultRecord]) -> Option<Verdict> {
         }
     }
     let promise = "after a region is lost, writes resume in 30 s; strong data loses nothing, and \
-                   available data less than 5 s";
+                   active-active data less than 5 s";
     let checked = losses.count();
     (checked > 0).then(|| Verdict::new("regions", promise, checked, shortened(complaints)))
 }

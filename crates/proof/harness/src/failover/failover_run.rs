@@ -165,7 +165,7 @@ impl fmt::Display for FailoverReport {
         writeln!(
             f,
             "{} operations completed, {} of unknown outcome, {} changes; {} strikes at leaders, \
-             {} kills of all members; watchers resumed {} times",
+             {} kills of all nodes; watchers resumed {} times",
             self.completed,
             self.unknown,
             self.changes,
@@ -174,7 +174,7 @@ impl fmt::Display for FailoverReport {
             self.resumptions,
         )?;
         write_times(f, "strike at the leader", &self.failovers)?;
-        write_times(f, "kill of all members", &self.recoveries)?;
+        write_times(f, "kill of all nodes", &self.recoveries)?;
         for (refusal, count) in &self.refusals {
             writeln!(f, "refused {count} times: {refusal}")?;
         }
@@ -326,7 +326,7 @@ impl<'a> FailoverRun<'a> {
                 break leader;
             }
             if Instant::now() > give_up {
-                return Err(format!("no member leads for {PROBE_TIMEOUT:?}"));
+                return Err(format!("no node leads for {PROBE_TIMEOUT:?}"));
             }
             tokio::time::sleep(PROBE_INTERVAL).await;
         };
@@ -431,7 +431,7 @@ impl<'a> FailoverRun<'a> {
         let mut complaints = self.complaints;
         if self.plan.upgrade_to.is_some() && self.upgraded < self.cluster.len() {
             let (done, all) = (self.upgraded, self.cluster.len());
-            complaints.push(format!("only {done} of {all} members were upgraded in time"));
+            complaints.push(format!("only {done} of {all} nodes were upgraded in time"));
         }
         let (watchers, missing) = evidence::end_of_watches(self.watchers, last).await;
         complaints.extend(missing);

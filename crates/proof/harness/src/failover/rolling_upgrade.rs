@@ -43,7 +43,7 @@ pub(crate) async fn serves_too_early(cluster: &LocalCluster) -> Vec<String> {
             match try_newest(cluster, member).await {
                 Err(Trial::Refused(_)) => {}
                 Ok(()) => complaints.push(format!(
-                    "{} took a grant of a topic while an older build was a member",
+                    "{} took a grant of a topic while an older build was a node",
                     cluster.spec(member).name
                 )),
                 // Neither accepted nor refused, for example during an election.

@@ -154,7 +154,7 @@ fn complaints(
     let ended = ended.err().map(|why| format!("the {name} {why}; see {}", errors.display()));
     let refused = transcript.refusal.as_ref().map(|why| format!("in the {name}'s output, {why}"));
     let found = (transcript.findings > 0)
-        .then(|| format!("the {name} named {} lost or doubled operations", transcript.findings));
+        .then(|| format!("the {name} named {} lost or duplicated operations", transcript.findings));
     [ended, refused, found].into_iter().flatten().collect()
 }
 
@@ -280,7 +280,7 @@ mod tests {
         assert!(said.starts_with("the check ended with exit status: 3"), "{said}");
         assert!(said.ends_with("money is missing"), "{said}");
         let said = run("loss", &load, r#"echo '{"service": "orders", "lost": 7}'"#).await;
-        assert_eq!(said.as_deref(), Ok("the check named 1 lost or doubled operations"));
+        assert_eq!(said.as_deref(), Ok("the check named 1 lost or duplicated operations"));
     }
 
     #[tokio::test]

@@ -154,7 +154,7 @@ pub(crate) async fn declare(address: &str, database: &str) -> Result<(), String>
         match declaring.await {
             Ok(_) => return Ok(()),
             Err(_) if begun.elapsed() < PATIENCE => tokio::time::sleep(AGAIN_AFTER).await,
-            Err(why) => return Err(format!("no available database can be declared: {why}")),
+            Err(why) => return Err(format!("no active-active database can be declared: {why}")),
         }
     }
 }
@@ -186,7 +186,7 @@ async fn agreed(members: &[String]) -> Result<State, String> {
             return Ok(first.clone());
         }
         if begun.elapsed() > PATIENCE {
-            return Err(format!("the members do not agree: {}", differences(members, &states)));
+            return Err(format!("the nodes do not agree: {}", differences(members, &states)));
         }
         tokio::time::sleep(AGAIN_AFTER).await;
     }

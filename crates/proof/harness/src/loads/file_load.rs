@@ -51,7 +51,7 @@ impl FileLoad {
         members: Vec<String>,
     ) -> Result<FileLoad, String> {
         if members.is_empty() {
-            return Err("no member serves S3's clients".to_owned());
+            return Err("no node serves S3 clients".to_owned());
         }
         let (members, told): (Rc<[String]>, Rc<RefCell<Told>>) = (members.into(), Rc::default());
         let client = |number| Client {
@@ -77,7 +77,7 @@ impl FileLoad {
     pub(crate) async fn end(mut self) -> Vec<Verdict> {
         let mut lost = Vec::new();
         for task in self.tasks {
-            lost.extend(task.await.err().map(|why| format!("a client of files failed: {why}")));
+            lost.extend(task.await.err().map(|why| format!("a client of S3 failed: {why}")));
         }
         for name in 0..NAMES {
             self.judge.read(&format!("register-{name}")).await;
@@ -90,7 +90,7 @@ impl FileLoad {
                 if Instant::now() < give_up { self.judge.patiently(&request).await } else { None };
             if found.is_none_or(|found| found.body != content(version)) {
                 self.judge.log.lost(SERVICE, version);
-                lost.push(format!("the file {version} is not as it was written"));
+                lost.push(format!("the object {version} is not as it was written"));
             }
         }
         let registers = linearizable(&history);

@@ -39,7 +39,7 @@ impl WaitingLoad {
             woken += count;
             wrong.extend(complaints);
         }
-        let promise = "a blocked client gets the element that its member has";
+        let promise = "a blocked client gets the element that its node has";
         Verdict::new("wake-ups", promise, woken, shortened(wrong))
     }
 }
@@ -82,5 +82,5 @@ async fn is_woken(member: &str, giver: &str, key: &str, wait: Duration) -> Resul
             return Ok(false);
         }
     }
-    Err("the member does not answer".to_owned())
+    Err("the node does not answer".to_owned())
 }

@@ -24,7 +24,7 @@ const PROMISES: [(Promise, &str, &str); 5] = [
     (
         Promise::Kept,
         "records kept",
-        "every record that was acknowledged or read is at its offset on every member",
+        "every record that was acknowledged or read is at its offset on every node",
     ),
     (Promise::Once, "records once", "no record of a producer is there twice"),
     (Promise::Order, "record order", "the records of each producer are in the order of sending"),

@@ -255,7 +255,7 @@ pub(crate) fn linearizable(history: &History) -> Verdict {
 /// Checks serializable reads: they may be outdated, but must show a state that once existed.
 fn false_local_reads(evidence: &Evidence) -> Vec<String> {
     let Some(member) = evidence.members.first() else {
-        return vec!["no member tells its history, by which reads could be judged".to_owned()];
+        return vec!["no node tells its history, by which reads could be judged".to_owned()];
     };
     let mut versions: BTreeMap<&[u8], BTreeMap<u64, Written<'_>>> = BTreeMap::new();
     for change in &member.log {

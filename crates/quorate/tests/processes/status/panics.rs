@@ -81,7 +81,7 @@ fn requests_to_a_parked_group_are_rejected(cluster: &Cluster) {
     cluster.until(|status| !parked(status).is_empty());
     // A request that waited for its deadline would say that too few members answer.
     let rejected = ask(2, "set key third");
-    assert!(rejected.contains("while this member catches up"), "{rejected}");
+    assert!(rejected.contains("while this node catches up"), "{rejected}");
     assert!(ask(2, "get key").starts_with("ERR"));
     cluster.until(|_| ask(0, "get key") == "second");
 }

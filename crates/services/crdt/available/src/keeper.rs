@@ -297,7 +297,7 @@ impl<H: Host> Keeper<H> {
         let is_of_use = self.merger.take(member, step)?;
         if !is_of_use {
             let title = self.host.title_of(member);
-            tracing::warn!("what member {title} has sent does not follow what is known: ask anew");
+            tracing::warn!("what node {title} has sent does not follow what is known: ask again");
             self.exchange.begin_anew(member);
         }
         Ok(is_of_use)

@@ -61,7 +61,7 @@ impl<H: Host> Keeper<H> {
         }
         if salvage.entries.is_empty() && std::mem::take(&mut salvage.is_stored) {
             self.host.end_salvage();
-            tracing::info!("all saved writes of available databases are merged again");
+            tracing::info!("all saved writes of active-active databases are merged again");
         }
         if salvage.entries.is_empty() {
             return Ok(false);
@@ -73,7 +73,8 @@ impl<H: Host> Keeper<H> {
                 Salvaged::Later => break,
                 Salvaged::Merged => {}
                 Salvaged::MergedAfterLoss(changes) => tracing::error!(
-                    "{changes} changes of available databases are lost to damage, at all members"
+                    "{changes} changes of active-active databases are lost to corruption, \
+                     at all nodes"
                 ),
             }
             bytes += entry.len();

@@ -146,7 +146,7 @@ pub fn restored(mut records: Bytes) -> Result<WriteBatch, DecodeError> {
                 key.put_slice(name);
                 batch.put(key.freeze(), record);
             }
-            _ => return Err(DecodeError("a record of the available databases is unknown")),
+            _ => return Err(DecodeError("a record of the active-active databases is unknown")),
         }
     }
     Ok(batch)

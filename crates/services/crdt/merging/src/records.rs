@@ -46,7 +46,7 @@ impl StateRecord {
     pub(crate) fn read(snapshot: &dyn EngineSnapshot) -> Result<Option<StateRecord>, StoreFailure> {
         let record = snapshot.get(&LAYOUT.meta(META_STATE))?;
         let record = record.map(StateRecord::decode).transpose();
-        record.map_err(|_| corrupt("the state of available databases"))
+        record.map_err(|_| corrupt("the state of active-active databases"))
     }
 
     pub(crate) fn encode(&self) -> Bytes {

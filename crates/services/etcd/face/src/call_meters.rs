@@ -147,13 +147,14 @@ impl CallMeters {
     /// Renders the metrics as Prometheus text. Codes that never occurred are left out.
     pub(super) fn render(&self, text: &mut String) {
         let name = "grpc_server_started_total";
-        let _ = writeln!(text, "# HELP {name} Calls that began.\n# TYPE {name} counter");
+        let _ = writeln!(text, "# HELP {name} Requests that began.\n# TYPE {name} counter");
         for ((path, _), meters) in GUARDS.iter().zip(&self.methods) {
             let count = meters.started.load(Ordering::Relaxed);
             let _ = writeln!(text, "{name}{{{}}} {count}", labels(path));
         }
         let name = "grpc_server_handled_total";
-        let _ = writeln!(text, "# HELP {name} Calls that ended, by code.\n# TYPE {name} counter");
+        let _ =
+            writeln!(text, "# HELP {name} Requests that ended, by code.\n# TYPE {name} counter");
         for ((path, _), meters) in GUARDS.iter().zip(&self.methods) {
             for (code, count) in CODES.iter().zip(&meters.handled) {
                 let count = count.load(Ordering::Relaxed);

@@ -87,17 +87,13 @@ async fn metrics(State(endpoints): State<Endpoints>) -> Response {
     let member = endpoints.handle.member_id();
     let (cluster, _) = SERVED_CLUSTER_VERSION.rsplit_once('.').expect("a version has three parts");
     for (name, help, label) in [
-        (
-            "etcd_cluster_version",
-            "What all members serve.",
-            format!("cluster_version=\"{cluster}\""),
-        ),
+        ("etcd_cluster_version", "What all nodes serve.", format!("cluster_version=\"{cluster}\"")),
         (
             "etcd_server_version",
-            "The release of etcd that this member serves as.",
+            "The release of etcd that this node serves as.",
             format!("server_version=\"{SERVED_VERSION}\""),
         ),
-        ("etcd_server_id", "This member.", format!("server_id=\"{member}\"")),
+        ("etcd_server_id", "This node.", format!("server_id=\"{member}\"")),
     ] {
         let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name}{{{label}}} 1");
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 const STATUS_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Clients take their endpoints from the list of members, which they read once this one is ready.
-pub(super) const UNLISTED: &str = "the cluster does not list this member yet";
+pub(super) const UNLISTED: &str = "the cluster does not list this node yet";
 
 /// A health check, named as in etcd's `/livez` and `/readyz`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl Probe {
     pub(super) async fn ask(self, handle: &NodeHandle) -> Result<(), String> {
         match self {
             Probe::LinearizableRead | Probe::CaughtUp if handle.is_gated() => {
-                Err("this member waits for the cluster's users".to_owned())
+                Err("this node waits for the cluster's users".to_owned())
             }
             // A member whose state differs from a majority's stops. This check is for states
             // without a majority.
@@ -78,7 +78,7 @@ impl Probe {
                 let barrier = handle.read_barrier(GroupId::KEYSPACE, timeout).await;
                 barrier.map_err(|error| crate::wire::ProtocolError::from(error).to_string())
             }
-            Probe::NonLearner if handle.is_learner() => Err("this member is a learner".to_owned()),
+            Probe::NonLearner if handle.is_learner() => Err("this node is a learner".to_owned()),
             Probe::NonLearner if !handle.is_listed() => Err(UNLISTED.to_owned()),
             Probe::NonLearner => Ok(()),
             Probe::Primary => match handle.cluster().and_then(|core| core.write_fence()) {

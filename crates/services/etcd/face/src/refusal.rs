@@ -29,7 +29,7 @@ pub(crate) fn no_space(node: &NodeHandle) -> Status {
 #[must_use]
 pub fn failed_read(failure: &StoreFailure) -> Status {
     tracing::error!(%failure, "a read of the local state failed");
-    Status::data_loss(format!("quorate: the member cannot read its state: {failure}"))
+    Status::data_loss(format!("quorate: the node cannot read its state: {failure}"))
 }
 
 /// The status for a method that does not exist here.

@@ -143,7 +143,7 @@ impl Dispatch {
             (-1, 0) => self.default_partitions(),
             (-1, assigned) => assigned as u32,
             (_, 1..) => {
-                let why = "say either the number of partitions or their replicas".to_owned();
+                let why = "give either the number of partitions or their replicas".to_owned();
                 return invalid(ErrorCode::InvalidRequest, why);
             }
             (count, 0) => match u32::try_from(count) {

@@ -106,7 +106,7 @@ pub(crate) fn render(node: &NodeHandle, reads: &TopicReads, cache: &LagCache, te
         (
             "quorate_topic_read_records_total",
             "counter",
-            "Records that this member sent to consumers.",
+            "Records that this node sent to consumers.",
             of_reads(|amount| amount.records),
         ),
         (
@@ -130,7 +130,7 @@ pub(crate) fn render(node: &NodeHandle, reads: &TopicReads, cache: &LagCache, te
         (
             "quorate_topic_leaderless_partitions",
             "gauge",
-            "Partitions whose leader this member does not know.",
+            "Partitions whose leader this node does not know.",
             count(|partition| partition.leader.is_none()),
         ),
     ];

@@ -96,7 +96,7 @@ impl Cluster {
     /// Connects to the first member that answers.
     pub(crate) async fn database(&self, name: &str) -> Result<SqlConnection, SqlError> {
         let find = || self.addresses("postgres", &self.given.postgres);
-        let mut last = SqlError::Broken(disconnected("no member serves tables"));
+        let mut last = SqlError::Broken(disconnected("no node serves tables"));
         let settings = SqlSettings {
             database: name,
             application: "batch",
@@ -124,7 +124,7 @@ impl Cluster {
         let addresses = advertised::addresses(&asked, protocol).await;
         if addresses.is_empty() {
             let why =
-                format!("{} names no address for {protocol}: say --{protocol}", asked.endpoint);
+                format!("{} names no address for {protocol}: use --{protocol}", asked.endpoint);
             return Err(disconnected(why));
         }
         Ok(addresses)
@@ -132,7 +132,7 @@ impl Cluster {
 
     /// A member that can be asked about a protocol.
     async fn member(&self, protocol: &str) -> io::Result<Answering> {
-        let say = format!("say --endpoints or --{protocol} with the address of a member");
+        let say = format!("use --endpoints or --{protocol} with the address of a node");
         self.find_member().await.map_err(|error| match error {
             ConnectError::Refused(why) => permanent(format!("{why}; {say}")),
             ConnectError::Unreachable(why) => disconnected(format!("{why}; {say}")),

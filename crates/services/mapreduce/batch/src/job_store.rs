@@ -259,5 +259,5 @@ fn parent(path: &Path) -> &Path {
 }
 
 fn damaged(path: &Path) -> io::Error {
-    permanent(format!("{} is damaged", path.display()))
+    permanent(format!("{} is corrupt", path.display()))
 }

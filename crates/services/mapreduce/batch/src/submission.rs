@@ -101,7 +101,7 @@ async fn follow_until_interrupted(
     tokio::select! {
         progress = Progress::follow(client, job) => progress,
         () = interrupted => Err(BatchError::Failed(format!(
-            "job {job} goes on without this command: see quorate batch attach and cancel"
+            "job {job} continues without this command: see quorate batch attach and cancel"
         ))),
     }
 }
@@ -265,7 +265,7 @@ async fn resume(
         };
     };
     Ok(match progress.ending() {
-        None => Earlier::Follow(format!("job {job} goes on")),
+        None => Earlier::Follow(format!("job {job} continues")),
         Some(Ending::Cancelled) => Earlier::Over,
         Some(Ending::Completed) if appended.is_empty() && !planner.has_outputs_of(job).await => {
             Earlier::Over

@@ -102,14 +102,14 @@ impl Worker {
         let refused = |why: String| Err(BatchError::Refused(why));
         if rustix::process::geteuid().is_root() && !settings.allows_root {
             return refused(
-                "jobs would run their commands as root: start the worker as another user, or say \
+                "jobs would run their commands as root: start the worker as another user, or use \
                  --allow-root"
                     .to_owned(),
             );
         }
         let machine = settings.machine.clone().unwrap_or_else(host_name);
         if !is_name(&machine) {
-            return refused(format!("{machine:?} is no name for a machine: say --machine"));
+            return refused(format!("{machine:?} is no name for a machine: use --machine"));
         }
         cluster.storage().prepare_store(&settings.store)?;
         let reads_buckets = !cluster.given.s3.is_empty() && settings.private.is_none();
@@ -222,7 +222,7 @@ async fn check_guard(guard: Option<&TemporalClient>) -> Result<(), BatchError> {
     match guard {
         Some(guard) if guard.is_open().await? => Err(BatchError::Refused(
             "the cluster has no authentication, so every client could run commands here: run \
-             quorate auth enable and cancel the jobs that wait, or say --allow-anyone"
+             quorate auth enable and cancel the jobs that wait, or use --allow-anyone"
                 .to_owned(),
         )),
         _ => Ok(()),

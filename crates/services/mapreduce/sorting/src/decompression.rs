@@ -142,7 +142,7 @@ fn copy_hadoop_snappy(from: &mut dyn BufRead, out: &mut dyn Write) -> io::Result
 }
 
 fn undecodable(error: io::Error) -> io::Error {
-    permanent(format!("it cannot be decompressed, and may be truncated or damaged: {error}"))
+    permanent(format!("it cannot be decompressed, and may be truncated or corrupt: {error}"))
 }
 
 #[cfg(test)]

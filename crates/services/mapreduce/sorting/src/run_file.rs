@@ -74,7 +74,7 @@ impl Run {
     }
 
     fn damaged(&self) -> io::Error {
-        io::Error::new(ErrorKind::InvalidData, format!("{} is damaged", self.name))
+        io::Error::new(ErrorKind::InvalidData, format!("{} is corrupt", self.name))
     }
 }
 

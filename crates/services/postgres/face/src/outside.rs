@@ -166,7 +166,7 @@ impl Rights<'_> {
         let unread = |error: StoreFailure| Error::new(state::IO_ERROR, error.to_string());
         let core = self.node.cluster().map_err(unread)?;
         if core.feature_level() < workflows::FEATURE_LEVEL {
-            return Err(Error::unsupported("A workflow before all members run this version"));
+            return Err(Error::unsupported("A workflow before all nodes run this version"));
         }
         let has_namespace = || {
             let groups = core.groups()?;

@@ -69,7 +69,7 @@ pub(crate) async fn receive(
                 return Ok(Arrival::Cancel { process_id, secret });
             }
             Ok(StartupPacket::Startup(_)) if is_tls_served => {
-                let why = "this server takes only encrypted connections: say sslmode=require";
+                let why = "this server takes only encrypted connections: use sslmode=require";
                 return Err(Dismissal::Told { stream: SecureStream::Plain(stream), why });
             }
             Ok(StartupPacket::Startup(startup)) => {

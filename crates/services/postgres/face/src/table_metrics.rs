@@ -74,14 +74,14 @@ pub(crate) fn state_of(session: &Activity) -> &'static str {
 /// Appends the metrics as Prometheus text.
 pub(crate) fn render(node: &NodeHandle, shared: &Shared, text: &mut String) {
     let sessions = shared.sessions.activity();
-    let mut gauge = LabelledGauge::begin(text, "quorate_sql_sessions", "Sessions of this member.");
+    let mut gauge = LabelledGauge::begin(text, "quorate_sql_sessions", "Sessions of this node.");
     for state in STATES {
         let count = sessions.iter().filter(|session| state_of(session) == state).count();
         gauge.sample(&[("state", state)], count as f64);
     }
     let oldest = sessions.iter().filter_map(|session| session.transaction_since).min();
     let micros = oldest.map_or(0, |since| (now_micros() - since).max(0));
-    let help = "Age of the oldest transaction that is open at this member.";
+    let help = "Age of the oldest transaction that is open at this node.";
     LabelledGauge::begin(text, "quorate_sql_oldest_transaction_seconds", help)
         .sample(&[], micros as f64 / 1e6);
     let help = "Size of the temporary files of large transactions and queries.";
@@ -90,12 +90,12 @@ pub(crate) fn render(node: &NodeHandle, shared: &Shared, text: &mut String) {
 
     // A node whose engine fails stops by itself.
     let effects = shared.outbox.look(node).unwrap_or_default();
-    let help = "Effects of committed transactions that are not delivered yet.";
+    let help = "Outbox messages of committed transactions that are not delivered yet.";
     let mut gauge = LabelledGauge::begin(text, "quorate_effects_waiting", help);
     for (target, waiting) in &effects {
         gauge.sample(&[("target", target)], waiting.count as f64);
     }
-    let help = "How long this member has seen one of them wait.";
+    let help = "How long this node has seen one of them wait.";
     let mut gauge = LabelledGauge::begin(text, "quorate_effects_oldest_seconds", help);
     for (target, waiting) in &effects {
         gauge.sample(&[("target", target)], waiting.oldest.as_secs_f64());
@@ -110,7 +110,7 @@ fn render_failures(node: &NodeHandle, shared: &Shared, text: &mut String) {
         gauge.sample(&[], count as f64);
     }
     let name = "quorate_effects_failed_total";
-    let help = "Outbox messages that this member could not deliver.";
+    let help = "Outbox messages that this node could not deliver.";
     let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
     // The keyspace refuses no message permanently.
     for lane in [Lane::Topics, Lane::Workflows, Lane::Feeds] {

@@ -153,9 +153,7 @@ pub fn leader_tasks(
 /// What a client is told whose rows cannot be had.
 fn unread(error: &RequestError) -> String {
     match error {
-        RequestError::TimedOut => {
-            "the tables cannot be read now: too few members answer".to_owned()
-        }
+        RequestError::TimedOut => "the tables cannot be read now: too few nodes answer".to_owned(),
         error => format!("the tables cannot be read now: {error}"),
     }
 }

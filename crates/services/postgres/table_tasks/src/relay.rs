@@ -45,7 +45,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>), lane: Lane) {
             && let Some(term) = host.leads(outbox)
             && let Err(Interrupted(why)) = deliver(&*host, &tables, (outbox, term), lane).await
         {
-            tracing::debug!("effects of transactions are delivered later: {why}");
+            tracing::debug!("outbox messages are delivered later: {why}");
         }
         host.pause(LEAD_INTERVAL).await;
         tables.idle_unless_leading(&*host, change).await;

@@ -210,7 +210,7 @@ async fn follows_rules(host: &dyn Host, group: GroupId) -> Result<(), String> {
         let older = older_members(host)?;
         if !older.is_empty() {
             let names = older.join(", ");
-            return Err(format!("rows move only once all members are upgraded; older: {names}"));
+            return Err(format!("rows move only once all nodes are upgraded; older: {names}"));
         }
         if host.now() > give_up {
             return Err("the cluster has not finished its upgrade: try again later".to_owned());

@@ -27,7 +27,7 @@ const LOOKS_MAX: u32 = 8;
 /// Commands with copied rows after which it brings what has changed meanwhile: the old group does
 /// not know that for ever.
 const CHUNKS_PER_LOOK: usize = 64;
-const NOT_UPGRADED: &str = "rows move once all members run this version";
+const NOT_UPGRADED: &str = "rows move once all nodes run this version";
 const OVERTAKEN: &str = "another mover was faster";
 const TAKEN: &str = "the rows are moving already, or there are too many shards";
 

@@ -70,7 +70,7 @@ impl Connection {
                 Answer::List(vec![text(format!("user {user} on {rights}"))])
             }
             (b"setuser" | b"deluser" | b"load" | b"save" | b"getuser" | b"dryrun", _) => error(
-                "ERR users and their rights are those of the cluster: see quorate user and \
+                "ERR users and their permissions are those of the cluster: see quorate user and \
                  quorate role",
             ),
             (b"whoami" | b"cat" | b"users" | b"list", _) => {

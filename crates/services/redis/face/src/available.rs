@@ -346,4 +346,4 @@ fn ending_of(Ran { answers, rests_on }: Ran) -> (Ending, Option<Written>) {
 }
 
 /// What clients of a member are told that has just started.
-const NOT_OPEN: &str = "LOADING this node is opening the available databases";
+const NOT_OPEN: &str = "LOADING this node is opening the active-active databases";

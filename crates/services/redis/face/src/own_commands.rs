@@ -463,7 +463,8 @@ impl Connection {
 }
 
 /// What a client is told of a transaction that one order of all writes would have to hold together.
-const MIXED: &str = "ERR a transaction in an available database can use no other one, and no WATCH";
+const MIXED: &str =
+    "ERR a transaction in an active-active database can use no other one, and no WATCH";
 
 /// Commands that are answered at once between MULTI and EXEC.
 const ENDING: [&str; 6] = ["discard", "exec", "multi", "quit", "reset", "watch"];

@@ -60,7 +60,7 @@ impl Shared {
     ) -> Result<Ending, Unserved> {
         catch_up(node, group).await.map_err(|why| match why {
             Unserved::Request(RequestError::TimedOut) => {
-                Unserved::Failed("this cannot be read now: too few members answer".to_owned())
+                Unserved::Failed("this cannot be read now: too few nodes answer".to_owned())
             }
             why => why,
         })?;

@@ -337,7 +337,7 @@ impl StructureGroup {
     pub(crate) async fn caught_up(&self, node: &NodeHandle) -> Result<GroupId, Failed> {
         self.group.caught_up(node).await.map_err(|error| match error {
             RequestError::TimedOut => {
-                "ERR this cannot be read now: too few members answer".to_owned()
+                "ERR this cannot be read now: too few nodes answer".to_owned()
             }
             error => failed(&error),
         })

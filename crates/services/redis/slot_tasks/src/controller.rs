@@ -56,7 +56,7 @@ async fn look(host: &dyn Host, seen: &mut Option<(u32, Monotonic)>) -> Result<()
     seen.take_if(|(before, _)| *before != shares);
     let (_, since) = *seen.get_or_insert((shares, host.now()));
     if shares != map.shares && host.now().since(since) >= PLANNED_AFTER {
-        tracing::info!(shares, "the slots are spread anew");
+        tracing::info!(shares, "the slots are spread again");
         spread(host, groups::map(host)?.as_ref(), shares).await?;
     }
     Ok(())

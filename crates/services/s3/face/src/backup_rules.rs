@@ -36,7 +36,9 @@ impl BackupRules for FileRules {
                 (Reader::of(&snapshots[&names].view())?, Reader::open(&engine, names)?);
             let why = match is_whole(&saved, &now) {
                 Ok(true) => return Ok(true),
-                Ok(false) => "replaced files were dropped while the backup began; try again".into(),
+                Ok(false) => {
+                    "replaced objects were dropped while the backup began; try again".into()
+                }
                 Err(error) => error.to_string(),
             };
             Err(EngineError(why).into())

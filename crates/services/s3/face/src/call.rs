@@ -167,7 +167,7 @@ impl Call<'_> {
         }
         if metadata > METADATA_BYTES_MAX || all > FILE_HEADER_BYTES_MAX {
             let text = format!(
-                "a file may have {METADATA_BYTES_MAX} bytes of metadata, and \
+                "an object may have {METADATA_BYTES_MAX} bytes of metadata, and \
                  {FILE_HEADER_BYTES_MAX} of headers"
             );
             return refuse("MetadataTooLarge", text);

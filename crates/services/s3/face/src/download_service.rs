@@ -75,7 +75,7 @@ fn selection(
             Ok((Some(part.offset..part.offset + part.bytes), part.checksum))
         }
         (Some(number), None, None) if number != 1 || file.parts > 0 => {
-            refuse("InvalidPart", format!("the file has no part {number}"))
+            refuse("InvalidPart", format!("the object has no part {number}"))
         }
         (None, _, Some(ends)) => Ok((Some(cut_range(ends, file.bytes)?), None)),
         _ => Ok((None, file.checksum.clone())),
@@ -99,7 +99,7 @@ fn cut_range(ends: RangeEnds, bytes: u64) -> Result<Range<u64>> {
         (Some(first), last) => first..last.map_or(bytes, |last| bytes.min(last.saturating_add(1))),
     };
     if range.is_empty() {
-        return refuse("InvalidRange", format!("the range has none of the file's {bytes} bytes"));
+        return refuse("InvalidRange", format!("the range has none of the object's {bytes} bytes"));
     }
     Ok(range)
 }

@@ -71,13 +71,13 @@ pub(crate) fn render(meters: &FileMeters, text: &mut String) {
             .chain(rest)
             .for_each(|(name, value)| gauge.sample(&[("bucket", name)], value as f64));
     };
-    of_buckets("quorate_bucket_files", "Files in the bucket.", |one| Some(one.files), true);
-    let help = "Bytes of the bucket's files and unfinished uploads.";
+    of_buckets("quorate_bucket_files", "Objects in the bucket.", |one| Some(one.files), true);
+    let help = "Bytes of the bucket's objects and unfinished uploads.";
     of_buckets("quorate_bucket_bytes", help, |one| Some(one.bytes + one.part_bytes), true);
     of_buckets("quorate_bucket_quota_bytes", "The bucket's quota.", |one| one.quota, false);
     let help = "Multipart uploads that have not ended.";
     of_buckets("quorate_bucket_uploads", help, |one| Some(one.uploads), true);
-    let help = "Bytes of files in this member's copies, with garbage.";
+    let help = "Bytes of objects in this node's replicas, with garbage.";
     LabelledGauge::begin(text, "quorate_file_stored_bytes", help)
         .sample(&[], census.stored_bytes as f64);
     let name = "quorate_file_written_bytes_total";

@@ -71,7 +71,10 @@ pub(crate) async fn copy(call: &Call<'_>) -> Result<Reply> {
         call.head.header("x-amz-checksum-algorithm").map(checksums::named).transpose()?;
     let (path, condition, headers) = (call.path(), call.write_condition(), call.file_headers()?);
     if source == path && !replaces_headers && !replaces_tags && algorithm.is_none() {
-        return refuse("InvalidRequest", "a copy of a file onto itself must replace its metadata");
+        return refuse(
+            "InvalidRequest",
+            "a copy of an object onto itself must replace its metadata",
+        );
     }
     let (mut checksum, mut summed) = (None, None);
     if let Some(algorithm) = algorithm {
@@ -118,7 +121,7 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Reply> {
         Deletion { name: call.head.name.clone(), if_match: call.head.owned_header("if-match") };
     let delete = Delete { bucket: call.head.bucket.clone(), files: vec![file] };
     if !call.decide(exchange::Call::Delete(delete)).await?.kept.is_empty() {
-        return refuse("PreconditionFailed", "the file has another ETag");
+        return refuse("PreconditionFailed", "the object has another ETag");
     }
     Ok(Reply::empty().status(StatusCode::NO_CONTENT))
 }
@@ -145,7 +148,7 @@ pub(crate) async fn delete_many(call: &mut Call<'_>) -> Result<Reply> {
             if kept.binary_search(&place).is_ok() {
                 xml.group("Error", |xml| {
                     xml.text("Key", name).text("Code", "PreconditionFailed");
-                    xml.text("Message", "the file has another ETag");
+                    xml.text("Message", "the object has another ETag");
                 });
             } else if !is_quiet {
                 xml.group("Deleted", |xml| _ = xml.text("Key", name));
@@ -170,7 +173,7 @@ fn deletions(body: &[u8]) -> Result<(Vec<Deletion>, bool)> {
     let objects = request.children.iter().filter(|child| child.name == "Object");
     let files = objects.map(deletion).collect::<Result<Vec<_>>>()?;
     if !(1..=PAGE_ENTRIES_MAX).contains(&files.len()) {
-        return Err(malformed(&format!("it must name 1 to {PAGE_ENTRIES_MAX} files")));
+        return Err(malformed(&format!("it must name 1 to {PAGE_ENTRIES_MAX} objects")));
     }
     Ok((files, request.child("Quiet") == Some("true")))
 }

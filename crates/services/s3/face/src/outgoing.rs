@@ -153,7 +153,7 @@ impl Body for ReplyBody {
             None => self.first.take(),
         };
         self.left -= next.as_ref().map_or(0, |bytes| bytes.len() as u64);
-        Poll::Ready(Some(next.map(Frame::data).ok_or("the rest of the file cannot be read")))
+        Poll::Ready(Some(next.map(Frame::data).ok_or("the rest of the object cannot be read")))
     }
 
     fn is_end_stream(&self) -> bool {

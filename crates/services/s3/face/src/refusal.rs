@@ -93,7 +93,7 @@ impl From<Error> for Refusal {
         let code = match error {
             Error::Refused(refusal) => return refusal.into(),
             Error::Cluster(RequestError::NotCapable) => {
-                let text = "files need feature level 5: upgrade all members of the cluster";
+                let text = "S3 needs feature level 5: upgrade all nodes of the cluster";
                 return Refusal::new("NotImplemented", text);
             }
             Error::Cluster(RequestError::Overloaded) | Error::GroupFull => "SlowDown",

@@ -29,7 +29,7 @@ impl FileStore {
                 false => continue,
             };
             if let Err(error) = self.collect(delay).await {
-                tracing::debug!(%error, "the garbage of files waits for the next round");
+                tracing::debug!(%error, "the garbage of objects waits for the next round");
             }
         }
     }

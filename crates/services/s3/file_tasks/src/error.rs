@@ -51,9 +51,9 @@ impl fmt::Display for Error {
         match self {
             Error::Refused(refusal) => f.write_str(&refusal.text),
             Error::Cluster(error) => error.fmt(f),
-            Error::GroupFull => f.write_str("a member is short of disk space; try again"),
+            Error::GroupFull => f.write_str("a node is short of disk space; try again"),
             Error::Unreadable(why) => f.write_str(why),
-            Error::Missing => f.write_str("blocks of this version of the file are missing"),
+            Error::Missing => f.write_str("blocks of this version of the object are missing"),
         }
     }
 }

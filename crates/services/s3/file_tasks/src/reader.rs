@@ -37,7 +37,7 @@ impl FileStore {
     /// If the range ends after the file.
     #[must_use]
     pub fn download(&self, file: &File, range: Range<u64>) -> Download {
-        assert!(range.end <= file.bytes, "a range lies within its file");
+        assert!(range.end <= file.bytes, "a range lies within its object");
         Download { store: self.clone(), content: file.content, left: range, ahead: VecDeque::new() }
     }
 

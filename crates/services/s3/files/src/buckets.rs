@@ -30,7 +30,7 @@ pub(crate) fn create(work: &mut Work<'_>, name: String) -> Result<()> {
 pub(crate) fn delete(work: &mut Work<'_>, name: &str) -> Result<()> {
     let bucket = work.bucket(name)?;
     if bucket.files > 0 {
-        return refuse(Code::BucketNotEmpty, format!("{name} still has {} files", bucket.files));
+        return refuse(Code::BucketNotEmpty, format!("{name} still has {} objects", bucket.files));
     }
     // Otherwise a writer could shed the quota, by creating the bucket again.
     if bucket.quota.is_some() {

@@ -85,6 +85,6 @@ pub(crate) fn matches(tags: &str, file: &File) -> bool {
 fn unmet(file: &File) -> Refusal {
     Refusal::new(
         Code::PreconditionFailed,
-        format!("a condition does not hold for the file, which has {} bytes", file.bytes),
+        format!("a condition does not hold for the object, which has {} bytes", file.bytes),
     )
 }

@@ -126,6 +126,6 @@ fn run(work: &mut Work<'_>, input: Input) -> Result<Answer> {
         Some(Call::SetPublic(call)) => objects::set_public(work, &call).map(done),
         Some(Call::ExpireFiles(call)) => lifecycle::expire_files(work, &call),
         Some(Call::ExpireUpload(path)) => lifecycle::expire_upload(work, &path),
-        None => refuse(Code::NotImplemented, "the leader lacks this call; upgrade all members"),
+        None => refuse(Code::NotImplemented, "the leader lacks this request; upgrade all nodes"),
     }
 }

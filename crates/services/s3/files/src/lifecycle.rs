@@ -134,7 +134,7 @@ impl Reader {
 /// Deletes those of the files that are due.
 pub(crate) fn expire_files(work: &mut Work<'_>, call: &ExpireFiles) -> Result<Answer> {
     if call.names.len() > PAGE_ENTRIES_MAX {
-        return refuse(Code::InvalidRequest, format!("expire at most {PAGE_ENTRIES_MAX} files"));
+        return refuse(Code::InvalidRequest, format!("expire at most {PAGE_ENTRIES_MAX} objects"));
     }
     let (mut bucket, mut expired) = (work.bucket(&call.bucket)?, 0);
     let lifecycle = work.setting::<Lifecycle>(&bucket)?.unwrap_or_default();

@@ -71,7 +71,7 @@ fn find(work: &Work<'_>, path: &Path) -> Result<(Bucket, File)> {
 /// A file that does not exist counts as deleted.
 pub(crate) fn delete(work: &mut Work<'_>, call: &Delete) -> Result<Answer> {
     if call.files.len() > PAGE_ENTRIES_MAX {
-        return refuse(Code::InvalidRequest, format!("delete at most {PAGE_ENTRIES_MAX} files"));
+        return refuse(Code::InvalidRequest, format!("delete at most {PAGE_ENTRIES_MAX} objects"));
     }
     let (mut bucket, mut kept) = (work.bucket(&call.bucket)?, Vec::new());
     for (place, deletion) in (0..).zip(&call.files) {

@@ -111,6 +111,6 @@ impl Reader {
     }
 
     pub(crate) fn decode<M: Message + Default>(&self, record: Bytes) -> Result<M> {
-        M::decode(record).map_err(|_| self.records.corrupt("a record of files").into())
+        M::decode(record).map_err(|_| self.records.corrupt("a record of objects").into())
     }
 }

@@ -51,7 +51,7 @@ impl Refusal {
     }
 
     pub(crate) fn no_file(name: &str) -> Refusal {
-        Refusal::new(Code::NoSuchKey, format!("there is no file {name:?}"))
+        Refusal::new(Code::NoSuchKey, format!("there is no object {name:?}"))
     }
 
     #[must_use]

@@ -113,7 +113,7 @@ impl Work<'_> {
 
 pub(crate) fn configure(work: &mut Work<'_>, call: Configure) -> Result<()> {
     let Ok(kind) = SettingKind::try_from(call.kind) else {
-        return refuse(Code::NotImplemented, "the leader lacks this setting; upgrade all members");
+        return refuse(Code::NotImplemented, "the leader lacks this setting; upgrade all nodes");
     };
     let mut bucket = work.bucket(&call.bucket)?;
     let name = names::setting(kind, &bucket.name);

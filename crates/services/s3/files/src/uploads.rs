@@ -94,7 +94,10 @@ pub(crate) fn complete(work: &mut Work<'_>, call: &Complete) -> Result<Answer> {
     let (count, Upload { headers, tags, is_public, .. }) = (parts.len() as u32, upload);
     let bytes = join(work, parts);
     if bytes > FILE_BYTES_MAX {
-        return refuse(Code::EntityTooLarge, format!("a file has at most {FILE_BYTES_MAX} bytes"));
+        return refuse(
+            Code::EntityTooLarge,
+            format!("an object has at most {FILE_BYTES_MAX} bytes"),
+        );
     }
     if let Some(expected) = call.bytes.filter(|expected| *expected != bytes) {
         return refuse(

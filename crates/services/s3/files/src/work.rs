@@ -66,7 +66,7 @@ impl Work<'_> {
     }
 
     fn decode<M: Message + Default>(&self, record: Bytes) -> Result<M> {
-        M::decode(record).map_err(|_| self.draft.reader().corrupt("a record of files").into())
+        M::decode(record).map_err(|_| self.draft.reader().corrupt("a record of objects").into())
     }
 
     pub(crate) fn put(&mut self, name: Bytes, record: &impl Message) {

@@ -344,7 +344,7 @@ fn answer(work: &mut Work<'_>, ask: &Ask) -> Result<Answer> {
         }
         Ok(call) => caller_s(work, ask, call),
         Err(_) => {
-            let text = "the leader does not know this call; upgrade all members";
+            let text = "the leader does not know this request; upgrade all nodes";
             Err(Refusal::new(Code::Unimplemented, text).into())
         }
     }

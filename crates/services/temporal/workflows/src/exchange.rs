@@ -196,7 +196,7 @@ pub struct Answer {
 
 impl Answer {
     pub(crate) fn too_early() -> Answer {
-        let text = "a new leader waits for the clocks of a majority of members";
+        let text = "a new leader waits for the clocks of a majority of nodes";
         let refusal = Refusal::new(Code::Unavailable, text);
         Answer { is_too_early: true, ..Answer::refused(refusal) }
     }

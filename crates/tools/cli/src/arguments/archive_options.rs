@@ -165,8 +165,8 @@ pub enum ArchiveTask {
         #[command(flatten)]
         source: RestoreSource,
     },
-    /// Have the running cluster upload a new full copy, after `verify` or `status` found damage.
-    /// Returns once a new cut can be restored.
+    /// Have the running cluster upload a new full copy, after `verify` or `status` found
+    /// corruption. Returns once a new cut can be restored.
     Repair {
         #[command(flatten)]
         wait: ArchiveWait,
@@ -241,9 +241,9 @@ fn target(text: &str) -> Result<Target, String> {
         Some(("cut", number)) => number.parse().map(Target::Cut).map_err(|it| it.to_string()),
         _ if text == "latest" => Ok(Target::Latest),
         None if text.parse::<u64>().is_ok_and(|number| number > CUT_NUMBER_MAX) => {
-            Err(format!("for seconds since 1970, say @{text}; for a cut, say cut:{text}"))
+            Err(format!("for seconds since 1970, use @{text}; for a cut, use cut:{text}"))
         }
-        None if text.parse::<u64>().is_ok() => Err(format!("for a cut, say cut:{text}")),
+        None if text.parse::<u64>().is_ok() => Err(format!("for a cut, use cut:{text}")),
         None if text.starts_with(char::is_alphabetic) => Ok(Target::Mark(text.to_owned())),
         _ => time_ms(text, wall_now().0).map(Target::Time),
     }

@@ -64,7 +64,7 @@ pub struct BenchOptions {
     /// The load.
     #[arg(value_enum)]
     kind: Kind,
-    /// host:port of the members, Quorate's or etcd's. Connections are spread over them.
+    /// host:port of the nodes, Quorate's or etcd's. Connections are spread over them.
     #[arg(
         long,
         value_delimiter = ',',
@@ -91,7 +91,7 @@ pub struct BenchOptions {
     distribution: Keys,
     /// Requests per second, sent on a schedule. Latency is measured from the scheduled time, even
     /// if the client was still waiting then [default: each client sends its next request after the
-    /// answer].
+    /// response].
     #[arg(long, value_parser = parse_rate)]
     rate: Option<f64>,
     /// Seconds to measure.
@@ -100,13 +100,13 @@ pub struct BenchOptions {
     /// Seconds of load before the measurement.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(0..=3_600))]
     warm_up: u64,
-    /// Process ids of the servers, to measure their processor time and memory.
+    /// Process ids of the servers, to measure their CPU time and memory.
     #[arg(long, value_delimiter = ',')]
     pids: Vec<u32>,
     /// Data directories of the servers, to measure their size in loads with several phases.
     #[arg(long, value_delimiter = ',')]
     data_dirs: Vec<PathBuf>,
-    /// range: keys in one answer.
+    /// range: keys in one response.
     #[arg(long, default_value_t = 100)]
     range: u32,
     /// mixed: percentage of writes.

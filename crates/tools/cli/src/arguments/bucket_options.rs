@@ -14,7 +14,7 @@ pub struct BucketOptions {
     pub contact: Contact,
 }
 
-/// Commands for buckets. S3's clients delete them.
+/// Commands for buckets. S3 clients delete them.
 #[derive(Debug, Subcommand)]
 pub enum BucketTask {
     /// Create a bucket.

@@ -75,7 +75,7 @@ pub struct DevOptions {
     /// Also serve clients at this IP address, such as 0.0.0.0 in a container.
     #[arg(long, value_name = "ADDRESS", conflicts_with = "etcd_binary")]
     pub listen: Option<IpAddr>,
-    /// The host at which these clients reach the nodes. Kafka's clients are sent there [default:
+    /// The host at which these clients reach the nodes. Kafka clients are sent there [default:
     /// the address of --listen, or 127.0.0.1 for a wildcard].
     #[arg(long, value_name = "HOST", requires = "listen", value_parser = parse_host)]
     pub advertise_host: Option<String>,

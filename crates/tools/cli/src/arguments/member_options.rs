@@ -15,7 +15,7 @@ pub struct MemberOptions {
     pub contact: Contact,
 }
 
-/// Commands for members.
+/// Commands for nodes.
 #[derive(Debug, Subcommand)]
 pub enum MemberTask {
     /// Show all nodes with their ids and addresses.

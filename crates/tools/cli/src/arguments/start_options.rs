@@ -125,7 +125,7 @@ pub struct StartOptions {
     /// URL of the S3 store of --standby-of [default: as --archive-endpoint].
     #[arg(long, value_name = "URL")]
     pub standby_endpoint: Option<String>,
-    /// Hosts of the endpoints that S3's clients use, beside that of --advertise-s3, separated by
+    /// Hosts of the endpoints that S3 clients use, beside that of --advertise-s3, separated by
     /// commas. Each serves path style, and the names below it are buckets.
     #[arg(long, value_name = "HOSTS")]
     pub s3_domains: Option<String>,

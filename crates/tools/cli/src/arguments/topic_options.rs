@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-/// Where Kafka's clients reach the cluster.
+/// Where Kafka clients reach the cluster.
 #[derive(Debug, Args)]
 pub struct KafkaOptions {
     /// host:port of any node's Kafka listener [default: discovered through --endpoints].

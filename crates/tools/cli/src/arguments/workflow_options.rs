@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 
 use super::Contact;
 
-/// Where Temporal's clients reach the cluster.
+/// Where Temporal clients reach the cluster.
 #[derive(Debug, Args)]
 pub struct TemporalContact {
     /// host:port of any node's Temporal listener [default: discovered through --endpoints].
@@ -68,5 +68,5 @@ pub enum QueueTask {
 
 fn percent(text: &str) -> Result<u32, String> {
     let number = text.strip_suffix('%').unwrap_or(text).parse().ok();
-    number.filter(|number| *number <= 100).ok_or_else(|| "say 0% to 100%".to_owned())
+    number.filter(|number| *number <= 100).ok_or_else(|| "use 0% to 100%".to_owned())
 }

@@ -62,7 +62,7 @@ pub(super) fn batch(
 
 pub(super) fn worker(options: WorkerOptions) -> Result<(), Failure> {
     let no_store =
-        || Failure::Usage("say --s3, or --store with a directory that all workers share".into());
+        || Failure::Usage("use --s3, or --store with a directory that all workers share".into());
     let text = |word: &OsString| word.to_string_lossy().into_owned();
     let settings = WorkerSettings {
         machine: options.machine,

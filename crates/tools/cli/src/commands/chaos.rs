@@ -47,7 +47,7 @@ pub(super) fn run(binary: &dyn Binary, options: &ChaosOptions) -> Result<(), Fai
     }
     match outcome.green {
         true => Ok(()),
-        false => Err(Failure::Failed("promises were broken; the report names them".to_owned())),
+        false => Err(Failure::Failed("guarantees were violated; the report names them".to_owned())),
     }
 }
 
@@ -94,7 +94,7 @@ fn external(name: &str) -> Result<PathBuf, String> {
     }
     match path.components().count() {
         1 => on_path(name).ok_or_else(|| {
-            "there is no etcd on PATH: say where, as in --external \
+            "there is no etcd on PATH: give its path, as in --external \
                                           /usr/local/bin/etcd"
                 .to_owned()
         }),

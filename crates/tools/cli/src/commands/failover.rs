@@ -71,7 +71,7 @@ pub(super) fn run(binary: &dyn Binary, options: &FailoverOptions) -> Result<(), 
             super::say(format_args!("cannot keep the operations in {}: {error}", path.display()))
         }
     }
-    Err(Failure::Failed(format!("{} promises were broken", report.complaints.len())))
+    Err(Failure::Failed(format!("{} guarantees were violated", report.complaints.len())))
 }
 
 fn plan(options: &FailoverOptions, upgrade_to: Option<Server>) -> FailoverPlan {

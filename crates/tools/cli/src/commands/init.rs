@@ -92,7 +92,7 @@ impl Cluster {
     fn load(directory: &Path) -> Result<Cluster, String> {
         let operator = directory.join(OPERATOR);
         let path = operator.join(INVENTORY);
-        let text = read(&path).map_err(|why| format!("{why}; say --dir as for quorate init"))?;
+        let text = read(&path).map_err(|why| format!("{why}; use --dir as for quorate init"))?;
         let inventory =
             Inventory::parse(&text).map_err(|why| format!("{}: {why}", path.display()))?;
         let (certificate, key) = (operator.join(AUTHORITY), operator.join(AUTHORITY_KEY));

@@ -80,11 +80,9 @@ fn remember_addresses(node: &Node, config: &NodeConfig) {
 /// The node's own settings. The cluster itself tells the other members.
 fn alone(settings: &Settings) -> Result<NodeConfig, String> {
     if settings.initial_cluster.is_some() || settings.initial_cluster_state.is_some() {
-        return Err(
-            "join asks the cluster who its members are: leave initial-cluster out, or use \
+        return Err("join asks the cluster who its nodes are: leave initial-cluster out, or use \
                     quorate start with initial-cluster-state existing"
-                .to_owned(),
-        );
+            .to_owned());
     }
     let config = settings.clone().resolve()?;
     let address = config.own_peer_address();

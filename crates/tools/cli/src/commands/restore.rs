@@ -36,14 +36,16 @@ pub(super) fn run(binary: &dyn Binary, options: RestoreOptions) -> Result<(), Fa
         topics => format!(" and {topics} topics"),
     };
     super::say(format!(
-        "restored {} keys{topics} at revision {} into {}: member {} of the new cluster {:x}",
+        "restored {} keys{topics} at revision {} into {}: node {} of the new cluster {:x}",
         restored.keys,
         restored.revision,
         config.data_dir.display(),
         restored.member,
         restored.cluster
     ));
-    super::say("tables, Redis keys, workflows, files and users are restored too, and not counted");
+    super::say(
+        "tables, Redis keys, workflows, S3 objects and users are restored too, and not counted",
+    );
     let label = restored.label.as_ref();
     super::say(match label {
         Some(taken) => format!("the backup is {}: taken at {}", quality(label), date(taken)),
@@ -51,7 +53,7 @@ pub(super) fn run(binary: &dyn Binary, options: RestoreOptions) -> Result<(), Fa
     });
     warn_of_flaws(label);
     if config.cluster.members.len() > 1 && archive_at(&options.file).is_none() {
-        super::say("restore every other member from the same file in the same way, then start all");
+        super::say("restore every other node from the same file in the same way, then start all");
     }
     if !has_token {
         super::say(

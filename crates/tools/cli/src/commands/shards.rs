@@ -37,7 +37,7 @@ pub(super) fn drain(options: &DrainOptions) -> Result<(), Failure> {
         0 => format!("{member} is drained: it leads nothing, and can stop or be removed"),
         left => format!(
             "{member} leads nothing; it still votes in {left} groups of topics and tables, since \
-             there are too few other members"
+             there are too few other nodes"
         ),
     });
     Ok(())

@@ -59,7 +59,7 @@ pub(super) fn run(binary: &dyn Binary, options: &SimOptions) -> Result<(), Failu
     }
     if let Some(path) = &options.trace {
         if seeds.end - seeds.start != 1 {
-            return Err(Failure::Usage("--trace needs one seed: say --seed N".to_owned()));
+            return Err(Failure::Usage("--trace needs one seed: use --seed N".to_owned()));
         }
         return traced(seeds.start, &how, path, options);
     }

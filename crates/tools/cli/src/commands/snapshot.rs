@@ -87,7 +87,7 @@ fn check(
 ) -> Result<BackupFile, String> {
     let backup = BackupFile::check_with(file, &binary.backup_services(), keys)?;
     if flawed == Flawed::Refused && backup.description().label.is_none() {
-        return Err("the member runs an older release, which does not tell whether a backup is \
+        return Err("the node runs an older release, which does not tell whether a backup is \
                     complete: upgrade it, or leave out --strict"
             .to_owned());
     }

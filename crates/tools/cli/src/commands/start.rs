@@ -81,7 +81,7 @@ fn stop_when_told(
 pub(super) fn serve(node: Node, config: &NodeConfig, stop_with_stdin: bool) -> Result<(), Failure> {
     let Addresses { etcd, peer, admin } = node.addresses();
     let name = &config.name;
-    eprintln!("{name} serves etcd clients on {etcd}, members on {peer}, operators on {admin}");
+    eprintln!("{name} serves etcd clients on {etcd}, peers on {peer}, operators on {admin}");
     let others = config.faces.iter().flat_map(|face| {
         face.listen.iter().map(|listen| format!("{} on {}", face.face, listen.address))
     });

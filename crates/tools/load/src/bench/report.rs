@@ -165,7 +165,7 @@ impl fmt::Display for BenchReport {
         if let (Some(servers), Some(rate)) = (&self.servers, self.per_cpu_second) {
             write!(
                 f,
-                "\nservers: {:.1} processor seconds ({rate:.0} requests each), {} MiB resident in \
+                "\nservers: {:.1} CPU seconds ({rate:.0} requests each), {} MiB resident in \
                  the largest, {} at most",
                 servers.cpu_seconds,
                 servers.resident_bytes >> 20,

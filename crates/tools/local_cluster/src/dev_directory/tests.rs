@@ -187,7 +187,7 @@ fn only_contradictions_are_refused() {
     let mut twice = there;
     twice[2].recorded = twice[1].recorded.clone();
     let refusal = arrange(&twice, None, None).expect_err("the same ports");
-    let both = "n2 (member a2) and n3 (member a3) in dev-data both listen on";
+    let both = "n2 (node a2) and n3 (node a3) in dev-data both listen on";
     assert!(refusal.contains(both) && !refusal.contains("remove"), "{refusal}");
 }
 
@@ -238,7 +238,7 @@ fn only_what_is_not_there_is_none() {
     std::fs::remove_dir(&addresses).expect("removed");
     std::fs::write(&addresses, b"\xff").expect("written");
     let refusal = lay_out(&root.0, None, None).expect_err("it is no text");
-    assert!(refusal.contains("is damaged") && !refusal.contains("remove"), "{refusal}");
+    assert!(refusal.contains("is corrupt") && !refusal.contains("remove"), "{refusal}");
     let refusal = lay_out(&addresses, None, None).expect_err("it is a file");
     assert!(refusal.starts_with("cannot read"), "{refusal}");
 }

@@ -52,7 +52,7 @@ impl BackupLabel {
             let title = |(group, service)| format!("{service} (group {group})");
             let groups: Vec<String> = self.stale.iter().map(title).collect();
             warnings.push(format!(
-                "the backup may lack acknowledged writes of {}: the member reached no majority \
+                "the backup may lack acknowledged writes of {}: the node reached no majority \
                  there, or could not catch up",
                 groups.join(", ")
             ));
@@ -60,7 +60,7 @@ impl BackupLabel {
         if !self.is_consistent {
             warnings.push(
                 "the groups in the backup do not fit together: a cluster restored from it may lack \
-                 the last transactions or files, or repeat records in topics and keys"
+                 the last transactions or S3 objects, or repeat records in topics and keys"
                     .to_owned(),
             );
         }

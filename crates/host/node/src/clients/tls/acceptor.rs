@@ -135,12 +135,12 @@ impl Acceptor {
         let is_tls = first_byte(&stream).await? == TLS_FIRST_BYTE;
         match self {
             Acceptor::Plain if is_tls => {
-                Err(because("it speaks TLS, but this port does not: say http:// there"))
+                Err(because("it speaks TLS, but this port does not: use http:// there"))
             }
             Acceptor::Plain => Ok((SecureStream::Plain(stream), None)),
             Acceptor::Tls(_) if !is_tls => {
                 tell(&stream);
-                Err(because("it does not speak TLS, but this port does: say https:// there"))
+                Err(because("it does not speak TLS, but this port does: use https:// there"))
             }
             Acceptor::Tls(acceptor) => {
                 let _place = acceptor.place().await?;

@@ -192,9 +192,9 @@ fn clients_without_tls_are_told_and_silent_ones_cost_no_place() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("bound");
         for (acceptor, first, word) in [
-            (&secure, b"GET / HTTP/1.1\r\n\r\n".as_slice(), "say https://"),
-            (&secure, b"PRI * HTTP/2.0\r\n\r\n", "say https://"),
-            (&Acceptor::Plain, b"\x16\x03\x01", "say http://"),
+            (&secure, b"GET / HTTP/1.1\r\n\r\n".as_slice(), "use https://"),
+            (&secure, b"PRI * HTTP/2.0\r\n\r\n", "use https://"),
+            (&Acceptor::Plain, b"\x16\x03\x01", "use http://"),
             (&secure, b"\x16\x03\x01\x00\x05nonsense", "TLS handshake: "),
         ] {
             let mut stream = TcpStream::connect(address).await.expect("connected");

@@ -73,15 +73,15 @@ impl DistantReads {
             if std::thread::current().name() == Some(FRONT_END) {
                 // A group can lose its copy here just after the reader has chosen its thread.
                 counts.on_front_ends.fetch_add(1, Ordering::Relaxed);
-                tracing::debug!("a front end waits for a member: {}", Backtrace::force_capture());
+                tracing::debug!("a front end waits for a node: {}", Backtrace::force_capture());
             }
             match answered.recv_timeout(patience) {
-                Ok(Found::Refused(why)) => Err(EngineError(format!("member {member}: {why}"))),
+                Ok(Found::Refused(why)) => Err(EngineError(format!("node {member}: {why}"))),
                 Ok(found) => {
                     memory::adopt(found.bytes());
                     Ok(found)
                 }
-                Err(_) => Err(EngineError(format!("member {member} does not answer"))),
+                Err(_) => Err(EngineError(format!("node {member} does not answer"))),
             }
         })
     }
@@ -90,7 +90,7 @@ impl DistantReads {
     pub(super) fn render(&self, text: &mut String) {
         let Counts { reads, bytes, on_front_ends } = &*self.counts;
         for (name, help, count) in [
-            ("quorate_distant_reads_total", "Requests to read another member's state.", reads),
+            ("quorate_distant_reads_total", "Requests to read another node's state.", reads),
             ("quorate_distant_read_bytes_total", "Keys and values in their answers.", bytes),
             (
                 "quorate_distant_reads_blocking_total",

@@ -39,7 +39,7 @@ pub(super) async fn serve(
         end = receive(&node, member, reading, received, answers) => end,
         end = send(member, writing, answered) => end,
     };
-    tracing::debug!("a member has stopped reading from this one: {end}");
+    tracing::debug!("a node has stopped reading from this one: {end}");
 }
 
 /// What an injected cut leaves of an answer: the asker need not wait for it.
@@ -142,7 +142,7 @@ async fn answer(
             tokio::spawn(async move {
                 let found = match called.await {
                     Some(content) => Found::Returned(content),
-                    None => Found::Refused("it does not answer such calls".to_owned()),
+                    None => Found::Refused("it does not answer such requests".to_owned()),
                 };
                 let _ = answers.send(ReadAnswer { id, found }).await;
             });
@@ -187,7 +187,7 @@ fn keep(
 
 async fn open(node: &NodeHandle, group: GroupId, index: LogIndex) -> Result<StateView, String> {
     let has_copy = || node.engine().holds(group);
-    let no_copy = || format!("it has no copy of group {group}");
+    let no_copy = || format!("it has no replica of group {group}");
     if !has_copy() {
         return Err(no_copy());
     }

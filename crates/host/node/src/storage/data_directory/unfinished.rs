@@ -174,7 +174,7 @@ impl DataDirectory {
     ) -> Result<(), String> {
         assert!(
             read_mark(&self.path) == Ok(Some(Unfinished::ForceNewCluster)),
-            "a member is itself for life, or until it is lost"
+            "a node is itself for life, or until it is lost"
         );
         self.identity = None;
         self.record(cluster, node, known).map(drop)
@@ -194,7 +194,7 @@ pub(super) fn read_mark(path: &Path) -> Result<Option<Unfinished>, String> {
     let work = known.into_iter().find(|work| word.trim_ascii() == work.word().as_bytes());
     work.map(Some).ok_or_else(|| {
         format!(
-            "{} does not say which work was interrupted: it is damaged, or of another version of \
+            "{} does not say which work was interrupted: it is corrupt, or of another version of \
              quorate; keep the directory, and start the version that wrote it",
             mark.display()
         )

@@ -55,7 +55,7 @@ pub(super) fn is_damage(error: &Error) -> bool {
 pub(super) fn as_damage(error: &lsm_tree::Error) -> Option<EngineError> {
     match error {
         lsm_tree::Error::Io(error) => is_damage(error).then(|| damage_error(error)),
-        _ => Some(damage_error("a table is corrupt; the log of this member names the file")),
+        _ => Some(damage_error("a table is corrupt; the log of this node names the file")),
     }
 }
 
@@ -221,7 +221,7 @@ impl LsmEngine {
         let mut nothing = WriteBatch::default();
         nothing.delete(Bytes::from_static(&RECORDS));
         if self.write(nothing).and_then(|()| self.flush()).is_ok() {
-            tracing::info!("the list of tables is repaired: it was written anew");
+            tracing::info!("the list of tables is repaired: it was written again");
             shared.damage.resolve(&damage.file, damage.offset);
         }
     }

@@ -57,7 +57,7 @@ impl Reclaimed {
     pub(super) fn sentence(self) -> Result<(), String> {
         match self {
             Reclaimed::Yes => Ok(()),
-            Reclaimed::Damaged => Err("cannot defragment while a file is damaged".to_owned()),
+            Reclaimed::Damaged => Err("cannot defragment while a file is corrupt".to_owned()),
             Reclaimed::NoRoom { needed, free } => Err(format!(
                 "no room to defragment: it takes {needed} bytes next to the reserve, and {free} \
                  are free"

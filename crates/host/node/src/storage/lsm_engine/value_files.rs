@@ -154,7 +154,7 @@ impl ValueFiles {
                 .map_err(|error| checks::failed_to_open(state, error, &damage))?;
             let file = key.get(PREFIX_LENGTH..).and_then(|file| file.try_into().ok());
             let usage = file.map(u64::from_be_bytes).zip(Usage::decode(&value));
-            let (file, usage) = usage.ok_or_else(|| failed(Error::other("a damaged record")))?;
+            let (file, usage) = usage.ok_or_else(|| failed(Error::other("a corrupt record")))?;
             let path = directory.join(file.to_string());
             let found = std::fs::metadata(&path).map_or(0, |found| found.len());
             if found < usage.bytes {

@@ -87,7 +87,7 @@ impl ValueFiles {
             Ok(()) => {
                 if self.repairs.throttle.may_log() {
                     let file = path.display();
-                    tracing::info!("{file} is repaired at byte {offset}, from another member");
+                    tracing::info!("{file} is repaired at byte {offset}, from another node");
                 }
                 self.resolve_place(place);
             }

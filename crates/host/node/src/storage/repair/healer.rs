@@ -125,7 +125,7 @@ impl Healer {
         let has_others = members.len() > 1;
         let (objection, has_successor) = if level < HealthQuestion::FEATURE_LEVEL {
             let is_first = attempts.handed_over.is_none() && has_others;
-            (Some("a member runs an older version".to_owned()), is_first)
+            (Some("a node runs an older version".to_owned()), is_first)
         } else {
             let reports = self.others.reports(members).await;
             (reports.objection(), reports.has_sound_member())
@@ -136,7 +136,7 @@ impl Healer {
             attempts.spared_since = None;
             if attempts.told != why {
                 tracing::warn!(
-                    "this member serves what is sound, and waits with the repair of {}: {why}",
+                    "this node serves what is sound, and waits with the repair of {}: {why}",
                     worst.file.display()
                 );
                 attempts.told = why;
@@ -171,7 +171,7 @@ impl Healer {
     }
 
     async fn restart(&self) -> Outcome {
-        tracing::warn!("this node starts again, because of damage");
+        tracing::warn!("this node starts again, because of corruption");
         self.node.hand_over(self.node.timings().election_timeout).await;
         Outcome::Restart
     }
@@ -190,7 +190,7 @@ impl Healer {
             }
         }
         damage.is_behind.store(false, Ordering::Release);
-        tracing::info!("this member has the keys again, and serves clients");
+        tracing::info!("this node has the keys again, and serves clients");
         while !self.has_all_copies().await {
             sleep(COPY_INTERVAL).await;
         }
@@ -206,7 +206,7 @@ impl Healer {
         }
         damage.is_copying.store(false, Ordering::Release);
         damage.count_repair();
-        tracing::info!("the damage is repaired: this member has all its copies again");
+        tracing::info!("the corruption is repaired: this node has all its replicas again");
     }
 
     async fn has_all_copies(&self) -> bool {

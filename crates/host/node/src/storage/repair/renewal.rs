@@ -55,7 +55,7 @@ impl Renewal<'_> {
                     self.discard(&sentence)?;
                 }
                 Some(why) => {
-                    tracing::warn!("this member keeps its damaged state for now: {why}");
+                    tracing::warn!("this node keeps its corrupt state for now: {why}");
                     self.damage.wants_scrub.store(true, Ordering::Release);
                 }
             }
@@ -64,8 +64,8 @@ impl Renewal<'_> {
             Err(sentence) if tells_of_damage(&sentence) => {
                 if let Some(why) = self.objection(PATIENCE)? {
                     return Err(format!(
-                        "{sentence}; this member cannot get a new copy, since {why}: start the \
-                         other members, or restore a backup"
+                        "{sentence}; this node cannot get a new replica, since {why}: start the \
+                         other nodes, or restore a backup"
                     ));
                 }
                 self.discard(&sentence)?;
@@ -97,7 +97,7 @@ impl Renewal<'_> {
 
     fn discard(&self, sentence: &str) -> Result<(), String> {
         tracing::warn!(
-            "this member discards its state, copies it from the others, and does not vote until \
+            "this node discards its state, copies it from the others, and does not vote until \
              then: {sentence}"
         );
         self.directory.set_state_aside()?;

@@ -100,7 +100,7 @@ impl Scrub {
         if has_ended {
             let found = damage.findings() - before;
             tracing::info!(
-                "the scrub has read {total} bytes, and found {found} new damaged places"
+                "the scrub has read {total} bytes, and found {found} new corrupt locations"
             );
         }
         has_ended

@@ -92,7 +92,7 @@ impl Reports {
     /// Why the others cannot spare this member, if they cannot.
     pub(super) fn objection(&self) -> Option<String> {
         if !self.has_sound_member() {
-            return Some("no other member reports a sound copy".to_owned());
+            return Some("no other node reports a sound replica".to_owned());
         }
         let all = || self.of.values().flat_map(|report| &report.groups);
         let groups: BTreeSet<GroupId> = all().map(|health| health.group).collect();
@@ -101,7 +101,7 @@ impl Reports {
             let mut known = known.peekable();
             known.peek().is_none() || known.any(|health| self.is_needed(health))
         });
-        needy.map(|group| format!("group {group} lacks a majority or a sound copy without it"))
+        needy.map(|group| format!("group {group} lacks a majority or a sound replica without it"))
     }
 
     fn is_needed(&self, known: &GroupHealth) -> bool {

@@ -190,7 +190,7 @@ impl From<KeyspaceError> for ProtocolError {
             KeyspaceError::Auth(error) => error.into(),
             KeyspaceError::Unknown => ProtocolError::of(
                 Code::FailedPrecondition,
-                "quorate: refused for a reason that only newer members have words for",
+                "quorate: refused for a reason that only newer nodes have words for",
             ),
         }
     }
@@ -202,7 +202,7 @@ impl From<ClusterError> for ProtocolError {
             ClusterError::Membership(refusal) => refusal.into(),
             ClusterError::ForeignDirectory => ProtocolError::of(
                 Code::FailedPrecondition,
-                "quorate: another data directory is known under this member id",
+                "quorate: another data directory is known under this node id",
             ),
             ClusterError::Topic(_) => ProtocolError::of(
                 Code::FailedPrecondition,
@@ -249,7 +249,7 @@ impl From<MembershipRefusal> for ProtocolError {
             MembershipRefusal::TooManyLearners => TOO_MANY_LEARNERS,
             MembershipRefusal::TooManyMembers => ProtocolError::of(
                 Code::FailedPrecondition,
-                "quorate: a cluster has at most 32 members",
+                "quorate: a cluster has at most 32 nodes",
             ),
             MembershipRefusal::NotEnoughStarted => MEMBER_NOT_ENOUGH_STARTED,
             MembershipRefusal::LearnerNotReady => LEARNER_NOT_READY,
@@ -263,7 +263,7 @@ impl From<MembershipRefusal> for ProtocolError {
             ),
             MembershipRefusal::NotFounded => ProtocolError::of(
                 Code::Unavailable,
-                "quorate: the member table is not complete yet; retry",
+                "quorate: the node table is not complete yet; retry",
             ),
         }
     }

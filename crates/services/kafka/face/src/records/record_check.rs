@@ -85,7 +85,7 @@ fn run(checks: Vec<Check>) -> Findings {
             BadBatch::Invalid(why) => (ErrorCode::InvalidRecord, why),
             // Its header is checked once more.
             BadBatch::OldFormat | BadBatch::Corrupt => {
-                (ErrorCode::InvalidRecord, "the batch is damaged")
+                (ErrorCode::InvalidRecord, "the batch is corrupt")
             }
         })
     };

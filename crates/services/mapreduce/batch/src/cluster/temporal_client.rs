@@ -110,7 +110,7 @@ impl TemporalClient {
         match self.within(3 * CALL_TIME, self.description()).await {
             Err(missing) if missing.code() == Code::NotFound => {}
             Err(refused) if refused.code() == Code::Unauthenticated => {
-                let why = "authentication is on: say --user with the right password";
+                let why = "authentication is on: use --user with the right password";
                 return Err(BatchError::Failed(why.to_owned()));
             }
             result => return Ok(result.map(drop)?),

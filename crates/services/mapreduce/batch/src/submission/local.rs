@@ -45,7 +45,7 @@ const CHANGED: &str = "the command or its files have changed";
 /// Marks a directory as one that may be removed.
 const MARK: &str = "README";
 const MARK_TEXT: &str =
-    "The state of an unfinished job of quorate. The same command goes on with it.\n";
+    "The state of an unfinished job of quorate. The same command continues with it.\n";
 
 /// The locked directory of a job.
 pub struct JobDirectory {
@@ -242,7 +242,7 @@ pub async fn run(
     let interrupted = interruption()?;
     tokio::select! {
         result = work => result,
-        () = interrupted => Err(BatchError::Failed("interrupted: the same command goes on".into())),
+        () = interrupted => Err(BatchError::Failed("interrupted: the same command resumes".into())),
     }
 }
 

@@ -265,5 +265,5 @@ impl Planner<'_> {
 }
 
 pub(super) fn needs_cluster(machine: &str) -> BatchError {
-    BatchError::Refused(format!("a path on {machine} needs the workers of a cluster: say --store"))
+    BatchError::Refused(format!("a path on {machine} needs the workers of a cluster: use --store"))
 }

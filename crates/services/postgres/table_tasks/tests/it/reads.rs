@@ -156,7 +156,7 @@ fn nothing_is_read_while_the_first_group_is_silent() {
     cluster.silence(FIRST);
     let read = cluster.run(client.tables.read(&client.host, &Default::default()));
     let why = read.err().expect("what was acknowledged last may be missing");
-    assert!(why.contains("too few members answer"), "{why}");
+    assert!(why.contains("too few nodes answer"), "{why}");
     cluster.hear(FIRST);
     cluster.run(client.add(&rows));
 }

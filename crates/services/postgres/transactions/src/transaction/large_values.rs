@@ -28,7 +28,7 @@ impl Transaction {
         content: &Bytes,
         piece_bytes: usize,
     ) -> LargeValue {
-        assert!(self.keeps_apart(row), "all members can read pieces");
+        assert!(self.keeps_apart(row), "all nodes can read pieces");
         let value = LargeValue::new(name, column, content.len(), piece_bytes);
         for (key, piece) in value.keys(row).zip(content.chunks(piece_bytes)) {
             self.put(key, content.slice_ref(piece));

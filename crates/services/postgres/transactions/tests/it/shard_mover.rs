@@ -323,7 +323,7 @@ fn nothing_begins_to_move_before_all_members_are_upgraded() {
     let mut mover = ShardMover::new(table(), GROUPS[1], [GROUPS[0], GROUPS[1]], 1);
     let readers = mover.groups().map(|group| groups.reader(group));
     let errand = mover.next(readers.each_ref()).expect("memory does not fail");
-    assert_eq!(errand, Errand::Failed("rows move once all members run this version"));
+    assert_eq!(errand, Errand::Failed("rows move once all nodes run this version"));
 }
 
 /// The mover of an older version died after the rows had left. Clients wait for them.

@@ -62,7 +62,7 @@ fn checksum(number: u64, records: &[u8]) -> u32 {
 pub(super) fn restored(number: u64, mut chunk: &[u8]) -> Result<WriteBatch, String> {
     let stored = chunk.try_get_u32().ok();
     if stored != Some(checksum(number, chunk)) {
-        return Err("the chunk is damaged".to_owned());
+        return Err("the chunk is corrupt".to_owned());
     }
     crdt_merging::restored(Bytes::copy_from_slice(chunk)).map_err(|error| error.0.to_owned())
 }

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 const MIXED_VIEW: &str = "ERR a transaction in a quorum view can use no other database";
-const OLD_LEADER: &str = "ERR while authentication is on, messages in an available database need \
-     a leader that has been upgraded";
+const OLD_LEADER: &str = "ERR while authentication is on, messages in an active-active database \
+     need a leader that has been upgraded";
 
 fn is_about_keys(call: &Call) -> bool {
     named(&call.arguments[0]).is_none_or(|command| command.merging != Merging::Apart)

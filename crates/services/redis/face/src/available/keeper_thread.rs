@@ -243,5 +243,5 @@ impl Host for NodeHost {
 }
 
 fn failed(error: &std::io::Error) -> StoreFailure {
-    EngineError(format!("the journal of available databases: {error}")).into()
+    EngineError(format!("the journal of active-active databases: {error}")).into()
 }

@@ -62,7 +62,7 @@ impl LeaderlessState for Available {
             let answer = crdt_available_tasks::answer(&host, question).await?.encode();
             let bytes = answer.len();
             if bytes > ANSWER_BYTES_MAX {
-                tracing::warn!("a member cannot get {bytes} bytes of an available database");
+                tracing::warn!("a node cannot get {bytes} bytes of an active-active database");
                 return None;
             }
             Some(answer)

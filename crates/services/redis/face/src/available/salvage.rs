@@ -45,8 +45,8 @@ pub(super) fn open_journal(
     let journal = journals.open(may_be_batch, take)?;
     if has_gap {
         tracing::warn!(
-            "the journal of available databases lacks batches: {} writes behind them are saved, \
-             and the other members bring what they have",
+            "the journal of active-active databases lacks batches: {} writes behind them are \
+             saved, and the other nodes bring what they have",
             behind.len()
         );
         store(journals, behind)?;
@@ -70,7 +70,7 @@ pub(super) fn salvage_engine(damaged: &Path, journals: &Journals) -> Result<(), 
     }
     let entries = readable_pairs(damaged, &entry_keys());
     tracing::warn!(
-        "the keys of available databases are damaged: {} writes are saved that other members may \
+        "the keys of active-active databases are corrupt: {} writes are saved that other nodes may \
          lack, and the rest is copied from these",
         entries.len()
     );

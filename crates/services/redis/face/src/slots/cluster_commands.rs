@@ -128,7 +128,7 @@ impl Connection {
         if whole != (first, last) {
             let (low, high) = whole;
             return Ok(error(format!(
-                "ERR slots move in ranges of {RANGE_SLOTS}: say {low}-{high}, not {first}-{last}"
+                "ERR slots move in ranges of {RANGE_SLOTS}: use {low}-{high}, not {first}-{last}"
             )));
         }
         redis_slot_tasks::want(&self.node, range_of(first)..=range_of(last), GroupId(group))

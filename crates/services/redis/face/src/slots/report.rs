@@ -119,7 +119,7 @@ pub(super) fn findings(node: &NodeHandle) -> Result<Value, StoreFailure> {
 pub(super) fn render(node: &NodeHandle, text: &mut String) {
     // A node whose engine fails stops by itself.
     let map = node.cluster().and_then(|core| core.slot_map()).ok().flatten();
-    let help = "Keys of Redis Cluster's slots in the groups that this member keeps.";
+    let help = "Keys of Redis Cluster's slots in the groups that this node keeps.";
     let mut gauge = LabelledGauge::begin(text, "quorate_slots_keys", help);
     for group in slot_groups(node).unwrap_or_default() {
         let keys = Reader::open(node.own_engine(), group).and_then(|reader| keys_of(&reader));

@@ -62,7 +62,7 @@ fn commands_are_documented_and_in_categories() {
     assert!(client.say("acl cat geo").contains("geoadd"));
     assert!(client.say("acl cat nonsense").starts_with("-ERR Unknown category"));
     assert_eq!(client.say("acl whoami"), "default");
-    assert!(client.say("acl setuser ann").starts_with("-ERR users and their rights"));
+    assert!(client.say("acl setuser ann").starts_with("-ERR users and their permissions"));
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn a_call_uses_one_slot_and_one_database() {
     refused(
         &mut client,
         "cluster moveslots 1 100 16",
-        "-ERR slots move in ranges of 64: say 0-127",
+        "-ERR slots move in ranges of 64: use 0-127",
     );
     refused(&mut client, "cluster moveslots 0 63 1", "-ERR there is no group 1 for slots");
     assert_eq!([client.say("multi"), client.say("incr a")], ["+OK", "+QUEUED"]);

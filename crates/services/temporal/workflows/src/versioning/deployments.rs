@@ -230,7 +230,7 @@ pub(crate) fn set_manager(
     if !work.has_level_5() {
         return refuse(
             Code::Unimplemented,
-            "deployments have managers once all members are upgraded",
+            "deployments have managers once all nodes are upgraded",
         );
     }
     let name = &request.deployment_name;

@@ -59,7 +59,7 @@ pub(super) async fn repair(contact: &Contact, wait: ArchiveWait) -> Result<(), F
     let begun = Instant::now();
     let mut damage: Damage = ask(contact, Question::Repair).await?;
     if damage.repaired.is_none() {
-        eprintln!("quorate: the cluster uploads new bases; that goes on if this command ends");
+        eprintln!("quorate: the cluster uploads new bases; that continues if this command ends");
     }
     loop {
         if let Some(cut) = damage.repaired {
@@ -76,7 +76,7 @@ pub(super) async fn repair(contact: &Contact, wait: ArchiveWait) -> Result<(), F
         }
         if damage.repaired.is_none() && begun.elapsed() >= wait.limit() {
             show(&overview);
-            let why = "the repair has not ended yet, and goes on: see quorate archive status";
+            let why = "the repair has not ended yet, and continues: see quorate archive status";
             return Err(Failure::Failed(why.to_owned()));
         }
     }
