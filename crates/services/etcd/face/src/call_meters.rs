@@ -165,7 +165,7 @@ impl CallMeters {
             }
         }
         let name = "grpc_server_handling_seconds";
-        let _ = writeln!(text, "# HELP {name} Durations of calls.\n# TYPE {name} histogram");
+        let _ = writeln!(text, "# HELP {name} Request durations.\n# TYPE {name} histogram");
         for ((path, _), meters) in GUARDS.iter().zip(&self.methods) {
             // The duration of a stream says nothing about the server. Methods without calls are
             // left out.
