@@ -58,7 +58,7 @@ impl Import {
         let origins = old.iter().map(|text| Origin::parse(text));
         let origins = origins.collect::<std::result::Result<Vec<_>, _>>();
         let mut origins: Vec<Origin> = origins.map_err(|why| format!("OLD: {why}"))?;
-        let new = Server::parse(new, Side::New).unwrap_or(Err("say redis://HOST:PORT".to_owned()));
+        let new = Server::parse(new, Side::New).unwrap_or(Err("use redis://HOST:PORT".to_owned()));
         let mut new = new.map_err(|why| format!("NEW: {why}"))?;
         let servers = origins.iter_mut().filter_map(Origin::server).chain([&mut new]);
         let mut servers: Vec<&mut Server> = servers.collect();
@@ -148,7 +148,7 @@ impl Import {
             let keys = retrying(|_| Target::open(&self.new)?.count_keys(*database))?;
             if keys > 0 {
                 let keys = counted(keys, "key");
-                object(format!("database {database} has {keys} at Quorate: say --replace"));
+                object(format!("database {database} has {keys} at Quorate: use --replace"));
                 obstacles += 1;
             }
         }

@@ -36,7 +36,7 @@ use structures::Pending;
 use structures::frame::{self, Budget, Clock, Stopped};
 
 const AFTER_REFUSAL: &str = "ERR a call before this one was refused";
-const TOO_LARGE: &str = "ERR this reads too much between writes of an available database";
+const TOO_LARGE: &str = "ERR this reads too much between writes of an active-active database";
 
 /// Whether a command works in an available database with these arguments.
 ///

@@ -271,7 +271,7 @@ fn declare(
     if let Some(Declared::View { of, .. }) = declared {
         let shown = find(changed, &format!("{DATABASE}{of}"));
         if !matches!(shown, Some(Declared::Available { .. })) {
-            return Ok(Err("only an available database has views"));
+            return Ok(Err("only an active-active database has views"));
         }
     }
     if is_available && declared.is_some() && is_view(find(before, name)) != is_view(declared) {
@@ -279,7 +279,7 @@ fn declare(
     }
     if declared.is_none() {
         return Ok(if is_available {
-            Err("an available database stays available")
+            Err("an active-active database stays active-active")
         } else {
             Ok(())
         });

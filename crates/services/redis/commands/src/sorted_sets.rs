@@ -265,7 +265,7 @@ fn added_parts(text: &[u8], score: f64) -> Result<i128> {
     let parts = numbers::decimal_parts(text);
     match parts.or_else(|| numbers::decimal_parts(format!("{score:.17}").as_bytes())) {
         Some(parts) => Ok(parts),
-        None => refuse("ERR increments in available databases are less than 10^20"),
+        None => refuse("ERR increments in active-active databases are less than 10^20"),
     }
 }
 

@@ -46,7 +46,7 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Problem::Truncated => f.write_str("the file is truncated"),
-            Problem::Damaged(rule) => write!(f, "the file is damaged: {rule}"),
+            Problem::Damaged(rule) => write!(f, "the file is corrupt: {rule}"),
             Problem::Unsupported(why) | Problem::Unreadable(why) => f.write_str(why),
             Problem::Stopped => f.write_str("reading was stopped"),
         }

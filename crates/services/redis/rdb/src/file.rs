@@ -174,7 +174,7 @@ impl<'a> FileReader<'a> {
                 }
                 code @ 240.. => {
                     return Err(Problem::Unsupported(format!(
-                        "opcode {code} is unknown: the file is damaged, or from a newer server"
+                        "opcode {code} is unknown: the file is corrupt, or from a newer server"
                     )));
                 }
                 kind => {
@@ -200,7 +200,7 @@ impl<'a> FileReader<'a> {
         match self.input.is_at_end()? {
             true => Ok(()),
             false => Err(Problem::Unsupported(
-                "bytes follow the end: the file is damaged, or is an append-only file".to_owned(),
+                "bytes follow the end: the file is corrupt, or is an append-only file".to_owned(),
             )),
         }
     }

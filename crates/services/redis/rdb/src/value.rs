@@ -111,7 +111,7 @@ impl ValueReader<'_, '_> {
                 self.refuse("it is an array".to_owned())
             }
             _ => Err(Problem::Unsupported(format!(
-                "type {kind} is unknown: the file is damaged, or from a newer {dialect:?}"
+                "type {kind} is unknown: the file is corrupt, or from a newer {dialect:?}"
             ))),
         }
     }

@@ -57,7 +57,7 @@ impl Conninfo {
         parameters.retain(|_, value| !value.is_empty());
         let names = PARAMETERS.map(|(name, _)| name);
         if let Some(name) = parameters.keys().find(|name| !names.contains(&name.as_str())) {
-            return Err(format!("the parameter {name} is unsupported: say {}", names.join(", ")));
+            return Err(format!("the parameter {name} is unsupported: use {}", names.join(", ")));
         }
         let mut default = |name: &str, value: &str| {
             parameters.entry(name.to_owned()).or_insert_with(|| value.to_owned()).clone()
@@ -113,7 +113,7 @@ impl Conninfo {
 
 fn of_url(url: Url) -> Result<Parameters, String> {
     if !["postgresql", "postgres"].contains(&url.scheme.as_str()) {
-        return Err(format!("{}:// is unknown: say postgresql://", url.scheme));
+        return Err(format!("{}:// is unknown: use postgresql://", url.scheme));
     }
     let hosts: Vec<_> = url.hosts.iter().map(|host| host.name.as_str()).collect();
     let ports: Vec<_> =
@@ -134,7 +134,7 @@ fn of_url(url: Url) -> Result<Parameters, String> {
 
 /// `name=value` pairs. A value may be in single quotes, and a backslash escapes a character.
 fn keywords(text: &str) -> Result<Parameters, String> {
-    const WRONG: &str = "say postgresql://USER@HOST:PORT/NAME, or 'host=… user=… dbname=…'";
+    const WRONG: &str = "use postgresql://USER@HOST:PORT/NAME, or 'host=… user=… dbname=…'";
     let (mut parameters, mut rest) = (Parameters::new(), text.trim());
     while !rest.is_empty() {
         let (name, behind) = rest.split_once('=').ok_or(WRONG)?;
@@ -222,12 +222,12 @@ mod tests {
     #[test]
     fn what_is_not_obeyed_is_refused() {
         for (text, reason) in [
-            ("shop", "say postgresql://"),
+            ("shop", "use postgresql://"),
             ("dbname=shop", "name a host"),
             ("host=a channel_binding=require", "channel_binding is unsupported"),
             ("host=a sslmode=verify-full", "needs sslrootcert"),
             ("host=a,b,c port=1,2", "one for each host"),
-            ("host=a password=top secret dbname=shop", "say postgresql://"),
+            ("host=a password=top secret dbname=shop", "use postgresql://"),
             ("host='a", "quote"),
         ] {
             let error = Conninfo::parse(text, Side::New).err().expect("it is refused");

@@ -46,7 +46,7 @@ impl Server {
             "redis" | "valkey" if url.parameters.is_empty() => ClientAccess::default(),
             "redis" | "valkey" => return Err("parameters need rediss://".to_owned()),
             "rediss" | "valkeys" => tls(&url.parameters)?,
-            other => return Err(format!("{other}:// is unknown: say redis:// or rediss://")),
+            other => return Err(format!("{other}:// is unknown: use redis:// or rediss://")),
         };
         let password = url.password.or_else(|| match side {
             Side::Old => variable("REDISCLI_AUTH"),
@@ -76,7 +76,7 @@ impl Server {
 
 fn tls(parameters: &[(String, String)]) -> std::result::Result<ClientAccess, String> {
     if let Some((name, _)) = parameters.iter().find(|(name, _)| !PARAMETERS.contains(&&**name)) {
-        return Err(format!("the parameter {name} is unknown: say {}", PARAMETERS.join(", ")));
+        return Err(format!("the parameter {name} is unknown: use {}", PARAMETERS.join(", ")));
     }
     let [authority, check, cert, key] = PARAMETERS.map(|wanted| {
         parameters.iter().rfind(|(name, _)| name == wanted).map(|(_, value)| value.as_str())

@@ -64,7 +64,7 @@ impl ScratchFile for Vec<u8> {
 impl SpillError {
     #[must_use]
     pub fn damaged() -> SpillError {
-        SpillError::Failed("a temporary file is damaged".to_owned())
+        SpillError::Failed("a temporary file is corrupt".to_owned())
     }
 }
 

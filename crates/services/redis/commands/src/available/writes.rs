@@ -92,7 +92,7 @@ impl Cause<'_> {
                 let field = field_in(&name);
                 if key.len() + field.len() > NAME_BYTES_MAX {
                     return refuse(format!(
-                        "ERR in available databases, a key and a field or member have at most \
+                        "ERR in active-active databases, a key and a field or member have at most \
                          {NAME_BYTES_MAX} bytes together"
                     ));
                 }
@@ -108,7 +108,7 @@ impl Cause<'_> {
             (None, _) => Action::Remove,
             (Some(_), Some(amount)) => Action::Add(amount),
             (Some(value), None) if value.len() <= AVAILABLE_VALUE_BYTES_MAX => Action::Set(value),
-            _ => return refuse("ERR values in available databases have at most 2 MiB"),
+            _ => return refuse("ERR values in active-active databases have at most 2 MiB"),
         })
     }
 

@@ -119,7 +119,7 @@ fn values_without_items_are_named_and_the_next_key_is_read() {
 #[test]
 fn an_unknown_type_names_its_key_and_offset() {
     let error = read(&file_of(b"\x00\x01a\x01x\x63\x04n\xffw\n")).expect_err("99 is no type");
-    let why = "type 99 is unknown: the file is damaged, or from a newer Redis";
+    let why = "type 99 is unknown: the file is corrupt, or from a newer Redis";
     assert_eq!(error.to_string(), format!(r#"key "n\xffw\n", offset 20: {why}"#));
 }
 

@@ -39,7 +39,7 @@ pub fn decode_exact_first(bytes: &[u8], count: usize) -> Result<Row, Error> {
 }
 
 fn damaged() -> Error {
-    Error::new(state::IO_ERROR, "a temporary file is damaged")
+    Error::new(state::IO_ERROR, "a temporary file is corrupt")
 }
 
 fn put_value(value: &Datum, out: &mut Vec<u8>) {
