@@ -365,7 +365,7 @@ impl Transaction {
         }
         match row.len() == pieces.bytes() {
             true => Ok(row.into()),
-            false => Err(Unready::Failed("a long row is damaged".to_owned())),
+            false => Err(Unready::Failed("a long row is corrupt".to_owned())),
         }
     }
 

@@ -53,7 +53,7 @@ pub(crate) fn pending_copy(
     feed: u32,
     check: Check,
 ) -> Result<Option<PendingCopy>> {
-    let damaged = |_| Error::new(state::IO_ERROR, "the copy of a changefeed is damaged");
+    let damaged = |_| Error::new(state::IO_ERROR, "the copy of a changefeed is corrupt");
     let stored = context.get(&PendingCopy::key(feed), check)?;
     Ok(stored.map(PendingCopy::decode).transpose().map_err(damaged)?)
 }

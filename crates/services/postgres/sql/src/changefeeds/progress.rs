@@ -106,7 +106,7 @@ impl Progress {
         snapshot: Snapshot,
         check: Check,
     ) -> Result<Option<Self>> {
-        let damaged = || Error::new(state::IO_ERROR, "the progress of a changefeed is damaged");
+        let damaged = || Error::new(state::IO_ERROR, "the progress of a changefeed is corrupt");
         let stored = context.get(&Self::key(feed, snapshot), check)?;
         Ok(stored.map(|stored| Self::decode(stored).ok_or_else(damaged)).transpose()?)
     }

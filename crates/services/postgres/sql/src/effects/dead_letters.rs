@@ -28,7 +28,7 @@ impl Context {
         key: Bytes,
         value: Bytes,
     ) -> Result<Option<VisibleLetter>> {
-        let damaged = || Error::new(state::IO_ERROR, "a dead letter of the outbox is damaged");
+        let damaged = || Error::new(state::IO_ERROR, "a dead letter of the outbox is corrupt");
         let letter = DeadLetter::decode(key, value).map_err(|_| damaged())?;
         let envelope = letter.message.envelope.as_ref();
         let database = self.known_catalog.database;

@@ -65,5 +65,5 @@ impl Transaction {
 }
 
 fn damaged() -> Unready {
-    Unready::Failed("a large value is damaged: some of its pieces are missing".to_owned())
+    Unready::Failed("a large value is corrupt: some of its pieces are missing".to_owned())
 }

@@ -267,7 +267,7 @@ fn copy_rows(
                     context.burn(CHUNK)?;
                     let transaction = context.transaction()?;
                     let content = transaction.view().get(&piece)?.ok_or_else(|| {
-                        let message = "a large value is damaged: some of its pieces are missing";
+                        let message = "a large value is corrupt: some of its pieces are missing";
                         Error::new(state::IO_ERROR, message)
                     })?;
                     transaction.put(moved(&piece), content);

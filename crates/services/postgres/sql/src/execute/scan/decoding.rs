@@ -202,7 +202,7 @@ pub(crate) fn large_value(reference: &[u8]) -> Result<LargeValue> {
 }
 
 fn damaged() -> Error {
-    Error::new(state::IO_ERROR, "the reference to a large value is damaged")
+    Error::new(state::IO_ERROR, "the reference to a large value is corrupt")
 }
 
 /// The size of a row with all that lies apart from it. None of that is read.

@@ -144,7 +144,7 @@ fn missing_and_orphaned_pieces_are_found() {
     host.damage(piece.clone(), None);
     assert_eq!(host.piece_faults(), (1, 0));
     let answer = client.query("select body from t where id = 1", "");
-    assert!(answer.contains("a large value is damaged"), "{answer}");
+    assert!(answer.contains("a large value is corrupt"), "{answer}");
     for row in [sql_rows::row_of_piece(&piece).unwrap(), &[&piece[..4], &[2]].concat()] {
         host.damage(sql_rows::piece_key(row, &[9; 26]), Some(Bytes::new()));
     }
