@@ -49,7 +49,9 @@ impl Session {
         match &statement.command {
             Command::Empty => Ok(Running::Empty),
             Command::CopyChangefeed(step) => {
-                changefeeds::run_step(&mut self.context, step).map(|()| Running::Empty)
+                changefeeds::run_step(&mut self.context, step)?;
+                // Unlike an empty statement, it runs again after a conflict and reserves its rows.
+                Ok(Running::Complete("COPY".to_owned()))
             }
             Command::ResetWitnesses(table) => {
                 ddl::reset_witnesses(&mut self.context, *table).map(|()| Running::Empty)

@@ -37,9 +37,14 @@ impl Feed {
     }
 
     fn step(&mut self) {
+        let copier = self.host.connect();
+        self.step_with(copier);
+    }
+
+    fn step_with(&mut self, mut copier: Client) {
         let copy = self.host.pending_copies().remove(0);
         let step = CopyStep { feed: copy.feed, topic_problem: None };
-        let steps = self.host.connect().request(Request::CopyChangefeed(step));
+        let steps = copier.request(Request::CopyChangefeed(step));
         assert!(matches!(steps.last(), Some(Step::Done)), "{steps:?}");
     }
 
@@ -155,6 +160,20 @@ fn an_open_writer_conflicts_only_with_the_step_that_passes_its_row() {
     run(&mut ahead, "commit", "COMMIT");
     feed.finish_copy();
     assert_eq!(feed.records()[2].1.as_ref().unwrap()["after"], json!({"id": 30, "v": "b"}));
+}
+
+#[test]
+fn a_step_that_loses_against_a_writer_runs_again() {
+    let mut feed = Feed::created(SIX_ROWS);
+    for change in ["", "u20 "] {
+        feed.step();
+        let [mut copier, mut writer] = [(); 2].map(|()| feed.host.connect());
+        let update = "update t set v = v || 'b' where id = 20";
+        copier.rival = Some(Box::new(move || works(&mut writer, update)));
+        feed.step_with(copier);
+        assert_eq!(feed.operations(), format!("{change}r10 r20 r30 r40 r50 r60"));
+        works(&mut feed.client, "alter changefeed f snapshot");
+    }
 }
 
 #[test]
