@@ -41,3 +41,6 @@ drop function one_more cascade;
 drop aggregate if exists tally(*);
 drop aggregate median(numeric);
 drop function middle;
+create aggregate merged(jsonb) (sfunc = 'jsonb_concat', stype = jsonb, initcond = '{}');
+create aggregate words(tsvector) (sfunc = pg_catalog.tsvector_concat, stype = tsvector, initcond = '');
+select merged(jsonb_build_object(kind, id) order by id), words(to_tsvector('simple', name) order by id) from t;

@@ -19,7 +19,7 @@ use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, Fold, ProgramCall};
 
 /// PostgreSQL's functions behind operators, which aggregates often name.
-const OPERATORS: [(&str, &str); 10] = [
+const OPERATORS: [(&str, &str); 11] = [
     ("int4pl", "+"),
     ("int8pl", "+"),
     ("float8pl", "+"),
@@ -30,6 +30,7 @@ const OPERATORS: [(&str, &str); 10] = [
     ("numeric_mul", "*"),
     ("textcat", "||"),
     ("jsonb_concat", "||"),
+    ("tsvector_concat", "||"),
 ];
 
 /// A fold, the types that its arguments have to get, and that of its result.

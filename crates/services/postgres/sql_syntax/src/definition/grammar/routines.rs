@@ -5,7 +5,7 @@ use crate::definition::{
     AggregateOptions, CreateRoutine, Definition, NewParameter, ObjectRef, ParameterMode,
     RoutineChange, RoutineKind, RoutineOption, Signature,
 };
-use crate::tree::{Span, TypeName};
+use crate::tree::{Name, Span, TypeName};
 use crate::{Parser, Result, session};
 
 pub(super) fn create(parser: &mut Parser<'_>, prefix: Prefix) -> Result<Definition> {
@@ -86,8 +86,8 @@ fn aggregate_options(
         let option = parser.label()?;
         parser.expect("=")?;
         match option.value.as_str() {
-            "sfunc" => transition = Some(parser.function_name()?),
-            "finalfunc" => finish = Some(parser.function_name()?),
+            "sfunc" => transition = Some(support_function(parser)?),
+            "finalfunc" => finish = Some(support_function(parser)?),
             "stype" => state = Some(parser.type_name()?),
             "initcond" => initial = Some(option_value(parser)?),
             "basetype" => {
@@ -122,6 +122,15 @@ fn aggregate_options(
         initial,
         finish,
     })
+}
+
+/// A string is one unqualified name, as in PostgreSQL.
+fn support_function(parser: &mut Parser<'_>) -> Result<Name> {
+    if parser.at_string() {
+        Ok(Name::new(&[parser.string()?.as_str()]))
+    } else {
+        parser.function_name()
+    }
 }
 
 /// RETURN or BEGIN ATOMIC.
