@@ -57,7 +57,8 @@ select pg_get_userbyid(g.grantor) as grantor, case g.grantee when 0 then 'PUBLIC
   case g.privilege_type when 'SELECT' then 'YES' else 'NO' end as with_hierarchy
 from pg_class c join pg_namespace n on n.oid = c.relnamespace,
   lateral aclexplode(coalesce(c.relacl, acldefault('r', c.relowner))) g
-where c.relkind in ('r', 'v', 'p') and (g.grantee = 0 or pg_has_role(g.grantee, 'usage') or pg_has_role(g.grantor, 'usage'))
+where c.relkind in ('r', 'v', 'p') and g.privilege_type <> 'MAINTAIN'
+  and (g.grantee = 0 or pg_has_role(g.grantee, 'usage') or pg_has_role(g.grantor, 'usage'))
 -- information_schema.role_table_grants
 select * from information_schema.table_privileges
 where grantee <> 'PUBLIC' or grantor in (select role_name from information_schema.enabled_roles)

@@ -48,6 +48,7 @@ reset session authorization;
 create materialized view sides as select side from boxes;
 grant maintain on sides to viewers;
 grant all on boxes to admin;
+select count(*) from information_schema.table_privileges where grantee = 'admin';
 grant pg_maintain to below;
 select r, has_table_privilege(r, 'sides', 'maintain'), has_table_privilege(r, 'boxes', 'maintain') from unnest('{web,admin,below}'::name[]) r;
 set role web;
