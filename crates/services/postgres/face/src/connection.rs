@@ -268,6 +268,11 @@ impl Connection {
         self.caller = caller;
     }
 
+    /// Whether the user was deleted, or its password changed, since it logged in.
+    fn has_outdated_login(&self) -> bool {
+        self.caller.is_some() && self.node.accounts().standing(self.caller.as_ref()).is_err()
+    }
+
     /// Checks the permission on the session's database, as of now.
     fn check_access(&self, kind: PermissionKind) -> Result<(), Error> {
         if self.connects_by_privilege

@@ -76,6 +76,11 @@ impl Connection {
             if error.code == state::ADMIN_SHUTDOWN {
                 return Err(self.dismiss(error.code, &error.message).await);
             }
+            // A pool keeps an open connection, even if it fails every statement.
+            if error.code == state::INSUFFICIENT_PRIVILEGE && self.has_outdated_login() {
+                let why = "terminating connection because the user or its password has changed";
+                return Err(self.dismiss(error.code, why).await);
+            }
             self.audit_error("statement", error);
             backend::put_error(&mut self.out, Severity::Error, error);
         }

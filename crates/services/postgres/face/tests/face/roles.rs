@@ -35,7 +35,10 @@ fn a_user_from_sql_logs_in_until_it_is_dropped() {
     let shown = root.query("select query from pg_stat_activity where query like 'alter%'");
     assert_eq!(shown[0], "alter user ann password <hidden>");
     run(&mut ann, "table t");
-    assert_eq!(other.query("table t"), DENIED);
+    other.send(&[(b'Q', "table t\0".as_bytes())]);
+    let (_, ended) = other.until(b'E').pop().expect("it ends with the error");
+    let ended = String::from_utf8_lossy(&ended);
+    assert!(ended.contains("FATAL") && ended.contains("42501"), "{ended}");
     assert_eq!([error("ann").as_deref(), error("new").as_deref()], [Some("28P01"), None]);
 
     run(&mut root, "drop owned by ann; drop user ann");
