@@ -1,10 +1,12 @@
 //! What monitoring tools ask about PostgreSQL's write-ahead log.
 //!
 //! The position is the timestamp of the statement's snapshot, which grows with commits and counts
-//! no bytes. Each node answers as a primary that has no segment files.
+//! no bytes. Each node answers as a primary with one empty segment file.
+
+use std::sync::Arc;
 
 use sql_types::value::data_type::oid::*;
-use sql_types::value::datum::Datum;
+use sql_types::value::datum::{Datum, Record};
 use sql_types::value::log_position::{number, of_number};
 use sql_types::value::numeric::Numeric;
 
@@ -23,10 +25,15 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_last_wal_replay_lsn", &[], PG_LSN, |_, _, _| Ok(Datum::Null)).volatile(),
     function("pg_last_xact_replay_timestamp", &[], TIMESTAMPTZ, |_, _, _| Ok(Datum::Null))
         .volatile(),
-    function("pg_ls_waldir", &[], RECORD, |_, _, _| Ok(Datum::array(RECORD, Vec::new())))
-        .volatile()
-        .set(),
+    function("pg_ls_waldir", &[], RECORD, |_, _, _| Ok(segments())).volatile().set(),
 ];
+
+/// postgres_exporter fails if the sum of the sizes is NULL, so there is one empty segment.
+fn segments() -> Datum {
+    let fields = super::tools::record_fields("pg_ls_waldir").unwrap_or_default();
+    let values = vec![Datum::text("000000010000000000000001"), Datum::Int(0), Datum::Null];
+    Datum::array(RECORD, vec![Datum::Record(Arc::new(Record { fields, values }))])
+}
 
 fn current(context: &mut Context, _: &[Datum], _: &Signature) -> Result<Datum> {
     Ok(of_number(context.transaction()?.timestamp().0))
