@@ -211,7 +211,7 @@ impl GrantChange<'_> {
             self.warn_if_fewer(
                 context,
                 object.name,
-                wanted - Privileges::MAINTAIN | allowed,
+                (wanted - Privileges::MAINTAIN) | allowed,
                 allowed,
             );
             if allowed.is_empty() {
