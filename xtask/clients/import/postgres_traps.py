@@ -203,6 +203,36 @@ def finish_names_each_difference_of_the_schemas():
     mentions(refused(new, "insert into items values (0, 'a')"), '"late"')
 
 
+def definitions_are_compared_by_their_meaning():
+    old, new = pair(ITEMS + """create table tags (id int primary key, item int, note text, rank int default -1,
+            kind varchar(5) default 'a' constraint known check (kind in ('a', 'b')));
+        create index kinds on tags (lower(kind)) where kind in ('a', 'c');
+        create view ids as select id from tags; create view notes as select name, note from items join tags using (id);
+        create materialized view counts as select item, count(*) from tags group by item;
+        create policy tagged on items using (exists (select 1 from tags where tags.item = items.id));""")
+    migration = """alter table tags rename note to remark; alter table tags rename item to owner;
+        alter table tags rename to labels; alter table labels alter kind type text, alter rank type bigint"""
+    # Each statement runs with the first value at Quorate alone, and then with the second.
+    changes = {
+        "VIEW public.ids": ("create or replace view ids as select id from labels t({})", "owner, id", "id, owner"),
+        "its column kind": ("alter table labels alter kind set default {}", "'b'", "'a'"),
+        "labels known": ("alter table labels drop constraint known, add constraint known check (kind in ({}))",
+                         "'a', 'c'", "'a', 'b'"),
+        "INDEX public.kinds": ("drop index kinds; create {} index kinds on labels (lower(kind)) where kind in ('a', 'c')",
+                               "unique", ""),
+        "items tagged": ("alter policy tagged on items using (exists (select 1 from labels t where t.{} = items.id))",
+                         "id", "owner"),
+    }
+    with following(old, new):
+        for url in (new, old):
+            sql(url, migration)
+        succeeds("postgres", old, new, "--check")
+        sql(new, ";".join(statement.format(wrong) for statement, wrong, _ in changes.values()))
+        mentions(fails("postgres", old, new, "--finish"), *changes)
+        sql(new, ";".join(statement.format(right) for statement, _, right in changes.values()))
+        succeeds("postgres", old, new, "--finish")
+
+
 def a_missing_row_is_copied_again_and_abort_frees_the_old_server():
     old, new = pair(ITEMS)
     with following(old, new) as importer:
@@ -313,6 +343,7 @@ with Postgres() as SERVER, quorate(1) as CLUSTER:
         functions_find_what_they_name_without_its_schema,
         a_running_import_outlasts_migrations,
         finish_names_each_difference_of_the_schemas,
+        definitions_are_compared_by_their_meaning,
         a_missing_row_is_copied_again_and_abort_frees_the_old_server,
         finish_refuses_differences_and_open_writers,
         a_second_importer_and_a_restart_of_the_old_server_double_nothing,

@@ -19,6 +19,7 @@ mod conninfo;
 mod cutover;
 mod drift;
 mod dump;
+mod equivalence;
 mod follower;
 mod function_bodies;
 mod materialized_views;

@@ -2,13 +2,15 @@
 //!
 //! The servers print equal definitions differently. So the old schema is also loaded into a scratch
 //! database at Quorate, and the new database must read like that one, or like the old server.
+//! Queries and expressions that read like neither may still mean the same (`equivalence`).
 //! Not compared: comments, the order of columns, storage parameters and replica identities.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::catalog::{OWN_RELATIONS, OWN_ROUTINES, ROUTINE_TITLE};
 use super::dump::Dump;
-use super::session::Session;
+use super::equivalence::{self, Expression};
+use super::session::{Session, parsed};
 use super::skips::WHOLE_SCHEMA;
 use super::state::State;
 use super::{Import, Sessions, schema};
@@ -19,6 +21,13 @@ use crate::limits::SHOWN_DEFINITION_CHARS;
 const RELATION: &str = "case c.relkind when 'v' then 'VIEW ' when 'm' then 'MATERIALIZED VIEW ' \
     when 'S' then 'SEQUENCE ' when 'c' then 'TYPE ' else 'TABLE ' end \
     || n.nspname || '.' || c.relname";
+/// The titles of its constraint `k`, its index `x` and its policy `p`.
+const CONSTRAINT: &str = "case k.contype when 'f' then 'FK ' when 'c' then 'CHECK ' else '' end \
+    || 'CONSTRAINT ' || n.nspname || '.' || c.relname || ' ' || k.conname";
+const INDEX: &str = "'INDEX ' || n.nspname || '.' || x.relname";
+const POLICY: &str = "'POLICY ' || n.nspname || '.' || c.relname || ' ' || p.policyname";
+const INDEXES: &str = "pg_index i on i.indrelid = c.oid join pg_class x on x.oid = i.indexrelid";
+const POLICIES: &str = "pg_policies p on p.schemaname = n.nspname and p.tablename = c.relname";
 const OWN_TYPES: &str = "pg_type t join pg_namespace n on n.oid = t.typnamespace \
     and t.typtype in ('e', 'd', 'r') and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'";
 const OWN_SCHEMAS: &str =
@@ -37,6 +46,15 @@ struct Object {
     within: String,
     /// The text of each part, such as its owner or a column.
     parts: BTreeMap<String, String>,
+}
+
+/// Where an expression stands in a [`Description`].
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    title: String,
+    part: String,
+    /// Grows along the part's text.
+    position: u32,
 }
 
 pub(super) struct Comparison {
@@ -93,7 +111,10 @@ pub(super) fn compare(
     let mut differences = loaded.refusals.sentences(&ignored);
     if differences.is_empty() {
         let at_old = describe(old)?;
-        reword_views(old, &wanted, &mut found)?;
+        reword_views(sessions, &wanted, &at_old, &mut found)?;
+        if !between(&wanted, &at_old, &found).is_empty() {
+            reword_expressions(sessions, &wanted, &mut found)?;
+        }
         differences = between(&wanted, &at_old, &found);
     }
     Ok(Comparison { differences, present, postponed })
@@ -105,8 +126,13 @@ pub(super) fn drop_scratch(new: &mut Session, state: &State) -> Result<()> {
 }
 
 /// Quorate keeps a view's query as it was written. So the old server prints those that seem to
-/// differ, as a temporary view that is rolled back.
-fn reword_views(old: &mut Session, wanted: &Description, found: &mut Description) -> Result<()> {
+/// differ, as a temporary view that is rolled back. One that means the same gets the old text.
+fn reword_views(
+    sessions: &mut Sessions,
+    wanted: &Description,
+    at_old: &Description,
+    found: &mut Description,
+) -> Result<()> {
     for (title, Object { parts, .. }) in found {
         let is_view = title.starts_with("VIEW ") || title.starts_with("MATERIALIZED VIEW ");
         let Some(query) = parts.get_mut(DEFINITION).filter(|_| is_view) else { continue };
@@ -117,12 +143,42 @@ fn reword_views(old: &mut Session, wanted: &Description, found: &mut Description
             "begin; create temporary view reworded as {query}; \
             select pg_get_viewdef('pg_temp.reworded'::regclass)"
         );
-        match old.value(&print) {
+        match sessions.old.value(&print) {
             Ok(printed) => *query = printed,
             Err(Failure::Doubtful(_)) => {}
             Err(failure) => return Err(failure),
         }
-        old.execute("rollback")?;
+        sessions.old.execute("rollback")?;
+        if let Some(original) = at_old.get(title).and_then(|view| view.parts.get(DEFINITION))
+            && *original != *query
+            && equivalence::same_query(sessions, original, query)?
+        {
+            query.clone_from(original);
+        }
+    }
+    Ok(())
+}
+
+/// In the parts that seem to differ, each expression that means the same gets the old text.
+fn reword_expressions(
+    sessions: &mut Sessions,
+    wanted: &Description,
+    found: &mut Description,
+) -> Result<()> {
+    let originals = expressions(&mut sessions.old)?;
+    // From the end of each text, where an expression may contain an earlier one.
+    for (place, expression) in expressions(&mut sessions.new)?.into_iter().rev() {
+        let Place { title, part, .. } = &place;
+        let expected = wanted.get(title).and_then(|object| object.parts.get(part));
+        if let Some(text) = found.get_mut(title).and_then(|object| object.parts.get_mut(part))
+            && expected.is_some_and(|expected| *expected != *text)
+            && let Some(original) = originals.get(&place)
+            && original.text != expression.text
+            && let Some(start) = text.rfind(&expression.text)
+            && equivalence::same_expression(sessions, [original, &expression])?
+        {
+            text.replace_range(start..start + expression.text.len(), &original.text);
+        }
     }
     Ok(())
 }
@@ -185,6 +241,37 @@ fn describe(session: &mut Session) -> Result<Description> {
     Ok(description)
 }
 
+fn expressions(session: &mut Session) -> Result<BTreeMap<Place, Expression>> {
+    let definition = &*format!("'{DEFINITION}'");
+    let defaults = "pg_attrdef d on d.adrelid = c.oid \
+        join pg_attribute a on a.attrelid = c.oid and a.attnum = d.adnum";
+    // Without its length, to which a cast would cut the value.
+    let default = "0, pg_get_expr(d.adbin, c.oid), format_type(a.atttypid, -1)";
+    let checks = "pg_constraint k on k.conrelid = c.oid where k.contype = 'c'";
+    let keys = format!("{INDEXES}, generate_series(1, i.indnatts) s where i.indkey[s - 1] = 0");
+    let sources = [
+        (RELATION, "'column ' || a.attname", default, defaults),
+        (CONSTRAINT, definition, "0, pg_get_expr(k.conbin, c.oid), ''", checks),
+        (INDEX, definition, "s, pg_get_indexdef(x.oid, s, false), ''", keys.as_str()),
+        (INDEX, definition, "i.indnatts + 1, pg_get_expr(i.indpred, c.oid), ''", INDEXES),
+        (POLICY, definition, "0, p.qual, ''", POLICIES),
+        (POLICY, definition, "1, p.with_check, ''", POLICIES),
+    ];
+    let mut all = BTreeMap::new();
+    for (title, part, columns, join) in sources {
+        let sql = format!(
+            "select c.oid::regclass, {title}, {part}, {columns} from {OWN_RELATIONS} join {join}"
+        );
+        for [table, title, part, position, text, data_type] in session.rows(&sql)? {
+            if !text.is_empty() {
+                let (title, position) = (title.replace(['\n', '\r'], " "), parsed(&position)?);
+                all.insert(Place { title, part, position }, Expression { text, table, data_type });
+            }
+        }
+    }
+    Ok(all)
+}
+
 /// Each query returns a schema, the title of a table, that of an object, a part, and its text.
 fn query(within: &str, title: &str, part: &str, text: &str, from: &str) -> String {
     format!("select n.nspname, {within}, {title}, {part}, {text} from {from}")
@@ -241,28 +328,23 @@ fn of_relations() -> Vec<String> {
 
 /// Without what a table has only from its parent.
 fn of_table_parts() -> [String; 4] {
-    let constraint = "case k.contype when 'f' then 'FK ' when 'c' then 'CHECK ' else '' end \
-        || 'CONSTRAINT ' || n.nspname || '.' || c.relname || ' ' || k.conname";
     let constraints = "pg_constraint k on k.conrelid = c.oid where k.contype in ('p', 'u', 'x') \
         or k.contype = 'f' and k.conparentid = 0 or k.contype = 'c' and k.coninhcount = 0";
-    let indexes = "pg_index i on i.indrelid = c.oid join pg_class x on x.oid = i.indexrelid \
-        where i.indisvalid and x.oid not in \
-        (select conindid from pg_constraint where contype in ('p', 'u', 'x'))";
+    let indexes = format!(
+        "{INDEXES} where i.indisvalid and x.oid not in \
+        (select conindid from pg_constraint where contype in ('p', 'u', 'x'))"
+    );
     let policy = "concat_ws(' ', p.permissive, p.cmd, 'to', array_to_string(p.roles, ', '), \
         'using ' || p.qual, 'with check ' || p.with_check)";
     [
-        (constraint, "pg_get_constraintdef(k.oid)", constraints),
-        ("'INDEX ' || n.nspname || '.' || x.relname", "pg_get_indexdef(x.oid)", indexes),
+        (CONSTRAINT, "pg_get_constraintdef(k.oid)", constraints),
+        (INDEX, "pg_get_indexdef(x.oid)", indexes.as_str()),
         (
             "'TRIGGER ' || n.nspname || '.' || c.relname || ' ' || g.tgname",
             "pg_get_triggerdef(g.oid) || case g.tgenabled when 'D' then ' disabled' else '' end",
             "pg_trigger g on g.tgrelid = c.oid where not g.tgisinternal",
         ),
-        (
-            "'POLICY ' || n.nspname || '.' || c.relname || ' ' || p.policyname",
-            policy,
-            "pg_policies p on p.schemaname = n.nspname and p.tablename = c.relname",
-        ),
+        (POLICY, policy, POLICIES),
     ]
     .map(|(title, text, join)| {
         query(
