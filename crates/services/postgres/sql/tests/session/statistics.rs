@@ -119,3 +119,10 @@ fn the_views_of_the_extension_exist_with_it_and_hide_no_table() {
     rows(&mut client, "create table pg_stat_statements as select 7 as own");
     assert_eq!(rows(&mut client, "table pg_stat_statements"), "7");
 }
+
+#[test]
+fn the_size_of_the_wal_is_not_null() {
+    let [mut client, _] = clients();
+    let query = "select count(*), sum(size) from pg_ls_waldir() where name ~ '^[0-9A-F]{24}$'";
+    assert_eq!(rows(&mut client, query), "1|0");
+}

@@ -23,6 +23,8 @@ const VARIABLES: &str = "json variables";
 const BRANCH: &str = "branch";
 const ITEM: &str = "item";
 const PLACE: &str = "place";
+/// How the tables of row paths are named, or begin.
+const PATH: &str = "json path";
 
 struct RowPath {
     path: Expr,
@@ -100,8 +102,8 @@ impl Parser<'_> {
         let mut all = Expansion { formatted: clauses.formatted, raises, ..Expansion::default() };
         let variables = all.pass(passed);
         let document = call.arguments.swap_remove(0).value;
-        let mut from = all.rows(document, is_formatted, root.path.clone(), "json path");
-        all.add(root, "json path", None);
+        let mut from = all.rows(document, is_formatted, root.path.clone(), PATH);
+        all.add(root, PATH, None);
         for right in all.joined {
             let condition = JoinCondition::On(ExprKind::Literal(Literal::Bool(true)).into());
             let join = Join { kind: JoinKind::Left, left: from, right, condition, alias: None };
@@ -166,7 +168,7 @@ impl Parser<'_> {
             || type_name.is_array
             || matches!(type_name.name.builtin(), Some("json" | "jsonb"));
         if !is_test && !is_document {
-            (function, clauses.is_column) = (JsonFunction::Value, true);
+            function = JsonFunction::Value;
         }
         Ok(Column { name, value: Some(ColumnValue { type_name, function, path, clauses }) })
     }
@@ -188,6 +190,19 @@ impl Parser<'_> {
             count += self.count_calls(nested, names)?;
         }
         Ok(count)
+    }
+}
+
+impl Call {
+    /// Whether it computes a column of JSON_TABLE. Its text tells, so a printed one still does.
+    pub fn is_json_table_column(&self) -> bool {
+        let Some(document) = self.arguments.first() else { return false };
+        let item = match &document.value.kind {
+            ExprKind::Case { operand: Some(branch), .. } => &branch.kind,
+            item => item,
+        };
+        matches!(item, ExprKind::Column(Name(parts))
+            if matches!(&parts[..], [table, _] if table.value.starts_with(PATH)))
     }
 }
 
@@ -223,7 +238,7 @@ impl Expansion {
             self.items.push(SelectItem { expr, alias: Some(name) });
         }
         let (inner, has_siblings) =
-            (format!("json path {}", self.joined.len() + 1), path.nested.len() > 1);
+            (format!("{PATH} {}", self.joined.len() + 1), path.nested.len() > 1);
         let rows =
             path.nested.iter().map(|it| self.rows(own(ITEM), false, it.path.clone(), &inner));
         let mut rows: Vec<FromItem> = rows.collect();

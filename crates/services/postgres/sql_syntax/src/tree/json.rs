@@ -66,8 +66,6 @@ pub struct JsonClauses {
     pub omits_quotes: Option<bool>,
     pub on_empty: Option<JsonBehavior>,
     pub on_error: Option<JsonBehavior>,
-    /// A column of JSON_TABLE, for which a composite type turns JSON_VALUE into JSON_QUERY.
-    pub is_column: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

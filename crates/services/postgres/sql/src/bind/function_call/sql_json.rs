@@ -40,8 +40,8 @@ impl Binder<'_> {
         check_arguments(function, call, clauses)?;
         let returned = clauses.returning.as_ref().map(|name| self.type_with_domain(name));
         let returned = returned.transpose()?;
-        let function =
-            if clauses.is_column { self.function_of_column(returned)? } else { function };
+        let is_column = function == JsonFunction::Value && call.is_json_table_column();
+        let function = if is_column { self.function_of_column(returned)? } else { function };
         if matches!(function, JsonFunction::ObjectAggregate | JsonFunction::ArrayAggregate) {
             let made = self.function(&as_aggregate(function, call, clauses, returned))?;
             return self.json_as(made, returned);
