@@ -249,12 +249,17 @@ def two_servers_move_into_separate_databases():
         cache.say("SET", "state", "cached")
         queue.say("SET", "state", "queued")
         client(queue.address, 3).execute_command("SET", "state", "third")
+        for server in (cache, queue):
+            server.say("RPUSH", "equal", "a", "b")
         url = emptied()
         mentions(fails("redis", cache.url, queue.url, url, "--check"), 'key "state" is in database 0 of', "1 obstacle")
         mentions(fails("redis", queue.url, f"{url}/2"), "and in database 3 of", "nothing was written")
         for source, database in ((cache.url, 1), (f"{queue.url}/0", 2), (f"{queue.url}/3", 0)):
             succeeds("redis", source, f"{url}/{database}")
         equal([new(database)("GET", "state") for database in range(4)], [b"third", b"cached", b"queued", None])
+        cache.say("DEL", "state")
+        succeeds("redis", cache.url, f"{queue.url}/0", f"{url}/4")
+        equal(new(4)("LRANGE", "equal", 0, -1), [b"a", b"b"])
 
 
 def keys_and_fields_that_expire_meanwhile_are_no_difference():
