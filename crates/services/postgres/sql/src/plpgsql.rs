@@ -42,6 +42,7 @@ use crate::effects::Outside;
 use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plan::ProgramCall;
+use crate::settings::PostgresVersion;
 
 const READS_STATISTICS: &str = "pg_read_all_stats";
 
@@ -289,8 +290,9 @@ pub(crate) fn check(context: &mut Context, routine: &Routine) -> Result<()> {
             let result =
                 context.catalog()?.shown_type(routine.result, &context.settings.search_path);
             let message = format!("return type mismatch in function declared to return {result}");
-            let detail =
-                "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.";
+            let merge = if context.version() == PostgresVersion::V17 { "/MERGE" } else { "" };
+            let kinds = format!("SELECT or INSERT/UPDATE/DELETE{merge} RETURNING");
+            let detail = format!("Function's final statement must be {kinds}.");
             return Err(Error::new(state::INVALID_FUNCTION_DEFINITION, message)
                 .detail(detail)
                 .into());
