@@ -28,9 +28,11 @@ BINARY, DIRECTORY, FIRST_PORT = sys.argv[1], pathlib.Path(sys.argv[2]).resolve()
 WANTED = sys.argv[4:]
 # An application that hangs fails.
 SECONDS = 300
-MINIFLUX = "miniflux.app/v2@v2.3.5"
-TEMPORAL = "go.temporal.io/server@v1.29.1"
+MINIFLUX = "miniflux.app/v2@v2.3.6"
+# Later releases need a newer Go than 1.26.8, even for the download.
+TEMPORAL = "go.temporal.io/server@v1.32.1"
 ORY = {"kratos": "github.com/ory/kratos@v1.3.1", "hydra": "github.com/ory/hydra/v2@v2.3.0"}
+NO_TELEMETRY = {"CHECKPOINT_DISABLE": "1", "LIQUIBASE_ANALYTICS_ENABLED": "false"}
 
 
 def call(*command, **options):
@@ -151,7 +153,7 @@ def check(cluster, name):
         killer.start()
         try:
             call(*command, env={**os.environ, "PGHOST": host, "PGPORT": port, "PGUSER": "postgres",
-                                "PGDATABASE": database, "PYTHONPATH": str(HERE)})
+                                "PGDATABASE": database, "PYTHONPATH": str(HERE), **NO_TELEMETRY})
         finally:
             killer.join()
     works.__name__ = f"{name} works while a node is killed"
