@@ -125,7 +125,8 @@ PROGRAMS = {
     "hydra": lambda *_: ory("hydra"),
     "river": lambda *_: river(),
     "liquibase": liquibase,
-    "pgbouncer": lambda *_: beside("with_pgbouncer.py", "pgbouncer", "usr/sbin/pgbouncer"),
+    # The name is also the database's, and "pgbouncer" is that of the pooler's console.
+    "pooler": lambda *_: beside("with_pgbouncer.py", "pgbouncer", "usr/sbin/pgbouncer"),
     "postgres-exporter": lambda *_: beside("with_exporter.py", "prometheus-postgres-exporter",
                                            "usr/bin/prometheus-postgres-exporter"),
 }
