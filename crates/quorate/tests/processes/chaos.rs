@@ -82,7 +82,7 @@ fn topics_keep_their_records_while_a_node_is_killed() {
 #[ignore = "processes"]
 fn a_pipeline_that_is_answered_early_makes_the_report_red() {
     let scratch = Scratch::new("chaos-pipelines");
-    let arguments = ["--for", "4s", "--faults", "kill", "--workload", "structures"];
+    let arguments = ["--for", "5s", "--faults", "kill", "--workload", "structures"];
     let mut command = chaos(&scratch, &arguments);
     command.args(["--offset", "3050"]).env("PLANTED_BUG", "PipelineAnsweredEarly");
     let said = said(&command.output().expect("the binary runs"));
