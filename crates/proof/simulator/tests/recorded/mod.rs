@@ -199,7 +199,7 @@ macro_rules! recorded {
             fn an_output_that_appears_before_its_parts_is_caught() =
                 Mutant::Core(Bug::SuccessBeforeParts), 0, "an output appears whole";
             fn a_stage_that_starts_early_is_caught() =
-                Mutant::Core(Bug::StageStartsEarly), 0, "an output equals a sequential run";
+                Mutant::Core(Bug::StageStartsEarly), 1, "an output equals a sequential run";
             fn a_driver_that_keeps_a_refused_decision_is_caught() =
                 Mutant::Core(Bug::DriverKeepsRefusedState), 12, "a job ends";
             fn a_store_cleared_before_the_commit_is_recorded_is_caught() =
@@ -223,7 +223,7 @@ macro_rules! recorded {
             fn a_backup_that_opens_chunks_first_is_caught() =
                 Mutant::Core(Bug::BackupChunksFirst), 0, "a file has all its blocks";
             fn an_expiry_that_trusts_its_scan_is_caught() =
-                Mutant::Core(Bug::ExpiryUntested), 2, "a file expires only when it is due";
+                Mutant::Core(Bug::ExpiryUntested), 3, "a file expires only when it is due";
             fn a_full_disk_that_refuses_deletions_is_caught() =
                 Mutant::Core(Bug::DeletionsRefused), 0, "a full disk takes what gives space back";
             fn a_shortage_that_never_ends_is_caught() = Mutant::Core(Bug::ShortageKept), 0, MOVES;
@@ -275,11 +275,11 @@ macro_rules! recorded {
             fn a_writer_that_ignores_the_mark_is_caught() =
                 Mutant::Core(Bug::FeedMarkUnchecked), 0, CHAIN;
             fn a_copier_that_does_not_check_its_rows_is_caught() =
-                Mutant::Core(Bug::FeedCopyUnchecked), 0, CHAIN;
+                Mutant::Core(Bug::FeedCopyUnchecked), 1, CHAIN;
             fn a_change_of_an_uncopied_row_is_caught() =
                 Mutant::Core(Bug::UncopiedRowsSend), 0, CHAIN;
             fn a_mark_that_commits_before_its_records_is_caught() =
-                Mutant::Core(Bug::FeedMarkCommitsApart), 2, CHAIN;
+                Mutant::Core(Bug::FeedMarkCommitsApart), 6, CHAIN;
             fn a_delivery_that_counts_twice_is_caught() =
                 Mutant::Core(Bug::DeliveryRepeated), 2, "a request is applied once";
             fn a_feed_that_skips_effects_is_caught() =
