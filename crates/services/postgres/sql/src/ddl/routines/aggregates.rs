@@ -70,7 +70,7 @@ fn support_function(context: &mut Context, name: &Name, types: &[u32]) -> Result
         context.require(Privileges::EXECUTE, found.securable())?;
         return Ok((found.oid, found.result.oid));
     }
-    // Others could act with the privileges of whoever calls the aggregate.
+    // Only immutable built-in functions: others could have effects with the caller's privileges.
     let builtins = procedures::named(&plain).filter(|it| it.kind == 'f' && it.volatility == 'i');
     let builtins = builtins.filter(|it| !it.returns_set && takes(&it.arguments));
     match builtins.min_by_key(|it| it.arguments != types).filter(|_| name.builtin().is_some()) {
