@@ -29,6 +29,7 @@ WANTED = sys.argv[4:]
 # An application that hangs fails.
 SECONDS = 300
 MINIFLUX = "miniflux.app/v2@v2.3.6"
+EXPORTER = "github.com/prometheus-community/postgres_exporter/cmd/postgres_exporter@v0.19.0"
 # Later releases need a newer Go than 1.26.8, even for the download.
 TEMPORAL = "go.temporal.io/server@v1.32.1"
 ORY = {"kratos": "github.com/ory/kratos@v1.3.1", "hydra": "github.com/ory/hydra/v2@v2.3.0"}
@@ -79,10 +80,10 @@ def temporal():
     return sys.executable, HERE / "with_temporal.py", module / "schema/postgresql/v12"
 
 
-def miniflux():
-    """A program that serves its own port."""
-    call("go", "install", MINIFLUX, env={**os.environ, "GOBIN": str(DIRECTORY)})
-    return sys.executable, HERE / "with_miniflux.py", DIRECTORY / "miniflux.app", str(FIRST_PORT)
+def installed(script, package, program):
+    """A program in Go that serves its own port."""
+    call("go", "install", package, env={**os.environ, "GOBIN": str(DIRECTORY)})
+    return sys.executable, HERE / script, DIRECTORY / program, str(FIRST_PORT)
 
 
 def unpacked(package):
@@ -118,7 +119,7 @@ PROGRAMS = {
     "pgqueuer": lambda *_: (sys.executable, HERE / "with_pgqueuer.py"),
     "tryton": lambda *_: (sys.executable, HERE / "with_tryton.py"),
     "wagtail": lambda *_: (sys.executable, HERE / "with_wagtail.py"),
-    "miniflux": lambda *_: miniflux(),
+    "miniflux": lambda *_: installed("with_miniflux.py", MINIFLUX, "miniflux.app"),
     "redmine": lambda *_: ("ruby", HERE / "with_redmine.rb", unpacked("redmine")),
     "temporal": lambda *_: temporal(),
     "kratos": lambda *_: ory("kratos"),
@@ -127,8 +128,7 @@ PROGRAMS = {
     "liquibase": liquibase,
     # The name is also the database's, and "pgbouncer" is that of the pooler's console.
     "pooler": lambda *_: beside("with_pgbouncer.py", "pgbouncer", "usr/sbin/pgbouncer"),
-    "postgres-exporter": lambda *_: beside("with_exporter.py", "prometheus-postgres-exporter",
-                                           "usr/bin/prometheus-postgres-exporter"),
+    "postgres-exporter": lambda *_: installed("with_exporter.py", EXPORTER, "postgres_exporter"),
 }
 
 

@@ -37,6 +37,6 @@ with subprocess.Popen([PROGRAM, f"--web.listen-address=127.0.0.1:{PORT}"], text=
     finally:
         exporter.kill()
     said = exporter.communicate()[1]
-assert "level=error" not in said, said
+assert "level=error" not in said.lower(), said
 missing = [start for start in EXPECTED if f"\n{start}" not in metrics]
 assert not missing, f"{missing} are missing: {said}"

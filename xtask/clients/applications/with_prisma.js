@@ -1,10 +1,14 @@
 // Prisma: migrations that it writes itself, what it reads from a schema, and its client.
+// Its schema engine runs as WebAssembly, since the native one is in no package registry.
 'use strict';
 
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const path = require('node:path');
+const { PrismaPg } = require('@prisma/adapter-pg');
+const { bindMigrationAwareSqlAdapterFactory } = require('@prisma/driver-adapter-utils');
+const { Result, types } = require('pg');
 const { settings } = require('./shared.js');
 
 const { host, port, user, database } = settings();
@@ -59,21 +63,45 @@ model Note {
 }
 `;
 
-function prisma(...options) {
-  const program = path.join(__dirname, 'node_modules/prisma/build/index.js');
-  return execFileSync('node', [program, ...options], { cwd: __dirname, encoding: 'utf8',
-    env: { ...process.env, DATABASE_URL: url } });
+// The adapter lacks the catalog's type "char", also with PostgreSQL.
+const { addFields } = Result.prototype;
+Result.prototype.addFields = function (fields) {
+  const { CHAR, TEXT } = types.builtins;
+  const asText = (field) => (field.dataTypeID === CHAR ? { ...field, dataTypeID: TEXT } : field);
+  addFields.call(this, fields.map(asText));
+};
+
+const filters = { externalTables: [], externalEnums: [] };
+const files = (content) => [{ path: schemaFile, content }];
+
+/// Writes the migration from the database's schema to this one, and runs it.
+async function migrate(engine, earlier, name, schema) {
+  const from = { tag: 'schemaDatasource', files: files(schema), configDir: folder };
+  const to = { tag: 'schemaDatamodel', files: files(schema) };
+  const diff = () => engine.diff({ from, to, script: true, exitCode: true, filters });
+  const content = { tag: 'ok', value: (await diff()).stdout };
+  earlier.push({ path: name, migrationFile: { path: 'migration.sql', content } });
+  const migrationsList = { baseDir: folder, shadowDbInitScript: '', migrationDirectories: earlier,
+    lockfile: { path: 'migration_lock.toml', content: 'provider = "postgresql"' } };
+  const { appliedMigrationNames } = await engine.applyMigrations({ migrationsList, filters });
+  assert.deepEqual(appliedMigrationNames, [name]);
+  const left = await diff();
+  assert.equal(left.exitCode, 0, left.stdout);
 }
 
-/// Writes the migration to this schema, and runs it.
-function migrate(name, schema, ...from) {
+async function modelsInDatabase(engine) {
+  const { schema } = await engine.introspect({ baseDirectoryPath: folder, force: false,
+    schema: { files: files(SECOND) }, compositeTypeDepth: -1, namespaces: null });
+  return schema.files[0].content.match(/^(model|enum) \w+/gm).sort();
+}
+
+function generateClient(schema) {
+  fs.mkdirSync(folder, { recursive: true });
   fs.writeFileSync(schemaFile, schema);
-  const target = path.join(folder, 'migrations', name);
-  fs.mkdirSync(target, { recursive: true });
-  const sql = prisma('migrate', 'diff', ...from, '--to-schema', schemaFile, '--script');
-  fs.writeFileSync(path.join(target, 'migration.sql'), sql);
-  prisma('migrate', 'deploy');
-  prisma('migrate', 'diff', '--from-config-datasource', '--to-schema', schemaFile, '--exit-code');
+  const program = path.join(__dirname, 'node_modules/prisma/build/index.js');
+  // With any file in its place, the command does not download the native engine.
+  execFileSync('node', [program, 'generate'], { cwd: __dirname,
+    env: { ...process.env, PRISMA_SCHEMA_ENGINE_BINARY: '/bin/false' } });
 }
 
 async function use(db) {
@@ -118,21 +146,22 @@ async function use(db) {
 }
 
 async function main() {
-  fs.rmSync(folder, { recursive: true, force: true });
-  fs.mkdirSync(folder);
-  fs.writeFileSync(path.join(__dirname, 'prisma.config.js'), `module.exports = {
-    schema: 'prisma/schema.prisma', datasource: { url: process.env.DATABASE_URL } };`);
-  migrate('1_first', FIRST, '--from-empty');
-  migrate('2_second', SECOND, '--from-config-datasource');
-  const models = prisma('db', 'pull', '--print').match(/^(model|enum) \w+/gm).sort();
-  assert.deepEqual(models, ['enum Role', 'model Label', 'model Note', 'model Post', 'model User']);
+  const { SchemaEngine } = await import('@prisma/schema-engine-wasm');
+  const adapter = bindMigrationAwareSqlAdapterFactory(new PrismaPg({ connectionString: url }));
+  const engine = await SchemaEngine.new({ datamodels: [[schemaFile, FIRST]] }, () => {}, adapter);
+  const migrations = [];
+  await migrate(engine, migrations, '1_first', FIRST);
+  await migrate(engine, migrations, '2_second', SECOND);
+  assert.deepEqual(await modelsInDatabase(engine),
+    ['enum Role', 'model Label', 'model Note', 'model Post', 'model User']);
 
-  prisma('generate');
+  generateClient(SECOND);
   const { PrismaClient } = require('@prisma/client');
-  const { PrismaPg } = require('@prisma/adapter-pg');
   const db = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }) });
   await use(db);
   await db.$disconnect();
+  // The engine never closes its connections.
+  process.exit(0);
 }
 
 main();
