@@ -85,6 +85,7 @@ impl JoinGraph {
         for (owner, condition) in std::mem::take(&mut graph.open_on) {
             graph.place_on(owner, condition);
         }
+        graph.spread_catalog_names();
         graph.form_classes();
         for condition in std::mem::take(&mut graph.open) {
             graph.place(condition);
@@ -258,12 +259,25 @@ impl JoinGraph {
         }
     }
 
+    /// A view of the catalog is computed only for the objects that its own conditions name. So it
+    /// also gets the names that its partners are asked for.
+    fn spread_catalog_names(&mut self) {
+        let is_name = |column: &usize| {
+            let member = &self.members[self.member_of(*column)];
+            let leaf = leaf_of(&member.node, column - member.offset);
+            let Some((Node::SystemScan { relation, .. }, own, _)) = leaf else { return false };
+            !member.is_optional && relation.columns.get(own).is_some_and(|it| it.1.oid == oid::NAME)
+        };
+        let pairs = self.open.iter().filter_map(equated_columns);
+        let pairs: Vec<_> = pairs.filter(|pair| pair.iter().all(is_name)).collect();
+        for pair in pairs {
+            self.spread(&pair);
+        }
+    }
+
     /// Only of one [kind](kind_of).
     fn equal_columns(&self, condition: &Expr) -> Option<[usize; 2]> {
-        let Expr::Compare { comparison: Comparison::Equal, left, right } = condition else {
-            return None;
-        };
-        let (&Expr::Column(left), &Expr::Column(right)) = (&**left, &**right) else { return None };
+        let [left, right] = equated_columns(condition)?;
         let kind = |column: usize| {
             let Origin { table, column: own, .. } = self.origin(column)?;
             kind_of(table, own).filter(|_| !self.members[self.member_of(column)].is_optional)
@@ -331,6 +345,14 @@ fn shifted(condition: &Expr, offset: usize) -> Vec<Expr> {
     conditions
 }
 
+fn equated_columns(condition: &Expr) -> Option<[usize; 2]> {
+    let Expr::Compare { comparison: Comparison::Equal, left, right } = condition else {
+        return None;
+    };
+    let (&Expr::Column(left), &Expr::Column(right)) = (&**left, &**right) else { return None };
+    Some([left, right])
+}
+
 /// The type of a column, or one for all that compare alike. Equality is transitive only within a
 /// kind: a float may equal two different integers.
 pub(super) fn kind_of(table: &Relation, column: usize) -> Option<u32> {
@@ -342,27 +364,33 @@ pub(super) fn kind_of(table: &Relation, column: usize) -> Option<u32> {
 }
 
 pub(super) fn origin(node: &Node, column: usize) -> Option<Origin<'_>> {
+    let (Node::Scan(scan), column, partitions) = leaf_of(node, column)? else { return None };
+    Some(Origin { table: &scan.table, column, partitions })
+}
+
+/// The scan whose values a column has, its column, and of how many partitions it is one.
+fn leaf_of(node: &Node, column: usize) -> Option<(&Node, usize, usize)> {
     let source = |values: &[Expr]| match values.get(column) {
         Some(Expr::Column(source)) => Some(*source),
         _ => None,
     };
     match node {
-        Node::Scan(scan) => Some(Origin { table: &scan.table, column, partitions: 1 }),
+        Node::Scan(_) | Node::SystemScan { .. } => Some((node, column, 1)),
         Node::Filter { input, .. }
         | Node::Sort { input, .. }
         | Node::Distinct { input, .. }
         | Node::Limit { input, .. }
-        | Node::Lock { input, .. } => origin(input, column),
+        | Node::Lock { input, .. } => leaf_of(input, column),
         Node::Project { input, values } | Node::Aggregate { input, groups: values, .. } => {
-            origin(input, source(values)?)
+            leaf_of(input, source(values)?)
         }
         Node::Append { inputs, .. } => {
-            let first = origin(inputs.first()?, column)?;
-            Some(Origin { partitions: first.partitions * inputs.len(), ..first })
+            let (first, column, partitions) = leaf_of(inputs.first()?, column)?;
+            Some((first, column, partitions * inputs.len()))
         }
         Node::Join(join) => match column.checked_sub(join.left_width) {
-            Some(column) => origin(&join.right, column),
-            None => origin(&join.left, column),
+            Some(column) => leaf_of(&join.right, column),
+            None => leaf_of(&join.left, column),
         },
         _ => None,
     }

@@ -185,6 +185,9 @@ fn the_catalog_is_computed_for_the_table_that_is_named() {
         "pg_constraint where conrelid in ('t7'::regclass, 't8'::regclass)",
         "pg_attribute left join pg_attrdef on adrelid = attrelid and adnum = attnum
          join pg_type t on t.oid = atttypid where attrelid = 't7'::regclass",
+        // As xorm asks for each table.
+        "pg_class c left join information_schema.columns s on c.relname = s.table_name
+         where c.relname = 't7' and s.table_schema = 'public'",
     ] {
         let (plan, _) = client.measure(&format!("explain analyze select * from {query}"));
         let counts = plan.split("actual rows=").skip(1);
