@@ -19,6 +19,7 @@ mod files;
 pub(crate) mod instructions;
 mod kafka;
 mod kept_figures;
+mod load_balancer;
 mod machine;
 mod measurement;
 mod other_server;

@@ -53,8 +53,8 @@ fn usage() -> ExitCode {
     eprintln!("       cargo xtask deep --changed        lists the suites that a change needs");
     eprintln!("       cargo xtask package");
     eprintln!("       cargo xtask bench etcd|raft [option…]");
-    eprintln!("       cargo xtask bench kafka [--quick] [load…]");
-    eprintln!("       cargo xtask bench postgres|redis [--quick] [--long] [--rounds N]");
+    eprintln!("       cargo xtask bench kafka [--quick] [--brief] [load…]");
+    eprintln!("       cargo xtask bench postgres|redis [--quick] [--brief] [--long] [--rounds N]");
     eprintln!("       cargo xtask bench bulk|bullmq|recipes|sql [--quick] [--rounds N]");
     eprintln!("       cargo xtask bench instructions [--quorate-binary PATH]");
     eprintln!("       cargo xtask bench batch [--quick | --rounds N]");

@@ -8,15 +8,8 @@ const ROUNDS: usize = 5;
 
 /// Rounds of a brief run, and what it measures: the figures of the manual.
 const BRIEF_ROUNDS: usize = 3;
-const BRIEF: [&str; 7] = [
-    "put-1",
-    "put-64x9",
-    "put-256x9",
-    "put-1000x9",
-    "get-written",
-    "serializable-get-written",
-    "failover",
-];
+const BRIEF: [&str; 5] =
+    ["put-1", "put-64x9", "get-written", "failover-killed", "failover-cut-off"];
 
 /// Duration of each measurement. A complete run takes less than an hour.
 const SECONDS: u64 = 6;
@@ -208,8 +201,8 @@ mod tests {
     fn a_brief_run_measures_three_nodes_and_cannot_be_shortened() {
         let options = parse(&["etcd", "--brief"]).expect("sound");
         assert_eq!(options.saved_as(), Some("etcd-brief"));
-        // Six rows, two servers, three rounds.
-        assert_eq!((options.cells(), options.comparisons.len()), (6 * 2 * 3, 3));
+        // Three rows, two servers, three rounds.
+        assert_eq!((options.cells(), options.comparisons.len()), (3 * 2 * 3, 2));
         assert!(parse(&["etcd", "--brief", "--rounds", "1"]).is_err());
         assert!(parse(&["raft", "--brief"]).is_err());
     }

@@ -28,6 +28,7 @@ const QUIET_SHARE: f64 = 0.05;
 pub(super) const TURNS: Turns = Turns {
     name: "bulk",
     servers: &[ONE_NODE, USED_NODE, POSTGRES, MINIO],
+    brief_servers: &[],
     has_long_run: false,
     measure,
 };

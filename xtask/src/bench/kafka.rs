@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 
 use super::machine;
 use super::statistics::{Summary, summarize};
+use super::turns::take_flag;
 use crate::suites::Context;
 use crate::suites::java_programs;
 use brokers::{Brokers, Server};
@@ -25,6 +26,9 @@ use loads::{Figure, LOADS, Load, Tools};
 
 /// Rounds of a run whose figures are kept.
 const ROUNDS: usize = 3;
+
+/// The loads of the manual, which `--brief` measures.
+const BRIEF: [&str; 4] = ["small", "steady", "idle-consumers", "catch-up"];
 
 /// A column of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,14 +77,16 @@ pub(super) fn run(context: &Context, words: &[&str]) -> ExitCode {
         eprintln!("--rounds needs a number");
         return ExitCode::from(2);
     };
+    if take_flag(&mut words, "--brief") {
+        words.extend(BRIEF);
+    }
     let is_quick = words.contains(&"--quick");
     let names: Vec<&&str> = words.iter().filter(|word| **word != "--quick").collect();
     let find = |name: &&&str| LOADS.iter().position(|load| load.name == **name);
     let Some(mut wanted) = names.iter().map(find).collect::<Option<Vec<usize>>>() else {
         let known: Vec<&str> = LOADS.iter().map(|load| load.name).collect();
-        eprintln!(
-            "usage: cargo xtask bench kafka [--quick] [--rounds N] [--quorate-binary PATH] [LOAD…]"
-        );
+        let options = "[--quick] [--brief] [--rounds N] [--quorate-binary PATH]";
+        eprintln!("usage: cargo xtask bench kafka {options} [LOAD…]");
         eprintln!("loads: {}", known.join(", "));
         return ExitCode::from(2);
     };
@@ -144,10 +150,15 @@ fn measure(
     }
     println!("{}", table(&results));
     println!("load average before: {load_before}");
-    if !is_quick && wanted.len() == LOADS.len() && failures.is_empty() {
+    let is_brief = wanted.iter().map(|at| LOADS[*at].name).eq(BRIEF);
+    if !is_quick && (is_brief || wanted.len() == LOADS.len()) && failures.is_empty() {
         let figures =
             json!({ "load_before": load_before, "rounds": rounds, "loads": kept(&results) });
-        super::kept_figures::keep(&context.root, "kafka", figures)?;
+        super::kept_figures::keep(
+            &context.root,
+            if is_brief { "kafka-brief" } else { "kafka" },
+            figures,
+        )?;
     }
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
 }

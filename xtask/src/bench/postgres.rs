@@ -1,5 +1,5 @@
 //! `cargo xtask bench postgres`: tables of Quorate and of PostgreSQL 15 in turns on this machine,
-//! under pgbench.
+//! under pgbench: its own scripts, and a web request as an object mapper sends it.
 //!
 //! PostgreSQL runs as installed, which syncs every commit as Quorate does. One node stands beside a
 //! single server. Three nodes stand beside a primary with two standbys, whose commits wait until
@@ -11,17 +11,22 @@ use std::time::Duration;
 
 use super::other_server::{self, OtherServer, wait_until};
 use super::quorate_cluster::{
-    AT_FOLLOWER, AT_LEADER, ONE_NODE, QuorateCluster, USED_NODE, at_one_port,
+    AT_FOLLOWER, AT_LEADER, ONE_NODE, Protocol, QuorateCluster, ROUND_ROBIN, USED_NODE, at_one_port,
 };
+use super::sql::object_mapper;
 use super::turns::{self, Cell, Cells, Options, Turns, fresh_directory};
 use crate::suites::shell::{ensure_installed, output};
 
 const CLIENTS: &str = "16";
 const LOAD_TIME: Duration = Duration::from_secs(15);
+const BRIEF_LOAD_TIME: Duration = Duration::from_secs(5);
 const QUICK_LOAD_TIME: Duration = Duration::from_secs(1);
 /// pgbench's own scripts.
 const LOADS: [&str; 3] = ["select-only", LONG_LOAD, "tpcb-like"];
 const LONG_LOAD: &str = "simple-update";
+const WEB_REQUEST: &str = "ORM request";
+/// Of its largest table.
+const MAPPED_ROWS: u32 = 20_000;
 
 pub(super) const PROGRAMS: &str = "/usr/lib/postgresql/15/bin";
 /// Of the primary, without the offset. The standbys have the next ones.
@@ -32,7 +37,8 @@ const REPLICATED: &str = "PostgreSQL, two standbys";
 
 pub(super) const TURNS: Turns = Turns {
     name: "postgres",
-    servers: &[ONE_NODE, USED_NODE, POSTGRES, AT_LEADER, AT_FOLLOWER, REPLICATED],
+    servers: &[ONE_NODE, USED_NODE, POSTGRES, AT_LEADER, AT_FOLLOWER, ROUND_ROBIN, REPLICATED],
+    brief_servers: &[AT_LEADER, ROUND_ROBIN, REPLICATED],
     has_long_run: true,
     measure,
 };
@@ -41,16 +47,31 @@ fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
     ensure_installed("pgbench", "postgresql-contrib")?;
     let server = Server::start(name, options)?;
     server.fill(if options.is_quick { "1" } else { "10" })?;
-    let cells = if let Some(long) = options.long_run() {
-        server.measure(LONG_LOAD, long.warm_up)?;
-        vec![(LONG_LOAD, server.measure(LONG_LOAD, long.measured)?)]
+    let built_in = |load, time| server.measure(&["-M", "prepared", "-b", load], time);
+    let mut cells = Cells::new();
+    if let Some(long) = options.long_run() {
+        built_in(LONG_LOAD, long.warm_up)?;
+        cells.push((LONG_LOAD, built_in(LONG_LOAD, long.measured)?));
     } else {
-        let time = if options.is_quick { QUICK_LOAD_TIME } else { LOAD_TIME };
-        let cells = LOADS.iter().map(|load| server.measure(load, time).map(|cell| (*load, cell)));
-        cells.collect::<Result<_, _>>()?
-    };
+        let time = if options.is_brief { BRIEF_LOAD_TIME } else { LOAD_TIME };
+        let time = if options.is_quick { QUICK_LOAD_TIME } else { time };
+        for load in LOADS.into_iter().filter(|load| !options.is_brief || *load != LONG_LOAD) {
+            cells.push((load, built_in(load, time)?));
+        }
+        cells.push((WEB_REQUEST, web_requests(&server, time)?));
+    }
     server.stop()?;
     Ok(cells)
+}
+
+fn web_requests(server: &Server, time: Duration) -> Result<Cell, String> {
+    query(server.any_port(), &object_mapper::tables(MAPPED_ROWS))?;
+    query(server.any_port(), "vacuum analyze ticket, project, account, team")?;
+    server.flush()?;
+    let script = fresh_directory("request")?.join("request.sql");
+    let written = std::fs::write(&script, object_mapper::web_request(MAPPED_ROWS));
+    written.map_err(|error| format!("{}: {error}", script.display()))?;
+    server.measure(&["-M", "extended", "-f", &script.to_string_lossy()], time)
 }
 
 /// A program of PostgreSQL's, as a client of this port.
@@ -88,7 +109,8 @@ impl Server {
         ensure_installed(&format!("{PROGRAMS}/initdb"), "postgresql-15")?;
         let directory = fresh_directory("postgres")?;
         if QuorateCluster::is_called(name) {
-            return QuorateCluster::start(name, "tables", options, &directory).map(Server::Quorate);
+            let quorate = QuorateCluster::start(name, Protocol::Postgres, options, &directory)?;
+            return Ok(Server::Quorate(quorate));
         }
         // PostgreSQL refuses to run as root.
         output(Command::new("chown").arg("postgres").arg(&directory))?;
@@ -126,20 +148,19 @@ impl Server {
 
     fn port(&self) -> Result<String, String> {
         match self {
-            Server::Quorate(quorate) => {
-                Ok(turns::port_of(quorate.member()?.postgres.as_deref()).to_owned())
-            }
+            Server::Quorate(quorate) => quorate.port(),
             Server::Postgres(port, _) => Ok(port.clone()),
         }
     }
 
-    fn measure(&self, load: &str, time: Duration) -> Result<Cell, String> {
+    /// `load` are the options of pgbench that name its script.
+    fn measure(&self, load: &[&str], time: Duration) -> Result<Cell, String> {
         at_one_port(|| self.port(), |port| self.measure_at(port, load, time))
     }
 
-    fn measure_at(&self, port: &str, load: &str, time: Duration) -> Result<Cell, String> {
+    fn measure_at(&self, port: &str, load: &[&str], time: Duration) -> Result<Cell, String> {
         let (before, mut run) = (self.processor_seconds()?, client("pgbench", port));
-        run.args(["-M", "prepared", "-c", CLIENTS, "-b", load]);
+        run.args(["-c", CLIENTS]).args(load);
         let (transactions, per_second) = pgbench(&mut run, time)?;
         let per_server_second = transactions / (self.processor_seconds()? - before);
         Ok(Cell { per_second, per_server_second, p99_ms: None })

@@ -10,6 +10,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::bulk_data::{BulkData, create_bucket};
+use super::load_balancer::LoadBalancer;
 use super::turns::{self, Options};
 use crate::suites::client_cluster::{AnnouncedMember, ClientCluster};
 use crate::suites::shell::output;
@@ -19,31 +20,61 @@ pub(super) const ONE_NODE: &str = "Quorate, one node";
 pub(super) const USED_NODE: &str = "Quorate, one node with other data";
 pub(super) const AT_LEADER: &str = "Quorate, three nodes, at the leader";
 pub(super) const AT_FOLLOWER: &str = "Quorate, three nodes, at a follower";
+/// Behind a load balancer, whose CPU time does not count: it runs on the application's machine.
+pub(super) const ROUND_ROBIN: &str = "Quorate, three nodes, round robin";
+
+/// The protocol that is measured.
+#[derive(Clone, Copy)]
+pub(super) enum Protocol {
+    Postgres,
+    Redis,
+}
+
+impl Protocol {
+    /// What its group holds, as `quorate shards` says it.
+    fn group(self) -> &'static str {
+        match self {
+            Protocol::Postgres => "tables",
+            Protocol::Redis => "structures",
+        }
+    }
+
+    fn address(self, member: &AnnouncedMember) -> Option<&str> {
+        match self {
+            Protocol::Postgres => member.postgres.as_deref(),
+            Protocol::Redis => member.redis.as_deref(),
+        }
+    }
+}
 
 pub(super) struct QuorateCluster {
     pub(super) cluster: ClientCluster,
+    balancer: Option<LoadBalancer>,
     binary: PathBuf,
     /// One of the names above.
     name: &'static str,
-    /// What the measured group holds, as `quorate shards` says it.
-    holds: &'static str,
+    protocol: Protocol,
 }
 
 impl QuorateCluster {
     pub(super) fn is_called(name: &str) -> bool {
-        [ONE_NODE, USED_NODE, AT_LEADER, AT_FOLLOWER].contains(&name)
+        [ONE_NODE, USED_NODE, AT_LEADER, AT_FOLLOWER, ROUND_ROBIN].contains(&name)
     }
 
     /// Starts it without data.
     pub(super) fn start(
         name: &'static str,
-        holds: &'static str,
+        protocol: Protocol,
         options: &Options,
         directory: &Path,
     ) -> Result<QuorateCluster, String> {
         let nodes = if [ONE_NODE, USED_NODE].contains(&name) { "1" } else { "3" };
         let cluster = turns::start_quorate(options, nodes, directory)?;
-        let quorate = QuorateCluster { cluster, binary: options.binary.clone(), name, holds };
+        let nodes = Vec::from_iter(cluster.members.iter().filter_map(|one| protocol.address(one)));
+        let balance = || LoadBalancer::start(&nodes, options.offset, directory);
+        let balancer = (name == ROUND_ROBIN).then(balance).transpose()?;
+        let binary = options.binary.clone();
+        let quorate = QuorateCluster { cluster, balancer, binary, name, protocol };
         if name == USED_NODE {
             quorate.add_other_data(&BulkData::write(options)?)?;
         }
@@ -64,11 +95,18 @@ impl QuorateCluster {
         self.ask(&["topics", "create", name]).map(drop)
     }
 
-    /// The member that clients have to talk to now. The group must have been founded.
-    pub(super) fn member(&self) -> Result<&AnnouncedMember, String> {
-        let groups = self.ask(&["shards", "--json"])?;
-        let leader = leader_of(&groups, self.holds);
-        let leader = leader.ok_or_else(|| format!("no node leads {}: {groups}", self.holds))?;
+    /// The port that clients have to talk to now. The group must have been founded.
+    pub(super) fn port(&self) -> Result<String, String> {
+        match &self.balancer {
+            Some(balancer) => Ok(balancer.port.clone()),
+            None => Ok(turns::port_of(self.protocol.address(self.member()?)).to_owned()),
+        }
+    }
+
+    fn member(&self) -> Result<&AnnouncedMember, String> {
+        let (groups, holds) = (self.ask(&["shards", "--json"])?, self.protocol.group());
+        let leader = leader_of(&groups, holds);
+        let leader = leader.ok_or_else(|| format!("no node leads {holds}: {groups}"))?;
         let fits =
             |member: &&AnnouncedMember| (member.name == leader) != (self.name == AT_FOLLOWER);
         self.cluster.members.iter().find(fits).ok_or_else(|| format!("no node is named {leader}"))

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use super::other_server::{self, OtherServer, wait_until};
 use super::quorate_cluster::{
-    AT_FOLLOWER, AT_LEADER, ONE_NODE, QuorateCluster, USED_NODE, at_one_port,
+    AT_FOLLOWER, AT_LEADER, ONE_NODE, Protocol, QuorateCluster, ROUND_ROBIN, USED_NODE, at_one_port,
 };
 use super::redis_client::RedisClient;
 use super::turns::{self, Cell, Cells, Options, Turns, fresh_directory};
@@ -39,7 +39,17 @@ const REPLICATED: &str = "Redis, two synced replicas";
 
 pub(super) const TURNS: Turns = Turns {
     name: "redis",
-    servers: &[ONE_NODE, USED_NODE, REDIS, KVROCKS, AT_LEADER, AT_FOLLOWER, REPLICATED],
+    servers: &[
+        ONE_NODE,
+        USED_NODE,
+        REDIS,
+        KVROCKS,
+        AT_LEADER,
+        AT_FOLLOWER,
+        ROUND_ROBIN,
+        REPLICATED,
+    ],
+    brief_servers: &[ROUND_ROBIN, REPLICATED],
     has_long_run: true,
     measure,
 };
@@ -91,6 +101,9 @@ const LOADS: [Load; 10] = [
     Load { command: Sent::Limiter, ..write("limiter", "", 100_000) },
 ];
 
+/// The manual has this one, and the majority SETs.
+const BRIEF_LOAD: &str = "GET";
+
 /// SETs that a majority has synced, with how many of them a client sends at once.
 const MAJORITY_LOADS: [(&str, u32); 2] = [("majority SET", 1), ("majority SET, 16 at once", 16)];
 const MAJORITY_TIME: Duration = Duration::from_secs(5);
@@ -112,7 +125,8 @@ fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
             server.measure(|port| server.set_on_majority(port, at_once, long.measured))?,
         ));
     } else {
-        for load in LOADS.iter().filter(|load| name != REPLICATED || !load.writes) {
+        let loads = LOADS.iter().filter(|load| name != REPLICATED || !load.writes);
+        for load in loads.filter(|load| !options.is_brief || load.name == BRIEF_LOAD) {
             cells.push((load.name, server.measure(|port| server.benchmark(port, load))?));
         }
         for (load, at_once) in MAJORITY_LOADS {
@@ -120,7 +134,7 @@ fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
             cells.push((load, server.measure(|port| server.set_on_majority(port, at_once, time))?));
         }
         // Kvrocks has no client tracking.
-        if name != KVROCKS {
+        if name != KVROCKS && !options.is_brief {
             let program = turns::go_load("redis/near_cache", ".")?;
             cells.push((FROM_COPIES, server.measure(|port| server.read_copies(port, &program))?));
         }
@@ -244,7 +258,7 @@ impl Processes {
     fn start(name: &'static str, options: &Options) -> Result<Processes, String> {
         let directory = fresh_directory("redis")?;
         if QuorateCluster::is_called(name) {
-            let quorate = QuorateCluster::start(name, "structures", options, &directory)?;
+            let quorate = QuorateCluster::start(name, Protocol::Redis, options, &directory)?;
             let port = turns::port_of(quorate.cluster.members[0].redis.as_deref());
             // The first write founds the group that keeps the keys.
             let mut client = RedisClient::connect(port)?;
@@ -275,9 +289,7 @@ impl Processes {
 
     fn port(&self) -> Result<String, String> {
         match self {
-            Processes::Quorate(quorate) => {
-                Ok(turns::port_of(quorate.member()?.redis.as_deref()).to_owned())
-            }
+            Processes::Quorate(quorate) => quorate.port(),
             Processes::Redis(port, _) => Ok(port.clone()),
         }
     }

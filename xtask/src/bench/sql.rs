@@ -5,7 +5,7 @@
 //! The figure that counts is that per second of the server's CPU time. Not here: pgbench's own
 //! scripts, and replication (`postgres`).
 
-mod object_mapper;
+pub(super) mod object_mapper;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,8 +17,13 @@ use super::turns::{Cell, Cells, Options, Turns, figure, fresh_directory};
 use crate::suites::client_suites::python_environment_in;
 use crate::suites::shell::{ensure_installed, output};
 
-pub(super) const TURNS: Turns =
-    Turns { name: "sql", servers: &[ONE_NODE, POSTGRES], has_long_run: false, measure };
+pub(super) const TURNS: Turns = Turns {
+    name: "sql",
+    servers: &[ONE_NODE, POSTGRES],
+    brief_servers: &[],
+    has_long_run: false,
+    measure,
+};
 
 const CLIENTS: &str = "4";
 const SYSBENCH_SCRIPTS: [&str; 10] = [
@@ -52,7 +57,7 @@ struct Size {
 }
 
 const WHOLE: Size =
-    Size { rows: 50_000, customers: 3_000, tpch_scale: "0.02", time: Duration::from_secs(4) };
+    Size { rows: 50_000, customers: 3_000, tpch_scale: "0.02", time: Duration::from_secs(2) };
 const QUICK: Size =
     Size { rows: 500, customers: 30, tpch_scale: "0.01", time: Duration::from_secs(1) };
 

@@ -30,6 +30,8 @@ pub(super) struct Options {
     pub(super) offset: u16,
     /// Loads are only tried.
     pub(super) is_quick: bool,
+    /// Only the loads of the manual run.
+    pub(super) is_brief: bool,
     is_long: bool,
 }
 
@@ -68,6 +70,8 @@ pub(super) struct Turns {
     pub(super) name: &'static str,
     /// One after the other; the next round begins with the next one.
     pub(super) servers: &'static [&'static str],
+    /// Those of the manual, which `--brief` measures. Empty if the manual has all.
+    pub(super) brief_servers: &'static [&'static str],
     /// Whether it takes `--long`.
     pub(super) has_long_run: bool,
     /// Starts a server without data, and measures all loads on it.
@@ -83,21 +87,21 @@ impl Turns {
         let rounds = crate::take_option(&mut words, "--rounds").map(str::parse).transpose();
         let is_quick = take_flag(&mut words, "--quick");
         let is_long = self.has_long_run && take_flag(&mut words, "--long");
+        let has_brief_run = !self.brief_servers.is_empty();
+        let is_brief = has_brief_run && !is_long && take_flag(&mut words, "--brief");
         let (Some(offset), Ok(rounds), []) = (offset, rounds, &words[..]) else {
             let (name, long) = (self.name, if self.has_long_run { " [--long]" } else { "" });
+            let brief = if has_brief_run { " [--brief]" } else { "" };
             let options = "[--rounds N] [--offset N] [--quorate-binary PATH]";
-            eprintln!("usage: cargo xtask bench {name} [--quick]{long} {options}");
+            eprintln!("usage: cargo xtask bench {name} [--quick]{brief}{long} {options}");
             return ExitCode::from(2);
         };
         let rounds = rounds.unwrap_or(if is_quick || is_long { 1 } else { 3 });
         let measured = machine::load().and_then(|load_before| {
             let binary = super::given_or_built(context, binary)?;
-            self.rounds(
-                context,
-                &Options { binary, programs: context.target.join("ci"), offset, is_quick, is_long },
-                rounds,
-                &load_before,
-            )
+            let programs = context.target.join("ci");
+            let options = Options { binary, programs, offset, is_quick, is_brief, is_long };
+            self.rounds(context, &options, rounds, &load_before)
         });
         match measured {
             Ok(()) => ExitCode::SUCCESS,
@@ -118,8 +122,9 @@ impl Turns {
         let mut results = Results::new();
         for round in 0..rounds {
             println!("round {} of {rounds}", round + 1);
-            let mut servers = self.servers.to_vec();
-            servers.rotate_left(round % self.servers.len());
+            let all = if options.is_brief { self.brief_servers } else { self.servers };
+            let mut servers = all.to_vec();
+            servers.rotate_left(round % all.len());
             for server in servers {
                 for (load, cell) in (self.measure)(server, options)? {
                     println!("  {load}, {server}: {}", told(cell));
@@ -139,14 +144,15 @@ impl Turns {
                 "load_before": load_before, "rounds": rounds, "loads": kept(&results),
             });
             let long = if options.is_long { "-long" } else { "" };
-            kept_figures::keep(&context.root, &format!("{}{long}", self.name), figures)?;
+            let brief = if options.is_brief { "-brief" } else { "" };
+            kept_figures::keep(&context.root, &format!("{}{brief}{long}", self.name), figures)?;
         }
         Ok(())
     }
 }
 
 /// Takes a flag out of `words`, and tells whether it was there.
-fn take_flag(words: &mut Vec<&str>, flag: &str) -> bool {
+pub(super) fn take_flag(words: &mut Vec<&str>, flag: &str) -> bool {
     let before = words.len();
     words.retain(|word| *word != flag);
     words.len() < before

@@ -22,8 +22,13 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const THREE_NODES: &str = "Quorate, three nodes";
 const TEMPORAL: &str = "Temporal, in memory";
 
-pub(super) const TURNS: Turns =
-    Turns { name: "workflows", servers: &[THREE_NODES, TEMPORAL], has_long_run: false, measure };
+pub(super) const TURNS: Turns = Turns {
+    name: "workflows",
+    servers: &[THREE_NODES, TEMPORAL],
+    brief_servers: &[],
+    has_long_run: false,
+    measure,
+};
 
 fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
     let load = turns::go_load("temporal/go", "./load")?;

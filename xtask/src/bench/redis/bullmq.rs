@@ -5,12 +5,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::{REDIS, Served, Server};
-use crate::bench::quorate_cluster::{AT_LEADER, ONE_NODE};
+use crate::bench::quorate_cluster::{ONE_NODE, ROUND_ROBIN};
 use crate::bench::turns::{self, Cells, Options, Turns};
 use crate::suites::shell::{ensure_installed, output};
 
-pub(in crate::bench) const TURNS: Turns =
-    Turns { name: "bullmq", servers: &[ONE_NODE, REDIS, AT_LEADER], has_long_run: false, measure };
+pub(in crate::bench) const TURNS: Turns = Turns {
+    name: "bullmq",
+    servers: &[ONE_NODE, REDIS, ROUND_ROBIN],
+    brief_servers: &[],
+    has_long_run: false,
+    measure,
+};
 
 const PROGRAM: &str = "bench_bullmq.js";
 const JOBS: u32 = 10_000;

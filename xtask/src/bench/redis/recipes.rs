@@ -11,6 +11,7 @@ use crate::suites::shell::output;
 pub(in crate::bench) const TURNS: Turns = Turns {
     name: "recipes",
     servers: &[AT_LEADER, AT_FOLLOWER, REDIS],
+    brief_servers: &[],
     has_long_run: false,
     measure,
 };

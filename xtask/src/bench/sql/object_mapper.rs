@@ -13,7 +13,7 @@ const KINDS: [(&str, &str); 4] = [
 const FIELDS: usize = 24;
 
 /// Creates and fills the tables. The first has so many rows, and the others a twentieth.
-pub(super) fn tables(rows: u32) -> String {
+pub(in crate::bench) fn tables(rows: u32) -> String {
     let (definitions, parents) =
         (fields(|at| format!("field_{at} {}", KINDS[at % 4].0)), rows / 20);
     let table = |table: &str| {
@@ -32,10 +32,7 @@ pub(super) fn tables(rows: u32) -> String {
 
 /// Scripts of pgbench, with their names. Those that write come last.
 pub(super) fn statements(rows: u32) -> Vec<(&'static str, String)> {
-    let one = format!("select {} from ticket", columns(TABLES[0]));
-    let join = |pair: &[&str]| format!(" join {1} on {0}.parent_id = {1}.id", pair[0], pair[1]);
-    let joins: String = TABLES.windows(2).map(join).collect();
-    let four = format!("select {} from ticket{joins}", TABLES.map(columns).join(", "));
+    let (one, four) = (selection(&TABLES[..1]), selection(&TABLES));
     let keys = |step| Vec::from_iter((1..rows).step_by(step).take(500).map(|id| id.to_string()));
     let cases: String = keys(1).iter().map(|id| format!(" when id = {id} then {id}")).collect();
     let (parents, open) = (rows / 20, "ticket.state = 'open'");
@@ -68,6 +65,34 @@ pub(super) fn statements(rows: u32) -> Vec<(&'static str, String)> {
         ("insert of 500 rows", inserted(500)),
     ];
     all.map(|(name, text)| (name, format!("\\set n random(1, {parents})\n{text};\n"))).into()
+}
+
+/// A script of pgbench. Each request reads its user, a page and a count. One in five also writes
+/// two rows in a transaction.
+pub(in crate::bench) fn web_request(rows: u32) -> String {
+    let (user, tickets, parents) = (selection(&TABLES[2..3]), selection(&TABLES[..2]), rows / 20);
+    format!(
+        "\\set n random(1, {parents})
+         \\set writes random(0, 4)
+         {user} where id = :n limit 21;
+         {tickets} where ticket.parent_id = :n order by ticket.id desc limit 20;
+         select count(*) from ticket where parent_id = :n and state = 'open';
+         \\if :writes = 0
+         begin;
+         {} from (select :n::int as g) as given returning id;
+         update project set field_1 = field_1 + 1 where id = :n;
+         commit;
+         \\endif\n",
+        insert(TABLES[0], parents)
+    )
+}
+
+/// All columns of tables, each of which refers to the next one.
+fn selection(tables: &[&str]) -> String {
+    let join = |pair: &[&str]| format!(" join {1} on {0}.parent_id = {1}.id", pair[0], pair[1]);
+    let joins: String = tables.windows(2).map(join).collect();
+    let all = Vec::from_iter(tables.iter().copied().map(columns)).join(", ");
+    format!("select {all} from {}{joins}", tables[0])
 }
 
 fn insert(table: &str, parents: u32) -> String {
