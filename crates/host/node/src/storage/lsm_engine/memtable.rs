@@ -404,20 +404,23 @@ impl Run {
     }
 
     fn places_between(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Range<usize> {
-        let before = |is_before: &dyn Fn(&[u8]) -> bool| {
-            self.entries.partition_point(|entry| is_before(self.key_of(entry)))
+        let is_before = |entry: &Entry| match from {
+            Bound::Unbounded => false,
+            Bound::Included(from) => self.key_of(entry) < from,
+            Bound::Excluded(from) => self.key_of(entry) <= from,
         };
-        let start = match from {
-            Bound::Unbounded => 0,
-            Bound::Included(from) => before(&|key| key < from),
-            Bound::Excluded(from) => before(&|key| key <= from),
+        let is_within = |entry: &Entry| match to {
+            Bound::Unbounded => true,
+            Bound::Included(to) => self.key_of(entry) <= to,
+            Bound::Excluded(to) => self.key_of(entry) < to,
         };
-        let end = match to {
-            Bound::Unbounded => self.len(),
-            Bound::Included(to) => before(&|key| key <= to),
-            Bound::Excluded(to) => before(&|key| key < to),
-        };
-        start..end.max(start)
+        let start = self.entries.partition_point(is_before);
+        let rest = &self.entries[start..];
+        // Most runs have nothing of a short range, which saves the second search.
+        if !rest.first().is_some_and(is_within) {
+            return start..start;
+        }
+        start..start + rest.partition_point(is_within)
     }
 }
 
