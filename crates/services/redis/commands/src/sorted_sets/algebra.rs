@@ -143,19 +143,9 @@ impl<'a> Combination<'a> {
 
     /// The members in the order of their scores.
     fn combine(&self, state: &State<'_>) -> Result<Vec<Scored>> {
-        let mut operands = self.operands(state)?;
+        let operands = self.operands(state)?;
         let found = match self.operation {
-            Operation::Union => {
-                let mut found = BTreeMap::new();
-                operands.sort_by_key(|operand| operand.map_or(0, |(set, _)| set.length));
-                for operand in operands.into_iter().flatten() {
-                    for (member, score) in members(state, operand)? {
-                        let sum = |old: &mut f64| *old = self.aggregate.of(*old, score);
-                        found.entry(member).and_modify(sum).or_insert(score);
-                    }
-                }
-                found
-            }
+            Operation::Union => self.unite(state, operands.into_iter().flatten().collect())?,
             Operation::Intersection => match operands.into_iter().collect::<Option<Vec<_>>>() {
                 Some(operands) => self.intersect(state, operands)?,
                 None => BTreeMap::new(),
@@ -174,6 +164,24 @@ impl<'a> Combination<'a> {
         // Members with equal scores are in the order of their names already.
         found.sort_by_key(|(_, score)| order_of(*score));
         Ok(found)
+    }
+
+    fn unite(&self, state: &State<'_>, mut operands: Vec<Operand>) -> Result<BTreeMap<Bytes, f64>> {
+        operands.sort_by_key(|(set, _)| set.length);
+        let mut all: Vec<Scored> = Vec::new();
+        for operand in operands {
+            all.extend(members(state, operand)?);
+        }
+        // It merges the sorted parts, and keeps the order in which scores are added up.
+        all.sort_by(|one, other| one.0.cmp(&other.0));
+        all.dedup_by(|next, first| {
+            let is_same = next.0 == first.0;
+            if is_same {
+                first.1 = self.aggregate.of(first.1, next.1);
+            }
+            is_same
+        });
+        Ok(all.into_iter().collect())
     }
 
     fn intersect(
