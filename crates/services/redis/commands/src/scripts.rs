@@ -268,7 +268,7 @@ fn run(state: &mut State<'_>, code: Code<'_>, given: &[Bytes], may: May) -> Resu
     let mut interpreter = state.scripts.take()?;
     let mut failure = None;
     let ended = interpreter.run(&script, budget, &mut |arguments| match run_command(
-        state, &arguments, may,
+        state, arguments, may,
     ) {
         Ok(answer) => Some(answer),
         Err(Failure::Refused(why)) => Some(Answer::Error(why)),
@@ -285,7 +285,9 @@ fn run(state: &mut State<'_>, code: Code<'_>, given: &[Bytes], may: May) -> Resu
 }
 
 /// Runs a command of a script. If it is refused, it has changed nothing.
-fn run_command(state: &mut State<'_>, call: &[Bytes], may: May) -> Result<Answer> {
+fn run_command(state: &mut State<'_>, arguments: Vec<Bytes>, may: May) -> Result<Answer> {
+    let whole = Call { database: state.index, arguments };
+    let call = &whole.arguments[..];
     if let Some(answer) = run_own(state, call) {
         return answer;
     }
@@ -294,7 +296,7 @@ fn run_command(state: &mut State<'_>, call: &[Bytes], may: May) -> Result<Answer
     state.may_grow |= command.may_grow();
     if let Some(budgets) = &mut state.budgets {
         // Scripts also use keys that they do not declare.
-        budgets.note_call(&Call { database: index, arguments: call.to_vec() });
+        budgets.note_call(&whole);
     }
     let done = (command.run)(state, call).and_then(|answer| {
         events::tell_all(state, &command.events, call)?;

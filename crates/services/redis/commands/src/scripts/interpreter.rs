@@ -203,8 +203,7 @@ impl Interpreter {
             let run = |lua: &Lua, given: &MultiValue| {
                 // One command can take longer than all instructions between two looks.
                 Budget::spend(lua, 0)?;
-                given.iter().try_for_each(Budget::copy_value)?;
-                let answer = match values::arguments(given) {
+                let answer = match values::arguments(given)? {
                     Ok(arguments) => (call.borrow_mut())(arguments),
                     Err(why) => Some(Answer::Error(why.to_owned())),
                 };

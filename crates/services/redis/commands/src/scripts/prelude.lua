@@ -149,11 +149,27 @@ end
 getmetatable('').__index = libraries.string
 getmetatable('').__metatable = false
 
-local unknown = {
-    __index = function(_, name)
-        error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+local function copy_of(library)
+    local copy = {}
+    for field, value in next, library do
+        copy[field] = value
+    end
+    return copy
+end
+
+-- A run gets a global when it first names it: copying all would cost more than most scripts do.
+local on_demand = {
+    __index = function(globals, name)
+        local value = basics[name] or libraries[name] and copy_of(libraries[name])
+        if not value then
+            error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+        end
+        globals[name] = value
+        return value
     end,
 }
+
+local rest_of_redis = { __index = libraries.redis, __metatable = false }
 
 local function locked()
     error('Attempt to modify a readonly table', 2)
@@ -161,21 +177,9 @@ end
 
 -- The globals of one run. `call` and `telling` run commands.
 local function begin(call, telling, keys, arguments)
-    local globals = { KEYS = keys, ARGV = arguments }
-    for name, value in next, basics do
-        globals[name] = value
-    end
-    for name, library in next, libraries do
-        local copy = {}
-        for field, value in next, library do
-            copy[field] = value
-        end
-        globals[name] = copy
-    end
-    globals.redis.call, globals.redis.pcall = call, telling
-    -- Valkey's name for it.
-    globals.server = globals.redis
-    setmetatable(globals, unknown)
+    local redis = setmetatable({ call = call, pcall = telling }, rest_of_redis)
+    -- Valkey calls it `server`.
+    local globals = setmetatable({ KEYS = keys, ARGV = arguments, redis = redis, server = redis }, on_demand)
     local seen = setmetatable({}, { __index = globals, __newindex = locked, __metatable = false })
     globals._G = seen
     return seen

@@ -13,18 +13,25 @@ use mlua::{Lua, LuaString, MultiValue, Table, Value, Variadic};
 /// Whether a script has chosen version 3 of the protocol, which keeps more types apart.
 struct IsThree(bool);
 
-/// The arguments of a command. The error is for the script.
-pub(super) fn arguments(given: &MultiValue) -> Result<Vec<Bytes>, &'static str> {
+/// The arguments of a command. The inner error is for the script.
+pub(super) fn arguments(given: &MultiValue) -> mlua::Result<Result<Vec<Bytes>, &'static str>> {
     if given.is_empty() {
-        return Err("ERR Please specify at least one argument for this redis lib call");
+        return Ok(Err("ERR Please specify at least one argument for this redis lib call"));
     }
-    let argument = |value: &Value| match value {
-        Value::String(text) => Ok(Bytes::copy_from_slice(&text.as_bytes())),
-        Value::Integer(number) => Ok(number.to_string().into()),
-        Value::Number(number) => Ok(float_text(*number).into()),
-        _ => Err("ERR Lua redis lib command arguments must be strings or integers"),
-    };
-    given.iter().map(argument).collect()
+    let mut arguments = Vec::with_capacity(given.len());
+    for value in given {
+        arguments.push(match value {
+            Value::String(text) => {
+                let text = text.as_bytes();
+                Budget::copy(text.len())?;
+                Bytes::copy_from_slice(&text)
+            }
+            Value::Integer(number) => Budget::copy(0).map(|()| number.to_string().into())?,
+            Value::Number(number) => Budget::copy(0).map(|()| float_text(*number).into())?,
+            _ => return Ok(Err("ERR Lua redis lib command arguments must be strings or integers")),
+        });
+    }
+    Ok(Ok(arguments))
 }
 
 /// A number, whether it has a fraction or not.
