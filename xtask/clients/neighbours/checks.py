@@ -3,7 +3,8 @@
 Usage: checks.py QUORATE DIRECTORY FIRST_PORT. Prints `ok <name>` or `FAIL <name>: <why>`.
 
 The node may take 2 GiB of memory. While each of these clients runs, puts of etcd's clients and
-`select 1` are measured.
+`select 1` are measured. They may be slow only as far as the machine's busy cores and disk explain
+it: that share is measured while the client runs at a twin node.
 """
 
 import contextlib
@@ -24,8 +25,8 @@ from report import run
 PLACE = (sys.argv[1], sys.argv[2], int(sys.argv[3]))
 LIMIT_BYTES = 2 << 30
 SECONDS, PAUSE = 8, 0.02
-# Of a hundred calls, one may take longer.
-LONGEST = 0.1
+# Of a hundred calls, one may take longer than this, or than so many times the machine's share.
+LONGEST, RATIO = 0.1, 3
 CORES = os.cpu_count()
 
 
@@ -177,9 +178,7 @@ class Calls:
         assert not self.thread.is_alive(), f"{name}: a call hangs"
         assert self.failure is None, f"{name}: a call fails: {self.failure!r}"
         assert len(self.took) > 50, f"{name}: only {len(self.took)} calls in {SECONDS} s"
-        late = sorted(self.took)[len(self.took) * 99 // 100]
-        assert late < LONGEST, f"{name}: the 99th percentile is {late * 1000:.0f} ms"
-        return late
+        return sorted(self.took)[len(self.took) * 99 // 100]
 
 
 def fill(node):
@@ -193,27 +192,38 @@ def fill(node):
         assert redis.recv(5) == b"+OK\r\n"
 
 
-def check_of(hostile, node, group):
+def p99_beside(hostile, target, node):
+    """Of each ordinary client at the node, while the hostile one runs at the target."""
+    at = {face: address(target, face) for face in target.at}
+    client = Postgres(address(node, "postgres"))
+    calls = {"put": Calls(lambda: node.call("kv/put", key=b"k", value=b"v")),
+             "select 1": Calls(lambda: client.ask("select 1"))}
+    process = multiprocessing.Process(target=hostile, args=(at,), daemon=True)
+    process.start()
+    try:
+        time.sleep(SECONDS)
+    finally:
+        process.kill()
+        for call in calls.values():
+            call.stopped.set()
+        late = {name: call.end(name) for name, call in calls.items()}
+    target.check_runs()
+    shown = {name: f"{seconds * 1000:.0f} ms" for name, seconds in late.items()}
+    place = "" if target is node else " at the twin"
+    print(f"{hostile.__name__}{place}: {json.dumps(shown)}, {taken(target)} MiB", flush=True)
+    until(lambda: not busy(target), 20, "the node still works for a client that has left")
+    return late
+
+
+def check_of(hostile, node, twin):
     def check():
-        at = {face: address(node, face) for face in node.at}
-        client = Postgres(at["postgres"])
-        calls = {"put": Calls(lambda: node.call("kv/put", key=b"k", value=b"v")),
-                 "select 1": Calls(lambda: client.ask("select 1"))}
-        process = multiprocessing.Process(target=hostile, args=(at,), daemon=True)
-        process.start()
-        try:
-            time.sleep(SECONDS)
-        finally:
-            process.kill()
-            for call in calls.values():
-                call.stopped.set()
-            late = {name: f"{call.end(name) * 1000:.0f} ms" for name, call in calls.items()}
-        node.check_runs()
-        print(f"{hostile.__name__}: {json.dumps(late)}, {taken(node)} MiB", flush=True)
-        until(lambda: not busy(node), 20, "the node still works for a client that has left")
+        late = p99_beside(hostile, node, node)
+        if max(late.values()) >= LONGEST:
+            for name, idle in p99_beside(hostile, twin, node).items():
+                assert late[name] < max(LONGEST, RATIO * idle), \
+                    f"{name}: the 99th percentile is {late[name] * 1000:.0f} ms"
 
     check.__name__ = f"{hostile.__name__} cost others nothing".replace("_", " ")
-    assert group.exists()
     return check
 
 
@@ -228,14 +238,22 @@ def taken(node):
     return next(int(line.split()[1]) // 1024 for line in status if line.startswith("VmRSS"))
 
 
-def main():
-    with (memory_group("neighbours", LIMIT_BYTES) as group,
-          Cluster(*PLACE, 1, group=group) as cluster):
+@contextlib.contextmanager
+def filled_node(name, first_port):
+    directory = pathlib.Path(PLACE[1], name)
+    directory.mkdir()
+    with (memory_group(name, LIMIT_BYTES) as group,
+          Cluster(PLACE[0], directory, first_port, 1, group=group) as cluster):
         node = cluster.nodes[0]
         with urllib.request.urlopen(f"http://{node.at['admin']}/metrics", timeout=10) as answer:
             answer.read()
         fill(node)
-        run([check_of(hostile, node, group) for hostile in HOSTILE])
+        yield node
+
+
+def main():
+    with filled_node("neighbours", PLACE[2]) as node, filled_node("twin", PLACE[2] + 10) as twin:
+        run([check_of(hostile, node, twin) for hostile in HOSTILE])
 
 
 if __name__ == "__main__":

@@ -3,13 +3,17 @@
 Usage: floods.py QUORATE DIRECTORY FIRST_PORT disk|link|bursts [SERVICE…]. Prints `ok <name>` or
 `FAIL <name>: <why>`.
 
-The disks or the links are the limit on any machine, and one node's have half the speed.
+The disks or the links are the limit on any machine, and one node's have half the speed. All nodes
+share this machine's cores and disk, which a flood keeps busy. So the idle latencies are measured
+while a twin cluster takes the same flood.
 """
 
 import concurrent.futures
+import contextlib
 import gc
 import json
 import multiprocessing
+import pathlib
 import sys
 import threading
 import time
@@ -58,7 +62,7 @@ def flood(service, at):
     return sum(size for client in done for _, size in client) / (time.monotonic() - begun)
 
 
-def p99_of_small_requests(nodes, flooded=None, meanwhile=lambda: None):
+def p99_of_small_requests(nodes, flooded, meanwhile):
     clients = {f"{service} at the {speed} node": lambda connect=connect, at=node.at: connect(at)
                for service, connect in loads.SMALL.items() if service != flooded
                for speed, node in nodes.items()}
@@ -67,20 +71,33 @@ def p99_of_small_requests(nodes, flooded=None, meanwhile=lambda: None):
     return dict(zip(clients, (one[len(one) * 99 // 100] for one in times), strict=True))
 
 
-def check_flood(cluster, nodes, idle, name, service):
-    beside, status, flooding = {}, [], []
+def p99_beside_flood(nodes, service, flooded, meanwhile=lambda: None):
+    """Returns the latencies at the nodes, and the bytes a second that the flooded one has taken."""
+    flooding = []
 
     def start_flood(process):
-        flooding.append(process.apply_async(flood, (service, nodes["fast"].at)))
+        flooding.append(process.apply_async(flood, (service, flooded.at)))
         time.sleep(SECONDS / 2)
+        meanwhile()
+
+    with multiprocessing.get_context("spawn").Pool(1) as process:
+        process.apply(time.monotonic)
+        latencies = p99_of_small_requests(nodes, service, lambda: start_flood(process))
+        return latencies, flooding[0].get(120)
+
+
+def check_flood(nodes, twin, name, service):
+    idle, beside, status, cluster = {}, {}, [], nodes["fast"].cluster
+
+    def note_status():
         lines = cluster.run("status", "--endpoints", cluster.all("etcd")).splitlines()
         status.extend(line for line in lines if line.startswith("throttled:"))
 
     def no_errors():
-        with multiprocessing.get_context("spawn").Pool(1) as process:
-            process.apply(time.monotonic)
-            beside.update(p99_of_small_requests(nodes, service, lambda: start_flood(process)))
-            print(f"{name}: {flooding[0].get(120) / 1e6:.1f} MB/s", *status, sep="\n  ")
+        idle.update(p99_beside_flood(nodes, service, twin["fast"])[0])
+        latencies, rate = p99_beside_flood(nodes, service, nodes["fast"], note_status)
+        beside.update(latencies)
+        print(f"{name}: {rate / 1e6:.1f} MB/s", *status, sep="\n  ")
         for client, p99 in beside.items():
             print(f"  {client}: p99 {p99 * 1000:.0f} ms, idle {idle[client] * 1000:.0f} ms")
 
@@ -133,24 +150,32 @@ def slow_down(cluster, links):
     return {"fast": cluster.nodes[slow - 1], "slow": cluster.nodes[slow]}
 
 
-def main():
-    # A collection stops all clients, and would count as latency.
-    gc.disable()
-    binary, directory, first_port, limit, *services = sys.argv[1:]
-    cluster, links = Cluster(binary, directory, int(first_port), 3, "--enable-faults"), None
+@contextlib.contextmanager
+def slowed_cluster(binary, directory, first_port, limit):
+    """Yields a fast node and the slow one, by these names."""
+    directory.mkdir()
+    cluster, links = Cluster(binary, directory, first_port, 3, "--enable-faults"), None
     cluster.faces = (*PORTS, "s3")
     if limit == "link":
         links = SlowLinks([node.at["peer"] for node in cluster.nodes])
         members = [f"{node.name}={at}" for node, at in zip(cluster.nodes, links.addresses, strict=True)]
         cluster.members = lambda: ",".join(members)
     with cluster:
-        nodes = None if limit == "bursts" else slow_down(cluster, links)
+        nodes = {"fast": cluster.nodes[0]} if limit == "bursts" else slow_down(cluster, links)
         use_all_services(cluster)
-        if not nodes:
-            sys.exit(not all(check_bursts(cluster.nodes[0].at)))
-        idle = p99_of_small_requests(nodes)
-        results = [check_flood(cluster, nodes, idle, f"a flood of {one} on slow {limit}s", one)
-                   for one in services or loads.FLOODS]
+        yield nodes
+
+
+def main():
+    # A collection stops all clients, and would count as latency.
+    gc.disable()
+    binary, directory, first_port, limit, *services = sys.argv[1:]
+    with slowed_cluster(binary, pathlib.Path(directory, "own"), int(first_port), limit) as nodes:
+        if limit == "bursts":
+            sys.exit(not all(check_bursts(nodes["fast"].at)))
+        with slowed_cluster(binary, pathlib.Path(directory, "twin"), int(first_port) + 30, limit) as twin:
+            results = [check_flood(nodes, twin, f"a flood of {one} on slow {limit}s", one)
+                       for one in services or loads.FLOODS]
         sys.exit(not all(results))
 
 

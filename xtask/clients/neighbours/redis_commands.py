@@ -4,7 +4,8 @@ Usage: redis_commands.py QUORATE DIRECTORY FIRST_PORT [PART/PARTS | COMMAND…].
 `FAIL <name>: <why>`.
 
 The node may take 2 GiB of memory, and must live. Meanwhile another client writes and reads a key. It
-may wait for 2 s at most, or on a busy machine as long as the node takes for 2 s of processor time.
+may wait twice the CPU time that the idle node takes to fill a sorted set with as many elements, or
+2 s. On a busy machine, only the node's CPU time during the wait counts.
 The node names its commands itself, so a new one fails here until largest_calls.py has it.
 """
 
@@ -27,7 +28,7 @@ from report import run
 
 Call = list[bytes]
 
-LONGEST_WAIT = 2.0
+LONGEST_WAIT, RATIO = 2.0, 2
 ELEMENTS = 200_000
 # What the limits allow. Each argument counts with 32 bytes more than it has.
 REQUEST_BYTES, ARGUMENT_BYTES = (15 << 20) - 4096, 32
@@ -177,7 +178,15 @@ def neighbour(node: Node, longest: SynchronizedArray) -> None:
             time.sleep(0.02)
 
 
-def check_of(name: str, node: Node, longest: SynchronizedArray) -> Callable[[], None]:
+def allowed_wait(node: Node) -> float:
+    before = node.processor_seconds()
+    prepare(address(node, "redis"), "zcard sorted")
+    seconds = max(LONGEST_WAIT, RATIO * (node.processor_seconds() - before))
+    print(f"another client may wait for {seconds:.1f} s", flush=True)
+    return seconds
+
+
+def check_of(name: str, node: Node, longest: SynchronizedArray, allowed: float) -> Callable[[], None]:
     def check() -> None:
         at, late = address(node, "redis"), []
         assert name in LARGEST, "largest_calls.py lacks it"
@@ -196,7 +205,7 @@ def check_of(name: str, node: Node, longest: SynchronizedArray) -> Callable[[], 
                 is_wrong = re.match(rb"-ERR (wrong number|syntax error)", said)
                 assert not is_wrong, f"{line}: {said[:80]!r}"
                 assert b"internal error" not in said, f"{line} {way}: an internal error"
-                if refused or min(waited, worked) > LONGEST_WAIT:
+                if refused or min(waited, worked) > allowed:
                     late.append(f"{line} {way}: waits {waited:.1f} s, {refused:.0f} errors")
         assert not late, f"another client {'; '.join(late)}"
 
@@ -219,11 +228,11 @@ def main() -> None:
         names = chosen(sorted({name.split("|")[0] for name in listed if name}), sys.argv[4:])
         assert names, "the node lists no commands"
         ask(address(node, "redis"), words("set neighbour 1"))
-        longest = multiprocessing.Array("d", 4)
+        longest, allowed = multiprocessing.Array("d", 4), allowed_wait(node)
         other = multiprocessing.get_context("fork").Process(target=neighbour, args=(node, longest))
         other.start()
         try:
-            run([check_of(name, node, longest) for name in names])
+            run([check_of(name, node, longest, allowed) for name in names])
         finally:
             other.kill()
 
