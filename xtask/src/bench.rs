@@ -1,7 +1,6 @@
 //! `cargo xtask bench etcd`: Quorate and etcd in turns on this machine, beside the null baseline.
 //! `cargo xtask bench raft`: the Raft core alone, beside raft-rs.
-//! `cargo xtask bench batch`, `bullmq`, `instructions`, `kafka`, `postgres`, `recipes`, `redis`,
-//! `scale`, `sql`, `startup` and `workflows`: see their modules.
+//! The other benchmarks, and `cargo xtask bench chart`: see the modules that `run` names.
 //!
 //! Invariant: every cell of the plan is in the report, with numbers or with why there are none.
 //! Not here: the load itself, which is `quorate bench` for both servers.
@@ -11,6 +10,7 @@ mod batch;
 pub(crate) mod bounds;
 mod bulk;
 mod bulk_data;
+mod chart;
 mod comparisons;
 mod contestant;
 mod failover;
@@ -73,45 +73,26 @@ impl Binaries {
 
 /// Runs it; words are those after `bench`.
 pub(crate) fn run(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str]) -> ExitCode {
-    if let ["batch", words @ ..] = words {
-        return batch::run(context, words);
+    match words {
+        ["batch", words @ ..] => batch::run(context, words),
+        ["bulk", words @ ..] => bulk::TURNS.run(context, words),
+        ["bullmq", words @ ..] => redis::bullmq::TURNS.run(context, words),
+        ["chart", words @ ..] => chart::run(context, words),
+        ["files", words @ ..] => files::run(context, words),
+        ["instructions", words @ ..] => instructions::run(context, words),
+        ["kafka", words @ ..] => kafka::run(context, words),
+        ["postgres", words @ ..] => postgres::TURNS.run(context, words),
+        ["recipes", words @ ..] => redis::recipes::TURNS.run(context, words),
+        ["redis", words @ ..] => redis::TURNS.run(context, words),
+        ["scale", words @ ..] => scale::run(context, words),
+        ["sql", words @ ..] => sql::TURNS.run(context, words),
+        ["startup", words @ ..] => startup::run(context, words),
+        ["workflows", words @ ..] => workflows::TURNS.run(context, words),
+        _ => run_etcd_or_raft(context, etcd_binary, words),
     }
-    if let ["bulk", words @ ..] = words {
-        return bulk::TURNS.run(context, words);
-    }
-    if let ["bullmq", words @ ..] = words {
-        return redis::bullmq::TURNS.run(context, words);
-    }
-    if let ["files", words @ ..] = words {
-        return files::run(context, words);
-    }
-    if let ["instructions", words @ ..] = words {
-        return instructions::run(context, words);
-    }
-    if let ["kafka", words @ ..] = words {
-        return kafka::run(context, words);
-    }
-    if let ["postgres", words @ ..] = words {
-        return postgres::TURNS.run(context, words);
-    }
-    if let ["recipes", words @ ..] = words {
-        return redis::recipes::TURNS.run(context, words);
-    }
-    if let ["redis", words @ ..] = words {
-        return redis::TURNS.run(context, words);
-    }
-    if let ["scale", words @ ..] = words {
-        return scale::run(context, words);
-    }
-    if let ["sql", words @ ..] = words {
-        return sql::TURNS.run(context, words);
-    }
-    if let ["startup", words @ ..] = words {
-        return startup::run(context, words);
-    }
-    if let ["workflows", words @ ..] = words {
-        return workflows::TURNS.run(context, words);
-    }
+}
+
+fn run_etcd_or_raft(context: &Context, etcd_binary: Option<PathBuf>, words: &[&str]) -> ExitCode {
     let mut words = words.to_vec();
     let binaries = Binaries::take(&mut words, etcd_binary);
     let options = match arguments::parse(&words) {

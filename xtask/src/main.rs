@@ -59,6 +59,7 @@ fn usage() -> ExitCode {
     eprintln!("       cargo xtask bench instructions [--quorate-binary PATH]");
     eprintln!("       cargo xtask bench batch [--quick | --rounds N]");
     eprintln!("       cargo xtask bench files|scale|startup [--quick]");
+    eprintln!("       cargo xtask bench chart");
     eprintln!("       cargo xtask bench bounds [--quick] [scenario…]");
     eprintln!("steps of ci: {}", GATE.step_names().join(", "));
     for (name, suite) in &DEEP {

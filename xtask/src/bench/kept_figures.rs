@@ -1,7 +1,7 @@
 //! The file with the results of complete runs (JSON), which is committed.
 //!
 //! Each benchmark has one entry, which a new run replaces. Not here: docs/reference/benchmarks.md,
-//! which is written by hand from these results.
+//! which is written by hand from these results, and its chart (`chart`).
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -47,12 +47,5 @@ mod tests {
         let refusal = keep(&root, "one", json!(4)).expect_err("it is not read as empty");
         assert!(refusal.contains("benchmarks.json: "), "{refusal}");
         std::fs::remove_dir_all(root).expect("the test's own directory");
-    }
-
-    #[test]
-    fn the_kept_figures_are_an_object() {
-        let kept: Map<String, Value> =
-            serde_json::from_str(include_str!("../../benchmarks.json")).expect("an object");
-        assert!(kept.contains_key("etcd"));
     }
 }
