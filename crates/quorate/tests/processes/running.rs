@@ -135,10 +135,26 @@ impl Announced {
     }
 }
 
+/// After `-STOP`, returns only once the process has stopped.
 pub(crate) fn send(signal: &str, process_id: &str) {
     // A small system has only the shell's own `kill`.
     let status = Command::new("sh").args(["-c", "kill $0 $1", signal, process_id]).status();
     assert!(status.expect("the shell runs").success(), "kill {signal} {process_id}");
+    // One thread takes the signal. Until it gets a core, the others go on answering.
+    let give_up = Instant::now() + PATIENCE;
+    while signal == "-STOP" && !is_stopped(process_id) {
+        assert!(Instant::now() < give_up, "{process_id} does not stop");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+/// Whether all threads have stopped. One that has just ended counts as running.
+fn is_stopped(process_id: &str) -> bool {
+    let threads = std::fs::read_dir(format!("/proc/{process_id}/task")).expect("the process");
+    threads.flatten().all(|thread| {
+        std::fs::read_to_string(thread.path().join("status"))
+            .is_ok_and(|status| status.contains("\nState:\tT"))
+    })
 }
 
 /// Runs a conversation with members.
