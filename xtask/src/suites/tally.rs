@@ -3,10 +3,14 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+/// How much of a failure's cause is repeated at the end, where a reader of a long log looks.
+const REPEATED_LINES: usize = 15;
+
 /// Counts of one run.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     passed: u64,
+    /// The name of each, and the start of its cause.
     failures: Vec<String>,
     /// How long each step took.
     steps: Vec<(&'static str, Duration)>,
@@ -41,7 +45,8 @@ impl Tally {
     /// Notes a check that did not hold, or could not be made.
     pub(crate) fn fail(&mut self, name: &str, why: &str) {
         println!("FAIL  {name}: {why}");
-        self.failures.push(name.to_owned());
+        let cause = why.lines().filter(|line| !line.is_empty()).take(REPEATED_LINES);
+        self.failures.push(cause.fold(name.to_owned(), |text, line| text + "\n  | " + line));
     }
 
     /// Takes in the counts of steps that ran beside these.
@@ -68,5 +73,19 @@ impl Tally {
         }
         println!("{} passed, {} failed", self.passed, self.failures.len());
         if self.failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_keeps_the_start_of_its_cause() {
+        let mut tally = Tally::default();
+        tally.fail("short", "first\n\nsecond\n");
+        tally.fail("long", &"line\n".repeat(1000));
+        assert_eq!(tally.failures[0], "short\n  | first\n  | second");
+        assert_eq!(tally.failures[1].lines().count(), 1 + REPEATED_LINES);
     }
 }
