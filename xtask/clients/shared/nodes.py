@@ -109,7 +109,10 @@ class Node:
             raise AssertionError(f"{self.name} has ended: {last}")
 
     def pause(self):
+        """Returns once all its threads have stopped: until then, it may still answer."""
         self.process.send_signal(signal.SIGSTOP)
+        if self.process.returncode is None:
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def go_on(self):
         self.process.send_signal(signal.SIGCONT)
