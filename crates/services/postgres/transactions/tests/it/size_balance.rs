@@ -134,6 +134,13 @@ impl Model {
         }
         nodes.into_values().max().unwrap_or(0)
     }
+
+    /// The bytes of the families below one unit, which never leave the first group.
+    fn bytes_that_stay(&self) -> u64 {
+        let bytes = |one: &u32| self.rows_in(&all_of(*one)).count() as u64 * ROW_BYTES;
+        let sizes = self.families.iter().map(|family| family.iter().map(bytes).sum::<u64>());
+        sizes.filter(|size| *size < UNIT).sum()
+    }
 }
 
 #[test]
@@ -204,7 +211,8 @@ proptest! {
             model.append(storage, rows);
             model.settle();
             let even = model.rows.len() as u64 * ROW_BYTES * replicas / nodes;
-            prop_assert!(model.most() <= even + (even / 8).max(UNIT), "{} of {even}", model.most());
+            let limit = (even + (even / 8).max(UNIT)).max(model.bytes_that_stay());
+            prop_assert!(model.most() <= limit, "{} of {limit}", model.most());
         }
         model.keep_one_in(200);
         prop_assert!(model.settle().iter().all(|kind| *kind == StepKind::Merge));
