@@ -107,8 +107,9 @@ pub(crate) fn put_options(out: &mut BytesMut, view: Option<QuorumView>, has_cond
 
 /// Also returns whether the database takes conditions.
 pub(crate) fn get_options(input: &mut Bytes) -> Result<(Option<QuorumView>, bool), DecodeError> {
-    let (of, flags) =
-        (get_u8(input)?, get_flags(input, REGIONAL | CONDITIONS | READS_ALL | WRITES_ALL)?);
+    let of = get_u8(input)?;
+    let view_flags = if of > 0 { REGIONAL | READS_ALL | WRITES_ALL } else { 0 };
+    let flags = get_flags(input, CONDITIONS | view_flags)?;
     let [is_regional, reads_all, writes_all] =
         [REGIONAL, READS_ALL, WRITES_ALL].map(|flag| flags & flag != 0);
     let view = QuorumView { of, is_regional, reads_all, writes_all };

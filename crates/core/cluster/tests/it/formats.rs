@@ -132,6 +132,18 @@ fn golden_commands() -> Vec<Command> {
 }
 
 #[test]
+fn the_flags_of_a_view_are_refused_without_one() {
+    let plain = Command::DeclareDatabase { index: 8, copies: 1, view: None, has_conditions: false };
+    let is_read = |flags: &u8| {
+        let mut bytes = plain.to_bytes().to_vec();
+        *bytes.last_mut().unwrap() = *flags;
+        Command::decode(bytes.into()).is_ok()
+    };
+    let conditions = 2;
+    assert_eq!((0..=u8::MAX).filter(is_read).collect::<Vec<_>>(), [0, conditions]);
+}
+
+#[test]
 fn version_1_is_read_for_ever() {
     let golden = include_str!("../golden/envelope_v1.txt");
     let lines: Vec<_> = golden.lines().filter(|line| !line.starts_with('#')).collect();
