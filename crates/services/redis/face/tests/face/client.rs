@@ -2,10 +2,12 @@
 
 use keyspace::command::{AuthCommand, Command};
 use node::{Node, Settings};
+use replica::{Ask, CutAsk};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 use store::Caller;
+use tasks::DirectHost;
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -91,7 +93,15 @@ impl Server {
         let change =
             cluster::FenceChange { fence, term: handle.term(core), made: node::monotonic_now() };
         let written = handle.write(core, cluster::Command::Fence(change), PATIENCE);
-        runtime.expect("a runtime").block_on(written).expect("it is committed");
+        let runtime = runtime.expect("a runtime");
+        runtime.block_on(written).expect("it is committed");
+        // The fence takes effect after that answer, so a promotion waits for this confirmation too.
+        let check = || handle.request(core, Ask::Cut(Box::new(CutAsk::CheckFenced)), PATIENCE);
+        let give_up = Instant::now() + PATIENCE;
+        while let Err(error) = runtime.block_on(check()) {
+            assert!(Instant::now() < give_up, "the node does not confirm the fence: {error}");
+            std::thread::sleep(Duration::from_millis(10));
+        }
     }
 
     /// Where clients find the node.
