@@ -52,7 +52,7 @@ use toml::de::{DeTable, Deserializer, ValueDeserializer};
 /// Most members of a new cluster. Each holds a full copy and votes.
 const INITIAL_MEMBERS_MAX: usize = 9;
 /// Highest feature level that this build speaks.
-pub(crate) const FEATURE_LEVEL: u32 = 7;
+pub(crate) const FEATURE_LEVEL: u32 = 8;
 /// Most members of a cluster that this one can join, learners included.
 const MEMBERS_MAX: usize = 64;
 /// The protocol between members allows no longer names.

@@ -11,7 +11,7 @@ use crate::running::{PATIENCE, Running, Scratch};
 use crate::terminal::Terminal;
 
 const FIRST_PORT: usize = 27_610;
-const OLD: &str = " --test-feature-level 6";
+const OLD: &str = " --test-feature-level 7";
 const NEW: &str = "";
 
 fn start(member: usize, build: &str, scratch: &Scratch) -> Running {
@@ -47,7 +47,7 @@ fn the_level_waits_for_finalize_and_the_old_build_runs_until_then() {
     let scratch = Scratch::new("finalize");
     let terminal = Terminal::at(&format!("127.0.0.1:{FIRST_PORT}"));
     let is_held = |can_finalize: bool| {
-        move |upgrade: &Value| upgrade["in_force"] == 6 && upgrade["can_finalize"] == can_finalize
+        move |upgrade: &Value| upgrade["in_force"] == 7 && upgrade["can_finalize"] == can_finalize
     };
     let (mut first, mut second) = (start(0, OLD, &scratch), start(1, OLD, &scratch));
     terminal.eventually("put key kept");
@@ -69,7 +69,7 @@ fn the_level_waits_for_finalize_and_the_old_build_runs_until_then() {
     await_upgrade(&terminal, is_held(false));
     replace(&mut second, 1, NEW);
     await_upgrade(&terminal, is_held(true));
-    assert!(terminal.eventually("upgrade finalize").contains('7'));
+    assert!(terminal.eventually("upgrade finalize").contains('8'));
     await_upgrade(&terminal, Value::is_null);
     assert!(terminal.eventually("upgrade finalize").contains("in force already"));
     assert!(terminal.eventually("get key").contains("kept"));

@@ -18,10 +18,11 @@ pub(in crate::suites) const DEEP: &[Step] = &[
     ("level-4", |context, tally| run(context, tally, "all_protocols", "15caa472")),
     ("shop", |context, tally| run(context, tally, "with_shop", "15caa472")),
     ("level-5", |context, tally| run(context, tally, "rollback", "b1fc0fd3")),
+    ("level-6", |context, tally| run(context, tally, "rollback", "2f0e9b57")),
     ("rollback", |context, tally| run(context, tally, "rollback", LAST_RELEASE)),
 ];
 
-pub(super) const LAST_RELEASE: &str = "2f0e9b57";
+pub(super) const LAST_RELEASE: &str = "4208a728";
 
 /// Each node takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "5900";

@@ -23,7 +23,7 @@ use store::{Envelope, FrameCommand, Kind};
 
 /// What the current build speaks: one more than is released. It also corrects a rule of simulated
 /// tallies.
-pub(crate) const LEVEL: u32 = 7;
+pub(crate) const LEVEL: u32 = 8;
 /// What old builds may speak.
 pub(crate) const OLD_LEVELS: [u32; 3] = [FIRST_FEATURE_LEVEL, 4, 3];
 

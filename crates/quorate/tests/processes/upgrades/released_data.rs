@@ -220,6 +220,19 @@ fn the_backup_of_2f0e9b57_is_restored_whole() {
     ends(node);
 }
 
+#[test]
+#[ignore = "processes"]
+fn the_backup_of_4208a728_is_restored_whole() {
+    let (node, _scratch) = restored("4208a728", KEYS + 1, "v059", 27450);
+    let postgres = "127.0.0.1:27453";
+    has_level_5(postgres, "127.0.0.1:27454");
+    let long_value = "select id, length(body) from articles where slug = 'SLUG7'";
+    assert_eq!(ask_postgres(postgres, long_value), ["7|16506"]);
+    let aggregate = "select product(n) from numbered where id < 5";
+    assert_eq!(ask_postgres(postgres, aggregate), ["24"]);
+    ends(node);
+}
+
 fn ends(mut node: Running) {
     node.signal("-TERM");
     assert!(node.wait().success());

@@ -1,4 +1,4 @@
-//! What the previous release can read. Until feature level 7 is finalized, its nodes may run on the
+//! What release 0.6.0 can read. Until feature level 7 is finalized, its nodes may run on the
 //! same catalog, and they parse stored text with a parser that lacks parts of the grammar.
 
 use sql_syntax::lexer::tokenize;

@@ -115,7 +115,7 @@ pub(super) fn privileges_named(name: &str, kind: ObjectKind) -> Result<Privilege
 
 impl GrantChange<'_> {
     /// ALL grants MAINTAIN in version 17, and always revokes it. Below feature level 7 it is left
-    /// out, as the previous release did.
+    /// out, as release 0.6.0 did.
     pub(super) fn with_maintain(
         &self,
         context: &mut Context,
