@@ -33,7 +33,7 @@ pub use consumer_group::{
 pub use group_coordinator::{Effect, GroupCoordinator, GroupRecord, Ticket};
 pub use group_record::RECORD_BYTES_MAX;
 pub use partition_assignor::{Assignor, Partitions};
-pub use partition_mover::{MoveErrand, PartitionMover, Seat};
+pub use partition_mover::{MoveAction, PartitionMover, Seat};
 pub use topic_pattern::TopicPattern;
 pub use transaction::{Transaction, TransactionError, TransactionPhase};
 pub use transaction_call::{NextStep, TransactionCall, TransactionRequest};

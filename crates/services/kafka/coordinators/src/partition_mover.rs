@@ -1,7 +1,7 @@
 //! Partition Mover: brings a partition to another group in the steps of `topics`, partition move.
 //!
 //! It runs at the leader of the old group. All that it knows can be read again, so another mover
-//! can continue at any time, and two at once do no harm. The host performs the errands, and tells
+//! can continue at any time, and two at once do no harm. The host performs the actions, and tells
 //! the consistent core when the new group has taken over.
 
 use clocks::{GroupId, Monotonic, Term};
@@ -20,7 +20,7 @@ pub struct Seat {
 
 /// What a mover needs next.
 #[derive(Debug, PartialEq, Eq)]
-pub enum MoveErrand {
+pub enum MoveAction {
     /// Write this, and tell the answer ([`PartitionMover::on_answer`]).
     Send(GroupId, Command),
     /// Ask again a moment later: a transaction is open, or this member compacts the partition.
@@ -85,32 +85,32 @@ impl PartitionMover {
         reader: &Reader,
         term: Term,
         (now, now_ms): (Monotonic, i64),
-    ) -> Result<MoveErrand, StoreFailure> {
+    ) -> Result<MoveAction, StoreFailure> {
         if self.is_deleted {
-            return Ok(MoveErrand::Deleted);
+            return Ok(MoveAction::Deleted);
         }
         let (old, new) = (self.old.partition, self.new.partition);
         let partition = reader.partition(old)?;
         if let Some(epochs_before) = self.owned {
             return Ok(match partition.presence {
-                Presence::Gone => MoveErrand::Done { epochs_before },
-                _ => MoveErrand::Outdated,
+                Presence::Gone => MoveAction::Done { epochs_before },
+                _ => MoveAction::Outdated,
             });
         }
         let old_group = self.old.group;
-        let to_old = |command| MoveErrand::Send(old_group, Command::Move(command));
+        let to_old = |command| MoveAction::Send(old_group, Command::Move(command));
         let Some(arrived) = self.arrived else {
             // Asks how far another mover has come.
             let (batches, aborted) = (Vec::new(), Vec::new());
             let at_ms = now_ms;
             let ask = MoveCommand::Arrive { partition: new, from: 0, batches, aborted, at_ms };
-            return Ok(MoveErrand::Send(self.new.group, Command::Move(ask)));
+            return Ok(MoveAction::Send(self.new.group, Command::Move(ask)));
         };
         if partition.presence == Presence::Here {
             return Ok(to_old(MoveCommand::Copy(old)));
         }
         if reader.is_compacting(old)? {
-            return Ok(MoveErrand::Wait);
+            return Ok(MoveAction::Wait);
         }
         let copy = reader.copy((old, new), arrived, now_ms)?;
         let is_closed = partition.presence == Presence::Gone;
@@ -122,16 +122,16 @@ impl PartitionMover {
             return Ok(to_old(command));
         }
         if copy.bytes > 0 {
-            return Ok(MoveErrand::Send(self.new.group, copy.command));
+            return Ok(MoveAction::Send(self.new.group, copy.command));
         }
         if !is_closed {
-            return Ok(MoveErrand::Wait);
+            return Ok(MoveAction::Wait);
         }
         if !planted(Bug::ProducersLeftBehind)
             && let Some((producers, next)) = reader.introduce(old, new, self.producer)?
         {
             self.producer = next;
-            return Ok(MoveErrand::Send(self.new.group, producers));
+            return Ok(MoveAction::Send(self.new.group, producers));
         }
         let own = MoveCommand::Own {
             partition: new,
@@ -141,7 +141,7 @@ impl PartitionMover {
             forgotten: partition.forgotten,
             epoch: partition.epoch_in(term),
         };
-        Ok(MoveErrand::Send(self.new.group, Command::Move(own)))
+        Ok(MoveAction::Send(self.new.group, Command::Move(own)))
     }
 
     /// Has the old group close the partition, or open it again if that takes too long.

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use clocks::{GroupId, LogPosition, Monotonic, NodeId, Term};
-use kafka_coordinators::{MoveErrand, PartitionMover, Seat};
+use kafka_coordinators::{MoveAction, PartitionMover, Seat};
 use std::sync::Arc;
 use std::time::Duration;
 use store::{
@@ -125,18 +125,18 @@ impl World {
     /// One step of a mover. False: it is done.
     fn step(&mut self, mover: &mut PartitionMover) -> bool {
         match mover.next(&self.old.reader(), TERM, self.now()).expect("memory does not fail") {
-            MoveErrand::Send(group, command) => {
+            MoveAction::Send(group, command) => {
                 let group = if group == OLD.group { &mut self.old } else { &mut self.new };
                 mover.on_answer(Some(&group.enter(&command)));
                 true
             }
-            MoveErrand::Wait => true,
-            MoveErrand::Done { epochs_before } => {
+            MoveAction::Wait => true,
+            MoveAction::Done { epochs_before } => {
                 assert!(epochs_before > 0);
                 self.has_moved = true;
                 false
             }
-            errand => panic!("nothing was deleted: {errand:?}"),
+            action => panic!("nothing was deleted: {action:?}"),
         }
     }
 
@@ -261,9 +261,9 @@ fn a_deleted_partition_does_not_arrive() {
     let next = loop {
         let next =
             mover.next(&world.old.reader(), TERM, world.now()).expect("memory does not fail");
-        let MoveErrand::Send(group, command) = next else { break next };
+        let MoveAction::Send(group, command) = next else { break next };
         let group = if group == OLD.group { &mut world.old } else { &mut world.new };
         mover.on_answer(Some(&group.enter(&command)));
     };
-    assert_eq!(next, MoveErrand::Deleted);
+    assert_eq!(next, MoveAction::Deleted);
 }

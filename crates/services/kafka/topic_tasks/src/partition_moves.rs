@@ -5,7 +5,7 @@
 use crate::limits::{DROPPED_AT_ONCE, MOVE_INTERVAL, MOVE_PAUSE};
 use clocks::GroupId;
 use cluster::{MoveCommand, PartitionMove, PartitionPlace, TopicCommand};
-use kafka_coordinators::{MoveErrand, PartitionMover, Seat};
+use kafka_coordinators::{MoveAction, PartitionMover, Seat};
 use replica::RequestError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -83,19 +83,19 @@ async fn carry(
         let now = (host.now(), host.wall_ms());
         // It may read many records.
         let next = host.read(move |engine| {
-            let errand = mover.next(&Reader::open(engine, old)?, term, now)?;
-            Ok::<_, StoreFailure>((mover, errand))
+            let action = mover.next(&Reader::open(engine, old)?, term, now)?;
+            Ok::<_, StoreFailure>((mover, action))
         });
-        let errand;
-        (mover, errand) = match next.await.ok_or(RequestError::Stopping)? {
+        let action;
+        (mover, action) = match next.await.ok_or(RequestError::Stopping)? {
             Ok(next) => next,
             Err(failure) => {
                 tracing::debug!("a partition moves later: {failure}");
                 return Ok(());
             }
         };
-        match errand {
-            MoveErrand::Send(group, command) => {
+        match action {
+            MoveAction::Send(group, command) => {
                 let answer = host.write(group, command).await;
                 mover.on_answer(answer.as_ref().ok());
                 if let Err(error) = answer {
@@ -103,20 +103,20 @@ async fn carry(
                     host.pause(MOVE_PAUSE).await;
                 }
             }
-            MoveErrand::Wait => host.pause(MOVE_PAUSE).await,
-            MoveErrand::Done { epochs_before } if !known.is_done => {
+            MoveAction::Wait => host.pause(MOVE_PAUSE).await,
+            MoveAction::Done { epochs_before } if !known.is_done => {
                 tell(host, MoveCommand::Switch { partition, copy, epochs_before }).await?;
                 tracing::info!(from = %old, to = %new, partition, "a partition has moved");
                 return Ok(());
             }
-            MoveErrand::Outdated if !known.is_done => {
+            MoveAction::Outdated if !known.is_done => {
                 return tell(host, MoveCommand::Renew { partition, copy }).await;
             }
-            MoveErrand::Done { .. } | MoveErrand::Outdated => {
+            MoveAction::Done { .. } | MoveAction::Outdated => {
                 host.pause(kept_for).await;
                 return tell(host, MoveCommand::End { partition, copy }).await;
             }
-            MoveErrand::Deleted => return tell(host, MoveCommand::End { partition, copy }).await,
+            MoveAction::Deleted => return tell(host, MoveCommand::End { partition, copy }).await,
         }
     }
     Ok(())

@@ -37,7 +37,7 @@ pub use message::{Envelope, Message, RecordOptions};
 pub use notification::{NOTIFICATION_STORAGE, Notification, REMOVED_NOTIFICATIONS};
 pub use partitioner::{Partitioner, Partitioning};
 pub use pending_copy::PendingCopy;
-pub use relay::{Errand, Relay, Topic};
+pub use relay::{Action, Relay, Topic};
 pub use round::{LastRounds, last_rounds};
 pub use topics::RecordHeader;
 pub use unanswered::Shipment;

@@ -36,7 +36,7 @@ use topics::{Append, NewRecord, TopicPartition, new_batch, stamp_append_time};
 
 /// What a relay needs next.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Errand {
+pub enum Action {
     /// Tell the relay about these topics ([`Relay::describe`]).
     Describe(Vec<u128>),
     /// The same, once this member knows all changes of topics that were made before.
@@ -130,9 +130,9 @@ impl Relay {
     ///
     /// # Errors
     /// If the engine fails. The relay is of no use then.
-    pub fn next(&mut self, reader: &Reader, now_ms: i64) -> Result<Errand, StoreFailure> {
+    pub fn next(&mut self, reader: &Reader, now_ms: i64) -> Result<Action, StoreFailure> {
         self.is_drained = false;
-        let Some(recorded) = RoundRecord::read(reader, self.lane)? else { return Ok(Errand::Rest) };
+        let Some(recorded) = RoundRecord::read(reader, self.lane)? else { return Ok(Action::Rest) };
         if self.round != recorded {
             self.take_over(reader, recorded)?;
         }
@@ -148,11 +148,11 @@ impl Relay {
                 self.progress == Progress::Outdated
             }
             Lane::Topics | Lane::Feeds => {
-                if let Some(errand) = self.deliver(reader, now_ms)? {
-                    return Ok(errand);
+                if let Some(action) = self.deliver(reader, now_ms)? {
+                    return Ok(action);
                 }
                 if self.must_wait(can_leave) {
-                    return Ok(Errand::Await);
+                    return Ok(Action::Await);
                 }
                 !can_leave && self.unanswered.states().next().is_some()
             }
@@ -174,7 +174,7 @@ impl Relay {
         Ok(reader.count(self.lane.storage())?.rows > 0)
     }
 
-    /// Whether the last [`Errand::Rest`] has left no effect or backlog, so that no timer can bring
+    /// Whether the last [`Action::Rest`] has left no effect or backlog, so that no timer can bring
     /// work.
     #[must_use]
     pub fn is_drained(&self) -> bool {
@@ -193,12 +193,12 @@ impl Relay {
         self.round == RoundRecord::default()
     }
 
-    /// Answers [`Errand::Describe`] and [`Errand::Refresh`].
+    /// Answers [`Action::Describe`] and [`Action::Refresh`].
     pub fn describe(&mut self, id: u128, topic: Topic) {
         self.topics.insert(id, topic);
     }
 
-    /// Answers one shipment of [`Errand::Deliver`]. See [`Shipment::has_missed`].
+    /// Answers one shipment of [`Action::Deliver`]. See [`Shipment::has_missed`].
     pub fn on_answer(&mut self, shipment: &Shipment, answer: &topics::Outcome) {
         self.unanswered.on_answer(shipment, answer);
         // Topics may get more partitions, or have them elsewhere.
@@ -212,37 +212,37 @@ impl Relay {
         self.topics.clear();
     }
 
-    /// Answers [`Errand::Write`].
+    /// Answers [`Action::Write`].
     pub fn on_written(&mut self, answer: &keyspace::reply::Outcome) {
         let is_last =
             matches!(answer, keyspace::reply::Outcome::Txn { reply, .. } if reply.succeeded);
         self.on_started(is_last);
     }
 
-    /// Answers [`Errand::Start`]: whether the group knows no later round.
+    /// Answers [`Action::Start`]: whether the group knows no later round.
     pub fn on_started(&mut self, is_last: bool) {
         self.progress = if is_last { Progress::Delivered } else { Progress::Outdated };
     }
 
-    /// The start at this place of [`Errand::Start`] was refused.
+    /// The start at this place of [`Action::Start`] was refused.
     pub fn on_refused(&mut self, place: usize, reason: String) {
         self.refusals.insert(place, reason);
     }
 
-    /// The undeliverable messages that the last [`Errand::Record`] takes from the outbox, if it
+    /// The undeliverable messages that the last [`Action::Record`] takes from the outbox, if it
     /// commits.
     pub fn take_failures(&mut self) -> Option<Failures> {
         self.failures.take()
     }
 
     /// The round for the only group that gets it.
-    fn hand_over(&self, reader: &Reader) -> Errand {
+    fn hand_over(&self, reader: &Reader) -> Action {
         if self.lane == Lane::Keyspace {
-            return Errand::Write(self.round.delivery(&self.effects));
+            return Action::Write(self.round.delivery(&self.effects));
         }
         let requests = RoundRecord::starts(&self.effects);
         let keeps_refusals = reader.feature_level() >= ENVELOPE_LEVEL;
-        Errand::Start { round: self.round.number, requests, keeps_refusals }
+        Action::Start { round: self.round.number, requests, keeps_refusals }
     }
 
     /// Begins with the round that another relay has left.
@@ -301,7 +301,7 @@ impl Relay {
     }
 
     /// Sends the batches whose groups can take them now.
-    fn deliver(&mut self, reader: &Reader, now_ms: i64) -> Result<Option<Errand>, StoreFailure> {
+    fn deliver(&mut self, reader: &Reader, now_ms: i64) -> Result<Option<Action>, StoreFailure> {
         let ready = self.unanswered.ready();
         if ready.is_empty() {
             return Ok(None);
@@ -310,7 +310,7 @@ impl Relay {
         let unknown = topics.into_iter().filter(|topic| !self.topics.contains_key(topic));
         let unknown: Vec<u128> = unknown.collect();
         if !unknown.is_empty() {
-            return Ok(Some(Errand::Describe(unknown)));
+            return Ok(Some(Action::Describe(unknown)));
         }
         let mut shares = self.shares();
         let mut loads: BTreeMap<GroupId, Load> = BTreeMap::new();
@@ -347,7 +347,7 @@ impl Relay {
             })
             .collect();
         shipments.iter().for_each(|shipment| self.unanswered.on_sent(shipment));
-        Ok((!shipments.is_empty()).then_some(Errand::Deliver(shipments)))
+        Ok((!shipments.is_empty()).then_some(Action::Deliver(shipments)))
     }
 
     /// The records of the round for each partition.
@@ -371,7 +371,7 @@ impl Relay {
     }
 
     /// Records the next round, and gives up the effects of the one before.
-    fn begin_round(&mut self, reader: &Reader, now_ms: i64) -> Result<Errand, StoreFailure> {
+    fn begin_round(&mut self, reader: &Reader, now_ms: i64) -> Result<Action, StoreFailure> {
         self.read_for_round(reader)?;
         let has_answered =
             |partition| matches!(self.unanswered.state(partition), None | Some(State::Outdated));
@@ -383,7 +383,7 @@ impl Relay {
         let count = if drains_first { 0 } else { self.next_effects(reader, left_bytes) };
         if count == 0 && is_delivered && !may_drain {
             self.is_drained = self.round.backlogs.is_empty() && !self.has_effects(reader)?;
-            return Ok(Errand::Rest);
+            return Ok(Action::Rest);
         }
         let mut effects = decoded(reader, self.waiting.iter().take(count).cloned())?;
         let mut topics = BTreeMap::new();
@@ -396,12 +396,12 @@ impl Relay {
             }
         }
         if !unknown.is_empty() {
-            return Ok(Errand::Describe(unknown.into_iter().collect()));
+            return Ok(Action::Describe(unknown.into_iter().collect()));
         }
         let doubtful = self.doubtful_topics(&effects, &topics);
         if !doubtful.is_empty() {
             self.refreshed.extend(&doubtful);
-            return Ok(Errand::Refresh(doubtful.into_iter().collect()));
+            return Ok(Action::Refresh(doubtful.into_iter().collect()));
         }
         self.waiting.drain(..count);
         let last = (&self.round, reader.applied().term);
@@ -422,9 +422,9 @@ impl Relay {
         self.unanswered.renew_outdated(record.number);
         self.effects = effects;
         self.progress = Progress::Sending;
-        let errand = self.record(reader, &record, writes);
+        let action = self.record(reader, &record, writes);
         self.round = record;
-        Ok(errand)
+        Ok(action)
     }
 
     /// The topics that seem to lack a partition that a record names. The sender's member may have
@@ -483,13 +483,13 @@ impl Relay {
         }
     }
 
-    fn record(&self, reader: &Reader, round: &RoundRecord, changes: Vec<Write>) -> Errand {
+    fn record(&self, reader: &Reader, round: &RoundRecord, changes: Vec<Write>) -> Action {
         let key = record_key(self.lane);
         // Refuses the round if another relay has recorded one since.
         let reads = vec![Read { span: Span::key(&key), since: reader.clock() }];
         let mut writes = vec![Write { key, value: Some(round.encode()) }];
         writes.extend(changes);
-        Errand::Record(sql_rows::Command::Commit(Commit { reads, writes, ..Commit::default() }))
+        Action::Record(sql_rows::Command::Commit(Commit { reads, writes, ..Commit::default() }))
     }
 }
 

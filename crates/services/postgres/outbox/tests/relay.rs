@@ -10,7 +10,7 @@ use clocks::{GroupId, Monotonic};
 use mutants::{ShrunkThresholds, Threshold};
 use outbox::limits::{BACKLOGS_MAX, ENVELOPE_LEVEL, NOTED_ROWS_MAX, ROUND_EFFECTS};
 use outbox::{
-    Effect, Envelope, Errand, Lane, LaneWatch, Message, Partitioning, RecordOptions, Shipment,
+    Action, Effect, Envelope, Lane, LaneWatch, Message, Partitioning, RecordOptions, Shipment,
     Topic,
 };
 use std::time::Duration;
@@ -30,15 +30,15 @@ fn a_relay_may_die_after_each_of_its_steps() {
                     world.commit();
                 }
             }
-            // The last errands of the first relays are still on their way.
-            let errands = first.0.each_mut().map(|worker| world.next(worker));
+            // The last actions of the first relays are still on their way.
+            let actions = first.0.each_mut().map(|worker| world.next(worker));
             let mut second = Workers::new();
             for _ in 0..if is_late { 9 } else { 1 } {
                 world.step(&mut second);
             }
             world.commit();
-            for (worker, errand) in first.0.iter_mut().zip(errands) {
-                world.perform(worker, errand);
+            for (worker, action) in first.0.iter_mut().zip(actions) {
+                world.perform(worker, action);
             }
             for _ in 0..4 {
                 world.step(&mut second);
@@ -64,7 +64,7 @@ fn records_for_a_partition_that_moves_are_sent_again() {
     while refused < 3 {
         let worker = &mut workers.0[0];
         match world.next(worker) {
-            Errand::Deliver(shipments) => {
+            Action::Deliver(shipments) => {
                 refused += 1;
                 for shipment in shipments {
                     let answer = world.append(&shipment, |_| false);
@@ -72,7 +72,7 @@ fn records_for_a_partition_that_moves_are_sent_again() {
                     worker.relay.on_answer(&shipment, &answer);
                 }
             }
-            errand => assert!(world.perform(worker, errand)),
+            action => assert!(world.perform(worker, action)),
         }
     }
     world.finish(&mut workers);
@@ -220,8 +220,8 @@ fn partitions_with_a_backlog_take_turns() {
             let answer = world.append(&shipment, |_| true);
             worker.relay.on_answer(&shipment, &answer);
         }
-        let errand = world.next(worker);
-        world.perform(worker, errand);
+        let action = world.next(worker);
+        world.perform(worker, action);
     }
     let counts = world.record_counts();
     assert!(counts.iter().all(|count| *count >= PILE - ROUND_EFFECTS), "{counts:?}");
@@ -242,10 +242,10 @@ fn below_feature_level_6_what_waits_for_a_topic_is_dropped_with_it() {
     let worker = &mut Workers::new().0[0];
     for _ in 0..20 {
         match world.next(worker) {
-            Errand::Describe(topics) => {
+            Action::Describe(topics) => {
                 topics.into_iter().for_each(|id| worker.relay.describe(id, Topic::default()));
             }
-            errand => drop(world.perform(worker, errand)),
+            action => drop(world.perform(worker, action)),
         }
     }
     assert_eq!((world.waiting(), world.dropped, world.dead_letters()), (0, 5, Vec::new()));
@@ -281,11 +281,11 @@ fn what_waits_for_a_deleted_topic_becomes_dead_letters_once_wherever_the_relay_d
         world.deleted.insert(TOPICS[0]);
         let mut second = Workers::new();
         (0..steps).for_each(|_| _ = world.step(&mut second));
-        // Its last errand arrives after another relay has begun.
-        let errand = world.next(&mut second.0[0]);
+        // Its last action arrives after another relay has begun.
+        let action = world.next(&mut second.0[0]);
         let mut third = Workers::new();
         (0..steps % 7).for_each(|_| _ = world.step(&mut third));
-        world.perform(&mut second.0[0], errand);
+        world.perform(&mut second.0[0], action);
         world.finish(&mut third);
         world.finish(&mut second);
 
@@ -326,12 +326,12 @@ fn effects_wait_until_the_member_knows_their_partition() {
     let worker = &mut later.0[0];
     for _ in 0..20 {
         match world.next(worker) {
-            Errand::Describe(topics) => {
+            Action::Describe(topics) => {
                 let mut known = world.topic(TOPICS[0]);
                 known.partitions.truncate(1);
                 topics.into_iter().for_each(|id| worker.relay.describe(id, known.clone()));
             }
-            errand => drop(world.perform(worker, errand)),
+            action => drop(world.perform(worker, action)),
         }
     }
     assert!(world.waiting() > 0);
@@ -366,12 +366,12 @@ impl ManyGroups {
         let sent_before = self.worker.under_way.len();
         for _ in 0..100 {
             match self.world.next(&mut self.worker) {
-                Errand::Describe(topics) => topics.into_iter().for_each(|id| {
+                Action::Describe(topics) => topics.into_iter().for_each(|id| {
                     let partitions = vec![(GroupId(id as u32), 1)];
                     self.worker.relay.describe(id, Topic { partitions, keeps_append_time: false });
                 }),
-                Errand::Deliver(shipments) => self.worker.under_way.extend(shipments),
-                Errand::Record(command) => drop(self.world.rows.enter(&command)),
+                Action::Deliver(shipments) => self.worker.under_way.extend(shipments),
+                Action::Record(command) => drop(self.world.rows.enter(&command)),
                 _ => self.worker.relay.on_silence(),
             }
         }
@@ -403,7 +403,7 @@ struct Chaos {
     random: Random,
     world: World,
     workers: [Worker; 2],
-    errands: [Option<Errand>; 2],
+    actions: [Option<Action>; 2],
     /// Shipments of dead relays.
     late: Vec<Shipment>,
 }
@@ -414,7 +414,7 @@ impl Chaos {
             random: Random(seed),
             world: World::of_level(level),
             workers: [(); 2].map(|()| new_worker()),
-            errands: [None, None],
+            actions: [None, None],
             late: Vec::new(),
         }
     }
@@ -473,7 +473,7 @@ impl Chaos {
     fn replace(&mut self, which: usize) {
         let dead = std::mem::replace(&mut self.workers[which], new_worker());
         self.late.extend(dead.under_way);
-        self.errands[which] = None;
+        self.actions[which] = None;
     }
 
     /// Some partitions are on their way to another group.
@@ -495,18 +495,18 @@ impl Chaos {
         }
     }
 
-    /// Chooses an errand or performs it; in between, everything may change.
+    /// Chooses an action or performs it; in between, everything may change.
     fn work(&mut self, which: usize) {
-        match self.errands[which].take() {
-            None => self.errands[which] = Some(self.world.next(&mut self.workers[which])),
-            Some(Errand::Await | Errand::Rest) => {}
-            Some(Errand::Record(command)) if self.random.one_in(6) => {
+        match self.actions[which].take() {
+            None => self.actions[which] = Some(self.world.next(&mut self.workers[which])),
+            Some(Action::Await | Action::Rest) => {}
+            Some(Action::Record(command)) if self.random.one_in(6) => {
                 if self.random.one_in(2) {
                     self.world.rows.enter(&command);
                 }
                 self.replace(which);
             }
-            Some(errand) => drop(self.world.perform(&mut self.workers[which], errand)),
+            Some(action) => drop(self.world.perform(&mut self.workers[which], action)),
         }
     }
 }

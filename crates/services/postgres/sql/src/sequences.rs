@@ -1,8 +1,8 @@
 //! Sequences: the numbers that a session has taken, and has not used yet.
 //!
 //! Numbers come from a counter at the leader, or from a transaction of their own on the sequence's
-//! row (`session::errand`). So a rollback takes no number back, and no session waits for another's
-//! commit.
+//! row (`session::autonomous`). So a rollback takes no number back, and no session waits for
+//! another's commit.
 //!
 //! A transaction that is repeated gets the same numbers again, unless the sequence was set back
 //! meanwhile and will give them to others. So the row has an *epoch*, which changes then.

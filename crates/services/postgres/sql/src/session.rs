@@ -3,10 +3,10 @@
 //! Invariant: between two calls of [`Session::next`] nothing runs. A statement that waits has no
 //! effect yet, and runs again from its beginning.
 
+mod autonomous;
 mod catalog_cache;
 mod commands;
 mod commit;
-mod errand;
 mod exported_snapshot;
 mod extended;
 mod formats;
@@ -33,7 +33,7 @@ use sql_transactions::{Progress, RowView, SequenceState};
 use sql_types::error::{Error, state};
 use sql_types::work::Interrupter;
 
-use self::errand::Errand;
+use self::autonomous::AutonomousTransaction;
 use self::exported_snapshot::ImportedView;
 use self::portal::Portal;
 use self::statistics::RequestCounts;
@@ -98,7 +98,7 @@ pub struct Session {
     task: Option<Task>,
     /// The request of the extended protocol that has ended last.
     answered: Option<Request>,
-    errand: Option<Errand>,
+    autonomous: Option<AutonomousTransaction>,
     /// Why the request has failed, until the host is told.
     failure: Option<Box<Error>>,
     /// Steps that are ready to be handed out.
@@ -152,7 +152,7 @@ impl Session {
             cached_bytes: 0,
             task: None,
             answered: None,
-            errand: None,
+            autonomous: None,
             failure: None,
             steps: VecDeque::new(),
             committing: false,
@@ -342,16 +342,16 @@ impl Session {
 
     /// What the last [`Need::Commit`] commits.
     pub fn commit_kind(&self) -> CommitKind {
-        match &self.errand {
-            Some(errand) if errand.takes_numbers() => CommitKind::Numbers,
+        match &self.autonomous {
+            Some(autonomous) if autonomous.takes_numbers() => CommitKind::Numbers,
             _ if self.context.transaction.changes_databases => CommitKind::Databases,
             _ => CommitKind::Transaction,
         }
     }
 
     /// Whether the last step belongs to a small transaction beside the client's.
-    pub fn is_on_errand(&self) -> bool {
-        self.errand.is_some()
+    pub fn is_in_autonomous_transaction(&self) -> bool {
+        self.autonomous.is_some()
     }
 
     /// Whether the open transaction has locked a table.
@@ -426,8 +426,8 @@ impl Session {
 
     /// Answers [`Need::View`]: a view of at least what was committed when it was asked for.
     pub fn provide_view(&mut self, view: Arc<dyn RowView>) {
-        match &mut self.errand {
-            Some(errand) => errand.provide_view(view),
+        match &mut self.autonomous {
+            Some(autonomous) => autonomous.provide_view(view),
             None => {
                 // A view that has failed has the greatest timestamp.
                 let at = view.timestamp();
@@ -449,8 +449,8 @@ impl Session {
 
     /// Answers [`Need::Commit`].
     pub fn provide_outcome(&mut self, outcome: Outcome) {
-        match &mut self.errand {
-            Some(errand) => errand.provide_outcome(outcome),
+        match &mut self.autonomous {
+            Some(autonomous) => autonomous.provide_outcome(outcome),
             None => self.outcome = Some(outcome),
         }
     }
@@ -501,13 +501,14 @@ impl Session {
                 self.request_counts.note(&step);
                 return step;
             }
-            if let Some(step) = self.run_errand() {
+            if let Some(step) = self.run_autonomous() {
                 return step;
             }
             let Some(mut task) = self.task.take() else {
                 let left_over = self.context.sequences.left_over();
-                self.errand = left_over.map(|left| Errand::give_back(&self.context, left));
-                match self.errand {
+                self.autonomous =
+                    left_over.map(|left| AutonomousTransaction::give_back(&self.context, left));
+                match self.autonomous {
                     Some(_) => continue,
                     None => return self.failure.take().map_or(Step::Done, Step::Failed),
                 }
@@ -658,24 +659,28 @@ impl Session {
             }
             Pause::Host(need) => Some(Step::Need(need)),
             Pause::Numbers { least, count } => {
-                self.errand = Some(Errand::take_catalog_numbers(least, count));
+                self.autonomous = Some(AutonomousTransaction::take_catalog_numbers(least, count));
                 None
             }
             Pause::Sequence { oid, count } => {
-                self.errand = Errand::take_numbers(&self.context, oid, count);
+                self.autonomous = AutonomousTransaction::take_numbers(&self.context, oid, count);
                 None
             }
             Pause::ReadSequence(oid) => {
-                self.errand = Errand::read_sequence(&self.context, oid);
+                self.autonomous = AutonomousTransaction::read_sequence(&self.context, oid);
                 None
             }
             Pause::ReadOtherSequences(wanted) => {
-                self.errand = Some(Errand::read_sequences(&self.context, wanted));
+                self.autonomous =
+                    Some(AutonomousTransaction::read_sequences(&self.context, wanted));
                 None
             }
             Pause::SetSequence { oid, last, called } => {
-                self.errand =
-                    Some(Errand::set_sequence(&self.context, oid, SequenceState { last, called }));
+                self.autonomous = Some(AutonomousTransaction::set_sequence(
+                    &self.context,
+                    oid,
+                    SequenceState { last, called },
+                ));
                 None
             }
         }

@@ -177,7 +177,7 @@ pub enum Need {
     Commit(Box<Commit>),
     /// Stage the bulk of a large transaction, and call
     /// [`provide_staged`](crate::Session::provide_staged). The next [`Need::Commit`] that is no
-    /// errand's commits it too. If the request ends before, it is discarded.
+    /// autonomous transaction's commits it too. If the request ends before, it is discarded.
     Stage(Box<Bulk>),
     /// Ask the counters of sequences, and call
     /// [`provide_sequences`](crate::Session::provide_sequences). If the host sends none of the

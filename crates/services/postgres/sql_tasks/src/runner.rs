@@ -290,7 +290,7 @@ impl SessionRunner {
             session = after;
             // Not within the turn, where the session's account would gain the engine's buffers.
             drop((replaced.take(), self.running.stale.take()));
-            if !matches!(turn, Turn::Need(Need::View)) || session.is_on_errand() {
+            if !matches!(turn, Turn::Need(Need::View)) || session.is_in_autonomous_transaction() {
                 self.running.read_index = None;
             }
             self.snapshot_use.set(&*self.host, session.oldest_snapshot());

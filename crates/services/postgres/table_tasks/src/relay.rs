@@ -8,7 +8,7 @@ use crate::limits::{DELIVERY_TIMEOUT, FEED_REST, LEAD_INTERVAL, RELAY_REST, RETR
 use crate::{Tables, workflow_starts};
 use clocks::{GroupId, LogIndex, Monotonic, Term};
 use outbox::limits::{FEED_PATIENCE, PATIENCE};
-use outbox::{Errand, Failures, Lane, Relay, Shipment, Topic};
+use outbox::{Action, Failures, Lane, Relay, Shipment, Topic};
 use replica::RequestError;
 use sql_rows::Reader;
 use std::future::{pending, ready};
@@ -73,13 +73,13 @@ async fn deliver(
         let (seen, now) = (host.visible(outbox), host.wall_ms());
         // It may read many rows.
         let next = host.read(move |engine| {
-            let errand = relay.next(&Reader::open(engine, outbox)?, now)?;
-            Ok::<_, StoreFailure>((relay, errand))
+            let action = relay.next(&Reader::open(engine, outbox)?, now)?;
+            Ok::<_, StoreFailure>((relay, action))
         });
-        let errand;
-        (relay, errand) = next.await.ok_or_else(|| Interrupted("the node stops".to_owned()))??;
-        match errand {
-            Errand::Record(command) => {
+        let action;
+        (relay, action) = next.await.ok_or_else(|| Interrupted("the node stops".to_owned()))??;
+        match action {
+            Action::Record(command) => {
                 if lane == Lane::Feeds && !relay.is_behind() {
                     rests_until = host.now().after(FEED_REST);
                 }
@@ -90,30 +90,30 @@ async fn deliver(
                 }
                 is_silent_at = host.now().after(patience);
             }
-            Errand::Describe(topics) => describe(host, &mut relay, topics).await?,
-            Errand::Refresh(topics) => {
+            Action::Describe(topics) => describe(host, &mut relay, topics).await?,
+            Action::Refresh(topics) => {
                 host.barrier_within(GroupId::CONSISTENT_CORE, DELIVERY_TIMEOUT).await?;
                 describe(host, &mut relay, topics).await?;
             }
-            Errand::Deliver(shipments) => {
+            Action::Deliver(shipments) => {
                 let send = |shipment| send(host, (outbox, term), shipment);
                 shipments.into_iter().map(send).for_each(|sent| under_way.push(sent));
             }
-            Errand::Await => {
+            Action::Await => {
                 hear(&mut relay, &mut under_way, host.sleep(is_silent_at)).await?;
                 if under_way.is_empty() && host.now() < rests_until {
                     host.sleep(rests_until).await;
                 }
             }
-            Errand::Write(delivery) => write_keys(host, &mut relay, delivery).await?,
-            Errand::Start { round, requests, keeps_refusals } => {
+            Action::Write(delivery) => write_keys(host, &mut relay, delivery).await?,
+            Action::Start { round, requests, keeps_refusals } => {
                 let round = Round { number: round, requests, keeps_refusals };
                 on_started(tables, &mut relay, workflow_starts::run(host, round).await?);
             }
-            Errand::Rest if under_way.is_empty() => {
+            Action::Rest if under_way.is_empty() => {
                 await_effects(host, tables, &relay, outbox, seen, is_silent_at).await?;
             }
-            Errand::Rest => {
+            Action::Rest => {
                 host.pause(RELAY_REST).await;
                 hear(&mut relay, &mut under_way, news(host, outbox, seen)).await?;
             }

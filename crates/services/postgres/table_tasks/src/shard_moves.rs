@@ -6,7 +6,7 @@ use crate::{Tables, found_groups, unread};
 use clocks::GroupId;
 use sql_rows::limits::MOVES_LEVEL;
 use sql_rows::{Reader, Span};
-use sql_transactions::{Errand, Route, Routes, ShardMover};
+use sql_transactions::{Action, Route, Routes, ShardMover};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use store::{Engine, StoreFailure};
@@ -84,9 +84,9 @@ impl Tables {
         let mut mover = ShardMover::joining(self.first().ok_or("there are no tables")?, group);
         loop {
             match look(&host.engine(), &mut mover).map_err(|failure| failure.to_string())? {
-                Errand::Done => return Ok(()),
-                Errand::Failed(why) => return Err(why.to_owned()),
-                errand => self.work(host, &mut mover, errand).await?,
+                Action::Done => return Ok(()),
+                Action::Failed(why) => return Err(why.to_owned()),
+                action => self.work(host, &mut mover, action).await?,
             }
         }
     }
@@ -106,17 +106,17 @@ impl Tables {
         loop {
             // It may read many rows.
             let looked = host.read(move |engine| {
-                let errand = look(engine, &mut mover);
-                (mover, errand)
+                let action = look(engine, &mut mover);
+                (mover, action)
             });
-            let errand;
-            (mover, errand) = looked.await.ok_or("the node stops")?;
-            let done = match errand {
-                Ok(Errand::Done) => {
+            let action;
+            (mover, action) = looked.await.ok_or("the node stops")?;
+            let done = match action {
+                Ok(Action::Done) => {
                     tracing::info!(%from, %to, "rows have moved");
                     return Ok(());
                 }
-                Ok(Errand::Failed(why)) => {
+                Ok(Action::Failed(why)) => {
                     let opened = self.open_soon(host, &BTreeSet::new()).await;
                     let routes = opened.map_err(|error| error.to_string())?.routes;
                     let has_moved = |(_, route)| route == Route::In(to);
@@ -126,7 +126,7 @@ impl Tables {
                         false => Err(why.to_owned()),
                     };
                 }
-                Ok(errand) => self.work(host, &mut mover, errand).await,
+                Ok(action) => self.work(host, &mut mover, action).await,
                 Err(failure) => Err(failure.to_string()),
             };
             match done {
@@ -145,26 +145,26 @@ impl Tables {
         &self,
         host: &dyn Host,
         mover: &mut ShardMover,
-        errand: Errand,
+        action: Action,
     ) -> Result<(), String> {
-        match errand {
-            Errand::Send(group, command) => {
+        match action {
+            Action::Send(group, command) => {
                 let answer = host.write(group, command).await.map_err(|error| error.to_string())?;
                 mover.on_answer(answer);
                 Ok(())
             }
-            Errand::Settle(group, holder) => self.outlast(host, group, holder).await,
-            Errand::Pause => {
+            Action::Settle(group, holder) => self.outlast(host, group, holder).await,
+            Action::Pause => {
                 host.pause(RETRY_INTERVAL).await;
                 Ok(())
             }
-            Errand::Wait => {
+            Action::Wait => {
                 for group in mover.groups() {
                     host.barrier(group).await.map_err(|error| unread(&error))?;
                 }
                 Ok(())
             }
-            Errand::Done | Errand::Failed(_) => unreachable!("the move has ended"),
+            Action::Done | Action::Failed(_) => unreachable!("the move has ended"),
         }
     }
 }
@@ -219,7 +219,7 @@ async fn follows_rules(host: &dyn Host, group: GroupId) -> Result<(), String> {
     }
 }
 
-fn look(engine: &Arc<dyn Engine>, mover: &mut ShardMover) -> Result<Errand, StoreFailure> {
+fn look(engine: &Arc<dyn Engine>, mover: &mut ShardMover) -> Result<Action, StoreFailure> {
     let [first, old, new] = mover.groups().map(|group| Reader::open(engine, group));
     mover.next([&first?, &old?, &new?])
 }

@@ -54,7 +54,7 @@ pub use sequence_call::{
 };
 pub use sequence_counter::{COUNTERS_LEVEL, NextMark, SequenceCounter};
 pub use sequence_row::{NumberBlock, SequenceRow, SequenceState, SequenceSteps, UnusedNumbers};
-pub use shard_mover::{Errand, ShardMover};
+pub use shard_mover::{Action, ShardMover};
 pub use size_balance::{
     GroupSize, KeyRange, SizeBalance, SizeStep, StepKind, detach, is_anchored, is_detached,
 };

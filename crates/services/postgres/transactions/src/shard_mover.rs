@@ -33,7 +33,7 @@ const TAKEN: &str = "the rows are moving already, or there are too many shards";
 
 /// What a mover needs next.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Errand {
+pub enum Action {
     /// Answered by [`ShardMover::on_answer`].
     Send(GroupId, Command),
     /// This transaction has to end first.
@@ -166,30 +166,30 @@ impl ShardMover {
     ///
     /// # Errors
     /// If the engine fails.
-    pub fn next(&mut self, readers: [&Reader; 3]) -> Result<Errand, StoreFailure> {
+    pub fn next(&mut self, readers: [&Reader; 3]) -> Result<Action, StoreFailure> {
         if let Some(reason) = self.failure {
-            return Ok(Errand::Failed(reason));
+            return Ok(Action::Failed(reason));
         }
         if self.is_older(readers) {
-            return Ok(Errand::Wait);
+            return Ok(Action::Wait);
         }
         let [first, old, new] = readers;
         // What was not answered is sent again.
         (self.then, self.sent) = (None, 0);
-        if let Some(errand) = self.check_old_group(old)? {
-            return Ok(errand);
+        if let Some(action) = self.check_old_group(old)? {
+            return Ok(action);
         }
         loop {
             if self.changed.len() > MOVED_CHANGES_MAX {
                 // These are not all.
                 self.begin_again();
             }
-            if let Some(errand) = self.deliver() {
-                return Ok(errand);
+            if let Some(action) = self.deliver() {
+                return Ok(action);
             }
-            let errand = match self.stage.clone() {
+            let action = match self.stage.clone() {
                 Stage::Join | Stage::Begin { .. } => self.join(first, new)?,
-                Stage::Look if self.only_joins => Some(Errand::Done),
+                Stage::Look if self.only_joins => Some(Action::Done),
                 Stage::Look => self.look(old, new)?,
                 Stage::Expect => {
                     let (span, id, next) = (self.span.clone(), self.id, self.span.start.clone());
@@ -208,7 +208,7 @@ impl ShardMover {
                 Stage::Depart => self.depart(old, new)?,
                 Stage::Departed => {
                     let Some(since) = old.shards()?.departure(&self.span, self.to) else {
-                        return Ok(Errand::Failed(OVERTAKEN));
+                        return Ok(Action::Failed(OVERTAKEN));
                     };
                     (self.stage, self.has_departed) = (Stage::Drain { since }, true);
                     None
@@ -227,28 +227,28 @@ impl ShardMover {
                     Some(self.send(self.to, own, Stage::Leave { since }))
                 }
                 Stage::Leave { since } => Some(self.leave(old, since)?),
-                Stage::Done => Some(Errand::Done),
+                Stage::Done => Some(Action::Done),
             };
-            if let Some(errand) = errand {
-                return Ok(errand);
+            if let Some(action) = action {
+                return Ok(action);
             }
         }
     }
 
     /// What has to end in the old group before the copy can go on.
-    fn check_old_group(&mut self, old: &Reader) -> Result<Option<Errand>, StoreFailure> {
+    fn check_old_group(&mut self, old: &Reader) -> Result<Option<Action>, StoreFailure> {
         if !self.has_departed && old.stage_in(&self.span)?.is_some() {
             if self.stage == Stage::Depart {
                 // Transactions would wait while all that it writes is brought.
                 self.stage = Stage::CatchUp { looks: 0 };
             }
-            return Ok(Some(Errand::Pause));
+            return Ok(Some(Action::Pause));
         }
         if self.needs_changes() && old.horizon() > self.known_until() {
             // The old group has forgotten what has changed since. It would again as long as a
             // transaction may commit before its horizon.
-            if let Some(errand) = self.unsettled(old, old.horizon())? {
-                return Ok(Some(errand));
+            if let Some(action) = self.unsettled(old, old.horizon())? {
+                return Ok(Some(action));
             }
             self.begin_again();
         }
@@ -272,13 +272,13 @@ impl ShardMover {
         self.cargo.clear();
     }
 
-    fn send(&mut self, group: GroupId, command: ShardCommand, then: Stage) -> Errand {
+    fn send(&mut self, group: GroupId, command: ShardCommand, then: Stage) -> Action {
         self.then = Some(then);
-        Errand::Send(group, Command::Shard(command))
+        Action::Send(group, Command::Shard(command))
     }
 
     /// Has the new group take part in changes of shared rows.
-    fn join(&mut self, first: &Reader, new: &Reader) -> Result<Option<Errand>, StoreFailure> {
+    fn join(&mut self, first: &Reader, new: &Reader) -> Result<Option<Action>, StoreFailure> {
         let is_first = self.to == self.first;
         if !is_first && !first.groups().contains(&self.to) {
             return Ok(Some(self.send(self.first, ShardCommand::Join(self.to), Stage::Join)));
@@ -295,22 +295,22 @@ impl ShardMover {
         self.stage = Stage::Begin { joined };
         let mut held = first.held()?.into_iter();
         if let Some((holder, _)) = held.find(|(_, prepared)| *prepared <= joined) {
-            return Ok(Some(Errand::Settle(self.first, holder)));
+            return Ok(Some(Action::Settle(self.first, holder)));
         }
         let at = Timestamp(first.clock().0.max(1));
         Ok(Some(self.send(self.to, ShardCommand::Begin(at), Stage::Look)))
     }
 
     /// Finds out whether another mover has begun, and whether this one may.
-    fn look(&mut self, old: &Reader, new: &Reader) -> Result<Option<Errand>, StoreFailure> {
+    fn look(&mut self, old: &Reader, new: &Reader) -> Result<Option<Action>, StoreFailure> {
         let is_upgraded = new.feature_level() >= MOVES_LEVEL;
         let Some(since) = old.shards()?.departure(&self.span, self.to) else {
             if self.has_departed {
                 // Another mover has brought them, and they may have gone on.
-                return Ok(Some(Errand::Failed(OVERTAKEN)));
+                return Ok(Some(Action::Failed(OVERTAKEN)));
             }
             self.stage = Stage::Expect;
-            return Ok((!is_upgraded).then_some(Errand::Failed(NOT_UPGRADED)));
+            return Ok((!is_upgraded).then_some(Action::Failed(NOT_UPGRADED)));
         };
         self.has_departed = true;
         let shards = new.shards()?;
@@ -321,7 +321,7 @@ impl ShardMover {
         }
         if self.is_overtaken && shards.expects_exactly(&self.span) {
             // The other mover brings exactly these rows.
-            return Ok(Some(Errand::Failed(TAKEN)));
+            return Ok(Some(Action::Failed(TAKEN)));
         }
         self.is_overtaken = false;
         if is_upgraded {
@@ -330,11 +330,11 @@ impl ShardMover {
         }
         // Transactions wait for these rows, which no longer change once those of the old group have
         // ended. Then the new group's clock can pass all of them before they arrive.
-        if let Some(errand) = self.unsettled(old, since)? {
-            return Ok(Some(errand));
+        if let Some(action) = self.unsettled(old, since)? {
+            return Ok(Some(action));
         }
         self.then = Some(Stage::Expect);
-        Ok(Some(Errand::Send(self.to, Command::Advance(old.clock()))))
+        Ok(Some(Action::Send(self.to, Command::Advance(old.clock()))))
     }
 
     fn copy(&mut self, old: &Reader, next: Bytes, chunks: u32) -> Result<(), StoreFailure> {
@@ -360,7 +360,7 @@ impl ShardMover {
     }
 
     /// Removes what the new group still has of these rows, a part at a time.
-    fn clear(&mut self, old: &Reader, new: &Reader, next: Bytes) -> Result<Errand, StoreFailure> {
+    fn clear(&mut self, old: &Reader, new: &Reader, next: Bytes) -> Result<Action, StoreFailure> {
         let rest = Span { start: next, end: self.span.end.clone() };
         let (mut span, id) = (new.clearable(&rest)?, self.id);
         let was_here = |(_, place): &(Span, Option<Place>)| {
@@ -394,7 +394,7 @@ impl ShardMover {
 
     /// Has the old group let the rows go. Transactions wait from then on, so all that is known to
     /// have changed arrives before.
-    fn depart(&mut self, old: &Reader, new: &Reader) -> Result<Option<Errand>, StoreFailure> {
+    fn depart(&mut self, old: &Reader, new: &Reader) -> Result<Option<Action>, StoreFailure> {
         if self.load_changed(old)? {
             return Ok(None);
         }
@@ -403,16 +403,16 @@ impl ShardMover {
             _ => false,
         };
         if !self.has_departed && !new.shards()?.pieces(&self.span).iter().all(is_expected) {
-            return Ok(Some(Errand::Failed(TAKEN)));
+            return Ok(Some(Action::Failed(TAKEN)));
         }
         let (span, to) = (self.span.clone(), self.to);
         Ok(Some(self.send(self.from, ShardCommand::Depart { span, to }, Stage::Departed)))
     }
 
     /// Waits for the transactions that were prepared when the rows left.
-    fn drain(&mut self, old: &Reader, since: Timestamp) -> Result<Option<Errand>, StoreFailure> {
-        if let Some(errand) = self.unsettled(old, since)? {
-            return Ok(Some(errand));
+    fn drain(&mut self, old: &Reader, since: Timestamp) -> Result<Option<Action>, StoreFailure> {
+        if let Some(action) = self.unsettled(old, since)? {
+            return Ok(Some(action));
         }
         if !planted(Bug::LastChangesLeft) {
             // Nothing else is prepared that changes these rows.
@@ -423,18 +423,18 @@ impl ShardMover {
         Ok(None)
     }
 
-    fn leave(&mut self, old: &Reader, since: Timestamp) -> Result<Errand, StoreFailure> {
-        if let Some(errand) = self.unsettled(old, since)? {
-            return Ok(errand);
+    fn leave(&mut self, old: &Reader, since: Timestamp) -> Result<Action, StoreFailure> {
+        if let Some(action) = self.unsettled(old, since)? {
+            return Ok(action);
         }
         let (span, counts) = (self.span.clone(), old.counts(&self.span)?);
         Ok(self.send(self.from, ShardCommand::Leave { span, since, counts }, Stage::Done))
     }
 
     /// Has a transaction end that holds some of the rows, and may still commit at this timestamp.
-    fn unsettled(&self, old: &Reader, at: Timestamp) -> Result<Option<Errand>, StoreFailure> {
+    fn unsettled(&self, old: &Reader, at: Timestamp) -> Result<Option<Action>, StoreFailure> {
         let holder = old.unresolved(&self.span, at)?;
-        Ok(holder.map(|holder| Errand::Settle(self.from, holder)))
+        Ok(holder.map(|holder| Action::Settle(self.from, holder)))
     }
 
     fn needs_changes(&self) -> bool {
@@ -489,7 +489,7 @@ impl ShardMover {
     }
 
     /// Sends a part of what was read.
-    fn deliver(&mut self) -> Option<Errand> {
+    fn deliver(&mut self) -> Option<Action> {
         let (mut rows, mut weight) = (Vec::new(), 0);
         for row in &self.cargo {
             weight += row.weight();

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use clocks::{GroupId, LogPosition, NodeId, Term};
 use outbox::limits::ENVELOPE_LEVEL;
 use outbox::{
-    DeadLetter, Effect, Errand, Failures, FeedRecord, Lane, Message, Relay, Shipment, Tail, Topic,
+    Action, DeadLetter, Effect, Failures, FeedRecord, Lane, Message, Relay, Shipment, Tail, Topic,
 };
 use sql_rows::{Commit, Write};
 use std::collections::{BTreeMap, BTreeSet};
@@ -231,27 +231,27 @@ impl World {
         self.write(writes);
     }
 
-    pub(crate) fn next(&self, worker: &mut Worker) -> Errand {
+    pub(crate) fn next(&self, worker: &mut Worker) -> Action {
         let reader =
             sql_rows::Reader::open(&self.rows.engine, ROWS).expect("the state is readable");
         worker.relay.next(&reader, self.now_ms).expect("memory does not fail")
     }
 
     /// Returns whether there was something to do.
-    pub(crate) fn perform(&mut self, worker: &mut Worker, errand: Errand) -> bool {
-        match errand {
-            Errand::Describe(topics) => {
+    pub(crate) fn perform(&mut self, worker: &mut Worker, action: Action) -> bool {
+        match action {
+            Action::Describe(topics) => {
                 for id in topics {
                     let mut topic = self.topic(id);
                     topic.partitions.truncate(self.known_partitions);
                     worker.relay.describe(id, topic);
                 }
             }
-            Errand::Refresh(topics) => {
+            Action::Refresh(topics) => {
                 self.known_partitions = GROUPS.len();
                 topics.into_iter().for_each(|id| worker.relay.describe(id, self.topic(id)));
             }
-            Errand::Record(command) => {
+            Action::Record(command) => {
                 let sql_rows::Command::Commit(commit) = &command else { panic!("it is a commit") };
                 self.most_changes = self.most_changes.max(commit.writes.len());
                 assert!(command.to_bytes().len() < 2 << 20, "a round writes too much at once");
@@ -260,12 +260,12 @@ impl World {
                 }
                 self.rows.enter(&command);
             }
-            Errand::Deliver(shipments) => worker.under_way.extend(shipments),
-            Errand::Write(delivery) => {
+            Action::Deliver(shipments) => worker.under_way.extend(shipments),
+            Action::Write(delivery) => {
                 let answer = self.keys.enter(&delivery).unpack().expect("it is answered");
                 worker.relay.on_written(&answer);
             }
-            Errand::Start { round, requests, keeps_refusals } => {
+            Action::Start { round, requests, keeps_refusals } => {
                 let (last, started) = &mut self.starts;
                 for (place, request) in requests.iter().enumerate() {
                     if keeps_refusals && round >= *last && is_refused(request[0]) {
@@ -278,7 +278,7 @@ impl World {
                     started.extend(requests.iter().map(|request| request[0]));
                 }
             }
-            Errand::Await | Errand::Rest => {
+            Action::Await | Action::Rest => {
                 let answers = |shipment: &Shipment| !self.silent.contains(&shipment.group);
                 let Some(at) = worker.under_way.iter().position(answers) else { return false };
                 let shipment = worker.under_way.remove(at);
@@ -315,8 +315,8 @@ impl World {
     /// Returns whether one of them had something to do.
     pub(crate) fn step(&mut self, workers: &mut Workers) -> bool {
         workers.0.iter_mut().fold(false, |is_busy, worker| {
-            let errand = self.next(worker);
-            self.perform(worker, errand) || is_busy
+            let action = self.next(worker);
+            self.perform(worker, action) || is_busy
         })
     }
 

@@ -23,22 +23,34 @@ impl Session {
 
     /// Whether the last [`Need::Commit`] is the rest of a transaction whose bulk is staged.
     pub fn commits_stage(&self) -> bool {
-        self.context.transaction.is_staged && !self.is_on_errand()
+        self.context.transaction.is_staged && !self.is_in_autonomous_transaction()
     }
 
     /// Describes what the last [`Need::Commit`] drops or empties.
     pub fn destructive_operations(&self) -> &[String] {
-        if self.is_on_errand() { &[] } else { &self.context.transaction.destructive }
+        if self.is_in_autonomous_transaction() {
+            &[]
+        } else {
+            &self.context.transaction.destructive
+        }
     }
 
     /// Describes how the last [`Need::Commit`] changes roles, privileges and databases.
     pub fn administrative_operations(&self) -> &[String] {
-        if self.is_on_errand() { &[] } else { &self.context.transaction.administrative }
+        if self.is_in_autonomous_transaction() {
+            &[]
+        } else {
+            &self.context.transaction.administrative
+        }
     }
 
     /// What the host must do once the last [`Need::Commit`] is committed.
     pub fn account_changes(&self) -> &[crate::AccountChange] {
-        if self.is_on_errand() { &[] } else { &self.context.transaction.account_changes }
+        if self.is_in_autonomous_transaction() {
+            &[]
+        } else {
+            &self.context.transaction.account_changes
+        }
     }
 
     /// Sends the transaction. Returns early until its outcome is known.

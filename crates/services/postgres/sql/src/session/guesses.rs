@@ -10,7 +10,7 @@ use crate::context::{Isolation, locks_rows};
 impl Session {
     /// Whether [`Session::provide_stale_view`] may answer the last [`Need::View`](crate::Need).
     pub fn may_guess_locks(&self) -> bool {
-        self.errand.is_none() && self.context.may_guess()
+        self.autonomous.is_none() && self.context.may_guess()
     }
 
     /// Whether the request that was just started will [accept](Session::may_guess_locks) a stale

@@ -587,7 +587,7 @@ impl Client {
     }
 
     fn take_staged(&mut self) -> Option<Bulk> {
-        self.staged.take_if(|_| !self.session.is_on_errand())
+        self.staged.take_if(|_| !self.session.is_in_autonomous_transaction())
     }
 
     /// Runs a query that must succeed. Returns its answer, and what it has read.

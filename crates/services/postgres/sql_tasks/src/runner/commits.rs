@@ -25,8 +25,9 @@ use tasks::SharedHost;
 pub(super) struct Commits {
     /// Of the request that is being answered, or of a transaction that has locked tables.
     pub(super) attempts: Arc<Attempts>,
-    /// Of the session's errands, whose commits must not end the transaction's reservation.
-    errands: Arc<Attempts>,
+    /// Of the session's autonomous transactions, whose commits must not end the transaction's
+    /// reservation.
+    autonomous_commits: Arc<Attempts>,
     /// How often the request was refused.
     refusals: u32,
     /// Locks of tables that it shares at the leader.
@@ -45,7 +46,7 @@ impl Commits {
     pub(super) fn new(host: &SharedHost) -> Commits {
         Commits {
             attempts: fresh(host),
-            errands: fresh(host),
+            autonomous_commits: fresh(host),
             refusals: 0,
             shared: Vec::new(),
             staging: None,
@@ -53,7 +54,11 @@ impl Commits {
     }
 
     pub(super) fn attempts_of(&self, session: &Session) -> Arc<Attempts> {
-        Arc::clone(if session.is_on_errand() { &self.errands } else { &self.attempts })
+        Arc::clone(if session.is_in_autonomous_transaction() {
+            &self.autonomous_commits
+        } else {
+            &self.attempts
+        })
     }
 }
 
@@ -73,7 +78,7 @@ impl SessionRunner {
             CommitKind::Databases => Right::WriteAllDatabases,
             CommitKind::Transaction | CommitKind::Numbers => Right::Write,
         };
-        if !session.is_on_errand() && !session.commits_stage() {
+        if !session.is_in_autonomous_transaction() && !session.commits_stage() {
             self.commits.staging = None;
         }
         let notifies = commit.writes.iter().any(|write| is_notification(&write.key))
@@ -82,7 +87,9 @@ impl SessionRunner {
         let is_destructive = !session.destructive_operations().is_empty();
         let began = is_destructive.then(|| WallTime(self.host.wall_ms().unsigned_abs()));
         let mut outcome = match client.check_right(right.left_by(session)) {
-            Ok(()) if session.is_on_errand() => self.commit_errand(client, session, commit).await,
+            Ok(()) if session.is_in_autonomous_transaction() => {
+                self.commit_autonomous(client, session, commit).await
+            }
             Ok(()) => match self.check_commit_growth(client, session, &commit).await {
                 Ok(()) => self.commit_transaction(client, session, commit).await,
                 Err(refused) => refused,
@@ -117,15 +124,15 @@ impl SessionRunner {
         session.provide_outcome(outcome);
     }
 
-    async fn commit_errand(
+    async fn commit_autonomous(
         &mut self,
         client: &mut impl Client,
         session: &mut Session,
         commit: Commit,
     ) -> Outcome {
         let outcome = self.send(client, session, commit).await;
-        if outcome != Outcome::Conflict && self.commits.errands.are_used() {
-            self.commits.errands = fresh(&self.host);
+        if outcome != Outcome::Conflict && self.commits.autonomous_commits.are_used() {
+            self.commits.autonomous_commits = fresh(&self.host);
         }
         outcome
     }
@@ -202,10 +209,11 @@ impl SessionRunner {
     ) -> Outcome {
         let (tables, attempts) = (self.tables.clone(), self.commits.attempts_of(session));
         // The lock of a sequence has the name of its row.
-        let locks = |session: &Session, commit: &Commit| match session.is_on_errand() {
-            true => commit.writes.iter().map(|write| write.key.clone()).collect(),
-            false => session.used_table_locks(),
-        };
+        let locks =
+            |session: &Session, commit: &Commit| match session.is_in_autonomous_transaction() {
+                true => commit.writes.iter().map(|write| write.key.clone()).collect(),
+                false => session.used_table_locks(),
+            };
         let (mut deadlocks, mut is_sharing) = (0, false);
         while deadlocks < DEADLOCK_LOOKS {
             let sent = match is_sharing {
@@ -235,7 +243,7 @@ impl SessionRunner {
                 }
             }
         }
-        match session.is_on_errand() {
+        match session.is_in_autonomous_transaction() {
             true => {
                 Outcome::Refused(Error::new(state::DEADLOCK_DETECTED, "deadlock detected").into())
             }
@@ -341,8 +349,8 @@ impl SessionRunner {
         } else if commits.attempts.are_used() {
             commits.attempts = fresh(&self.host);
         }
-        if commits.errands.are_used() {
-            commits.errands = fresh(&self.host);
+        if commits.autonomous_commits.are_used() {
+            commits.autonomous_commits = fresh(&self.host);
         }
     }
 }

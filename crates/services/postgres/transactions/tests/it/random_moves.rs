@@ -23,7 +23,7 @@ use sql_rows::{
     Command, Commit, Outcome, Place, Read, ReadError, Reader, ShardCommand, ShardTable, Span,
     Timestamp, Write,
 };
-use sql_transactions::{Errand, Route, Routes, ShardMover};
+use sql_transactions::{Action, Route, Routes, ShardMover};
 
 use crate::group::{Group, MEMBERS};
 
@@ -290,22 +290,22 @@ impl World {
         }
         let which = self.random.index(self.movers.len());
         let mut mover = self.movers.swap_remove(which);
-        if self.do_errand(&mut mover) {
+        if self.do_action(&mut mover) {
             self.movers.push(mover);
         }
     }
 
     /// Returns whether the mover goes on.
-    fn do_errand(&mut self, Mover { mover, member, known }: &mut Mover) -> bool {
+    fn do_action(&mut self, Mover { mover, member, known }: &mut Mover) -> bool {
         let [first, old, new] = mover.groups().map(|group| self.group(group).reader(*member));
         let from = mover.groups()[1];
         let old = match self.source {
             Source::OwnCopy => &old,
             Source::AnyMember => self.any_state(from, *known),
         };
-        let errand = mover.next([&first, old, &new]).expect("memory does not fail");
-        match errand {
-            Errand::Send(group, command) => {
+        let action = mover.next([&first, old, &new]).expect("memory does not fail");
+        match action {
+            Action::Send(group, command) => {
                 let answer = self.enter(group, &command);
                 if self.random.one_in(12) {
                     // It got no answer, and gives up unless transactions wait for it.
@@ -316,7 +316,7 @@ impl World {
                 }
                 mover.on_answer(answer);
             }
-            Errand::Settle(group, holder) => {
+            Action::Settle(group, holder) => {
                 let is_holder = |part: &Undelivered| {
                     (part.group, part.transaction) == (group, holder.transaction)
                 };
@@ -325,13 +325,13 @@ impl World {
                     self.deliver(which);
                 }
             }
-            Errand::Wait | Errand::Pause => {}
-            Errand::Done => {
+            Action::Wait | Action::Pause => {}
+            Action::Done => {
                 self.tally.moves += 1;
                 return false;
             }
             // Another mover was faster.
-            Errand::Failed(_) => return false,
+            Action::Failed(_) => return false,
         }
         // Its node may stop.
         !self.random.one_in(100)

@@ -16,7 +16,7 @@ use clocks::GroupId;
 use sql_rows::limits::MOVES_LEVEL;
 use sql_rows::{Command, Holder, Outcome, Reader, RowCount, ShardCommand, Span, Timestamp};
 use sql_transactions::{
-    Check, Direction, Errand, LONG_ROWS_LEVEL, LockTable, Route, Routes, Row, RowView, Savepoint,
+    Action, Check, Direction, LONG_ROWS_LEVEL, LockTable, Route, Routes, Row, RowView, Savepoint,
     ShardMover, Transaction, TwoPhaseCommit, Unready, Verdict,
 };
 use std::collections::BTreeMap;
@@ -103,12 +103,12 @@ impl World {
         loop {
             let readers = mover.groups().map(|group| groups[&group].reader(0));
             match mover.next(readers.each_ref()).expect("memory does not fail") {
-                Errand::Send(group, command) => {
+                Action::Send(group, command) => {
                     let group = groups.get_mut(&group).expect("it exists");
                     mover.on_answer(group.enter(&command));
                 }
-                Errand::Done => break,
-                errand => panic!("nothing is in the way: {errand:?}"),
+                Action::Done => break,
+                action => panic!("nothing is in the way: {action:?}"),
             }
         }
         let table = |id| (id, groups[&id].reader(0).shards().expect("memory does not fail"));

@@ -6,7 +6,7 @@ use sql_rows::limits::MOVES_LEVEL;
 use sql_rows::{
     Command, Commit, Direction, Outcome, Read, Reader, ShardCommand, Span, Timestamp, Write,
 };
-use sql_transactions::{Errand, ShardMover};
+use sql_transactions::{Action, ShardMover};
 use store::Proposable;
 
 use crate::group::{Group, MEMBERS};
@@ -63,19 +63,19 @@ impl Groups {
     /// Moves the table. `between` runs before each command, and says whether it arrives.
     fn run(&mut self, id: u128, between: impl FnMut(&mut Groups, &ShardCommand) -> bool) {
         let end = self.run_mover(ShardMover::new(table(), GROUPS[0], GROUPS, id), between);
-        assert!(matches!(end, None | Some(Errand::Done)), "nothing is in the way: {end:?}");
+        assert!(matches!(end, None | Some(Action::Done)), "nothing is in the way: {end:?}");
     }
 
-    /// Returns the errand that ends the move, or `None` if the mover gives up without an answer.
+    /// Returns the action that ends the move, or `None` if the mover gives up without an answer.
     fn run_mover(
         &mut self,
         mut mover: ShardMover,
         mut between: impl FnMut(&mut Groups, &ShardCommand) -> bool,
-    ) -> Option<Errand> {
+    ) -> Option<Action> {
         for _ in 0..STEPS_MAX {
             let readers = mover.groups().map(|group| self.reader(group));
-            let errand = mover.next(readers.each_ref()).expect("memory does not fail");
-            let Errand::Send(group, command) = errand else { return Some(errand) };
+            let action = mover.next(readers.each_ref()).expect("memory does not fail");
+            let Action::Send(group, command) = action else { return Some(action) };
             let arrives = match &command {
                 Command::Shard(step) => between(self, step),
                 _ => true,
@@ -129,11 +129,11 @@ fn a_mover_reads_little_while_transactions_wait() {
     loop {
         let before = groups.0[0].records_read(0);
         let readers = mover.groups().map(|group| groups.reader(group));
-        let errand = mover.next(readers.each_ref()).expect("memory does not fail");
+        let action = mover.next(readers.each_ref()).expect("memory does not fail");
         if waits {
             read_meanwhile += groups.0[0].records_read(0) - before;
         }
-        let Errand::Send(group, command) = errand else { break };
+        let Action::Send(group, command) = action else { break };
         match &command {
             // The last changes.
             Command::Shard(ShardCommand::Depart { .. }) => {
@@ -170,13 +170,13 @@ fn rows_are_counted_that_appear_after_their_departure() {
     loop {
         let readers = mover.groups().map(|group| groups.reader(group));
         match mover.next(readers.each_ref()).expect("memory does not fail") {
-            Errand::Send(group, command) => mover.on_answer(groups.enter(group, &command)),
-            Errand::Settle(group, _) => {
+            Action::Send(group, command) => mover.on_answer(groups.enter(group, &command)),
+            Action::Settle(group, _) => {
                 assert!(groups.has_departed());
                 groups.enter(group, &prepare(8, "u001"));
                 groups.enter(group, &Command::Resolve { transaction: 7, at: Some(Timestamp(50)) });
             }
-            end => break assert_eq!(end, Errand::Done),
+            end => break assert_eq!(end, Action::Done),
         }
     }
     let count = groups.reader(GROUPS[1]).count(u32::from_be_bytes(*b"t002"));
@@ -205,9 +205,9 @@ fn a_move_waits_only_for_transactions_that_have_its_rows() {
         assert!(matches!(groups.enter(GROUPS[0], &prepare), Outcome::Prepared(_)));
         let mover = ShardMover::new(table(), GROUPS[0], GROUPS, 1);
         let holder = match groups.run_mover(mover, |_, _| true) {
-            Some(Errand::Settle(_, holder)) => Some(holder.transaction),
+            Some(Action::Settle(_, holder)) => Some(holder.transaction),
             end => {
-                assert_eq!(end, Some(Errand::Done));
+                assert_eq!(end, Some(Action::Done));
                 None
             }
         };
@@ -306,8 +306,8 @@ fn no_entry_removes_a_whole_old_copy_at_once() {
     let mut removed = Vec::new();
     loop {
         let readers = back.groups().map(|group| groups.reader(group));
-        let errand = back.next(readers.each_ref()).expect("memory does not fail");
-        let Errand::Send(group, command) = errand else { break };
+        let action = back.next(readers.each_ref()).expect("memory does not fail");
+        let Action::Send(group, command) = action else { break };
         back.on_answer(groups.enter(group, &command));
         if matches!(command, Command::Shard(ShardCommand::Clear { .. })) {
             removed.push(groups.0[0].records_written(MEMBERS - 1));
@@ -322,8 +322,8 @@ fn nothing_begins_to_move_before_all_members_are_upgraded() {
     let groups = Groups::of_level(MOVES_LEVEL - 1);
     let mut mover = ShardMover::new(table(), GROUPS[1], [GROUPS[0], GROUPS[1]], 1);
     let readers = mover.groups().map(|group| groups.reader(group));
-    let errand = mover.next(readers.each_ref()).expect("memory does not fail");
-    assert_eq!(errand, Errand::Failed("rows move once all nodes run this version"));
+    let action = mover.next(readers.each_ref()).expect("memory does not fail");
+    assert_eq!(action, Action::Failed("rows move once all nodes run this version"));
 }
 
 /// The mover of an older version died after the rows had left. Clients wait for them.
@@ -381,14 +381,14 @@ fn a_late_mover_does_not_move_rows_again() {
                 is_late = true;
                 groups.run(2, |_, _| true);
                 let back = ShardMover::new(table(), GROUPS[0], [GROUPS[1], GROUPS[0]], 3);
-                assert_eq!(groups.run_mover(back, |_, _| true), Some(Errand::Done));
+                assert_eq!(groups.run_mover(back, |_, _| true), Some(Action::Done));
             }
             _ => {}
         }
         true
     });
     assert!(is_late);
-    assert_eq!(end, Some(Errand::Failed("another mover was faster")));
+    assert_eq!(end, Some(Action::Failed("another mover was faster")));
     assert_eq!(groups.rows(GROUPS[0]), [(key("t001"), Bytes::from("new"))]);
     assert!(!groups.has_departed());
 }
@@ -411,6 +411,6 @@ fn a_transaction_from_before_the_horizon_has_to_end() {
     (0..5).for_each(|_| groups.write("v001", Some("later")));
     groups.enter(GROUPS[0], &Command::MoveHorizon(Timestamp(5)));
     let end = groups.run_mover(ShardMover::new(table(), GROUPS[0], GROUPS, 1), |_, _| true);
-    let Some(Errand::Settle(group, holder)) = end else { panic!("it goes on: {end:?}") };
+    let Some(Action::Settle(group, holder)) = end else { panic!("it goes on: {end:?}") };
     assert_eq!((group, holder.transaction), (GROUPS[0], 7));
 }

@@ -1,8 +1,9 @@
-//! Errand: what a session does on its own, beside the client's transaction.
+//! Autonomous transaction: what a session does on its own, beside the client's transaction.
 //!
 //! Sequences and schema changes need it: their numbers are taken for good, whatever becomes of the
-//! statement. From feature level 7 an errand first asks the sequence's counter. Without one, it is
-//! a small transaction on the sequence's row, which voids any counter that it does not know of.
+//! statement. From feature level 7 an autonomous transaction first asks the sequence's counter.
+//! Without one, it is a small transaction on the sequence's row, which voids any counter that it
+//! does not know of.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use crate::outcome::{Fail, Pause, Result};
 use crate::sequences::{LeftOver, Source, new_epoch, next_block, read_row, sequence_key};
 use crate::step::{Need, Outcome, Step};
 
-pub(super) struct Errand {
+pub(super) struct AutonomousTransaction {
     oid: u32,
     /// The sequence's cluster number.
     number: u32,
@@ -51,14 +52,14 @@ enum Change {
     Catalog(Range<u32>),
 }
 
-/// What an errand has come to.
+/// What an autonomous transaction has come to.
 enum Work {
     Commit(sql_rows::Commit),
     Seen(Vec<(u32, SequenceState)>),
     Nothing,
 }
 
-impl Errand {
+impl AutonomousTransaction {
     fn new(change: Change) -> Self {
         let requests = Vec::new();
         Self { oid: 0, number: 0, change, requests, view: None, outcome: None, block: None }
@@ -191,12 +192,13 @@ impl Errand {
 impl Session {
     /// Answers [`Need::Sequences`], in the order of its requests.
     pub fn provide_sequences(&mut self, answers: &[SequenceAnswer]) {
-        let (Some(errand), sequences) = (&mut self.errand, &mut self.context.sequences) else {
+        let (Some(autonomous), sequences) = (&mut self.autonomous, &mut self.context.sequences)
+        else {
             return;
         };
-        let is_done = match (&mut errand.change, answers) {
+        let is_done = match (&mut autonomous.change, answers) {
             (Change::Take { .. }, [SequenceAnswer::Taken(block)]) => {
-                sequences.provide(errand.oid, *block, Source::Counter);
+                sequences.provide(autonomous.oid, *block, Source::Counter);
                 true
             }
             (Change::GiveBack(_), [SequenceAnswer::Done]) => true,
@@ -212,23 +214,24 @@ impl Session {
             _ => false,
         };
         if is_done {
-            self.errand = None;
+            self.autonomous = None;
         }
     }
 
-    /// Goes on with the errand, if there is one. Returns what the host has to do for it.
-    pub(super) fn run_errand(&mut self) -> Option<Step> {
-        let errand = self.errand.as_mut()?;
-        if !errand.requests.is_empty() {
-            return Some(Step::Need(Need::Sequences(std::mem::take(&mut errand.requests))));
+    /// Goes on with the autonomous transaction, if there is one. Returns what the host has to do
+    /// for it.
+    pub(super) fn run_autonomous(&mut self) -> Option<Step> {
+        let autonomous = self.autonomous.as_mut()?;
+        if !autonomous.requests.is_empty() {
+            return Some(Step::Need(Need::Sequences(std::mem::take(&mut autonomous.requests))));
         }
-        if errand.outcome.is_some() && matches!(errand.change, Change::GiveBack(_)) {
-            self.errand = None;
+        if autonomous.outcome.is_some() && matches!(autonomous.change, Change::GiveBack(_)) {
+            self.autonomous = None;
             return None;
         }
-        match errand.outcome.take() {
+        match autonomous.outcome.take() {
             Some(Outcome::Committed(_)) => {
-                let Errand { oid, change, block, .. } = self.errand.take()?;
+                let AutonomousTransaction { oid, change, block, .. } = self.autonomous.take()?;
                 match change {
                     Change::Take { .. } => self.context.sequences.provide(oid, block?, Source::Row),
                     Change::Set { next, .. } => self.context.sequences.set_done(oid, next),
@@ -238,13 +241,13 @@ impl Session {
                 return None;
             }
             Some(Outcome::Refused(error)) => {
-                self.errand = None;
+                self.autonomous = None;
                 self.fail(*error);
                 return self.steps.pop_front();
             }
             // By now others may have taken numbers, which a second attempt would give out again.
-            Some(Outcome::Unknown) if matches!(errand.change, Change::Set { .. }) => {
-                self.errand = None;
+            Some(Outcome::Unknown) if matches!(autonomous.change, Change::Set { .. }) => {
+                self.autonomous = None;
                 let message = "it is unknown whether the sequence was set";
                 self.fail(Error::new(state::COMPLETION_UNKNOWN, message));
                 return self.steps.pop_front();
@@ -252,32 +255,32 @@ impl Session {
             // Numbers that were taken without our knowledge are left out.
             Some(Outcome::Conflict | Outcome::Unknown) | None => {}
         }
-        let Some(view) = errand.view.take() else { return Some(Step::Need(Need::View)) };
-        match errand.work(view.clone()) {
+        let Some(view) = autonomous.view.take() else { return Some(Step::Need(Need::View)) };
+        match autonomous.work(view.clone()) {
             Ok(Work::Commit(commit)) => Some(Step::Need(Need::Commit(Box::new(commit)))),
             Ok(Work::Seen(states)) => {
-                self.errand = None;
+                self.autonomous = None;
                 let sequences = &mut self.context.sequences;
                 states.into_iter().for_each(|(oid, state)| sequences.note_seen(oid, state));
                 None
             }
             Ok(Work::Nothing) => {
-                self.errand = None;
+                self.autonomous = None;
                 None
             }
             // It waits for a settlement, or for a thread that may read at another member.
             Err(Fail::Pause(pause)) => {
-                errand.view = Some(view);
+                autonomous.view = Some(view);
                 let is_distant = matches!(pause, Pause::Host(Need::Thread));
                 Some(Step::Need(if is_distant { Need::Thread } else { Need::Settle }))
             }
             // The statement has ended, and loses nothing.
-            Err(Fail::Error(_)) if matches!(errand.change, Change::GiveBack(_)) => {
-                self.errand = None;
+            Err(Fail::Error(_)) if matches!(autonomous.change, Change::GiveBack(_)) => {
+                self.autonomous = None;
                 None
             }
             Err(Fail::Error(error)) => {
-                self.errand = None;
+                self.autonomous = None;
                 self.fail(*error);
                 self.steps.pop_front()
             }
