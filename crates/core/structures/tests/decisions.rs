@@ -140,7 +140,7 @@ fn a_due_deadline_that_nothing_comes_of_is_not_told_again_at_once() {
 }
 
 #[test]
-fn what_relies_on_a_lost_decision_has_no_effect() {
+fn what_depends_on_a_lost_decision_has_no_effect() {
     let mut member = Member::new();
     member.apply(&decision(1, 1, vec![put("a", "1")]));
     // The second decision did not reach the log.

@@ -88,8 +88,8 @@ impl Workload for Available {
             drawn.retain(|feature| !self.features().contains(feature));
         }
         // Quorums and changes of members rely on what a member has acknowledged.
-        let rely_on_disks = [Feature::QUORUM_VIEWS, Feature::MEMBERSHIP, Feature::OPERATOR];
-        if rely_on_disks.iter().any(|feature| drawn.contains(feature)) {
+        let depend_on_disks = [Feature::QUORUM_VIEWS, Feature::MEMBERSHIP, Feature::OPERATOR];
+        if depend_on_disks.iter().any(|feature| drawn.contains(feature)) {
             drawn.remove(&Feature::OLDER_DISKS);
         }
         // So do editors that close a saved document. And a member would give the numbers of changes

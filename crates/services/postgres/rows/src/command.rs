@@ -82,7 +82,7 @@ const HOLD_FOR_DELETION: u8 = 106;
 pub enum Outcome {
     /// Readers at this timestamp and later see the writes.
     Committed(Timestamp),
-    /// Something that the transaction relies on has changed. Nothing was written.
+    /// Something that the transaction depends on has changed. Nothing was written.
     Changed,
     /// The horizon has passed what the transaction read, or its parts. Nothing was written.
     TooOld,

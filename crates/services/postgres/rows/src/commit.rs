@@ -46,7 +46,7 @@ pub struct Holder {
     pub decided_in: GroupId,
 }
 
-/// Rows that a transaction relies on, whether they exist or not.
+/// Rows that a transaction depends on, whether they exist or not.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Read {
     pub span: Span,

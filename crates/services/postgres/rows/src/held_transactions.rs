@@ -167,7 +167,7 @@ impl HeldTransactions {
         self.all.insert(transaction, held);
     }
 
-    /// Whom a transaction would meet that relies on `reads` and writes `writes`.
+    /// Whom a transaction would meet that depends on `reads` and writes `writes`.
     pub(crate) fn meets<'a>(
         &self,
         reads: &[Read],

@@ -7,7 +7,7 @@ use bytes::Bytes;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StagedKey {
     pub key: Bytes,
-    /// When the transaction first read the key, if its commit relies on that.
+    /// When the transaction first read the key, if its commit depends on that.
     pub since: Option<Timestamp>,
     pub intent: Intent,
 }
@@ -18,7 +18,7 @@ pub enum Intent {
     Put(Bytes),
     Delete,
     /// Nothing, but the key must stay as it was read.
-    Rely,
+    Read,
 }
 
 impl StagedKey {
@@ -27,7 +27,7 @@ impl StagedKey {
     pub fn weight(&self) -> usize {
         let value = match &self.intent {
             Intent::Put(value) => value.len(),
-            Intent::Delete | Intent::Rely => 0,
+            Intent::Delete | Intent::Read => 0,
         };
         17 + self.key.len() + value
     }

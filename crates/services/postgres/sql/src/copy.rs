@@ -231,9 +231,9 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
     // Later rows may come with a newer view than that which the writer knows the partitions from.
     for leaf in crate::partitions::leaves(&*context.catalog()?, &table) {
         for table in crate::partitions::ancestors(&*context.catalog()?, &leaf) {
-            context.rely_on(&table)?;
+            context.depend_on(&table)?;
         }
-        context.rely_on(&leaf)?;
+        context.depend_on(&leaf)?;
     }
     writer.fire_for_statement(TriggerEvent::Insert, true, &[], context)?;
     let name = |&column: &usize| table.columns[column].name.clone();
@@ -328,7 +328,7 @@ impl CopyIn {
         while self.read_ahead(1) {
             self.prefetch(context);
             let (mark, random) = (context.mark(), context.random_mark());
-            let reliance = context.reliance_mark();
+            let dependencies = context.dependency_mark();
             let written = context.assuming(|context| {
                 let written = self.insert(0, context);
                 if written.is_ok() && context.has_assumed_rows() {
@@ -344,7 +344,7 @@ impl CopyIn {
                     context.notices = notices;
                 } else {
                     context.repeat_random(&random);
-                    context.forget_reliance_since(&reliance);
+                    context.forget_dependencies_since(&dependencies);
                 }
                 return Err(self.located(fail));
             }
@@ -446,7 +446,7 @@ impl CopyIn {
         self.write(context)?;
         let savepoint = context.savepoint();
         let (pending, after) = (context.statement.pending.clone(), context.statement.after.clone());
-        let (random, reliance) = (context.random_mark(), context.reliance_mark());
+        let (random, dependencies) = (context.random_mark(), context.dependency_mark());
         let ended = context.assuming(|context| {
             let fired = self.writer.fire_for_statement(TriggerEvent::Insert, false, &[], context);
             let ended = fired.and_then(|()| crate::write::end_statement(context));
@@ -455,7 +455,7 @@ impl CopyIn {
         if let Err(fail) = ended {
             if matches!(fail, Fail::Pause(_)) {
                 context.repeat_random(&random);
-                context.forget_reliance_since(&reliance);
+                context.forget_dependencies_since(&dependencies);
             }
             context.roll_back_to(&savepoint);
             context.statement.pending = pending;

@@ -333,7 +333,7 @@ pub(crate) fn run_routine(
     is_kept: bool,
     context: &mut Context,
 ) -> Result<Datum> {
-    rely_on(routine, context)?;
+    depend_on(routine, context)?;
     context.within(routine, is_kept, |context| {
         let program = context.program(routine)?;
         let mut frame = Frame::new(program);
@@ -353,7 +353,7 @@ pub(crate) fn run_routine(
 }
 
 /// Has the commit refused if the function has changed by then.
-fn rely_on(routine: &Routine, context: &mut Context) -> Result<()> {
+fn depend_on(routine: &Routine, context: &mut Context) -> Result<()> {
     if context.is_temporary(routine) {
         return Ok(());
     }

@@ -39,7 +39,7 @@ pub enum Request {
     },
     /// Runs one transaction of a changefeed's initial snapshot.
     CopyChangefeed(crate::CopyStep),
-    /// Drops the copy of a table's primary keys that foreign keys rely on.
+    /// Drops the copy of a table's primary keys that foreign keys depend on.
     ResetWitnesses {
         table: u32,
     },
@@ -267,7 +267,7 @@ pub enum Step {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Committed(Timestamp),
-    /// Something that it relied on has changed. Nothing was written.
+    /// Something that it depended on has changed. Nothing was written.
     Conflict,
     /// Nothing was written, for this reason.
     Refused(Box<Error>),

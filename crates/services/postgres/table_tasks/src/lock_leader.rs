@@ -2,8 +2,8 @@
 //!
 //! A new leader first learns from all members what their sessions have. A member that stays silent
 //! loses its locks. Others can have a row then: if the first session goes on after all, the check
-//! at commit refuses one of both. No row protects who relies on an advisory lock. So before its
-//! locks are given up, the leader changes a row, the member's guard, that its sessions rely on.
+//! at commit refuses one of both. No row protects who depends on an advisory lock. So before its
+//! locks are given up, the leader changes a row, the member's guard, that its sessions depend on.
 //! Not here: taking back the locks that members give by themselves (`lock_recalls`), and
 //! locks that end with a commit (`commit_notices`).
 
@@ -205,7 +205,7 @@ fn read_guards(host: &dyn Host, first: GroupId) -> Result<(Timestamp, Guards), S
     Ok((reader.clock(), guards.collect()))
 }
 
-/// Has all commits refused that rely on advisory locks of these members.
+/// Has all commits refused that depend on advisory locks of these members.
 async fn raise_guards(
     host: &dyn Host,
     first: GroupId,

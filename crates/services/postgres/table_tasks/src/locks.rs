@@ -150,7 +150,7 @@ impl OwnLocks {
 }
 
 impl MemberLocks {
-    /// The session relies on a lock that it does not have any more.
+    /// The session depends on a lock that it does not have any more.
     fn end(&self, session: u64) {
         self.owners.get().into_iter().for_each(|owners| owners.end(session));
     }

@@ -7,7 +7,7 @@
 //! up a copy changes that index too.
 //!
 //! The engine can be ahead of that index for a moment. A task that has seen something there, and
-//! relies on seeing it again, opens a reader of its own.
+//! depends on seeing it again, opens a reader of its own.
 
 use crate::lock;
 use clocks::{GroupId, LogIndex};

@@ -241,7 +241,7 @@ impl Counters {
                 };
                 let slot = self.slots.entry(*sequence).or_insert(Slot::new(counter, attempt.term?));
                 let commit = slot.begin_write(attempt, mark.row, Some(mark));
-                attempt.rely_on(definition);
+                attempt.depend_on(definition);
                 Next::Await(commit)
             }
             SequenceAction::GiveBack(_) => USE_ROW,
@@ -330,7 +330,7 @@ impl Attempt<'_> {
     }
 
     /// Only the first mark needs this. A later change of the definition writes the row too.
-    fn rely_on(&mut self, definition: &SequenceDefinition) {
+    fn depend_on(&mut self, definition: &SequenceDefinition) {
         let read = Read { span: Span::key(&definition.key), since: self.reader.clock() };
         self.write.as_mut().expect("the mark was begun").commit.reads.push(read);
     }

@@ -331,7 +331,7 @@ impl Tables {
     }
 }
 
-/// What an entry relies on.
+/// What an entry depends on.
 fn reads_of(entry: &Proposal) -> Commit {
     let Some(Command::Stage(StageCommand::Add(entry))) = entry.of() else {
         unreachable!("it is an entry of a stage");

@@ -2,7 +2,7 @@
 //! locked, until it ends.
 //!
 //! A repeated migration seldom gives the same answers, so it reserves at once and not after some
-//! refusals. No result depends on that: its commit relies on these rows, and is refused if they
+//! refusals. No result depends on that: its commit depends on these rows, and is refused if they
 //! have changed.
 
 use crate::attempts::Attempts;

@@ -6,9 +6,9 @@
 //! a delegate may have given too, it recalls the delegation, and the delegate hands over the locks
 //! that its sessions hold.
 //!
-//! Invariant: the leader knows of each delegation that a member relies on, unless it has given that
-//! member up. Grants and recalls have serial numbers, so a grant that arrives after its recall is
-//! ignored. Not here: the calls, and when a member is given up (`table_tasks`).
+//! Invariant: the leader knows of each delegation that a member depends on, unless it has given
+//! that member up. Grants and recalls have serial numbers, so a grant that arrives after its recall
+//! is ignored. Not here: the calls, and when a member is given up (`table_tasks`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

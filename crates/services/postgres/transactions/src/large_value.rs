@@ -2,7 +2,7 @@
 //!
 //! The row holds a reference. Invariant: no piece changes, and the pieces of a value exist exactly
 //! while their row refers to them: they are written and deleted by the transactions that write the
-//! row. So a reader that has read the row relies on nothing else, and an update can keep a
+//! row. So a reader that has read the row depends on nothing else, and an update can keep a
 //! reference without reading its value.
 //!
 //! Not here: where pieces lie (`sql_rows`), and which values lie apart (`sql`).

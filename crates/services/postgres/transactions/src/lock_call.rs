@@ -150,7 +150,7 @@ pub enum LockAnswer {
 /// The storage of the guards. Its rows stay in the first group.
 pub const GUARD_STORAGE: u32 = 10;
 
-/// The row that changes before the locks of a silent member are freed. Transactions that rely on
+/// The row that changes before the locks of a silent member are freed. Transactions that depend on
 /// such locks alone check that it is still the same.
 #[must_use]
 pub fn guard_key(member: NodeId) -> Bytes {

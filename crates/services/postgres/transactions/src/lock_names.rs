@@ -137,7 +137,7 @@ impl WantedLock {
     }
 }
 
-/// Whether this is an advisory lock: no row has its key. Only its guard protects who relies on it.
+/// Whether this is an advisory lock: no row has its key. Only its guard protects who depends on it.
 #[must_use]
 pub fn is_advisory(key: &[u8]) -> bool {
     key.starts_with(&ADVISORY)

@@ -1,4 +1,4 @@
-//! Read Set: what a transaction relies on, for the check at its commit.
+//! Read Set: what a transaction depends on, for the check at its commit.
 //!
 //! Invariant: covers every span that was noted, at the moment of its first reading or earlier. A
 //! transaction that reads very many rows gets coarser spans. They may refuse it for a change of a

@@ -50,7 +50,7 @@ use crate::{Direction, Row, RowView, Unready};
 /// Whether a commit is refused if what was read has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Check {
-    /// SERIALIZABLE: all reads. READ COMMITTED: what an update or a constraint relies on.
+    /// SERIALIZABLE: all reads. READ COMMITTED: what an update or a constraint depends on.
     AtCommit,
     /// READ COMMITTED: what was only looked at.
     Never,
@@ -271,15 +271,15 @@ impl Transaction {
             }),
         };
         if check == Check::AtCommit {
-            self.rely_on_key(key, self.view.timestamp());
+            self.depend_on_key(key, self.view.timestamp());
         }
         Ok(value)
     }
 
     /// Has the commit refused if this row changes, as a checked get does, without reading it.
-    pub fn rely_on_row(&mut self, key: &Bytes) {
+    pub fn depend_on_row(&mut self, key: &Bytes) {
         if !self.writes(key) {
-            self.rely_on_key(key, self.view.timestamp());
+            self.depend_on_key(key, self.view.timestamp());
         }
     }
 
@@ -440,15 +440,15 @@ impl Transaction {
     }
 
     /// Has the commit refused if one of these rows has changed since an earlier view.
-    pub fn rely_on(&mut self, span: Span, since: Timestamp) {
+    pub fn depend_on(&mut self, span: Span, since: Timestamp) {
         if self.may_stage && span.is_key() {
-            return self.rely_on_key(&span.start, since);
+            return self.depend_on_key(&span.start, since);
         }
         self.last_read = self.last_read.max(since);
         self.reads.note(span, since);
     }
 
-    fn rely_on_key(&mut self, key: &Bytes, since: Timestamp) {
+    fn depend_on_key(&mut self, key: &Bytes, since: Timestamp) {
         self.last_read = self.last_read.max(since);
         if !self.may_stage {
             self.reads.note(Span::key(key), since);
@@ -555,7 +555,7 @@ impl Transaction {
 
     fn note(&mut self, check: Check, span: impl FnOnce() -> Span) {
         if check == Check::AtCommit {
-            self.rely_on(span(), self.view.timestamp());
+            self.depend_on(span(), self.view.timestamp());
         }
     }
 }

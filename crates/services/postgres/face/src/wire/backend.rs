@@ -118,7 +118,7 @@ pub(crate) fn put_parameters(out: &mut BytesMut, types: &[u32]) {
     });
 }
 
-/// Hashes messages as far as clients rely on them. Which table a column is from does not count: a
+/// Hashes messages as far as clients depend on them. Which table a column is from does not count: a
 /// table that a transaction creates has another number when the transaction is repeated.
 pub(crate) fn hash(mut messages: &[u8], hasher: &mut impl Hasher) {
     while let [kind, a, b, c, d, ..] = *messages {

@@ -27,7 +27,7 @@ pub(crate) struct Blocks<'a> {
 
 pub(super) struct Block {
     pub(super) record_key: Bytes,
-    /// Not empty. Keys that are only relied on have no values.
+    /// Not empty. Keys that are only depended on have no values.
     pub(super) writes: Vec<Write>,
 }
 

@@ -52,14 +52,14 @@ const FOLD_KEEPING_VERSIONS: u8 = 104;
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
-const RELY: u8 = 2;
+const READ: u8 = 2;
 
 fn get_key(input: &mut Bytes) -> Result<StagedKey, DecodeError> {
     let (key, since) = (get_bytes(input)?, get_timestamp(input)?);
     let intent = match get_u8(input)? {
         PUT => Intent::Put(get_bytes(input)?),
         DELETE => Intent::Delete,
-        RELY => Intent::Rely,
+        READ => Intent::Read,
         _ => return Err(DecodeError("the intent of a staged key is unknown")),
     };
     Ok(StagedKey { key, since, intent })
@@ -74,7 +74,7 @@ fn put_key(out: &mut BytesMut, StagedKey { key, since, intent }: &StagedKey) {
             put_bytes(out, value);
         }
         Intent::Delete => out.put_u8(DELETE),
-        Intent::Rely => out.put_u8(RELY),
+        Intent::Read => out.put_u8(READ),
     }
 }
 

@@ -36,7 +36,7 @@ impl RowMachine {
         if let (StageState::Committed(at), Lane::Written) = (head.state, head.swept.0) {
             self.fold_next(batch, &mut head, at, limits)?;
         }
-        let is_folded = head.state == StageState::Discarded || head.swept.0 == Lane::Relied;
+        let is_folded = head.state == StageState::Discarded || head.swept.0 == Lane::Read;
         if is_folded && remove_blocks(batch, &mut head, limits.1)? {
             self.stages.remove(batch, transaction);
             // Old versions have waited for it.
@@ -75,7 +75,7 @@ impl RowMachine {
             Some((last, _)) if folded < found || !is_last => {
                 (Lane::Written, Span::key(&last.key).end)
             }
-            _ => (Lane::Relied, Bytes::new()),
+            _ => (Lane::Read, Bytes::new()),
         };
         self.write_folded(batch, head, at, replacements)?;
         let whole = ends.into_iter().take_while(|(end, _)| *end <= folded);
@@ -160,7 +160,7 @@ fn with_newest(
 fn remove_blocks(batch: &mut Batch, head: &mut Head, bytes_max: usize) -> Result<bool, Stop> {
     let (mut removed, mut bytes, mut is_last) = (Vec::new(), 0, true);
     let (first_lane, first_key) = head.swept.clone();
-    'all: for lane in [Lane::Written, Lane::Relied].into_iter().filter(|lane| *lane >= first_lane) {
+    'all: for lane in [Lane::Written, Lane::Read].into_iter().filter(|lane| *lane >= first_lane) {
         let first = if lane == first_lane { &first_key[..] } else { &[] };
         for block in Blocks::of_batch(batch).from(head, lane, first) {
             let block = block?;

@@ -48,11 +48,11 @@ pub struct StageStatus {
     pub folds: u32,
 }
 
-/// Keys that are only relied on lie apart, so that no reader has to pass them.
+/// Keys that are only depended on lie apart, so that no reader has to pass them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lane {
     Written = 0,
-    Relied = 1,
+    Read = 1,
 }
 
 /// By how much rows change a [`RowCount`].
@@ -246,7 +246,7 @@ impl Head {
             folds: get_u32(input)?,
             next_key: get_bytes(input)?,
             swept: (
-                if get_flags(input, 1)? == 0 { Lane::Written } else { Lane::Relied },
+                if get_flags(input, 1)? == 0 { Lane::Written } else { Lane::Read },
                 get_bytes(input)?,
             ),
             bounds: [get_list(input, span)?, get_list(input, span)?],

@@ -78,7 +78,7 @@ impl Stages {
     ) -> Result<Option<StageHolder>, StoreFailure> {
         for head in self.heads().filter(|head| head.state != StageState::Discarded) {
             if blocks.has((head, Lane::Written), span)?
-                || (head.is_undecided() && blocks.has((head, Lane::Relied), span)?)
+                || (head.is_undecided() && blocks.has((head, Lane::Read), span)?)
             {
                 return Ok(Some(head.name(blocks.layout.group)));
             }

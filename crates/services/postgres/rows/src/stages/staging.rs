@@ -49,15 +49,15 @@ impl RowMachine {
         if let Some(last) = keys.last() {
             head.next_key = Span::key(&last.key).end;
         }
-        let [written, relied] = lanes(keys);
+        let [written, read_keys] = lanes(keys);
         if let Some(refused) =
-            self.check_holders(batch, (transaction, reserver), &written, &relied)?
+            self.check_holders(batch, (transaction, reserver), &written, &read_keys)?
         {
             return Ok(refused);
         }
         blocks::append(batch, &mut head, Lane::Written, &written);
         if !planted(Bug::RelianceUnheld) {
-            blocks::append(batch, &mut head, Lane::Relied, &relied);
+            blocks::append(batch, &mut head, Lane::Read, &read_keys);
         }
         self.main.clock.0 += 1;
         self.stages.save(batch, Head { entries: number + 1, renewed: self.main.clock, ..head });
@@ -96,7 +96,7 @@ impl RowMachine {
                 match intent {
                     Intent::Put(value) => head.growth.change(key, before, Some(value.len())),
                     Intent::Delete => head.growth.change(key, before, None),
-                    Intent::Rely => {}
+                    Intent::Read => {}
                 }
             }
         }
@@ -109,11 +109,11 @@ impl RowMachine {
         batch: &Batch,
         (transaction, reserver): (u128, u128),
         written: &[Write],
-        relied: &[Write],
+        read_keys: &[Write],
     ) -> Result<Option<Outcome>, StoreFailure> {
         if self.held.len() > 0 {
             let read = |one: &Write| Read { span: Span::key(&one.key), since: Timestamp(0) };
-            let reads: Vec<Read> = relied.iter().map(read).collect();
+            let reads: Vec<Read> = read_keys.iter().map(read).collect();
             if let Some(holder) = self.held.meets(&reads, written.iter()) {
                 return Ok(Some(Outcome::Held(holder)));
             }
@@ -121,7 +121,7 @@ impl RowMachine {
         let blocks = Blocks::of_batch(batch);
         for other in self.undecided_but(Some(transaction)) {
             if holds_any(blocks, other, keys_of(written))?
-                || has_any(blocks, (other, Lane::Written), keys_of(relied))?
+                || has_any(blocks, (other, Lane::Written), keys_of(read_keys))?
             {
                 return Ok(Some(refusal_by(batch, other)));
             }
@@ -198,17 +198,17 @@ impl RowMachine {
     }
 }
 
-/// The written keys, and those that are only relied on.
+/// The written keys, and those that are only depended on.
 fn lanes(keys: Vec<StagedKey>) -> [Vec<Write>; 2] {
-    let (mut written, mut relied) = (Vec::with_capacity(keys.len()), Vec::new());
+    let (mut written, mut read_keys) = (Vec::with_capacity(keys.len()), Vec::new());
     for StagedKey { key, intent, .. } in keys {
         match intent {
             Intent::Put(value) => written.push(Write { key, value: Some(value) }),
             Intent::Delete => written.push(Write { key, value: None }),
-            Intent::Rely => relied.push(Write { key, value: None }),
+            Intent::Read => read_keys.push(Write { key, value: None }),
         }
     }
-    [written, relied]
+    [written, read_keys]
 }
 
 fn keys_of(writes: &[Write]) -> impl Iterator<Item = &Bytes> + Clone {
@@ -229,14 +229,14 @@ fn has_any<'a>(
     Ok(false)
 }
 
-/// Whether the stage writes one of these keys, or relies on it.
+/// Whether the stage writes one of these keys, or depends on it.
 fn holds_any<'a>(
     blocks: Blocks<'_>,
     head: &Head,
     keys: impl Iterator<Item = &'a Bytes> + Clone,
 ) -> Result<bool, StoreFailure> {
     Ok(has_any(blocks, (head, Lane::Written), keys.clone())?
-        || has_any(blocks, (head, Lane::Relied), keys)?)
+        || has_any(blocks, (head, Lane::Read), keys)?)
 }
 
 fn refusal_by(batch: &Batch, head: &Head) -> Outcome {

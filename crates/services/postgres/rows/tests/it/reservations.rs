@@ -124,7 +124,7 @@ fn deleting_an_absent_row_refuses_no_reader() {
     let (absent, there) = (key("t001"), key("t002"));
     group.commit(vec![], vec![write(&there, Some(1))]);
     group.commit(vec![], vec![write(&absent, None), write(&there, Some(1))]);
-    let mut relying_on = |row| group.commit(vec![read(Span::key(row), 1)], vec![]);
-    assert!(matches!(relying_on(&absent), Outcome::Committed(_)));
-    assert_eq!(relying_on(&there), Outcome::Changed);
+    let mut depending_on = |row| group.commit(vec![read(Span::key(row), 1)], vec![]);
+    assert!(matches!(depending_on(&absent), Outcome::Committed(_)));
+    assert_eq!(depending_on(&there), Outcome::Changed);
 }

@@ -226,7 +226,7 @@ fn a_reader_moves_reads_up_that_nothing_has_changed() {
 #[test]
 fn only_new_rows_and_kept_versions_need_room_on_the_disk() {
     let takes_space = |intent| entry(1, 0, keys(0..3, &intent)).needs().takes_space;
-    assert_eq!([put("new"), Intent::Delete, Intent::Rely].map(takes_space), [true, false, false]);
+    assert_eq!([put("new"), Intent::Delete, Intent::Read].map(takes_space), [true, false, false]);
     assert!(!fold(1, 1).needs().takes_space);
     let early = StageCommand::Fold { transaction: 1, keys: 1, bytes: 1, keeps_versions: true };
     assert!(Command::Stage(early).needs().takes_space);

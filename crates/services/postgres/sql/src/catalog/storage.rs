@@ -320,7 +320,7 @@ fn unbound(relation: &Arc<Relation>) -> Arc<Relation> {
     }
 }
 
-/// How a sequence counts in the transaction's view. Its commit relies on that.
+/// How a sequence counts in the transaction's view. Its commit depends on that.
 pub(crate) fn load_sequence(
     transaction: &mut Transaction,
     database: u32,
@@ -376,7 +376,7 @@ fn read_span(transaction: &mut Transaction, mut span: Span) -> Result<Vec<Row>> 
 }
 
 /// Writes what differs between `before` and `after`, and the roots of what has changed. The commit
-/// has to rely on the root: see `context::other_changes`.
+/// has to depend on the root: see `context::other_changes`.
 pub(crate) fn save(
     transaction: &mut Transaction,
     before: &Catalog,

@@ -1,8 +1,8 @@
 //! Copy: one step of a changefeed's snapshot, which is one transaction.
 //!
-//! The first step notes where the table ends. Each further one sends the next rows, relies on them,
-//! and moves the mark, all in one commit. So any step may fail or run twice. Not here: who runs the
-//! steps (`sql_tasks`).
+//! The first step notes where the table ends. Each further one sends the next rows, depends on
+//! them, and moves the mark, all in one commit. So any step may fail or run twice. Not here: who
+//! runs the steps (`sql_tasks`).
 
 use std::sync::Arc;
 
@@ -127,7 +127,7 @@ fn copy_rows(
     if !planted(Bug::FeedCopyUnchecked) {
         let transaction = context.transaction()?;
         let read = Span { start: rest.start.clone(), end: batch.end.clone() };
-        transaction.rely_on(read, transaction.timestamp());
+        transaction.depend_on(read, transaction.timestamp());
     }
     let uncopied = Span { start: batch.end.slice(STORAGE_BYTES..), end: end.clone() };
     let after = Progress { copied_rows: before.copied_rows + batch.rows as u64, uncopied };

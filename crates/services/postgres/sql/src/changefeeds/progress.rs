@@ -3,10 +3,10 @@
 //! A *place* is a row's key without its storage, so it outlasts a rewrite of the table. A feed's
 //! storage has two rows: the progress, and the *mark*, whose key is the first uncopied place.
 //!
-//! - A writer of a copied place sends its record. Places stay copied, so it relies on nothing.
-//! - A writer of an uncopied place sends nothing, and relies on there being no mark beyond it. So
+//! - A writer of a copied place sends its record. Places stay copied, so it depends on nothing.
+//! - A writer of an uncopied place sends nothing, and depends on there being no mark beyond it. So
 //!   it conflicts with the step that passes its row, and with no earlier one.
-//! - That step relies on its rows. Whichever of the two commits second runs again.
+//! - That step depends on its rows. Whichever of the two commits second runs again.
 //!
 //! Places behind the table's last row count as copied from the start, so appends never conflict.
 //!
@@ -157,7 +157,7 @@ pub(super) fn is_copied(context: &mut Context, feed: &Changefeed, key: &[u8]) ->
     let own_row = Progress::key(feed, Snapshot::Initial);
     let Some(Progress { uncopied, .. }) = progress else {
         // The first step locks the table, so it waits for this transaction.
-        context.transaction()?.rely_on_row(&own_row);
+        context.transaction()?.depend_on_row(&own_row);
         return Ok(false);
     };
     // The number of a feed that is rolled back may be given out again.
@@ -177,7 +177,7 @@ pub(super) fn is_copied(context: &mut Context, feed: &Changefeed, key: &[u8]) ->
         let start = Span::key(&own_key(feed, MARK, place)).end;
         let transaction = context.transaction()?;
         let beyond = Span { start, end: own_key(feed, MARK + 1, &[]) };
-        transaction.rely_on(beyond, transaction.timestamp());
+        transaction.depend_on(beyond, transaction.timestamp());
     }
     Ok(false)
 }

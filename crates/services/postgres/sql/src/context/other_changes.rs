@@ -1,9 +1,9 @@
 //! Other changes: schema changes that others commit while a transaction has its own ones open.
 //!
-//! Each change writes the root of its database, and the commit relies on that. So that a long
+//! Each change writes the root of its database, and the commit depends on that. So that a long
 //! migration outlasts the changes of others, it looks at each new view for what they have changed.
 //! If that is independent of its own changes (`catalog::footprint`), it reads both from then on,
-//! and relies on the root from that view on. Otherwise its commit is refused.
+//! and depends on the root from that view on. Otherwise its commit is refused.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -107,7 +107,7 @@ impl Context {
         self.transaction.base.as_ref().and_then(|base| base.newer).map_or(0, |root| root.next_oid)
     }
 
-    /// Has the commit rely on the catalog of a new view, if the isolation allows one.
+    /// Has the commit depend on the catalog of a new view, if the isolation allows one.
     pub(crate) fn renew_view_to_commit(&mut self) {
         if self.transaction.isolation == Isolation::ReadCommitted {
             self.transaction.view_is_current = false;
@@ -132,7 +132,7 @@ impl Context {
         let catalog = self.catalog()?;
         let Some(Base { since, newer, .. }) = self.transaction.base else { return Ok(()) };
         let transaction = self.transaction()?;
-        transaction.rely_on(Span::key(&root_key(catalog.database)), since);
+        transaction.depend_on(Span::key(&root_key(catalog.database)), since);
         if let Some(newer) = newer {
             // Sessions tell catalogs apart by their versions.
             let version = catalog.version.max(newer.version) + 1;

@@ -40,7 +40,7 @@ pub(crate) struct Run {
     pub(crate) collects_first: bool,
     /// The statement can come to a row a second time, so it remembers those that it writes.
     pub(crate) notes_written: bool,
-    /// Descriptors that the plan was made from, until the statement relies on them.
+    /// Descriptors that the plan was made from, until the statement depends on them.
     pub(crate) resolved: Option<Arc<[u32]>>,
     /// The segment of the timeline in which it has last called a function that may sleep.
     pub(crate) call_segment: Option<usize>,

@@ -2,7 +2,7 @@
 
 use sql_transactions::{Savepoint as Written, Transaction};
 
-use super::reliance::RelianceMark;
+use super::dependencies::DependencyMark;
 use super::{Context, Isolation};
 use crate::changefeeds::OpenPack;
 use crate::write::{AfterMark, DeferredMark};
@@ -13,7 +13,7 @@ use crate::write::{AfterMark, DeferredMark};
 pub(crate) struct Savepoint {
     written: Written,
     open_pack: OpenPack,
-    reliance: RelianceMark,
+    dependencies: DependencyMark,
     deferred: DeferredMark,
     new_keys: usize,
     destructive: usize,
@@ -45,7 +45,7 @@ impl Context {
         Savepoint {
             written: self.written_so_far(),
             open_pack: self.transaction.open_pack.clone(),
-            reliance: self.reliance_mark(),
+            dependencies: self.dependency_mark(),
             deferred: self.transaction.deferred.mark(),
             new_keys: self.transaction.row_sets.new_keys,
             destructive: self.transaction.destructive.len(),
@@ -64,7 +64,7 @@ impl Context {
             self.forget_changed_catalog();
         }
         if self.transaction.isolation == Isolation::ReadCommitted {
-            self.forget_reliance_since(&savepoint.reliance);
+            self.forget_dependencies_since(&savepoint.dependencies);
         }
         self.transaction.open_pack.clone_from(&savepoint.open_pack);
         self.transaction.deferred.go_back_to(&savepoint.deferred);

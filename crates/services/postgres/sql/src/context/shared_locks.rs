@@ -190,7 +190,7 @@ impl Context {
     /// For the rest of the statement, the locks of this node and the check at commit have to do.
     pub(super) fn go_on_without_leader(&mut self) {
         self.shared_locks.is_unknown = true;
-        self.transaction.reliance.lacks_locks = true;
+        self.transaction.dependencies.lacks_locks = true;
     }
 
     /// Fails if the last request has.

@@ -17,7 +17,7 @@ impl Context {
             let held = transaction.held_bytes();
             let is_over = held > UNCOMMITTED_BYTES && !transaction.may_stage();
             let held = held + self.tuple_ids.bytes;
-            let is_due = transaction.is_full() && !self.transaction.reliance.is_looking;
+            let is_due = transaction.is_full() && !self.transaction.dependencies.is_looking;
             if is_over || is_due || self.work.hold_written(held).is_err() {
                 self.make_room()?;
             }

@@ -1,7 +1,7 @@
 //! Table locks: what keeps writers away from a table that a transaction changes or has locked.
 //!
-//! A lock is part of the commit. From the grant on, its holder relies on all rows of the table, and
-//! it writes the descriptor that all writers rely on. So the second one to commit is refused.
+//! A lock is part of the commit. From the grant on, its holder depends on all rows of the table,
+//! and it writes the descriptor that all writers depend on. So the second one to commit is refused.
 //! Waiting only avoids refusals, and a lock that is lost loses no data. Three things make others
 //! wait:
 //!
@@ -158,7 +158,7 @@ impl Context {
         result
     }
 
-    /// For changes that PostgreSQL lets writers pass. They rely on the rows that they read.
+    /// For changes that PostgreSQL lets writers pass. They depend on the rows that they read.
     pub(crate) fn without_table_locks<T>(
         &mut self,
         inside: impl FnOnce(&mut Self) -> Result<T>,
@@ -189,7 +189,7 @@ impl Context {
         taken.extend(self.exclude_users(&wanted, waits)?);
         taken.into_iter().for_each(|key| self.hold_to_the_end(key));
         self.reserve_rows(&wanted)?;
-        wanted.iter().try_for_each(|lock| self.begin_relying(&lock.table))
+        wanted.iter().try_for_each(|lock| self.add_dependency(&lock.table))
     }
 
     /// Waits for the writers of these tables. Returns the keys of the locks.
@@ -261,7 +261,7 @@ impl Context {
         Err(Need::Reserve(spans).into())
     }
 
-    fn begin_relying(&mut self, table: &Relation) -> Result<()> {
+    fn add_dependency(&mut self, table: &Relation) -> Result<()> {
         let grant = self.transaction.table_locks.granted.get(&table.oid);
         let Some(Grant { rows, since: None, .. }) = grant else { return Ok(()) };
         let (rows, descriptor) =
@@ -307,9 +307,9 @@ impl Context {
             if rows.as_ref().is_some_and(|rows| rows.start == sequence_key(number)) {
                 void_counter(transaction, number)?;
             }
-            transaction.rely_on(Span::key(&key), since);
+            transaction.depend_on(Span::key(&key), since);
             if let Some(rows) = rows.filter(|_| !planted(Bug::MigrationUnchecked)) {
-                transaction.rely_on(rows, since);
+                transaction.depend_on(rows, since);
             }
         }
         Ok(())
@@ -318,7 +318,7 @@ impl Context {
     /// Waits for a holder, and has the commit refused if one comes first all the same.
     pub(crate) fn use_table(&mut self, table: u32, usage: TableUse) -> Result<()> {
         self.share_table(table, usage, true)?;
-        self.rely_on_descriptor(table)
+        self.depend_on_descriptor(table)
     }
 
     /// Keeps holders away until the transaction ends. Returns whether it does.

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use sql_rows::Timestamp;
 use sql_transactions::Transaction;
 
+use super::dependencies::CommitDependencies;
 use super::other_changes::Base;
-use super::reliance::Reliance;
 use super::row_locks::RowSets;
 use super::shared_locks::Held;
 use super::table_locks::TableLocks;
@@ -59,7 +59,7 @@ pub(crate) struct TransactionState {
     pub(super) row_sets: RowSets,
     pub(super) lock_depth: usize,
     pub(super) table_locks: TableLocks,
-    pub(super) reliance: Reliance,
+    pub(super) dependencies: CommitDependencies,
     /// Constraints that are checked at COMMIT.
     pub(crate) deferred: Deferred,
     /// Those that programs have opened, also before the running statement.

@@ -434,14 +434,14 @@ pub(super) fn settle_users_of_owned_sequences(
     Ok(())
 }
 
-fn relies_on(constraint: &Constraint, indexes: &[u32]) -> bool {
+fn depends_on(constraint: &Constraint, indexes: &[u32]) -> bool {
     match &constraint.kind {
         ConstraintKind::ForeignKey(key) => indexes.contains(&key.index),
         ConstraintKind::Check(_) => false,
     }
 }
 
-/// Foreign keys rely on the unique index that they refer to.
+/// Foreign keys depend on the unique index that they refer to.
 pub(super) fn refuse_if_referred(
     catalog: &Catalog,
     relation: &Relation,
@@ -450,7 +450,7 @@ pub(super) fn refuse_if_referred(
     what: &str,
 ) -> Result<()> {
     for (table, constraint) in catalog.referring(relation.oid) {
-        if relies_on(&constraint, indexes) && !cascade {
+        if depends_on(&constraint, indexes) && !cascade {
             let dependent = format!("constraint {} on table {}", constraint.name, table.name);
             return Err(still_needed(what, format!("{dependent} depends on {what}")));
         }
@@ -460,7 +460,7 @@ pub(super) fn refuse_if_referred(
 
 pub(super) fn drop_references_to(catalog: &mut Catalog, relation: &Relation, indexes: &[u32]) {
     for (table, constraint) in catalog.referring(relation.oid) {
-        if relies_on(&constraint, indexes) {
+        if depends_on(&constraint, indexes) {
             remove_constraint(catalog, table.oid, constraint.oid);
         }
     }
@@ -718,7 +718,7 @@ fn remove_rows(context: &mut Context, tables: &[Arc<Relation>]) -> Result<()> {
         && context.programs.triggers() == 0
         && has_no_keys(context, table)?
     {
-        // The statement runs again once it has the lock, which relies on the rows.
+        // The statement runs again once it has the lock, which depends on the rows.
         let lock = TableLock { table: table.clone(), mode: TableMode::Exclusive };
         return context.lock_tables(vec![lock], true);
     }

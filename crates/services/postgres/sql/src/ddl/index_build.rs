@@ -1,8 +1,8 @@
 //! Index build: CREATE INDEX CONCURRENTLY and REINDEX, as several transactions of one statement.
 //!
-//! 1. *Define* commits the index as `building`. Each commit relies on its tables' descriptors,
+//! 1. *Define* commits the index as `building`. Each commit depends on its tables' descriptors,
 //!    so all later ones maintain the index.
-//! 2. *Fill* passes the table in batches. A batch relies on its rows and writes their entries.
+//! 2. *Fill* passes the table in batches. A batch depends on its rows and writes their entries.
 //! 3. *Publish* commits that the index is valid.
 //!
 //! Invariant: each entry of a building index belongs to a row. So any step can run twice, and a
@@ -32,7 +32,7 @@ use crate::limits::CHUNK_BYTES;
 use crate::outcome::Result;
 use crate::write::TableWriter;
 
-/// Entries of a batch, and so its rows. With what else it relies on, its commit is not staged.
+/// Entries of a batch, and so its rows. With what else it depends on, its commit is not staged.
 const BATCH_KEYS: usize = STAGED_KEYS - 100;
 /// The same in bytes.
 const BATCH_BYTES: usize = STAGED_BYTES / 2;
@@ -219,7 +219,7 @@ impl IndexBuild {
         if !planted(Bug::BuildUnchecked) {
             let transaction = context.transaction()?;
             let read = Span { start: rest.start, end: end.clone() };
-            transaction.rely_on(read, transaction.timestamp());
+            transaction.depend_on(read, transaction.timestamp());
         }
         let rest = Span { start: end, end: rest.end };
         Ok(Threshold::IndexedRows.crossed_if(!rest.is_empty()).then_some(rest))

@@ -5,7 +5,7 @@
 //! runs again.
 //!
 //! VALIDATE CONSTRAINT needs neither. All commits since the constraint was added obey it, so if it
-//! holds in one view, it holds in all later ones. The commit relies on the catalog alone, and is
+//! holds in one view, it holds in all later ones. The commit depends on the catalog alone, and is
 //! refused if the constraint or one of its tables has changed (`context::other_changes`).
 
 use mutants::Threshold;

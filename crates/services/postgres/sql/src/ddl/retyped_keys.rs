@@ -99,7 +99,7 @@ pub(super) fn prove_rows(
     constraint: &Constraint,
 ) -> Result<()> {
     if let ConstraintKind::ForeignKey(key) = &constraint.kind {
-        // The lock relies on all referred rows at once.
+        // The lock depends on all referred rows at once.
         super::locked_tables::lock_with_partitions(context, key.table)?;
     }
     for leaf in leaves(&*context.catalog()?, table) {

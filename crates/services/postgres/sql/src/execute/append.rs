@@ -18,7 +18,7 @@ pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result
     };
     if context.look() == Check::AtCommit {
         // A partition may be added.
-        context.rely_on(table)?;
+        context.depend_on(table)?;
     }
     let wanted = router.wanted(restrictions, context)?;
     let waiting: VecDeque<_> = wanted.into_iter().map(|place| inputs[place].clone()).collect();

@@ -4,7 +4,7 @@
 //! first row that the others still allow, and no row is fetched before all agree (a leapfrog join:
 //! Veldhuizen, "Leapfrog Triejoin", 2014). Each element takes the memory of one chunk of entries.
 //!
-//! Invariant: a row is passed over only because of a read that the transaction relies on.
+//! Invariant: a row is passed over only because of a read that the transaction depends on.
 
 use bytes::Bytes;
 use mutants::Threshold;

@@ -48,7 +48,7 @@ struct Lock {
 pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result<Box<dyn Cursor>> {
     let Node::Lock { input, keys, mode, wait } = node else { unreachable!("it is a lock") };
     context.resume_row_sets()?;
-    context.rely_on_resolved(None)?;
+    context.depend_on_resolved(None)?;
     let wanted = demand.most().unwrap_or(usize::MAX);
     Ok(Box::new(Lock {
         input: open_for(input, Demand::About(rows_ahead(*wait, wanted)), context)?,

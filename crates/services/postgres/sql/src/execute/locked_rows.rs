@@ -1,8 +1,8 @@
 //! Locked rows: what a row lock adds to the commit, for the case that the lock is lost.
 //!
-//! The holder relies on what the excluded transactions write, and writes what they rely on:
+//! The holder depends on what the excluded transactions write, and writes what they depend on:
 //!
-//! | Lock              | Relies on                     | Writes as it is         |
+//! | Lock              | Depends on                     | Writes as it is         |
 //! |-------------------|-------------------------------|-------------------------|
 //! | FOR KEY SHARE     | the row's keys                |                         |
 //! | FOR SHARE         | the row                       |                         |
@@ -196,7 +196,7 @@ impl LockedRows {
         match self.mode {
             RowLock::KeyShare => {
                 if witness.is_none() {
-                    rely_on_existence(key, context)?;
+                    depend_on_existence(key, context)?;
                 }
                 for key in keys {
                     context.get(&key, Check::AtCommit)?;
@@ -226,7 +226,7 @@ impl LockedRows {
     }
 }
 
-fn rely_on_existence(key: &Bytes, context: &mut Context) -> Result<()> {
+fn depend_on_existence(key: &Bytes, context: &mut Context) -> Result<()> {
     let key = key.clone();
     let exists = move |context: &mut Context| {
         Ok(context.get(&key, Check::AtCommit)?.is_some() || context.transaction()?.writes(&key))
@@ -238,7 +238,7 @@ fn has_row(table: &Relation, key: &[u8]) -> bool {
     key.starts_with(&table.storage.to_be_bytes())
 }
 
-/// Writes what is there. It changes only with the locked row, which the commit relies on.
+/// Writes what is there. It changes only with the locked row, which the commit depends on.
 fn rewrite(key: Bytes, context: &mut Context) -> Result<()> {
     let transaction = context.transaction()?;
     if !transaction.writes(&key)

@@ -1,6 +1,6 @@
 //! Scans: rows of tables, as a whole or found by an index, in either direction.
 //!
-//! A scan reads in chunks that grow, and relies only on the chunks that it has fetched. Not here:
+//! A scan reads in chunks that grow, and depends only on the chunks that it has fetched. Not here:
 //! where the rows lie (`spans`).
 
 mod decoding;
@@ -126,7 +126,7 @@ pub(super) fn open(
     }
     let check = context.look();
     if check == Check::AtCommit {
-        context.rely_on(&scan.table)?;
+        context.depend_on(&scan.table)?;
     }
     table_scan(node, check, demand, context)
 }
@@ -385,7 +385,7 @@ impl Cursor for TableScan {
 }
 
 /// Whether spans have more than `entries_max` entries. That decides a plan only, so no commit
-/// relies on it.
+/// depends on it.
 pub(super) fn has_more_entries(
     spans: &[Span],
     entries_max: usize,

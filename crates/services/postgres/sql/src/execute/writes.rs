@@ -38,7 +38,7 @@ pub(crate) fn run(plan: &PlanKind, context: &mut Context) -> Result<Written> {
     };
     if let Some(table) = table {
         context.reserve_wanted()?;
-        context.rely_on_resolved(Some(table.oid))?;
+        context.depend_on_resolved(Some(table.oid))?;
         context.note_written_table(table.oid);
     }
     fire_for_statement(plan, true, context)?;
@@ -183,7 +183,7 @@ fn upsert(
 ) -> Result<Option<(Row, bool)>> {
     let Some(row) = writer.prepared(row, context)? else { return Ok(None) };
     check_policies(&checks.inserted, &row, context)?;
-    // An insert checks its keys again under their locks, and an update relies on its row.
+    // An insert checks its keys again under their locks, and an update depends on its row.
     let find = |context: &mut Context| writer.find_conflict(&row, &conflict.indexes, context);
     let Some((key, old)) = context.only_looking(find)? else {
         return writer.insert_prepared(row, context).map(|row| Some((row, false)));
@@ -194,7 +194,7 @@ fn upsert(
         return refuse(state::CARDINALITY_VIOLATION, message);
     }
     context.lock_next(changed, &key)?;
-    context.transaction()?.rely_on_row(&key);
+    context.transaction()?.depend_on_row(&key);
     // Before WHERE, which must not see a hidden row.
     check_policies(&checks.before_update, &old, context)?;
     let mut both = old.clone();

@@ -28,7 +28,7 @@ pub(super) const UNKNOWN_ROWS: f64 = 100.0;
 pub(super) const UNKNOWN_VALUES: f64 = 200.0;
 /// Elements of an array that is not known yet.
 pub(super) const UNKNOWN_ELEMENTS: f64 = 10.0;
-/// What an index may cost more than the whole table. The commit relies on fewer rows then, and the
+/// What an index may cost more than the whole table. The commit depends on fewer rows then, and the
 /// plan stays good while a small table grows.
 pub(super) const INDEX_PREFERENCE: f64 = 1000.0;
 

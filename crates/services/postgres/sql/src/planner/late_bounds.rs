@@ -25,7 +25,7 @@ pub(super) struct Choice {
     pub(super) estimate: Estimate,
     /// It stops after so many rows.
     pub(super) wanted: Option<f64>,
-    /// The nodes above rely on the order of its rows.
+    /// The nodes above depend on the order of its rows.
     pub(super) is_ordered: bool,
 }
 

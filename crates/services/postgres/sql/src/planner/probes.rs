@@ -3,7 +3,7 @@
 //! A table's row count is exact. A probe counts the first entries of a span. If there are more, it
 //! reads the last key too, and assumes that the keys between are as dense as the first ones.
 //!
-//! Invariant: what is read here decides a plan only. No commit relies on it, and a read that would
+//! Invariant: what is read here decides a plan only. No commit depends on it, and a read that would
 //! have to wait is left out.
 
 use std::collections::BTreeMap;

@@ -25,9 +25,9 @@ pub(crate) struct Inlined {
 }
 
 impl Inlined {
-    /// Relies on and locks what a call would. Each run of the plan has to.
+    /// Depends on and locks what a call would. Each run of the plan has to.
     pub(crate) fn enter(&self, context: &mut Context) -> Result<()> {
-        super::rely_on(&self.routine, context)?;
+        super::depend_on(&self.routine, context)?;
         crate::ddl::lock_referring(context, &self.resolved, None)
     }
 }

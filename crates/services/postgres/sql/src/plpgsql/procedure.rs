@@ -14,7 +14,7 @@ use super::code::{Instruction, Source, Sql};
 use super::embedded::Answer;
 use super::frame::Frame;
 use super::interpreter::Flow;
-use super::{Language, Shape, compiler, domains, rely_on};
+use super::{Language, Shape, compiler, depend_on, domains};
 use crate::catalog::Routine;
 use crate::context::{Context, Run};
 use crate::execute::evaluate::evaluate_all;
@@ -74,7 +74,7 @@ impl Procedure {
         let arguments =
             context.nested(run, |context| evaluate_all(&call.arguments, &[], context))?;
         domains::check_arguments(routine, &arguments, context)?;
-        rely_on(routine, context)?;
+        depend_on(routine, context)?;
         let mut frame = Frame::new(context.program(routine)?);
         frame.shape = Shape::of(routine, context)?;
         frame.begin(arguments);

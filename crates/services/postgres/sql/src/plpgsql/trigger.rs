@@ -7,7 +7,7 @@ use sql_types::value::datum::{Array, Datum};
 
 use super::code::SQLERRM;
 use super::frame::Frame;
-use super::{Shape, rely_on};
+use super::{Shape, depend_on};
 use crate::bind::{Fields, GivenTable};
 use crate::catalog::{Relation, Routine, Trigger, TriggerEvent};
 use crate::context::Context;
@@ -51,7 +51,7 @@ pub(crate) fn fire(firing: Firing<'_>, context: &mut Context) -> Result<Datum> {
 fn run(firing: Firing<'_>, context: &mut Context) -> Result<Datum> {
     context.burn(10)?;
     let routine = firing.routine;
-    rely_on(routine, context)?;
+    depend_on(routine, context)?;
     context.within(routine, false, |context| {
         let program = context.program(routine)?;
         let mut frame = Frame::new(program);

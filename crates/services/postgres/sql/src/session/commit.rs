@@ -1,7 +1,7 @@
 //! Commit: the last checks of a transaction, and its way to the host.
 //!
 //! A large transaction takes two steps. Its bulk is staged first, which may take minutes. Only then
-//! does it look at the catalog again, so it relies on the catalog's root for a moment only.
+//! does it look at the catalog again, so it depends on the catalog's root for a moment only.
 
 use sql_rows::Commit;
 use sql_transactions::Phase;
@@ -125,7 +125,7 @@ impl Session {
                 }
                 return Ok(None);
             }
-            self.context.commit_reliance();
+            self.context.commit_dependencies();
             let bulk = self.context.take_bulk();
             // From here on, nothing may take the transaction back to a savepoint.
             self.committing = self.context.is_sealed();

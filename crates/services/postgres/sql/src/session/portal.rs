@@ -310,7 +310,7 @@ impl Session {
         work: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
         let savepoint = self.context.savepoint();
-        let (notices, reliance) = (self.context.notices.len(), self.context.reliance_mark());
+        let (notices, dependencies) = (self.context.notices.len(), self.context.dependency_mark());
         self.context.begin_attempt(run);
         let settings = self.context.settings.clone();
         let placeholders = self.context.placeholders.clone();
@@ -348,7 +348,7 @@ impl Session {
                         self.context.tally.forget_attempt();
                         self.context.repeat_random(&random);
                     }
-                    self.context.forget_reliance_since(&reliance);
+                    self.context.forget_dependencies_since(&dependencies);
                 }
                 Err(fail)
             }

@@ -241,7 +241,7 @@ impl TableWriter {
                 let mark = context.transaction()?.read_mark();
                 run(&DeferredCheck { table, constraint, values, kind }, context)?;
                 if context.holds_table(referred, TableMode::Share) {
-                    // The lock relies on all its rows at once.
+                    // The lock depends on all its rows at once.
                     context.transaction()?.forget_reads_since(mark);
                 }
             }
@@ -311,7 +311,7 @@ pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
                 }
             } else if context.transaction.deferred.has(check.subject()) {
                 // The check keeps the table as it is now, and COMMIT has a newer view.
-                context.rely_on(&check.table)?;
+                context.depend_on(&check.table)?;
                 context.transaction.deferred.push(Event::Reference(check.into_owned()));
                 context.spill_queues()?;
             } else {

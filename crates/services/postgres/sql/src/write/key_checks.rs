@@ -1,7 +1,7 @@
 //! Key checks: deferrable keys and exclusion constraints, checked after their rows are written.
 //!
 //! Their index entries may repeat. An entry begins with the keys that are compared by `=`, and only
-//! rows of one such *group* can conflict. A check reads the group, and the commit relies on that
+//! rows of one such *group* can conflict. A check reads the group, and the commit depends on that
 //! read. So of two transactions with conflicting rows, the second to commit fails at any node.
 //!
 //! If the only other key is a range with `&&`, the group is sorted by it. Sorted ranges overlap
@@ -332,7 +332,7 @@ impl TableWriter {
             {
                 let values = checked.writer.values(row, context)?;
                 if let Some(other) = check.rival(&self.table, &values, Check::AtCommit, context)? {
-                    context.transaction()?.rely_on_row(&other.key);
+                    context.transaction()?.depend_on_row(&other.key);
                     return Ok(Some((other.key, other.row)));
                 }
             }

@@ -1,7 +1,7 @@
 //! Keys: what foreign keys refer to in a row, and the lock that a writer needs to take that away.
 //!
 //! A *witness* is a row's primary key alone, in a storage of its own. The check of a foreign key
-//! relies on it and not on the row, so it does not conflict with changes of other columns.
+//! depends on it and not on the row, so it does not conflict with changes of other columns.
 //!
 //! Invariant: a commit that adds or removes a row changes what lies under the key of its witness.
 //! That holds without a copy of the keys which are there before the first reference:
@@ -35,7 +35,7 @@ pub(crate) fn witness_key(table: &Relation, row: &[u8]) -> Option<Bytes> {
     Some(key.into())
 }
 
-/// Whether the row with this witness exists. The commit relies on that, and not on its columns.
+/// Whether the row with this witness exists. The commit depends on that, and not on its columns.
 pub(super) fn is_witnessed(
     table: &Relation,
     witness: &Bytes,
@@ -63,7 +63,7 @@ impl TableWriter {
     pub(super) fn remove_witness(&self, key: &Bytes, context: &mut Context) -> Result<()> {
         let Some(witness) = witness_key(&self.table, key) else { return Ok(()) };
         let transaction = context.transaction()?;
-        // Own writes do not count: the last one replaces them. The commit relies on the row.
+        // Own writes do not count: the last one replaces them. The commit depends on the row.
         let committed = transaction.view();
         if self.table.lacks_witnesses
             && committed.get(&witness)?.is_none()

@@ -128,7 +128,7 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Relies on a row that is about to be deleted or written again, and returns its stored form.
+    /// Depends on a row that is about to be deleted or written again, and returns its stored form.
     /// That has to go to [`Self::delete_row`] or [`Self::replace_row`].
     ///
     /// Index entries are removed by the values of `old`. So the row is refused if a function or

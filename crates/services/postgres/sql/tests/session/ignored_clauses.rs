@@ -103,7 +103,7 @@ fn clauses_that_are_not_built_are_rejected() {
 }
 
 #[test]
-fn what_users_rely_on_and_is_not_built_raises_one_warning() {
+fn what_users_depend_on_and_is_not_built_raises_one_warning() {
     let mut client = client();
     for statement in [
         "grant select on t to ann",

@@ -1,4 +1,4 @@
-//! GIN indexes: which conditions they serve, and what a transaction relies on that reads them.
+//! GIN indexes: which conditions they serve, and what a transaction depends on that reads them.
 
 use mutants::{Assertions, Bug, plant};
 

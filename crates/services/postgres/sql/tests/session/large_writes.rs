@@ -106,7 +106,7 @@ fn a_refused_stage_ends_as_a_refused_commit() {
 }
 
 #[test]
-fn a_deferred_check_of_a_staged_transaction_is_relied_on() {
+fn a_deferred_check_of_a_staged_transaction_is_depended_on() {
     let _shrunk = spill_early(1000);
     let (mut client, mut other) = clients(Nodes::Two, FILLED);
     works(&mut client, "create table c (id int references t deferrable initially deferred)");

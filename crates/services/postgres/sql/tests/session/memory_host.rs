@@ -55,7 +55,7 @@ fn with_bulk(mut commit: Commit, bulk: Option<Bulk>) -> Commit {
                 commit.writes.push(sql_rows::Write { key, value: Some(value) })
             }
             sql_rows::Intent::Delete => commit.writes.push(sql_rows::Write { key, value: None }),
-            sql_rows::Intent::Rely => {}
+            sql_rows::Intent::Read => {}
         }
     }
     commit

@@ -246,7 +246,7 @@ fn a_repeatable_read_transaction_that_begins_with_locks_takes_its_view_afterward
 }
 
 #[test]
-fn a_lock_behind_the_snapshot_of_a_repeatable_read_transaction_relies_on_the_snapshot() {
+fn a_lock_behind_the_snapshot_of_a_repeatable_read_transaction_depends_on_the_snapshot() {
     let (mut migration, mut writer) = clients(Nodes::One, SCHEMA);
     works(&mut migration, "begin isolation level repeatable read; select from log");
     works(&mut writer, INSERT);

@@ -58,7 +58,7 @@ fn a_wider_integer_rewrites_only_what_is_computed_from_it() {
 }
 
 #[test]
-fn a_new_foreign_key_relies_on_the_referred_table_as_a_whole() {
+fn a_new_foreign_key_depends_on_the_referred_table_as_a_whole() {
     let mut host = MemoryHost::with_shared_locks();
     let mut migration = client(
         &mut host,

@@ -96,7 +96,7 @@ fn neighbouring_rows_of_an_index_are_scanned_and_distant_ones_are_not() {
 }
 
 #[test]
-fn a_scan_of_neighbours_shows_own_writes_and_relies_only_on_the_named_rows() {
+fn a_scan_of_neighbours_shows_own_writes_and_depends_only_on_the_named_rows() {
     let mut host = MemoryHost::default();
     let (mut client, mut other) = (host.connect(), host.connect());
     client.measure(&sales("int", "g"));

@@ -40,7 +40,7 @@ fn writers_do_not_have_a_validation_refused() {
 }
 
 #[test]
-fn a_validation_finds_older_rows_and_relies_on_its_own_repairs() {
+fn a_validation_finds_older_rows_and_depends_on_its_own_repairs() {
     for (table, constraint) in cases() {
         let (mut migration, mut writer) =
             clients(Nodes::Two, &schema(table, "(1, 9, 'z')", constraint));

@@ -96,6 +96,6 @@ fn write_of(StagedKey { key, intent, .. }: StagedKey) -> Option<Write> {
     match intent {
         Intent::Put(value) => Some(Write { key, value: Some(value) }),
         Intent::Delete => Some(Write { key, value: None }),
-        Intent::Rely => None,
+        Intent::Read => None,
     }
 }

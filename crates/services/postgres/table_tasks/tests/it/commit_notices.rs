@@ -17,7 +17,7 @@ fn holding() -> (Cluster, Vec<Client>, Vec<Bytes>) {
     (cluster, clients, rows)
 }
 
-/// The holder adds to the first row, and relies on the last one, which `meanwhile` may change.
+/// The holder adds to the first row, and depends on the last one, which `meanwhile` may change.
 fn commit(
     cluster: &mut Cluster,
     holder: &Client,

@@ -1,4 +1,4 @@
-//! Key Reads: the single keys that a transaction relies on, each checked by itself.
+//! Key Reads: the single keys that a transaction depends on, each checked by itself.
 //!
 //! They are numbered and spilled as writes are. The value of a record is the read's timestamp.
 

@@ -147,7 +147,7 @@ impl BulkKeys {
             let intent = match (is_written, least) {
                 (true, _) => first.value.map_or(Intent::Delete, Intent::Put),
                 (false, Some(since)) if self.is_covered(&first.key, since) => continue,
-                (false, _) => Intent::Rely,
+                (false, _) => Intent::Read,
             };
             let since = least.map(|least| self.renewed.unwrap_or(least));
             return Ok(Some(StagedKey { key: first.key, since, intent }));

@@ -74,9 +74,9 @@ fn a_scan_sees_own_writes_and_is_not_cut_short_by_own_deletes() {
 }
 
 #[test]
-fn a_scan_relies_on_what_it_has_fetched() {
+fn a_scan_depends_on_what_it_has_fetched() {
     let span = |start, end| Span { start: bytes(start), end: bytes(end) };
-    for (direction, limit, relied_on) in [
+    for (direction, limit, expected_span) in [
         (Direction::Ascending, 1, span("0", "a\0")),
         (Direction::Ascending, 3, span("0", "c\0")),
         (Direction::Ascending, 4, span("0", "z")),
@@ -85,7 +85,7 @@ fn a_scan_relies_on_what_it_has_fetched() {
     ] {
         let mut transaction = transaction();
         transaction.scan(&span("0", "z"), direction, limit, Check::AtCommit).unwrap();
-        assert_eq!(transaction.commit().reads, [read(relied_on, 7)], "{direction:?} {limit}");
+        assert_eq!(transaction.commit().reads, [read(expected_span, 7)], "{direction:?} {limit}");
     }
 }
 

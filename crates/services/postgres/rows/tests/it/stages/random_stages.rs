@@ -92,7 +92,7 @@ impl World {
             let (intent, write) = match self.below(8) {
                 0..3 => (Intent::Put(Bytes::clone(&value)), Some(Some(value))),
                 3 => (Intent::Delete, Some(None)),
-                4 | 5 => (Intent::Rely, None),
+                4 | 5 => (Intent::Read, None),
                 _ => continue,
             };
             let since = (write.is_none() || self.below(2) == 0).then_some(since);

@@ -75,7 +75,7 @@ impl Rewriter<'_> {
     fn text_of(&self, constant: &Constant, written: &str) -> String {
         let kind = constant.data_type.oid;
         let mut style = Style::default();
-        // Earlier releases stored times as they were written. Index entries may rely on that.
+        // Earlier releases stored times as they were written. Index entries may depend on that.
         if holds_times(kind) && self.definition.stored.is_some() {
             match self.reader {
                 Reader::Session { style: own, .. } if written.ends_with("+00") => {

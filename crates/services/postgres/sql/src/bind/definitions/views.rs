@@ -18,7 +18,7 @@ pub(super) fn read(context: &mut Context, view: &Relation) -> Result<Option<Defi
 #[derive(Default)]
 pub(crate) struct ViewUses {
     pub(crate) relations: Vec<u32>,
-    /// Primary keys that its GROUP BY relies on.
+    /// Primary keys that its GROUP BY depends on.
     pub(crate) constraints: Vec<u32>,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The first ones are locked singly, and further ones as lists. They never become a range, which
 //! would block unrelated inserts. So a bulk load goes without locks in the end, and its commit
-//! finds the duplicates (`reliance::duplicates`).
+//! finds the duplicates (`dependencies::duplicates`).
 
 use bytes::Bytes;
 use sql_transactions::{LockMode, LockName};

@@ -60,7 +60,7 @@ struct StatementSets {
     single_locks_before: usize,
     new_keys_before: usize,
     has_asked: bool,
-    /// The commit relies on the rows between those that it changes.
+    /// The commit depends on the rows between those that it changes.
     needs_ranges: bool,
     /// Runs that have ended with more locks than the last one, and how many that had.
     restarts: u32,
@@ -319,7 +319,7 @@ impl Context {
                 || (is_full && rows.hashes.is_some())
                 || planted(Bug::RowSetsNotLocked)
             {
-                self.transaction.reliance.lacks_locks = true;
+                self.transaction.dependencies.lacks_locks = true;
             } else {
                 sets.statement.has_asked = true;
                 sets.statement.wanted.push_back((rows.name(mode), mode));

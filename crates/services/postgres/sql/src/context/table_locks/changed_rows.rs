@@ -4,7 +4,7 @@
 //!
 //! Below feature level 7, the statement instead takes the leader's lock of their table, has the
 //! span from the first row to the last reserved, and begins anew. Commits that meet the span then
-//! wait for that lock. Nothing relies on the reservation: the commit checks each row, and would be
+//! wait for that lock. Nothing depends on the reservation: the commit checks each row, and would be
 //! refused again and again without it.
 
 use std::collections::BTreeMap;

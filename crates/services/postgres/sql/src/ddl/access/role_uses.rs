@@ -112,7 +112,7 @@ fn rename_in(catalog: &mut Catalog, old: &str, new: &str) {
 
 /// Gives what ALTER ROLE … SET has stored to another name, or removes it.
 pub(super) fn move_settings(context: &mut Context, old: &str, new: Option<&str>) -> Result<()> {
-    // Each schema change writes this row, so it is relied on only if it changes.
+    // Each schema change writes this row, so it is depended on only if it changes.
     if Databases::load(context.transaction()?, Check::Never)?.move_settings(old, new) {
         let mut databases = Databases::load(context.transaction()?, Check::AtCommit)?;
         databases.move_settings(old, new);

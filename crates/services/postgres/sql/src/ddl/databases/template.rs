@@ -5,7 +5,7 @@
 //! and no code of a user runs.
 //!
 //! The database enters the shared list only when the transaction commits ([`register_copy`]).
-//! Each schema change of the cluster writes that list, so a long copy could not rely on it.
+//! Each schema change of the cluster writes that list, so a long copy could not depend on it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -107,11 +107,11 @@ pub(crate) fn register_copy(context: &mut Context) -> Result<()> {
     let roles = context.roles()?;
     let transaction = context.transaction()?;
     let mut databases = Databases::load(transaction, Check::AtCommit)?;
-    // DROP ROLE and a rename of a role rely on the roots of all databases that they know. If one of
-    // them commits first, it has changed the template's root; otherwise this write refuses it.
+    // DROP ROLE and a rename of a role depend on the roots of all databases that they know. If one
+    // of them commits first, it has changed the template's root; otherwise this write refuses it.
     let is_unchanged = Root::of(&*transaction.view(), copy.template)? == Some(copy.root);
     let since = if is_unchanged { transaction.timestamp() } else { copy.copied_at };
-    transaction.rely_on(Span::key(&root_key(copy.template)), since);
+    transaction.depend_on(Span::key(&root_key(copy.template)), since);
     copy.root.put(transaction, copy.template);
     if databases.named(&copy.name) != Some(copy.oid) {
         refuse_if_taken(&databases, &copy.name)?;

@@ -102,7 +102,7 @@ pub(in crate::ddl) fn drop_users_of_schema(
 #[derive(Default)]
 struct Users {
     /// Whether functions and expressions alone keep the type. They have never kept the types that
-    /// are older than feature level 6, and migrations may rely on that.
+    /// are older than feature level 6, and migrations may depend on that.
     is_strict: bool,
     /// Domains and ranges.
     types: Vec<u32>,

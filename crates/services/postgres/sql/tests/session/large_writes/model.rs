@@ -211,7 +211,7 @@ impl Pair {
             match staged.intent {
                 Intent::Put(value) => writes.push((staged.key, Some(value))),
                 Intent::Delete => writes.push((staged.key, None)),
-                Intent::Rely => same("a reliance has a time", staged.since.is_some(), true)?,
+                Intent::Read => same("a read has a time", staged.since.is_some(), true)?,
             }
         }
         same("the bulk is sorted", writes.is_sorted(), true)?;

@@ -125,7 +125,7 @@ fn constraints_and_updates_survive_lost_locks() {
 }
 
 #[test]
-fn a_commit_that_is_sent_again_relies_on_its_new_search() {
+fn a_commit_that_is_sent_again_depends_on_its_new_search() {
     let (host, [mut first, mut second]) = nodes(JOBS);
     works(&mut first, &format!("begin; {DELETE}"));
     works(&mut second, "insert into notes values (8, 2)");

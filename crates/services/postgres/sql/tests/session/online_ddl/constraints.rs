@@ -114,7 +114,7 @@ fn a_deferrable_key_serves_foreign_keys_and_upserts() {
 }
 
 #[test]
-fn a_write_through_a_parent_relies_on_the_definition_of_the_child() {
+fn a_write_through_a_parent_depends_on_the_definition_of_the_child() {
     let schema = "create table p (n int); create table c () inherits (p); insert into c values (1)";
     let (mut first, mut second) = clients(Nodes::Two, schema);
     works(&mut first, "begin; update p set n = 2");

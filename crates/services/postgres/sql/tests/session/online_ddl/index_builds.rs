@@ -81,7 +81,7 @@ fn a_valid_index_equals_its_table() {
 }
 
 #[test]
-fn a_build_that_does_not_rely_on_its_rows_is_caught() {
+fn a_build_that_does_not_depend_on_its_rows_is_caught() {
     let (_shrunk, _bug) = (small_batches(), plant(Some(Bug::BuildUnchecked), Assertions::On));
     assert!(builds_beside_writers().contains(&false));
 }

@@ -28,33 +28,33 @@ impl Context {
     pub(in crate::context) fn note_unlocked_key(&mut self) -> Result<()> {
         if self.has_row_sets() {
             self.note_listed_key()?;
-            self.transaction.reliance.new_keys.has_unlocked = true;
-            self.transaction.reliance.lacks_locks = true;
+            self.transaction.dependencies.new_keys.has_unlocked = true;
+            self.transaction.dependencies.lacks_locks = true;
         }
         Ok(())
     }
 
     /// A row gets a unique value that is locked in a list.
     pub(in crate::context) fn note_listed_key(&mut self) -> Result<()> {
-        if self.transaction.reliance.new_keys.view.is_none() {
-            self.transaction.reliance.new_keys.view = Some(self.transaction()?.view());
+        if self.transaction.dependencies.new_keys.view.is_none() {
+            self.transaction.dependencies.new_keys.view = Some(self.transaction()?.view());
         }
         Ok(())
     }
 
     /// The transaction runs an INSERT with ON CONFLICT.
     pub(crate) fn note_upsert(&mut self) {
-        self.transaction.reliance.new_keys.has_upserts = true;
+        self.transaction.dependencies.new_keys.has_upserts = true;
     }
 
     /// For a commit that was refused for good. Fails if others have taken one of its new keys.
     /// Outside a block, only a bulk load does so: the others run again.
     pub(super) fn refuse_duplicates(&mut self, writes: KeyStream, is_explicit: bool) -> Result<()> {
-        let NewKeys { has_unlocked, has_upserts, .. } = self.transaction.reliance.new_keys;
+        let NewKeys { has_unlocked, has_upserts, .. } = self.transaction.dependencies.new_keys;
         if has_upserts || !(has_unlocked || is_explicit) {
             return Ok(());
         }
-        let tables = self.transaction.reliance.tables.clone();
+        let tables = self.transaction.dependencies.tables.clone();
         let unique_storages = |table: &Relation| {
             let unique = table.stored_indexes().filter(|index| index.unique && !index.building);
             unique.map(|index| index.storage.to_be_bytes()).collect::<BTreeSet<_>>()
@@ -79,7 +79,7 @@ impl Context {
         if let Some(held) = self.transaction.held.get(key) {
             return held.free_at.map_or(Ok(false), |at| self.is_changed_after(key, at));
         }
-        let Some(earlier) = self.transaction.reliance.new_keys.view.clone() else {
+        let Some(earlier) = self.transaction.dependencies.new_keys.view.clone() else {
             return Ok(false);
         };
         Ok(self.is_changed_after(key, earlier.timestamp())? && earlier.get(key)?.is_none())

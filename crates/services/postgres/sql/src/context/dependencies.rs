@@ -1,10 +1,10 @@
-//! Reliance: what a commit depends on besides the rows that its statements have checked.
+//! Commit dependencies: what a commit depends on besides the rows that its statements have checked.
 //!
 //! - The binder notes all relations and domains that it resolves. A statement that writes or locks
-//!   rows relies on their descriptors, so that no kind of statement can forget one. Enums are left
-//!   out: what a row holds for a label never changes. Functions are relied on when they run.
-//! - FOR UPDATE relies on getting no new rows that refer to its row, from the lock on. That matters
-//!   only to a transaction that goes on to search the referring table.
+//!   rows depends on their descriptors, so that no kind of statement can forget one. Enums are left
+//!   out: what a row holds for a label never changes. Functions are depended on when they run.
+//! - FOR UPDATE depends on getting no new rows that refer to its row, from the lock on. That
+//!   matters only to a transaction that goes on to search the referring table.
 //! - At READ COMMITTED, a commit that is refused over unlocked rows is sent again (`recheck`).
 
 mod duplicates;
@@ -28,7 +28,7 @@ use crate::outcome::Result;
 const KEPT_VIEWS: usize = 64;
 
 #[derive(Default)]
-pub(super) struct Reliance {
+pub(super) struct CommitDependencies {
     /// While a statement is bound: the numbers of descriptors, as they came.
     resolved: Option<Vec<u32>>,
     references: Vec<References>,
@@ -36,12 +36,12 @@ pub(super) struct Reliance {
     unsearched: BTreeSet<u32>,
     kept_views: usize,
     rechecks: Vec<Recheck>,
-    /// Each form of the tables whose descriptors it relies on.
+    /// Each form of the tables whose descriptors it depends on.
     tables: Vec<Arc<Relation>>,
     /// The same for the functions that it has called.
     routines: Vec<Arc<Routine>>,
     kept: Option<Box<KeptCommit>>,
-    /// It relies on rows that it has not locked, and cannot check them again.
+    /// It depends on rows that it has not locked, and cannot check them again.
     pub(super) lacks_locks: bool,
     /// The reads that are being made will be taken out again, so a spill has to wait.
     pub(super) is_looking: bool,
@@ -57,9 +57,9 @@ struct References {
     view: Option<Arc<dyn RowView>>,
 }
 
-/// What a transaction relied on at some point. The default is its beginning.
+/// What a transaction depended on at some point. The default is its beginning.
 #[derive(Clone, Default)]
-pub(crate) struct RelianceMark {
+pub(crate) struct DependencyMark {
     reads: ReadMark,
     references: usize,
     rechecks: usize,
@@ -68,22 +68,22 @@ pub(crate) struct RelianceMark {
 impl Context {
     /// Binds a statement. Also returns the descriptors that it has resolved.
     pub(crate) fn resolving<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> (T, Arc<[u32]>) {
-        let outer = self.transaction.reliance.resolved.replace(Vec::new());
+        let outer = self.transaction.dependencies.resolved.replace(Vec::new());
         let bound = bind(self);
-        let resolved = std::mem::replace(&mut self.transaction.reliance.resolved, outer);
+        let resolved = std::mem::replace(&mut self.transaction.dependencies.resolved, outer);
         (bound, resolved.unwrap_or_default().into())
     }
 
     pub(crate) fn note_resolved(&mut self, oid: u32) {
         if let Some(resolved) =
-            self.transaction.reliance.resolved.as_mut().filter(|all| !all.contains(&oid))
+            self.transaction.dependencies.resolved.as_mut().filter(|all| !all.contains(&oid))
         {
             resolved.push(oid);
         }
     }
 
     /// The running statement is about to write to `target`, or to lock rows.
-    pub(crate) fn rely_on_resolved(&mut self, target: Option<u32>) -> Result<()> {
+    pub(crate) fn depend_on_resolved(&mut self, target: Option<u32>) -> Result<()> {
         let resolved = self.statement.run.resolved.take();
         let resolved = resolved.as_deref().unwrap_or_default();
         for &oid in resolved {
@@ -96,40 +96,45 @@ impl Context {
 
     /// Has the commit refused if the table's definition has changed by then. Transactions that
     /// write to a table, or whose reads are checked, depend on it.
-    pub(crate) fn rely_on(&mut self, table: &Relation) -> Result<()> {
-        self.rely_on_descriptor(table.oid)
+    pub(crate) fn depend_on(&mut self, table: &Relation) -> Result<()> {
+        self.depend_on_descriptor(table.oid)
     }
 
-    pub(super) fn rely_on_descriptor(&mut self, oid: u32) -> Result<()> {
+    pub(super) fn depend_on_descriptor(&mut self, oid: u32) -> Result<()> {
         let key = descriptor_key(self.known_catalog.database, oid);
-        self.transaction()?.rely_on_row(&key);
+        self.transaction()?.depend_on_row(&key);
         if self.may_recheck()
             && let Some(table) = self.known_catalog.relation(oid)
-            && !self.transaction.reliance.tables.iter().any(|known| Arc::ptr_eq(known, table))
+            && !self.transaction.dependencies.tables.iter().any(|known| Arc::ptr_eq(known, table))
         {
-            self.transaction.reliance.tables.push(table.clone());
+            self.transaction.dependencies.tables.push(table.clone());
         }
         Ok(())
     }
 
-    /// The commit relies on this function, but not on its privileges or comment.
+    /// The commit depends on this function, but not on its privileges or comment.
     pub(crate) fn note_called(&mut self, oid: u32) {
         if self.may_recheck()
             && let Some(routine) = self.known_catalog.routines.get(&oid)
-            && !self.transaction.reliance.routines.iter().any(|known| Arc::ptr_eq(known, routine))
+            && !self
+                .transaction
+                .dependencies
+                .routines
+                .iter()
+                .any(|known| Arc::ptr_eq(known, routine))
         {
-            self.transaction.reliance.routines.push(routine.clone());
+            self.transaction.dependencies.routines.push(routine.clone());
         }
     }
 
-    /// At READ COMMITTED, the commit does not rely on what `look` reads of tables.
+    /// At READ COMMITTED, the commit does not depend on what `look` reads of tables.
     pub(crate) fn only_looking<T>(
         &mut self,
         look: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
         let (found, mark) = self.marking_reads(look)?;
         if self.transaction.isolation == Isolation::ReadCommitted {
-            self.transaction.reliance.lacks_locks |= self.take_row_reads(mark).is_none();
+            self.transaction.dependencies.lacks_locks |= self.take_row_reads(mark).is_none();
         }
         Ok(found)
     }
@@ -140,51 +145,51 @@ impl Context {
         look: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<(T, ReadMark)> {
         let mark = self.transaction()?.read_mark();
-        let was_looking = std::mem::replace(&mut self.transaction.reliance.is_looking, true);
+        let was_looking = std::mem::replace(&mut self.transaction.dependencies.is_looking, true);
         let found = look(self);
-        self.transaction.reliance.is_looking = was_looking;
+        self.transaction.dependencies.is_looking = was_looking;
         Ok((found?, mark))
     }
 
     /// Rows that refer to a row which was just locked would be written within `span`.
     pub(crate) fn note_references(&mut self, children: Children, span: Span) -> Result<()> {
-        let has_room = self.transaction.reliance.references.len() < LOCKED_ROWS;
+        let has_room = self.transaction.dependencies.references.len() < LOCKED_ROWS;
         let transaction = self.transaction()?;
         let since = transaction.timestamp();
         if !has_room {
-            transaction.rely_on(span, since);
-            self.transaction.reliance.lacks_locks = true;
+            transaction.depend_on(span, since);
+            self.transaction.dependencies.lacks_locks = true;
             return Ok(());
         }
         let read = Read { span, since };
-        let reliance = &mut self.transaction.reliance;
-        reliance.unsearched.insert(children.table.oid);
-        reliance.references.push(References { children, read, counts: false, view: None });
+        let dependencies = &mut self.transaction.dependencies;
+        dependencies.unsearched.insert(children.table.oid);
+        dependencies.references.push(References { children, read, counts: false, view: None });
         Ok(())
     }
 
     /// The transaction looks for rows of this table, perhaps for those that refer to a locked row.
     pub(crate) fn note_search(&mut self, table: u32) {
-        if self.is_guessing() || !self.transaction.reliance.unsearched.remove(&table) {
+        if self.is_guessing() || !self.transaction.dependencies.unsearched.remove(&table) {
             return;
         }
         self.look_for_children();
-        let has_room = self.may_recheck() && self.transaction.reliance.kept_views < KEPT_VIEWS;
+        let has_room = self.may_recheck() && self.transaction.dependencies.kept_views < KEPT_VIEWS;
         let view = self.transaction.rows.as_ref().filter(|_| has_room).map(Transaction::view);
-        let reliance = &mut self.transaction.reliance;
-        reliance.kept_views += 1;
-        let all = reliance.references.iter_mut();
+        let dependencies = &mut self.transaction.dependencies;
+        dependencies.kept_views += 1;
+        let all = dependencies.references.iter_mut();
         for one in all.filter(|one| one.children.table.oid == table && !one.counts) {
             (one.counts, one.view) = (true, view.clone());
         }
     }
 
     /// For a commit that is sent only once.
-    pub(crate) fn commit_reliance(&mut self) {
+    pub(crate) fn commit_dependencies(&mut self) {
         let Some(transaction) = &mut self.transaction.rows else { return };
-        let Reliance { references, rechecks, .. } = &self.transaction.reliance;
+        let CommitDependencies { references, rechecks, .. } = &self.transaction.dependencies;
         for read in recheck::reads_of(references, rechecks) {
-            transaction.rely_on(read.span, read.since);
+            transaction.depend_on(read.span, read.since);
         }
     }
 
@@ -194,26 +199,26 @@ impl Context {
         let state = &self.transaction;
         let has_advisory =
             state.held.keys().next().is_some_and(|key| sql_transactions::is_advisory(key));
-        if has_advisory || (is_explicit && state.reliance.lacks_locks && self.may_recheck()) {
+        if has_advisory || (is_explicit && state.dependencies.lacks_locks && self.may_recheck()) {
             self.statements.forbid_repetition();
         }
     }
 
-    pub(crate) fn reliance_mark(&self) -> RelianceMark {
+    pub(crate) fn dependency_mark(&self) -> DependencyMark {
         let reads = self.transaction.rows.as_ref().map(Transaction::read_mark).unwrap_or_default();
-        let Reliance { references, rechecks, .. } = &self.transaction.reliance;
-        RelianceMark { reads, references: references.len(), rechecks: rechecks.len() }
+        let CommitDependencies { references, rechecks, .. } = &self.transaction.dependencies;
+        DependencyMark { reads, references: references.len(), rechecks: rechecks.len() }
     }
 
     /// The statement begins anew, perhaps with a newer view. The client has learnt nothing from
     /// this run, and what the statement waits for may be a change of what it has read.
-    pub(crate) fn forget_reliance_since(&mut self, mark: &RelianceMark) {
+    pub(crate) fn forget_dependencies_since(&mut self, mark: &DependencyMark) {
         if self.may_renew_view()
             && let Some(transaction) = &mut self.transaction.rows
         {
             transaction.forget_reads_since(mark.reads);
-            self.transaction.reliance.references.truncate(mark.references);
-            self.transaction.reliance.rechecks.truncate(mark.rechecks);
+            self.transaction.dependencies.references.truncate(mark.references);
+            self.transaction.dependencies.rechecks.truncate(mark.rechecks);
         }
     }
 }

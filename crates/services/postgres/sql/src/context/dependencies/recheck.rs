@@ -1,12 +1,12 @@
 //! Recheck: at READ COMMITTED, a refused commit keeps its locks and is sent again.
 //!
 //! The check of a constraint can read more than its lock protects: without an index, the search for
-//! a deleted row's children reads their whole table. The commit relies on all of it, since the lock
-//! may be lost. After a refusal such checks run again, on a new view with the transaction's writes.
-//! If they hold, the same writes are sent with the new reads. After some refusals the host reserves
-//! those rows, so that other writers cannot win each time.
+//! a deleted row's children reads their whole table. The commit depends on all of it, since the
+//! lock may be lost. After a refusal such checks run again, on a new view with the transaction's
+//! writes. If they hold, the same writes are sent with the new reads. After some refusals the host
+//! reserves those rows, so that other writers cannot win each time.
 //!
-//! Invariant: each commit that is sent relies on all that the last run of each check has read.
+//! Invariant: each commit that is sent depends on all that the last run of each check has read.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use sql_rows::limits::FIXED_STORAGES;
 use sql_rows::{Commit, Intent, Read, Span, StagedKey, Timestamp};
 use sql_transactions::{Bulk, Check, KeyStream, ReadMark, compact_reads};
 
-use super::{References, Reliance};
+use super::{CommitDependencies, References};
 use crate::catalog::{Relation, Routine, descriptor_key};
 use crate::context::table_locks::HOLDER_MARK;
 use crate::context::{Context, Isolation};
@@ -101,16 +101,17 @@ impl Context {
         if !self.may_recheck() {
             return Ok(checked);
         }
-        let before = self.transaction.reliance.rechecks.last().map_or(0, |last| last.read_count);
+        let before =
+            self.transaction.dependencies.rechecks.last().map_or(0, |last| last.read_count);
         let reads = (before < RECHECKED_READS).then(|| self.take_row_reads(mark)).flatten();
-        let reliance = &mut self.transaction.reliance;
+        let dependencies = &mut self.transaction.dependencies;
         match reads {
             Some(reads) if reads.is_empty() => {}
             Some(reads) => {
                 let read_count = before + reads.len();
-                reliance.rechecks.push(Recheck { holds: Box::new(holds), reads, read_count });
+                dependencies.rechecks.push(Recheck { holds: Box::new(holds), reads, read_count });
             }
-            None => reliance.lacks_locks = true,
+            None => dependencies.lacks_locks = true,
         }
         Ok(checked)
     }
@@ -121,21 +122,23 @@ impl Context {
         let mut reads = transaction.take_reads_since(mark)?;
         reads.retain(|read| !temporary::is_key(&read.span.start));
         let is_fixed = |read: &mut Read| read.span.start[..] < FIXED_STORAGES.to_be_bytes()[..];
-        reads.extract_if(.., is_fixed).for_each(|read| transaction.rely_on(read.span, read.since));
+        reads
+            .extract_if(.., is_fixed)
+            .for_each(|read| transaction.depend_on(read.span, read.since));
         Some(reads)
     }
 
     pub(crate) fn has_rechecks(&self) -> bool {
-        let reliance = &self.transaction.reliance;
-        !reliance.rechecks.is_empty() || reliance.references.iter().any(|one| one.counts)
+        let dependencies = &self.transaction.dependencies;
+        !dependencies.rechecks.is_empty() || dependencies.references.iter().any(|one| one.counts)
     }
 
     /// From now on, [`Context::send_kept`] sends the transaction.
     pub(crate) fn keep_commit(&mut self, bulk: Option<Bulk>, commit: Commit, frees_space: bool) {
-        let reliance = &mut self.transaction.reliance;
-        let mut references = std::mem::take(&mut reliance.references);
+        let dependencies = &mut self.transaction.dependencies;
+        let mut references = std::mem::take(&mut dependencies.references);
         references.retain(|one| one.counts && !one.children.table.is_temporary());
-        let rechecks = std::mem::take(&mut reliance.rechecks);
+        let rechecks = std::mem::take(&mut dependencies.rechecks);
         let kept = KeptCommit {
             bulk,
             commit,
@@ -145,28 +148,28 @@ impl Context {
             refusals: 0,
             is_refused: false,
         };
-        reliance.kept = Some(Box::new(kept));
+        dependencies.kept = Some(Box::new(kept));
     }
 
     pub(crate) fn has_kept_commit(&self) -> bool {
-        self.transaction.reliance.kept.is_some()
+        self.transaction.dependencies.kept.is_some()
     }
 
     pub(crate) fn kept_frees_space(&self) -> Option<bool> {
-        self.transaction.reliance.kept.as_ref().map(|kept| kept.frees_space)
+        self.transaction.dependencies.kept.as_ref().map(|kept| kept.frees_space)
     }
 
     /// The kept commit was refused for a conflict.
     pub(crate) fn note_refusal(&mut self) {
         self.transaction.is_staged = false;
-        if let Some(kept) = &mut self.transaction.reliance.kept {
+        if let Some(kept) = &mut self.transaction.dependencies.kept {
             (kept.refusals, kept.is_refused) = (kept.refusals + 1, true);
         }
     }
 
     /// What the host has to do next for the kept commit. `None` if its refusal is final.
     pub(crate) fn send_kept(&mut self, is_explicit: bool) -> Result<Option<Need>> {
-        let Some(mut kept) = self.transaction.reliance.kept.take() else { return Ok(None) };
+        let Some(mut kept) = self.transaction.dependencies.kept.take() else { return Ok(None) };
         let holds = match kept.is_refused.then(|| self.recheck(&mut kept)) {
             Some(Ok(false)) => self.refuse_duplicates(kept.keys(), is_explicit).map(|()| false),
             holds => holds.unwrap_or(Ok(true)),
@@ -175,7 +178,7 @@ impl Context {
             kept.is_refused = false;
             self.take_transaction();
         }
-        let kept = self.transaction.reliance.kept.insert(kept);
+        let kept = self.transaction.dependencies.kept.insert(kept);
         if !holds? {
             return Ok(None);
         }
@@ -233,7 +236,7 @@ impl Context {
             }
             let stored = self.get(&span.start, Check::Never)?.unwrap_or_default();
             let has_marks = self.has_row_sets();
-            let Reliance { tables, routines, .. } = &self.transaction.reliance;
+            let CommitDependencies { tables, routines, .. } = &self.transaction.dependencies;
             let is_meant = |oid| descriptor_key(catalog.database, oid) == span.start;
             let known: Vec<_> = tables.iter().filter(|old| is_meant(old.oid)).collect();
             let now = known.first().and_then(|old| catalog.relation(old.oid));
@@ -303,7 +306,7 @@ impl Context {
                 _ if kept.rechecks.is_empty() => {}
                 Intent::Put(value) => self.transaction()?.put(key, value),
                 Intent::Delete => self.transaction()?.delete(key),
-                Intent::Rely => {}
+                Intent::Read => {}
             }
         }
         Ok(true)
