@@ -123,7 +123,7 @@ class Proxy:
                 sink.shutdown(socket.SHUT_RDWR)
 
 
-class DistantProxy(Proxy):
+class RemoteProxy(Proxy):
     """Adds a round trip to each request, and limits no bandwidth."""
 
     def __init__(self, direct: Archive, round_trip_seconds: float) -> None:

@@ -19,7 +19,7 @@ import redis
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from nodes import Node, until
-from object_stores import BUCKET, DistantProxy, certificates, minio
+from object_stores import BUCKET, RemoteProxy, certificates, minio
 from scene import (
     FIRST_PORT,
     PATIENCE,
@@ -207,7 +207,7 @@ def losses_of_the_primary_region_meet_rpo_and_rto() -> None:
             return copy_passes_audit(*arguments)
 
     with minio() as direct, ThreadPoolExecutor(2) as threads:
-        endpoint = DistantProxy(direct, ROUND_TRIP_SECONDS).archive.endpoint
+        endpoint = RemoteProxy(direct, ROUND_TRIP_SECONDS).archive.endpoint
         for number in range(LOSSES):
             # An audit runs beside the next loss, and then frees its ports.
             assert all(it.result() for it in audits[:-1]), "an audit fails"

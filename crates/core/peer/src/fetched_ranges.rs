@@ -1,4 +1,4 @@
-//! Fetched Ranges: the answers that a distant view keeps, so that later reads take no round trip.
+//! Fetched Ranges: the answers that a remote view keeps, so that later reads take no round trip.
 //!
 //! Invariant: a range holds all records of the view between its bounds. A view never changes, so
 //! ranges of different answers agree, and any answer may be dropped.

@@ -14,22 +14,19 @@
 mod consensus_codec;
 mod cursor;
 mod discovery;
-mod distant_copy;
-mod distant_reads;
-mod distant_server;
 mod fetched_ranges;
 mod fragments;
 mod frame;
 mod handshake;
 mod health;
 pub mod limits;
+mod remote_copy;
+mod remote_reads;
+mod remote_server;
 mod replica_codec;
 
 pub use cursor::DecodeError;
 pub use discovery::{Answer, DiscoveredMember, Question};
-pub use distant_copy::{Awaited, DistantCopy, Holders};
-pub use distant_reads::{BATCHES_LEVEL, Found, FoundRange, Read, ReadAnswer, ReadRequest};
-pub use distant_server::answer_read;
 pub use fragments::{FRAGMENTS_LEVEL, Fragments, encode_fragment};
 pub use frame::{FRAME_HEADER_BYTES, Frame, FrameError, decode_frame};
 pub use handshake::{
@@ -37,6 +34,9 @@ pub use handshake::{
     check_preamble, decode_welcome, encode_welcome,
 };
 pub use health::{GroupHealth, HealthQuestion, HealthReport};
+pub use remote_copy::{Awaited, Holders, RemoteCopy};
+pub use remote_reads::{BATCHES_LEVEL, Found, FoundRange, Read, ReadAnswer, ReadRequest};
+pub use remote_server::answer_read;
 pub use replica_codec::{decode_message, encode_message};
 
 /// The types of frames.

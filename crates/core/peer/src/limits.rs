@@ -21,10 +21,10 @@ pub const PROPOSED_COMMANDS_MAX: usize = 1 << 16;
 /// Most answers in one message.
 pub const ANSWERS_MAX: usize = 1 << 16;
 
-/// Most pairs in the answer to a distant read.
+/// Most pairs in the answer to a remote read.
 pub const PAIRS_MAX: usize = 1 << 16;
 
-/// Most records and ranges that one batch of distant reads asks for …
+/// Most records and ranges that one batch of remote reads asks for …
 pub const WANTED_MAX: usize = 1 << 10;
 /// … and the bytes of their names at which it ends.
 pub(crate) const WANTED_BYTES: usize = 1 << 20;
@@ -35,16 +35,16 @@ pub(crate) const FIRST_PAIRS: u32 = 64;
 pub(crate) const PAIRS_FACTOR: usize = 4;
 pub(crate) const SCANNED_PAIRS_MAX: usize = 1 << 14;
 
-/// Bytes in the answer to a distant read of [`FIRST_PAIRS`] or fewer, and in any other. A single
+/// Bytes in the answer to a remote read of [`FIRST_PAIRS`] or fewer, and in any other. A single
 /// pair may be longer.
 pub(crate) const SHORT_ANSWER_BYTES: usize = 256 << 10;
 pub(crate) const ANSWER_BYTES: usize = 1 << 20;
 
-/// Answers that a distant view keeps, and their bytes. The last one stays in any case.
+/// Answers that a remote view keeps, and their bytes. The last one stays in any case.
 pub(crate) const KEPT_ANSWERS: usize = 64;
 pub(crate) const KEPT_BYTES: usize = 2 << 20;
 
-/// Batches that a distant view has not read yet, and how many of them may be on their way.
+/// Batches that a remote view has not read yet, and how many of them may be on their way.
 pub(crate) const UNREAD_BATCHES: usize = 256;
 pub(crate) const SENT_BATCHES: usize = 4;
 

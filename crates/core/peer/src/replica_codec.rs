@@ -12,7 +12,7 @@ use super::limits::{ANSWERS_MAX, BEATS_MAX, HASHES_MAX, MEMBERS_MAX, PROPOSED_CO
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, Monotonic, NodeId, Term};
 use consensus::{Beat, Body, PeerHeartbeats};
-use replica::{DistantAnswer, DistantOutcome, PeerMessage, ReplicaProgress};
+use replica::{PeerMessage, RemoteAnswer, RemoteOutcome, ReplicaProgress};
 use store::{Refusal, Shortage};
 
 /// The shortages by their number in messages. Builds below feature level 3 know only the first two.
@@ -218,36 +218,36 @@ fn get_progress(input: &mut Cursor) -> Result<PeerMessage, DecodeError> {
     })
 }
 
-fn put_answer(out: &mut BytesMut, answer: &DistantAnswer) {
-    let DistantAnswer { incarnation, sequence, index, outcome } = answer;
+fn put_answer(out: &mut BytesMut, answer: &RemoteAnswer) {
+    let RemoteAnswer { incarnation, sequence, index, outcome } = answer;
     [incarnation, sequence, index].into_iter().for_each(|number| out.put_u64(*number));
     match outcome {
-        DistantOutcome::SessionOpened => out.put_u8(SESSION_OPENED),
-        DistantOutcome::Refused(Refusal { code, detail }) => {
+        RemoteOutcome::SessionOpened => out.put_u8(SESSION_OPENED),
+        RemoteOutcome::Refused(Refusal { code, detail }) => {
             out.put_u8(REFUSED);
             out.put_u64(*code);
             out.put_i64(*detail);
         }
-        DistantOutcome::Done(answer) => {
+        RemoteOutcome::Done(answer) => {
             out.put_u8(DONE);
             put_bytes(out, answer);
         }
     }
 }
 
-fn get_answer(input: &mut Cursor) -> Result<DistantAnswer, DecodeError> {
+fn get_answer(input: &mut Cursor) -> Result<RemoteAnswer, DecodeError> {
     let (field, refusal) = ("an answer's outcome", "a refusal");
-    Ok(DistantAnswer {
+    Ok(RemoteAnswer {
         incarnation: input.u64("an answer's session")?,
         sequence: input.u64("an answer's number")?,
         index: input.u64("an answer's entry")?,
         outcome: match input.u8(field)? {
-            SESSION_OPENED => DistantOutcome::SessionOpened,
-            REFUSED => DistantOutcome::Refused(Refusal {
+            SESSION_OPENED => RemoteOutcome::SessionOpened,
+            REFUSED => RemoteOutcome::Refused(Refusal {
                 code: input.u64(refusal)?,
                 detail: input.u64(refusal)?.cast_signed(),
             }),
-            DONE => DistantOutcome::Done(input.bytes("an answer")?),
+            DONE => RemoteOutcome::Done(input.bytes("an answer")?),
             tag => return Err(DecodeError::UnknownTag { field, tag }),
         },
     })

@@ -11,7 +11,7 @@
 //! Not here: the meaning of commands (the state machines), and what is committed (`consensus`).
 
 mod core_news;
-mod distant_answers;
+mod remote_answers;
 
 use crate::log_record_codec;
 use crate::{
@@ -403,7 +403,7 @@ impl Applier {
         if is_core && core_news::tells_of_starts(&applied.answers) {
             self.tell_starts();
         }
-        self.answer_distant(group, &applied.answers)?;
+        self.answer_remote(group, &applied.answers)?;
         let (answered, sessions) = self.answer(group, applied.answers);
         self.tell_host(group, applied.news);
         self.release_reads(group);

@@ -4,7 +4,7 @@
 //! and hears their outcomes from the voters. Its readers use the copy of another member.
 
 use crate::copy_lag::CopyLag;
-use crate::distant_answer::DistantAnswer;
+use crate::remote_answer::RemoteAnswer;
 use clocks::{LogIndex, LogPosition, NodeId, Term};
 use consensus::{HardState, Membership};
 use std::collections::BTreeMap;
@@ -34,10 +34,10 @@ pub(crate) struct CopyState {
     pub(crate) seen_in: Term,
     pub(crate) lag: CopyLag,
     /// Outcomes that came while this node still relied on its own copy.
-    pub(crate) heard: BTreeMap<u64, DistantAnswer>,
+    pub(crate) heard: BTreeMap<u64, RemoteAnswer>,
     /// At a voter: the last outcomes that it sent to each node without a copy, by session and
     /// number.
-    pub(crate) sent: BTreeMap<NodeId, BTreeMap<(u64, u64), DistantAnswer>>,
+    pub(crate) sent: BTreeMap<NodeId, BTreeMap<(u64, u64), RemoteAnswer>>,
     /// At the leader: the membership that nodes without a copy were told last, and the term.
     pub(crate) told: Option<(Term, LogPosition)>,
 }

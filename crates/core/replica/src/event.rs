@@ -9,7 +9,7 @@
 
 use crate::storage_policy::StoragePolicy;
 use crate::{
-    DistantAnswers, Passage, PeerMessage, Reply, Request, RequestError, RequestId, StateAtCut,
+    Passage, PeerMessage, RemoteAnswers, Reply, Request, RequestError, RequestId, StateAtCut,
 };
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, Term};
@@ -70,7 +70,7 @@ pub enum LogEvent {
     /// removed. A group may still need it.
     RefusedAsRemoved,
     /// From the applier: outcomes for members without a copy of the group.
-    Answered { group: GroupId, answers: DistantAnswers },
+    Answered { group: GroupId, answers: RemoteAnswers },
     /// From the applier, at the leader of `term`: what to log for the requests of a `Decide`.
     Decided { group: GroupId, term: Term, decisions: Vec<Bytes> },
     /// From the applier: the answer to `ApplierEvent::Inspect`.

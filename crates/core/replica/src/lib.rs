@@ -20,7 +20,6 @@ mod config;
 mod copy_lag;
 mod copy_state;
 mod cut;
-mod distant_answer;
 mod divergence;
 mod event;
 mod follower_reads;
@@ -36,6 +35,7 @@ mod membership_reconciler;
 mod memory_share;
 mod peer_message;
 mod placement;
+mod remote_answer;
 mod request;
 mod request_waiting_list;
 mod storage_policy;
@@ -44,12 +44,12 @@ pub use admission::{AdmissionStatus, Bottleneck, ReplicaProgress, Stage, Throttl
 pub use applier::{Applier, ApplierScope};
 pub use config::{AppliedState, CopySettings, CoreConfig, FIRST_FEATURE_LEVEL, ReplicationWindow};
 pub use cut::{CutAsk, CutReply, StateAtCut};
-pub use distant_answer::{DistantAnswer, DistantAnswers, DistantOutcome};
 pub use event::{ApplierEffect, ApplierEvent, LogEffect, LogEvent};
 pub use limits::{COMMAND_BYTES, ReplicaLimits};
 pub use log_machine::LogMachine;
 pub use log_replay::{LogContents, apply_whole_log, check_whole_log, discard_whole_log};
 pub use peer_message::PeerMessage;
+pub use remote_answer::{RemoteAnswer, RemoteAnswers, RemoteOutcome};
 pub use request::{
     Ask, FlowId, GroupRevival, GroupStatus, LogMarks, NodeStatus, Passage, Reply, Request,
     RequestError, RequestId,

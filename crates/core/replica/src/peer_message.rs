@@ -4,7 +4,7 @@
 //! receiver knows that messages of all groups may be missing. Messages may also get lost when a
 //! queue overflows. Not here: encoding and handshake (`peer`), sockets (`node`).
 
-use crate::{DistantAnswer, ReplicaProgress};
+use crate::{RemoteAnswer, ReplicaProgress};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, Term};
 use consensus::{Membership, Message, PeerHeartbeats};
@@ -77,7 +77,7 @@ pub enum PeerMessage {
         membership: Membership,
     },
     /// Outcomes of the receiver's requests in a group that it has no copy of.
-    Answers { group: GroupId, answers: Vec<DistantAnswer> },
+    Answers { group: GroupId, answers: Vec<RemoteAnswer> },
     /// The receiver was removed from the cluster.
     Removed,
     /// The first message of a connection: the latest start of the receiver that the sender knows

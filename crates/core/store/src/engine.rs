@@ -83,7 +83,7 @@ pub trait EngineSnapshot: Send + Sync {
     }
 
     /// Whether it reads the group at another member.
-    fn is_distant(&self, _group: GroupId) -> bool {
+    fn is_remote(&self, _group: GroupId) -> bool {
         false
     }
 

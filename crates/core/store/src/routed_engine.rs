@@ -167,7 +167,7 @@ impl EngineSnapshot for RoutedSnapshot {
         self.of_range(from).visit(from, to, first, visitor)
     }
 
-    fn is_distant(&self, group: GroupId) -> bool {
+    fn is_remote(&self, group: GroupId) -> bool {
         self.copies.contains_key(&group)
     }
 

@@ -50,8 +50,8 @@ impl Reader {
 
     /// Whether each read takes a round trip to another member.
     #[must_use]
-    pub fn is_distant(&self) -> bool {
-        self.state.snapshot().is_distant(self.state.layout().group)
+    pub fn is_remote(&self) -> bool {
+        self.state.snapshot().is_remote(self.state.layout().group)
     }
 
     /// Asks that member for many records at once. It changes no result.

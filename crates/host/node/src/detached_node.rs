@@ -6,7 +6,7 @@ use crate::clients::watch_streams::WatchStreams;
 use crate::config::DEFAULT_PROGRESS_INTERVAL;
 use crate::handle::{Identity, NodeHandle, ProgressTable, Shared, Timings};
 use crate::metrics::slow_requests::SlowRequests;
-use crate::peers::distant_reads::DistantCopies;
+use crate::peers::remote_reads::RemoteCopies;
 use crate::runtime::applier_queues::ApplierQueues;
 use crate::runtime::update_queue::{QueueLimits, UpdateQueue};
 use crate::service::Service;
@@ -47,7 +47,7 @@ impl DetachedNode {
         timings: Timings,
         engine: Arc<dyn Engine>,
     ) -> DetachedNode {
-        let (copies, _) = DistantCopies::new(identity.node, Arc::clone(&engine));
+        let (copies, _) = RemoteCopies::new(identity.node, Arc::clone(&engine));
         let shared = Shared {
             supported_level: crate::config::FEATURE_LEVEL,
             identity,

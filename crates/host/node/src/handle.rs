@@ -23,8 +23,8 @@ use crate::metrics::meters::Meters;
 use crate::metrics::request_trace::{Course, RequestTrace, Subject};
 use crate::metrics::slow_requests::SlowRequests;
 use crate::metrics::stage_marks::StageMarks;
-use crate::peers::distant_reads::DistantCopies;
 use crate::peers::member_list::MemberList;
+use crate::peers::remote_reads::RemoteCopies;
 use crate::runtime::applier_queues::ApplierQueues;
 use crate::runtime::direct_writes::DirectWrites;
 use crate::runtime::update_queue::UpdateQueue;
@@ -107,7 +107,7 @@ pub(crate) struct Shared {
     pub(crate) state: Arc<dyn Engine>,
     /// The same, and for groups without a copy here that of other members.
     pub(crate) engine: Arc<dyn Engine>,
-    pub(crate) copies: DistantCopies,
+    pub(crate) copies: RemoteCopies,
     /// Answers the calls of other members' tasks.
     pub(crate) answering: OnceLock<Answering>,
     /// See [`NodeHandle::before_stop`].

@@ -10,11 +10,11 @@
 mod connect;
 mod connection;
 mod discovery;
-pub(crate) mod distant_reads;
 mod handshake;
 mod handshake_limit;
 pub(crate) mod member_list;
 mod outgoing_queue;
+pub(crate) mod remote_reads;
 mod sender;
 #[cfg(test)]
 mod tests;

@@ -52,7 +52,7 @@ use crate::metrics::call_traces::TraceExporter;
 use crate::metrics::readiness;
 use crate::monotonic_now;
 use crate::peers::PeerNetwork;
-use crate::peers::distant_reads::{self, Asked};
+use crate::peers::remote_reads::{self, Asked};
 use crate::runtime::applier_queues::ApplierQueue;
 use crate::runtime::auto_compaction::compact_while_leading;
 use crate::service::Service;
@@ -341,8 +341,8 @@ impl Node {
         network: PeerNetwork,
         asked: UnboundedReceiver<Asked>,
     ) -> Result<(), String> {
-        let reading = distant_reads::run(self.handle.clone(), network, asked);
-        self.reads = Some(self.runtime(distant_reads::THREAD, async move {
+        let reading = remote_reads::run(self.handle.clone(), network, asked);
+        self.reads = Some(self.runtime(remote_reads::THREAD, async move {
             reading.await;
             Ok(())
         })?);

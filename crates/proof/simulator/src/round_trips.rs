@@ -1,7 +1,7 @@
 //! Round Trips: counts how many a request waits for, one after the other, for the cost table.
 //!
 //! In this world only the network takes time, and always the same. So a request's latency is its
-//! number of round trips, to which its reads at other members are added (`distant_copies`). All
+//! number of round trips, to which its reads at other members are added (`remote_copies`). All
 //! nodes send each request in turn, so none has the locks of a table for itself.
 //!
 //! Not here: the faces. Each request makes the calls of its face to the layers below.

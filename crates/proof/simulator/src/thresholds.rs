@@ -42,7 +42,7 @@ fn draw(threshold: Threshold, seed: Seed) -> Option<usize> {
 }
 
 /// Small enough for a minute of the workloads to cross. Where each part costs a round trip, large
-/// enough for distant members to keep up with the clients.
+/// enough for remote members to keep up with the clients.
 fn tiny_values(threshold: Threshold) -> RangeInclusive<usize> {
     match threshold {
         Threshold::FewChanges | Threshold::RemovedAtApply => 0..=3,

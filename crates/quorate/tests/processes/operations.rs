@@ -3,8 +3,8 @@
 
 mod audit_log;
 mod budgets;
-mod distant_reads;
 mod init;
+mod remote_reads;
 
 use std::path::PathBuf;
 use std::sync::Arc;

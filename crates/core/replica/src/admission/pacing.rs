@@ -163,7 +163,7 @@ impl Voter {
         if planted(Bug::PacedBySync) { synced } else { synced.min(applied) }
     }
 
-    /// Entries and reports of a distant voter take up to a round trip longer.
+    /// Entries and reports of a remote voter take up to a round trip longer.
     fn tolerance(&self) -> Duration {
         (self.round_trip.unwrap_or_default() + LAG_TOLERANCE).min(PACED_STALL_MAX)
     }

@@ -2,7 +2,7 @@
 //!
 //! It follows latency, as in FAST TCP (Wei, Jin, Low and Hegde, 2006). Once in a round trip, it
 //! moves to `base + window * target / latency`, or to twice its size while latency is below the
-//! target. It settles at the base plus what the group finishes within the target, so distant
+//! target. It settles at the base plus what the group finishes within the target, so remote
 //! members get a large window and slow disks a small one. Windows that share a bottleneck become
 //! equal.
 //!

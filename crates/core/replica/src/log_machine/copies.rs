@@ -1,4 +1,4 @@
-//! Distant Copies: the log machine's part in groups that only some members keep.
+//! Remote Copies: the log machine's part in groups that only some members keep.
 //!
 //! The leader tells all other nodes who the members are. A node that is none gives up its copy: it
 //! drops its log, keeps its term and its vote, and deletes the state once that is durable. If it
@@ -8,10 +8,10 @@
 
 use super::{LogMachine, Persisting, Written, seed_of};
 use crate::copy_state::GroupNews;
-use crate::distant_answer::{DistantAnswer, DistantAnswers, DistantOutcome};
 use crate::follower_reads::{Reader, WaitingRead};
 use crate::forwarded_writes::Ticket;
 use crate::group_log::raft_config;
+use crate::remote_answer::{RemoteAnswer, RemoteAnswers, RemoteOutcome};
 use crate::{ApplierEvent, LogEffect, PeerMessage, Reply, RequestError, log_record_codec};
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, Term};
 use consensus::{Membership, Raft, Recovered, TERMS_SKIPPED};
@@ -62,7 +62,7 @@ impl LogMachine {
         self.log(group).copy.told = Some((term, since));
     }
 
-    pub(super) fn send_answers(&mut self, group: GroupId, answers: DistantAnswers) {
+    pub(super) fn send_answers(&mut self, group: GroupId, answers: RemoteAnswers) {
         for (to, answers) in answers {
             let (mut part, mut bytes) = (Vec::new(), 0);
             for answer in &answers {
@@ -82,7 +82,7 @@ impl LogMachine {
             let message = PeerMessage::Answers { group, answers: part };
             self.effects.push_back(LogEffect::Send { to, message });
             let kept = self.log(group).copy.sent.entry(to).or_default();
-            let keeps = |answer: &DistantAnswer| {
+            let keeps = |answer: &RemoteAnswer| {
                 answer.sequence > 0 && answer.weight() <= KEPT_ANSWER_BYTES_MAX
             };
             let done = answers.into_iter().filter(keeps);
@@ -94,7 +94,7 @@ impl LogMachine {
     }
 
     /// The outcome of a request that is sent again, if its member may have missed it.
-    pub(super) fn sent_answer(&self, group: GroupId, ticket: Ticket) -> Option<DistantAnswer> {
+    pub(super) fn sent_answer(&self, group: GroupId, ticket: Ticket) -> Option<RemoteAnswer> {
         let session = ticket.session();
         let sent = self.groups[&group].copy.sent.get(&session.member)?;
         sent.get(&(session.incarnation, ticket.sequence())).cloned()
@@ -326,7 +326,7 @@ impl LogMachine {
         }
     }
 
-    pub(super) fn on_answers(&mut self, group: GroupId, answers: Vec<DistantAnswer>) {
+    pub(super) fn on_answers(&mut self, group: GroupId, answers: Vec<RemoteAnswer>) {
         for answer in answers {
             let Some(log) = self.groups.get_mut(&group).filter(|log| log.is_founded) else {
                 return;
@@ -344,19 +344,19 @@ impl LogMachine {
         }
     }
 
-    fn on_answer(&mut self, group: GroupId, answer: DistantAnswer) {
-        let DistantAnswer { incarnation, sequence, index, outcome } = answer;
+    fn on_answer(&mut self, group: GroupId, answer: RemoteAnswer) {
+        let RemoteAnswer { incarnation, sequence, index, outcome } = answer;
         let session = SessionId { member: self.config.node, incarnation };
         let forget = LogEffect::Applier(ApplierEvent::Forget { group, session, sequence });
         let result = match outcome {
-            DistantOutcome::SessionOpened => return self.on_session(group, session, true),
-            DistantOutcome::Refused(Refusal::SESSION_EXPIRED) => {
+            RemoteOutcome::SessionOpened => return self.on_session(group, session, true),
+            RemoteOutcome::Refused(Refusal::SESSION_EXPIRED) => {
                 self.effects.push_back(forget);
-                return self.on_distant_expiry(group, session, sequence);
+                return self.on_remote_expiry(group, session, sequence);
             }
-            DistantOutcome::Refused(refusal) => Err(RequestError::Refused(refusal)),
+            RemoteOutcome::Refused(refusal) => Err(RequestError::Refused(refusal)),
             // Another voter may have sent it whole.
-            DistantOutcome::Done(answer) => match self.log(group).kind.decode_answer(answer) {
+            RemoteOutcome::Done(answer) => match self.log(group).kind.decode_answer(answer) {
                 Ok(answer) => Ok(Reply::Written(answer)),
                 Err(_) => return,
             },
@@ -375,7 +375,7 @@ impl LogMachine {
 impl LogMachine {
     /// Only the refused request is known to have had no effect. Others may have been applied
     /// before, and their outcomes are still on their way or lost.
-    fn on_distant_expiry(&mut self, group: GroupId, session: SessionId, refused: u64) {
+    fn on_remote_expiry(&mut self, group: GroupId, session: SessionId, refused: u64) {
         if self.log(group).waiting.session() != session {
             return;
         }

@@ -9,7 +9,7 @@ use crate::clients::tls::CertificateRotation;
 use crate::config::NodeConfig;
 use crate::handle::{Identity, NodeHandle, Shared};
 use crate::leaderless_state::leaderless;
-use crate::peers::distant_reads::Asked;
+use crate::peers::remote_reads::Asked;
 use crate::peers::{Expelled, LocalPeer, PeerNetwork};
 use crate::service::{Service, fixed_groups, founded_kinds};
 use crate::storage::damage::DamageLog;

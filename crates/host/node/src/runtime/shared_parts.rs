@@ -10,7 +10,7 @@ use crate::handle::{Identity, ProgressTable, Shared, Timings};
 use crate::metrics::call_traces::TraceExporter;
 use crate::metrics::meters::Meters;
 use crate::metrics::slow_requests::SlowRequests;
-use crate::peers::distant_reads::{Asked, DistantCopies};
+use crate::peers::remote_reads::{Asked, RemoteCopies};
 use crate::runtime::applier_queues::ApplierQueues;
 use crate::runtime::update_queue::UpdateQueue;
 use crate::service::Service;
@@ -47,7 +47,7 @@ pub(super) fn shared(
         [] => vec![client_url(addresses.etcd, config.etcd[0].transport, &peer_address)],
         urls => urls.to_vec(),
     };
-    let (copies, asked) = DistantCopies::new(identity.node, Arc::clone(engine));
+    let (copies, asked) = RemoteCopies::new(identity.node, Arc::clone(engine));
     let shared = Shared {
         identity: Identity {
             node: identity.node,

@@ -23,7 +23,7 @@ pub(crate) use spare::{Others, health_of};
 use crate::NodeHandle;
 use crate::clients::client_port::ClientPort;
 use crate::handle::Shared;
-use crate::peers::distant_reads;
+use crate::peers::remote_reads;
 use crate::storage::lsm_engine::ValueSource;
 use clocks::NodeId;
 use std::sync::atomic::Ordering;
@@ -63,7 +63,7 @@ pub(crate) fn value_source(shared: &Arc<Shared>) -> ValueSource {
     let shared = Arc::downgrade(shared);
     Box::new(move |key, is_right| {
         let node = NodeHandle::new(Weak::upgrade(&shared)?);
-        if std::thread::current().name() == Some(distant_reads::THREAD) {
+        if std::thread::current().name() == Some(remote_reads::THREAD) {
             return None;
         }
         let members: Vec<NodeId> = {

@@ -1,7 +1,7 @@
 //! Draws services, states and gauges over the time of a chaos run as inline SVG, one below the
 //! other, with the faults behind them.
 //!
-//! Gauges have a logarithmic scale, so that small values show beside a distant alert threshold.
+//! Gauges have a logarithmic scale, so that small values show beside a far higher alert threshold.
 
 use std::fmt::Write;
 

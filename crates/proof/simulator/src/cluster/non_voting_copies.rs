@@ -1,7 +1,7 @@
 //! Non-voting copies: which members keep them, and what must hold for them.
 //!
 //! Reads at a copy are judged by the checkers of each service. Not here: reads at a member without
-//! a usable copy (`distant_copies`).
+//! a usable copy (`remote_copies`).
 
 use crate::cluster::network::Slot;
 use crate::cluster::process::Process;

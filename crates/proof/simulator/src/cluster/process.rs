@@ -7,9 +7,9 @@
 use crate::client::State;
 use crate::cluster::appliers::Appliers;
 use crate::cluster::disk::{Crash, SimDisk};
-use crate::cluster::distant_copies::DistantCopies;
 use crate::cluster::front_end::{FrontWork, OnReply};
 use crate::cluster::network::Slot;
+use crate::cluster::remote_copies::RemoteCopies;
 use crate::cluster::task_host::Tasks;
 use crate::faults::ambush::{Ambush, Footprints};
 use crate::faults::fault_kind;
@@ -85,7 +85,7 @@ pub(crate) struct Process {
     /// What the workloads keep in it.
     pub(crate) workloads: TypeMap,
     /// Groups that it has no copy of.
-    pub(crate) copies: DistantCopies,
+    pub(crate) copies: RemoteCopies,
     /// Work that spans groups.
     pub(crate) tasks: Tasks,
 }
@@ -111,7 +111,7 @@ impl Process {
         self.appliers.machine(group)?.machine()
     }
 
-    fn new(log: LogMachine, appliers: Appliers, copies: DistantCopies, tasks: Tasks) -> Process {
+    fn new(log: LogMachine, appliers: Appliers, copies: RemoteCopies, tasks: Tasks) -> Process {
         Process {
             log,
             appliers,
@@ -223,7 +223,7 @@ impl Node {
                 self.disk.set_fuse(None);
                 self.life += 1;
 
-                let copies = DistantCopies::at_first(&self.config, &applied);
+                let copies = RemoteCopies::at_first(&self.config, &applied);
                 let tasks = Tasks::new(&self.engine, Seed(seed).stream("tasks", self.life));
                 self.process = Some(Process::new(log, appliers, copies, tasks));
                 Start::Running

@@ -454,7 +454,7 @@ impl World {
         let mut routes = Vec::new();
         let (now, wall) = (node.clock.monotonic(now), node.clock.wall(now));
         for (group, seen) in process.copies.lacking().collect::<Vec<_>>() {
-            let Some(copy) = self.distant_engine(slot, group) else { return false };
+            let Some(copy) = self.remote_engine(slot, group) else { return false };
             routes.push((group, copy));
             visible.insert(group, seen);
         }

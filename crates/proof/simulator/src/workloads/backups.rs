@@ -35,7 +35,7 @@ use clocks::GroupId;
 use cut_client::CutClient;
 use determinism::{Rng, Seed};
 use judge::{ArchiveJudge, Take};
-use object_store::DistantStore;
+use object_store::RemoteStore;
 use relay_client::RelayClient;
 use replica::{Ask, CutAsk, FlowId, LogEvent};
 use settings::ArchiveProfile;
@@ -193,7 +193,7 @@ fn begin_archiver(world: &mut World, slot: Slot) {
     let ArchiveProfile { keys, keep, limits, .. } = profile(world).clone();
     let link = world.process(slot).tasks.link.clone();
     let archiving = Arc::clone(world.process(slot).workloads.of::<Arc<ArchivedCopy>>());
-    let store = DistantStore { link: link.clone(), objects: object_store::objects(world) };
+    let store = RemoteStore { link: link.clone(), objects: object_store::objects(world) };
     let settings = Settings {
         archive: Archive::new(Arc::new(store), keys, world.cluster),
         keep,

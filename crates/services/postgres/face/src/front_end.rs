@@ -51,7 +51,7 @@ pub(crate) struct Shared {
     pub(crate) notifications: Arc<Notifications>,
     pub(crate) budget: Arc<MessageBudget>,
     pub(crate) pool: StatementPool,
-    pub(crate) distant_pool: StatementPool,
+    pub(crate) remote_pool: StatementPool,
     pub(crate) statistics: Arc<Statistics>,
     /// A part of `statistics`.
     pub(crate) costs: Arc<StatementCosts>,
@@ -137,7 +137,7 @@ impl PostgresFace {
             notifications: Arc::default(),
             budget: Arc::default(),
             pool: StatementPool::new(threads),
-            distant_pool: StatementPool::for_distant_reads(),
+            remote_pool: StatementPool::for_remote_reads(),
             costs: Arc::clone(&statistics.statements),
             statistics,
             calls: Arc::new(CallMeters::new(FACE, VERBS)),

@@ -248,13 +248,13 @@ impl sql::Outside for OutsideTables {
         Rights { node: &self.node, caller: self.caller().as_ref() }.start(start)
     }
 
-    fn is_start_distant(&self, start: &WorkflowStart<'_>) -> bool {
-        let has_distant = || {
+    fn is_start_remote(&self, start: &WorkflowStart<'_>) -> bool {
+        let has_remote = || {
             let groups = self.node.cluster().and_then(|core| core.groups()).unwrap_or_default();
             let mut of_workflows = groups.values().filter(|group| group.kind == workflows::CODE);
             of_workflows.any(|group| !self.node.engine().holds(group.id))
         };
-        start.namespace != sql_starts::DEFAULT_NAMESPACE && has_distant()
+        start.namespace != sql_starts::DEFAULT_NAMESPACE && has_remote()
     }
 
     fn check_new_topic(&self, name: &str) -> Result<(), Error> {

@@ -21,10 +21,10 @@ use tokio::task::JoinHandle;
 pub(crate) const THREADS: usize = 64;
 
 /// Short statements that wait for other members at once.
-const DISTANT_THREADS: usize = 256;
+const REMOTE_THREADS: usize = 256;
 
 /// Such a statement counts as long after so many rows, comparisons and calls.
-pub(crate) const DISTANT_TURN: usize = 16 * sql::limits::SHORT_TURN;
+pub(crate) const REMOTE_TURN: usize = 16 * sql::limits::SHORT_TURN;
 
 /// The part of the threads that only users without a long statement get.
 const RESERVED_PART: usize = 4;
@@ -55,9 +55,9 @@ impl StatementPool {
     }
 
     /// For short statements that wait for other members. They keep the priority of front ends.
-    pub(crate) fn for_distant_reads() -> StatementPool {
-        let queue = new_queue(DISTANT_THREADS);
-        StatementPool { threads: DISTANT_THREADS, queue, waiting: None, runtime: OnceLock::new() }
+    pub(crate) fn for_remote_reads() -> StatementPool {
+        let queue = new_queue(REMOTE_THREADS);
+        StatementPool { threads: REMOTE_THREADS, queue, waiting: None, runtime: OnceLock::new() }
     }
 
     /// Returns once a thread is free for the user.
@@ -98,7 +98,7 @@ impl StatementPool {
         let mut builder = Builder::new_current_thread();
         match self.waiting {
             Some(_) => builder.thread_name("statement").on_thread_start(be_less_urgent),
-            None => builder.thread_name("distant-statement"),
+            None => builder.thread_name("remote-statement"),
         };
         builder.max_blocking_threads(self.threads).thread_stack_size(STACK);
         builder.thread_keep_alive(IDLE).build()

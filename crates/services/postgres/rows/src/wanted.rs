@@ -49,8 +49,8 @@ pub fn held_rows() -> Wanted {
 impl Reader {
     /// Whether its reads wait for another member.
     #[must_use]
-    pub fn is_distant(&self) -> bool {
-        self.view.snapshot().is_distant(self.view.layout().group)
+    pub fn is_remote(&self) -> bool {
+        self.view.snapshot().is_remote(self.view.layout().group)
     }
 
     /// Asks that member for records, and returns before the answer.

@@ -361,7 +361,7 @@ impl CopyIn {
 
     /// Announces the checks of the next rows, if some keys are at other members.
     fn prefetch(&mut self, context: &Context) {
-        if self.announced > 0 || context.distant().is_none() {
+        if self.announced > 0 || context.remote().is_none() {
             return;
         }
         self.read_ahead(limits::PREFETCHED_KEYS);

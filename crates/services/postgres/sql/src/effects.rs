@@ -93,7 +93,7 @@ pub trait Outside: Send + Sync {
     }
 
     /// Whether [`Outside::start`] would wait for another member.
-    fn is_start_distant(&self, _start: &WorkflowStart<'_>) -> bool {
+    fn is_start_remote(&self, _start: &WorkflowStart<'_>) -> bool {
         false
     }
 

@@ -70,7 +70,7 @@ impl From<Unready> for Fail {
                 .hint("The transaction was open for too long: old versions of rows are gone.")
                 .into(),
             Unready::Unsettled => Need::Settle.into(),
-            Unready::Distant => Need::Thread.into(),
+            Unready::Remote => Need::Thread.into(),
             Unready::Missed => Error::new(
                 state::SERIALIZATION_FAILURE,
                 "could not serialize access: the rows were out of reach when the transaction began",

@@ -241,8 +241,8 @@ impl RowView for SessionView {
         }
     }
 
-    fn is_distant(&self, span: Option<&Span>) -> bool {
-        !span.is_some_and(|span| is_key(&span.start)) && self.shared.is_distant(span)
+    fn is_remote(&self, span: Option<&Span>) -> bool {
+        !span.is_some_and(|span| is_key(&span.start)) && self.shared.is_remote(span)
     }
 
     fn check_thread(&self, key: Option<&[u8]>) -> Result<(), Unready> {

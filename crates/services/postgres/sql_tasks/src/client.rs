@@ -63,7 +63,7 @@ pub trait Client: Send {
 
     /// The same for a statement that is short so far, but waits for other members. It may give way
     /// as on a front end, and should not have to wait for long statements.
-    fn take_distant_turn(
+    fn take_remote_turn(
         &mut self,
         session: Box<Session>,
         ends_at: Option<Monotonic>,

@@ -72,9 +72,9 @@ struct Running {
     /// It takes long, and works on a thread of its own.
     is_apart: bool,
     /// It reads rows at other members, which the caller's thread must not wait for.
-    is_distant: bool,
+    is_remote: bool,
     /// Its last short turn has met such rows.
-    has_met_distant: bool,
+    has_met_remote: bool,
     /// The client has a part of the answer.
     is_sent: bool,
     /// Why it may not read. The client is told this in the place of the session's error.
@@ -359,9 +359,9 @@ impl SessionRunner {
                 }
                 return Ok((session, turn));
             }
-        } else if self.running.is_distant {
-            let distant = Box::pin(client.take_distant_turn(session, self.running.ends_at, now));
-            let (after, turn) = distant.await?;
+        } else if self.running.is_remote {
+            let remote = Box::pin(client.take_remote_turn(session, self.running.ends_at, now));
+            let (after, turn) = remote.await?;
             session = after;
             if let Some(turn) = turn {
                 session.take_overtaken();
@@ -370,7 +370,7 @@ impl SessionRunner {
         }
         session.begin_turn(Some(SHORT_TURN));
         let turn;
-        (turn, self.running.has_met_distant) =
+        (turn, self.running.has_met_remote) =
             without_waiting(|| client.take_turn(&mut session, now));
         session.end_turn();
         // A short statement soon finds a moment between two changes.
@@ -385,8 +385,8 @@ impl SessionRunner {
         need: Need,
     ) -> Result<(), C::Ended> {
         match need {
-            Need::Thread => match std::mem::take(&mut self.running.has_met_distant) {
-                true => self.running.is_distant = true,
+            Need::Thread => match std::mem::take(&mut self.running.has_met_remote) {
+                true => self.running.is_remote = true,
                 false => self.running.is_apart = true,
             },
             Need::RestartTimer(Timeout::Statement) => self.running.ends_at = self.deadline(session),

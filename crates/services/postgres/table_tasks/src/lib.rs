@@ -83,7 +83,7 @@ pub struct Tables {
     routes: Arc<RouteCache>,
     head_calls: Mutex<group_heads::HeadCalls>,
     advances: Mutex<advances::Advances>,
-    /// For the planner: what distant groups have counted of each storage, and their clocks then.
+    /// For the planner: what remote groups have counted of each storage, and their clocks then.
     estimates: Mutex<BTreeMap<(GroupId, u32), (RowCount, Timestamp)>>,
     newest: NewestReaders,
     /// Spans that this member's scans hop over.
@@ -220,7 +220,7 @@ impl Tables {
         host: &SharedHost,
         obstacle: &MetObstacle,
     ) -> Result<SnapshotView, String> {
-        if self.has_distant(&*host.engine())
+        if self.has_remote(&*host.engine())
             && let Some(view) = Box::pin(self.read_by_heads(host, obstacle)).await?
         {
             return Ok(view);

@@ -36,7 +36,7 @@ pub(crate) const CARE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a statement looks for a member whose copy of a group it can use, if this one has none.
 pub(crate) const COPY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before a member without a copy looks again whether a transaction has ended.
-pub(crate) const DISTANT_INTERVAL: Duration = Duration::from_millis(5);
+pub(crate) const REMOTE_INTERVAL: Duration = Duration::from_millis(5);
 /// The feature level from which members ask leaders for the clocks of their groups …
 pub(crate) const HEADS_LEVEL: u32 = 7;
 /// … and how long they wait for the answer, before they make a read barrier themselves.
@@ -47,7 +47,7 @@ pub(crate) const LONG_SCAN_ROWS: usize = 256;
 pub(crate) const PREFETCHED_RANGES: usize = 8;
 /// Announcements that a view keeps, to repeat them in its next snapshots.
 pub(crate) const KEPT_ANNOUNCEMENTS: usize = 4;
-/// The planner uses an old count of a distant storage with so many rows, though its group went on.
+/// The planner uses an old count of a remote storage with so many rows, though its group went on.
 pub(crate) const STEADY_ROWS: u64 = 1_000;
 /// How long a transaction reads from one snapshot of the engine. A longer one opens another.
 pub const SNAPSHOT_LIFE: Duration = Duration::from_secs(1);

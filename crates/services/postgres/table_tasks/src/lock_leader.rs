@@ -15,7 +15,7 @@ use crate::limits::{
 use crate::lock_recalls::Recalls;
 use crate::locks::call_member;
 use crate::snapshots::Own;
-use crate::waiting::distant_changes;
+use crate::waiting::remote_changes;
 use crate::{CaughtUp, Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
@@ -518,11 +518,10 @@ impl Tables {
     ) -> Option<Vec<Timestamp>> {
         host.within(LOCK_CALL, self.catch_up_with_routes(host)).await?.ok()?;
         let routes = self.routes()?;
-        let distant =
-            distant_changes(host, &routes, keys.iter().filter_map(|key| row_of(key))).await;
+        let remote = remote_changes(host, &routes, keys.iter().filter_map(|key| row_of(key))).await;
         let mut readers = BTreeMap::new();
         let mut changed = |key: &[u8]| {
-            if let Some(changed) = distant.get(key) {
+            if let Some(changed) = remote.get(key) {
                 return *changed;
             }
             let Route::In(group) = routes.of(key) else { return Timestamp::default() };
@@ -536,8 +535,8 @@ impl Tables {
     /// As `look_again`, with the readers that all tasks share.
     async fn catch_up_with_routes(&self, host: &dyn Host) -> Result<(), String> {
         let CaughtUp { missing, first } = self.catch_up(host).await?;
-        if self.routes().is_some() && self.has_distant(&*host.engine()) {
-            // Old routes cost a conflict at most, and opening distant groups a round trip.
+        if self.routes().is_some() && self.has_remote(&*host.engine()) {
+            // Old routes cost a conflict at most, and opening remote groups a round trip.
             return Ok(());
         }
         match self.open_beside(host, first, &missing, Own::Shared).await {

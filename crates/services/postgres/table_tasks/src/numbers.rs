@@ -22,7 +22,7 @@ impl Tables {
         loop {
             let view = Arc::new(self.read(host, &obstacle).await?);
             let mut last = without_waiting(|| view.get(&LAST_NUMBER)).0;
-            if last == Err(Unready::Distant) {
+            if last == Err(Unready::Remote) {
                 let view = Arc::clone(&view);
                 last = host.read(move |_| view.get(&LAST_NUMBER)).await.ok_or("the node stops")?;
             }

@@ -3,7 +3,7 @@
 //! A coordinator that died leaves prepared parts behind. A transaction that meets one waits for a
 //! moment. Then it has the deciding group abort the other transaction, if that is not committed.
 
-use crate::limits::{DISTANT_INTERVAL, PATIENCE, SHARD_INTERVAL};
+use crate::limits::{PATIENCE, REMOTE_INTERVAL, SHARD_INTERVAL};
 use crate::waiting::look;
 use crate::{Tables, lock, unread};
 use clocks::GroupId;
@@ -78,7 +78,7 @@ impl Tables {
             let left = give_up.since(host.now());
             if !engine.holds(group) && !left.is_zero() {
                 // Nobody tells this member when the group goes on.
-                host.pause(left.min(DISTANT_INTERVAL)).await;
+                host.pause(left.min(REMOTE_INTERVAL)).await;
                 continue;
             }
             if host.within(left, host.applied_beyond(group, seen)).await.is_none() {

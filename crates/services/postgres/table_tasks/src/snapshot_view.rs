@@ -47,7 +47,7 @@ pub struct SnapshotView {
     /// How many rows it has given, until there are [`COUNTED_ROWS`].
     rows_read: AtomicUsize,
     /// Some group has no copy here.
-    has_distant: AtomicBool,
+    has_remote: AtomicBool,
     /// The routes may be old, so the next snapshots open all groups.
     needs_routes: AtomicBool,
     announced: Mutex<Announced>,
@@ -72,7 +72,7 @@ impl SnapshotView {
         (snapshots, missing): (Snapshots, BTreeSet<GroupId>),
         obstacle: &MetObstacle,
     ) -> SnapshotView {
-        let has_distant = snapshots.groups().any(|group| snapshots.is_distant(&**host, group));
+        let has_remote = snapshots.groups().any(|group| snapshots.is_remote(&**host, group));
         SnapshotView {
             host: Arc::clone(host),
             tables: Arc::clone(tables),
@@ -82,7 +82,7 @@ impl SnapshotView {
             open: Mutex::new(Some((host.now(), Arc::new(snapshots)))),
             obstacle: Arc::clone(obstacle),
             rows_read: AtomicUsize::new(0),
-            has_distant: AtomicBool::new(has_distant),
+            has_remote: AtomicBool::new(has_remote),
             needs_routes: AtomicBool::new(false),
             announced: Mutex::default(),
         }
@@ -130,12 +130,12 @@ impl SnapshotView {
             return Ok(Arc::clone(snapshots));
         }
         let engine = self.host.engine();
-        let has_distant = self.tables.has_distant(&*engine);
-        self.has_distant.fetch_or(has_distant, Relaxed);
-        let is_late = has_distant && !self.needs_routes.load(Relaxed);
+        let has_remote = self.tables.has_remote(&*engine);
+        self.has_remote.fetch_or(has_remote, Relaxed);
+        let is_late = has_remote && !self.needs_routes.load(Relaxed);
         let opened = match is_late.then(|| self.tables.open_late()).flatten() {
             Some(late) => Ok(late),
-            None if has_distant && !may_wait() => return Err(Unready::Distant),
+            None if has_remote && !may_wait() => return Err(Unready::Remote),
             None => self.tables.open(&engine, &self.missing),
         };
         match opened {
@@ -145,7 +145,7 @@ impl SnapshotView {
                 self.needs_routes.store(false, Relaxed);
                 Ok(snapshots)
             }
-            Err(_) if self.tables.has_distant(&*engine) => {
+            Err(_) if self.tables.has_remote(&*engine) => {
                 drop(open);
                 Err(self.met(Obstacle::OutOfReach))
             }
@@ -160,16 +160,16 @@ impl SnapshotView {
         group: GroupId,
         announce: impl FnOnce(),
     ) -> Result<&'a Reader, Unready> {
-        if self.has_distant.load(Relaxed) && snapshots.is_distant(&*self.host, group) {
+        if self.has_remote.load(Relaxed) && snapshots.is_remote(&*self.host, group) {
             if !may_wait() {
-                return Err(Unready::Distant);
+                return Err(Unready::Remote);
             }
             announce();
         }
         let reader = match snapshots.late(group).map(|late| late.open(&*self.host)) {
             None => snapshots.opened(group),
             Some(Ok(reader)) => reader,
-            Some(Err(_)) if snapshots.is_distant(&*self.host, group) => {
+            Some(Err(_)) if snapshots.is_remote(&*self.host, group) => {
                 return Err(self.met(Obstacle::OutOfReach));
             }
             Some(Err(failure)) => return Err(Unready::Failed(failure.to_string())),
@@ -177,7 +177,7 @@ impl SnapshotView {
         reader.ok_or_else(|| self.met(Obstacle::Moving(group)))
     }
 
-    /// Reads from the group that has the rows. `rows` is what a distant group is asked for first.
+    /// Reads from the group that has the rows. `rows` is what a remote group is asked for first.
     fn read<T>(
         &self,
         snapshots: &Snapshots,
@@ -238,11 +238,11 @@ impl SnapshotView {
         }
     }
 
-    /// The next attempt needs newer snapshots. Distant groups that have no part in it stay open.
+    /// The next attempt needs newer snapshots. Remote groups that have no part in it stay open.
     fn met(&self, obstacle: Obstacle) -> Unready {
         match obstacle {
             Obstacle::Behind(group, _) | Obstacle::Held(group, _)
-                if self.has_distant.load(Relaxed) =>
+                if self.has_remote.load(Relaxed) =>
             {
                 let mut closed = self.wish_advances();
                 closed.insert(group);
@@ -284,14 +284,14 @@ impl<'a> Rows<'a> {
 }
 
 impl SnapshotView {
-    /// Reads so that the session's memory grows by the rows alone. A distant reader keeps more.
+    /// Reads so that the session's memory grows by the rows alone. A remote reader keeps more.
     fn own<T>(
         &self,
         read: impl FnOnce() -> Result<T, Unready>,
         rows: impl FnOnce(&T) -> usize,
         copy: impl FnOnce(&T) -> T,
     ) -> Result<T, Unready> {
-        if self.rows_read.load(Relaxed) < COUNTED_ROWS && !self.has_distant.load(Relaxed) {
+        if self.rows_read.load(Relaxed) < COUNTED_ROWS && !self.has_remote.load(Relaxed) {
             return read().inspect(|found| _ = self.rows_read.fetch_add(rows(found), Relaxed));
         }
         let found = memory::uncounted(read)?;
@@ -386,20 +386,20 @@ impl RowView for SnapshotView {
             .collect())
     }
 
-    fn is_distant(&self, span: Option<&Span>) -> bool {
-        self.has_distant.load(Relaxed) && span.is_none_or(|span| self.has_distant_rows(span))
+    fn is_remote(&self, span: Option<&Span>) -> bool {
+        self.has_remote.load(Relaxed) && span.is_none_or(|span| self.has_remote_rows(span))
     }
 
     fn check_thread(&self, key: Option<&[u8]>) -> Result<(), Unready> {
         match key {
-            _ if !self.has_distant.load(Relaxed) => Ok(()),
+            _ if !self.has_remote.load(Relaxed) => Ok(()),
             Some(key) => memory::uncounted(|| self.announce_to_newest(key)),
-            None => may_wait().then_some(()).ok_or(Unready::Distant),
+            None => may_wait().then_some(()).ok_or(Unready::Remote),
         }
     }
 
     fn prefetch(&self, spans: &[Span], direction: Direction, limit: usize) {
-        if self.has_distant.load(Relaxed) {
+        if self.has_remote.load(Relaxed) {
             memory::uncounted(|| self.announce_many(spans, direction, limit));
         }
     }

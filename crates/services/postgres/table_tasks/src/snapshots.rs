@@ -57,9 +57,9 @@ impl LateGroup {
         self.reader.get().is_some()
     }
 
-    pub(crate) fn is_distant(&self, host: &dyn Host) -> bool {
+    pub(crate) fn is_remote(&self, host: &dyn Host) -> bool {
         match self.snapshot.get() {
-            Some(snapshot) => snapshot.is_distant(self.group),
+            Some(snapshot) => snapshot.is_remote(self.group),
             None => !host.engine().holds(self.group),
         }
     }
@@ -106,9 +106,9 @@ impl Snapshots {
         opened.chain(self.late.iter().map(|late| late.group))
     }
 
-    pub(crate) fn is_distant(&self, host: &dyn Host, group: GroupId) -> bool {
-        self.opened(group).is_some_and(Reader::is_distant)
-            || self.late(group).is_some_and(|late| late.is_distant(host))
+    pub(crate) fn is_remote(&self, host: &dyn Host, group: GroupId) -> bool {
+        self.opened(group).is_some_and(Reader::is_remote)
+            || self.late(group).is_some_and(|late| late.is_remote(host))
     }
 
     /// The clock of a group, if that is known without a read.
@@ -280,7 +280,7 @@ impl RouteCache {
     }
 
     /// Opens the groups that the first one lists. Missing ones are there only if this member has a
-    /// copy. Distant ones are asked at once, and `open` opens the others.
+    /// copy. Remote ones are asked at once, and `open` opens the others.
     fn open_others(
         &self,
         first: First,
@@ -305,7 +305,7 @@ impl RouteCache {
                 readers.push((group, open(group)?));
             }
         }
-        for (_, reader) in readers.iter().filter(|(_, reader)| reader.is_distant()) {
+        for (_, reader) in readers.iter().filter(|(_, reader)| reader.is_remote()) {
             // The reader keeps what this has fetched, for a new view on a front end.
             reader.shared_since()?;
         }
@@ -324,7 +324,7 @@ pub(crate) enum Own {
 
 impl Tables {
     /// Whether this member has no copy of a group.
-    pub(crate) fn has_distant(&self, engine: &dyn Engine) -> bool {
+    pub(crate) fn has_remote(&self, engine: &dyn Engine) -> bool {
         let known = self.routes.known();
         let groups = known.as_ref().map_or(&[][..], |known| known.routes.groups());
         let lacks = |group: &GroupId| !engine.holds(*group);
@@ -396,7 +396,7 @@ impl Tables {
     ) -> Result<Snapshots, StoreFailure> {
         let engine = host.engine();
         let is_near = |group: &GroupId| missing.contains(group) || engine.holds(*group);
-        if !first.1.is_distant() && first.1.groups().iter().all(is_near) {
+        if !first.1.is_remote() && first.1.groups().iter().all(is_near) {
             return self.open_others(first, &*engine, missing, |one| self.open_own(host, one, own));
         }
         let (routes, missing) = (Arc::clone(&self.routes), missing.clone());
@@ -436,7 +436,7 @@ impl Tables {
             let found = read().await;
             if found.is_ok()
                 || host.now() > *give_up.get_or_insert_with(|| host.now().after(COPY_TIMEOUT))
-                || !self.has_distant(&*host.engine())
+                || !self.has_remote(&*host.engine())
             {
                 return found;
             }

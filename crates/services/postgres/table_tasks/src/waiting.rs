@@ -27,29 +27,29 @@ pub(crate) async fn look<T: Send + 'static>(
 
 /// When those of the rows were changed last that have no copy here: see [`Reader::changed_at`]. It
 /// takes one round trip. Zero also stands for a row that cannot be read.
-pub(crate) async fn distant_changes<'a>(
+pub(crate) async fn remote_changes<'a>(
     host: &dyn Host,
     routes: &Routes,
     rows: impl Iterator<Item = &'a [u8]>,
 ) -> BTreeMap<Bytes, Timestamp> {
-    let (engine, mut distant) = (host.engine(), BTreeMap::<GroupId, Vec<Bytes>>::new());
+    let (engine, mut remote) = (host.engine(), BTreeMap::<GroupId, Vec<Bytes>>::new());
     for row in rows {
         if let Route::In(group) = routes.of(row)
             && !engine.holds(group)
         {
-            distant.entry(group).or_default().push(Bytes::copy_from_slice(row));
+            remote.entry(group).or_default().push(Bytes::copy_from_slice(row));
         }
     }
-    if distant.is_empty() {
+    if remote.is_empty() {
         return BTreeMap::new();
     }
     let read = move |engine: &Arc<dyn Engine>| {
         let (snapshot, mut changes) = (Arc::<dyn EngineSnapshot>::from(engine.snapshot()), vec![]);
-        for (group, rows) in &distant {
+        for (group, rows) in &remote {
             let rows = rows.iter().map(|row| wanted::row(row));
             snapshot.prefetch(*group, 0, [wanted::held_rows()].into_iter().chain(rows).collect());
         }
-        for (group, rows) in distant {
+        for (group, rows) in remote {
             let reader = StateView::within(Arc::clone(&snapshot), group).and_then(Reader::of).ok();
             let changed = |row: &Bytes| reader.as_ref()?.changed_at(row).ok();
             changes.extend(rows.iter().map(|row| (row.clone(), changed(row).unwrap_or_default())));

@@ -17,7 +17,7 @@ pub enum Unready {
     Missed,
     /// The rows are at another member, and this thread may not wait for it. The statement runs
     /// again on one that may.
-    Distant,
+    Remote,
     /// The rows cannot be read at all, and waiting does not help: the reason.
     Failed(String),
 }
@@ -55,18 +55,18 @@ pub trait RowView: Send + Sync {
 
     /// Whether some of these rows are read at another member, so that each read of them takes a
     /// round trip. `None` stands for all rows.
-    fn is_distant(&self, _span: Option<&Span>) -> bool {
+    fn is_remote(&self, _span: Option<&Span>) -> bool {
         false
     }
 
     /// Must come before the host is asked whether a row was written after the view. Without a key,
-    /// it comes before reads whose errors are ignored. It fails only with [`Unready::Distant`].
+    /// it comes before reads whose errors are ignored. It fails only with [`Unready::Remote`].
     fn check_thread(&self, _key: Option<&[u8]>) -> Result<(), Unready> {
         Ok(())
     }
 
     /// Announces gets of the spans that are single keys, and scans of the first `limit` rows of the
-    /// others. Distant rows are then fetched together, from all their groups at once. It changes no
+    /// others. Remote rows are then fetched together, from all their groups at once. It changes no
     /// result.
     fn prefetch(&self, _spans: &[Span], _direction: Direction, _limit: usize) {}
 

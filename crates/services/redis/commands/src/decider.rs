@@ -461,7 +461,7 @@ impl KeyReader {
     pub fn read(&self, calls: &[Call], beside: &Surroundings<'_>) -> Checked<Ending> {
         assert!(calls.iter().all(Call::only_reads), "others run at the leader");
         let (reader, pending) = (self.state(), Pending::default());
-        if reader.is_distant() {
+        if reader.is_remote() {
             let number = |call: &Call| prefetch::database_number(reader, call.index());
             prefetch::announce(reader, calls.iter().filter_map(|call| Some((number(call)?, call))));
         }
@@ -547,7 +547,7 @@ pub fn keyspaces(reader: &Reader) -> Checked<Vec<Keyspace>> {
 pub fn stamps(reader: &Reader, database: u8, keys: &[Bytes]) -> Checked<Vec<Watched>> {
     let (keys_at, pending) = (KeyReader::new(reader), Pending::default());
     let mut state = reading(&keys_at, &pending, &Surroundings::default());
-    if reader.is_distant()
+    if reader.is_remote()
         && let Some(number) = prefetch::database_number(reader, database)
     {
         reader.prefetch(prefetch::key_records(number, keys));

@@ -5,7 +5,7 @@
 //! (`node::Waiter`). It polls a group that this node has no copy of.
 
 use crate::front_end::Shared;
-use crate::limits::{AWAITED_QUICKLY, DISTANT_INTERVAL, LOOKS_INTERVAL};
+use crate::limits::{AWAITED_QUICKLY, LOOKS_INTERVAL, REMOTE_INTERVAL};
 use crate::slots::watching;
 use crate::waiting_line::Look;
 use clocks::{GroupId, LogIndex};
@@ -59,7 +59,7 @@ pub(crate) async fn watch(node: NodeHandle, shared: Arc<Shared>, group: GroupId)
             wake.notified().await;
         } else if let Err(why) = ChangeWatch::new(&node, &shared, group, &wake).run(&wake).await {
             tracing::warn!(%group, "waiting clients were told nothing: {why}");
-            sleep(DISTANT_INTERVAL).await;
+            sleep(REMOTE_INTERVAL).await;
         }
     }
 }
@@ -102,7 +102,7 @@ impl ChangeWatch {
         while !is_idle(&self.shared) {
             let (begun, is_here) = (Instant::now(), node.engine().holds(self.group));
             if !is_here && begun >= next_poll {
-                (self.is_all_due, next_poll) = (true, begun + DISTANT_INTERVAL);
+                (self.is_all_due, next_poll) = (true, begun + REMOTE_INTERVAL);
             }
             // Group 0 has the map that says which keys may be in this group.
             if has_slots && node.applied(CORE) != map_seen {

@@ -119,7 +119,7 @@ pub(crate) const LEFT_CLIENT: Duration = Duration::from_secs(1);
 /// Shortest time between two looks at what has changed, for clients that wait …
 pub(crate) const LOOKS_INTERVAL: Duration = Duration::from_millis(2);
 /// … and the time between them for a group that this node has no copy of.
-pub(crate) const DISTANT_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const REMOTE_INTERVAL: Duration = Duration::from_millis(100);
 /// Messages that a subscriber has not taken, and their bytes. Its connection ends beyond that.
 pub(crate) const UNREAD_MAX: usize = 500_000;
 pub(crate) const UNREAD_BYTES_MAX: usize = 32 << 20;

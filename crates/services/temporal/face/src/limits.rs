@@ -30,7 +30,7 @@ pub(crate) const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) const EARLY_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) const EARLY_TIME: Duration = Duration::from_secs(5);
 /// How often a member without a copy of the group looks for news.
-pub(crate) const DISTANT_INTERVAL: Duration = Duration::from_millis(200);
+pub(crate) const REMOTE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Most events of one page if the client does not say.
 pub(crate) const PAGE_EVENTS: usize = 1000;
@@ -41,7 +41,7 @@ pub(crate) const LONG_READS: usize = 16;
 /// Reads of one large run that run at once, beside those.
 pub(crate) const LARGE_READS: usize = 4;
 /// Reads that wait for another member at once.
-pub(crate) const DISTANT_READS: usize = 16;
+pub(crate) const REMOTE_READS: usize = 16;
 /// What a read may take on the thread that serves other clients too.
 pub(crate) const SHORT_READ_FUEL: usize = 256 << 10;
 /// Smaller messages need no share of the clients' memory.

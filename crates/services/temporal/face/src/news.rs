@@ -1,6 +1,6 @@
 //! Follows the group, for clients that wait here, and tells its leader that this node is there.
 
-use crate::limits::{DISTANT_INTERVAL, LOOK_INTERVAL, REPORT_INTERVAL};
+use crate::limits::{LOOK_INTERVAL, REMOTE_INTERVAL, REPORT_INTERVAL};
 use crate::polls;
 use crate::shared::Shared;
 use bytes::Bytes;
@@ -36,7 +36,7 @@ pub(crate) async fn follow(node: NodeHandle, shared: Arc<Shared>) {
         }
         tokio::select! {
             () = node.applied_here_beyond(group, seen), if is_here => {}
-            () = sleep(DISTANT_INTERVAL), if !is_here => {}
+            () = sleep(REMOTE_INTERVAL), if !is_here => {}
             () = node.stopping() => {}
         }
     }

@@ -4,7 +4,7 @@ use crate::calls::adds_work;
 use crate::census::Censuses;
 use crate::initial_setup::InitialSetup;
 use crate::limits::{
-    DISTANT_READS, EARLY_INTERVAL, EARLY_TIME, LARGE_READS, LONG_READS, SHORT_READ_FUEL,
+    EARLY_INTERVAL, EARLY_TIME, LARGE_READS, LONG_READS, REMOTE_READS, SHORT_READ_FUEL,
 };
 use crate::login::Logins;
 use crate::long_reads::LongReads;
@@ -36,7 +36,7 @@ pub(crate) struct Shared {
     /// Workers do not wait behind lists.
     large_reads: LongReads,
     /// Reads of any size at a node without a copy, which wait for another member.
-    distant_reads: LongReads,
+    remote_reads: LongReads,
     tickets: AtomicU64,
     waiting: Mutex<Waiting>,
     /// Somebody has begun to wait.
@@ -149,7 +149,7 @@ impl Shared {
             censuses: Censuses::default(),
             long_reads: LongReads::new(LONG_READS),
             large_reads: LongReads::new(LARGE_READS),
-            distant_reads: LongReads::new(DISTANT_READS),
+            remote_reads: LongReads::new(REMOTE_READS),
             tickets: AtomicU64::new(1),
             waiting: Mutex::default(),
             look_again: Notify::new(),
@@ -286,7 +286,7 @@ impl Shared {
         read: impl Read<T>,
     ) -> Result<T, Status> {
         if !node.engine().holds(group) {
-            return apart(&self.distant_reads, node, group, move |reader, _| read(reader)).await;
+            return apart(&self.remote_reads, node, group, move |reader, _| read(reader)).await;
         }
         let short = node.read_budget().run(|| {
             frame::burn(frame::fuel_left() - SHORT_READ_FUEL).map_err(refusals::of_frame)?;

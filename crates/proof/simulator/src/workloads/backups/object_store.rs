@@ -55,12 +55,12 @@ pub(super) fn plan_outage(world: &mut World) {
 }
 
 /// The store as a process reaches it. Only peeks take no time and never fail.
-pub(super) struct DistantStore {
+pub(super) struct RemoteStore {
     pub(super) link: WorldLink,
     pub(super) objects: MemoryStore,
 }
 
-impl DistantStore {
+impl RemoteStore {
     fn send<T: Send + 'static>(
         &self,
         name: &str,
@@ -101,7 +101,7 @@ fn carry<T: 'static>(
     responder.respond(world, there + back, Err(error));
 }
 
-impl ObjectStore for DistantStore {
+impl ObjectStore for RemoteStore {
     fn create(&self, name: &str, content: Bytes) -> Pending<Result<Creation, Error>> {
         self.send(name, |world, name| {
             let creation = at_once(objects(world).create(name, content));

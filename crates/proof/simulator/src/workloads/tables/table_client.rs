@@ -56,7 +56,7 @@ impl From<Unready> for Stop {
         match unready {
             Unready::TooOld | Unready::Missed => Stop::TooOld,
             Unready::Unsettled => Stop::Unsettled,
-            Unready::Distant => unreachable!("these clients may wait"),
+            Unready::Remote => unreachable!("these clients may wait"),
             Unready::Failed(reason) => {
                 Stop::Violation(Violation { invariant: "rows can be read", detail: reason })
             }

@@ -27,7 +27,7 @@ const QUOTAS: &[u8] = b"quota/";
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The same for a node that has to ask another one for them.
-const DISTANT_INTERVAL: Duration = Duration::from_secs(10);
+const REMOTE_INTERVAL: Duration = Duration::from_secs(10);
 /// A new leader may come between reading its term and the write.
 const ATTEMPTS: usize = 5;
 
@@ -85,7 +85,7 @@ impl LatestSettings {
             }
             let is_near = group.is_none() || is_here;
             tokio::select! {
-                () = tokio::time::sleep(if is_near { INTERVAL } else { DISTANT_INTERVAL }) => {}
+                () = tokio::time::sleep(if is_near { INTERVAL } else { REMOTE_INTERVAL }) => {}
                 () = node.stopping() => return,
             }
         }

@@ -118,13 +118,13 @@ impl Client for Connection {
         self.turn_in(Pool::Long, session, ends_at, now).await
     }
 
-    async fn take_distant_turn(
+    async fn take_remote_turn(
         &mut self,
         session: Box<Session>,
         ends_at: Option<Monotonic>,
         now: i64,
     ) -> Result<(Box<Session>, Option<Turn>), Ended> {
-        self.turn_in(Pool::Distant, session, ends_at, now).await
+        self.turn_in(Pool::Remote, session, ends_at, now).await
     }
 
     fn hash_answer(&mut self, error: Option<&Error>) -> u64 {

@@ -9,7 +9,7 @@ use crate::fair_queue::Place;
 use crate::front_end::Shared;
 use crate::limits::LEFT_CLIENT;
 use crate::message_reader::MessageReader;
-use crate::statement_pool::{DISTANT_TURN, StatementPool};
+use crate::statement_pool::{REMOTE_TURN, StatementPool};
 use crate::turn;
 use clocks::Monotonic;
 use node::SecureStream;
@@ -67,7 +67,7 @@ impl Connection {
     ) -> Result<(Box<Session>, Turn), Ended> {
         let (interrupter, mut out) = (session.interrupter(), std::mem::take(&mut self.out));
         let mut working = pool.of(&self.shared).run(place, move || {
-            session.begin_turn((pool == Pool::Distant).then_some(DISTANT_TURN));
+            session.begin_turn((pool == Pool::Remote).then_some(REMOTE_TURN));
             let turn = turn::take(&mut session, &mut out, now);
             session.end_turn();
             (session, out, turn)
@@ -96,12 +96,12 @@ impl Connection {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pool {
     Long,
-    Distant,
+    Remote,
 }
 
 impl Pool {
     fn of(self, shared: &Shared) -> &StatementPool {
-        if self == Pool::Long { &shared.pool } else { &shared.distant_pool }
+        if self == Pool::Long { &shared.pool } else { &shared.remote_pool }
     }
 }
 

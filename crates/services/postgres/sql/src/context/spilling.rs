@@ -29,9 +29,9 @@ impl Context {
     }
 
     /// The transaction, if it reads some rows at other members. Only then are reads announced.
-    pub(crate) fn distant(&self) -> Option<&Transaction> {
+    pub(crate) fn remote(&self) -> Option<&Transaction> {
         let current = self.transaction.rows.as_ref().filter(|_| self.transaction.view_is_current);
-        current.filter(|transaction| transaction.has_distant())
+        current.filter(|transaction| transaction.has_remote())
     }
 
     /// A scan may pass any number of spilled deletions, so it leaves a thread that others wait for.

@@ -83,7 +83,7 @@ pub(super) struct ScanPrefetch {
     spans_left: usize,
     /// So many of its next entries have their rows announced.
     entries_ahead: usize,
-    pub(super) has_distant_rows: bool,
+    pub(super) has_remote_rows: bool,
 }
 
 impl ScanPrefetch {
@@ -94,17 +94,17 @@ impl ScanPrefetch {
         demand: Demand,
         context: &Context,
     ) -> Option<Box<Self>> {
-        let transaction = context.distant()?;
-        let has_distant_rows = transaction.is_distant(table.storage);
+        let transaction = context.remote()?;
+        let has_remote_rows = transaction.is_remote(table.storage);
         let (spans_left, entries_ahead) = (spans.len(), 0);
         let (spans, rows) = (Window::of(demand), Window::of(demand));
-        (has_distant_rows || has_distant_index(table, transaction))
-            .then(|| Box::new(Self { spans, rows, spans_left, entries_ahead, has_distant_rows }))
+        (has_remote_rows || has_remote_index(table, transaction))
+            .then(|| Box::new(Self { spans, rows, spans_left, entries_ahead, has_remote_rows }))
     }
 
     /// Must come before the scan reads the first of its spans.
     pub(super) fn before_span(&mut self, scan: &Scan, spans: &VecDeque<Span>, context: &Context) {
-        let Some(transaction) = context.distant() else { return };
+        let Some(transaction) = context.remote() else { return };
         if spans.len() <= self.spans_left {
             let rows = self.spans.next();
             let next: Vec<Span> = spans.iter().take(rows.min(PREFETCHED_KEYS)).cloned().collect();
@@ -115,7 +115,7 @@ impl ScanPrefetch {
 
     /// How many entries the scan should have at hand, if it cannot look ahead in its spans.
     pub(super) fn entries_wanted(&self) -> usize {
-        if self.has_distant_rows { self.rows.0.min(PREFETCHED_KEYS) } else { 1 }
+        if self.has_remote_rows { self.rows.0.min(PREFETCHED_KEYS) } else { 1 }
     }
 
     /// Must come before the row of an entry is read. `places` are the values of that entry and of
@@ -128,8 +128,8 @@ impl ScanPrefetch {
         context: &Context,
     ) {
         if self.entries_ahead == 0
-            && self.has_distant_rows
-            && let Some(transaction) = context.distant()
+            && self.has_remote_rows
+            && let Some(transaction) = context.remote()
         {
             let most = self.rows.next().min(PREFETCHED_KEYS);
             let mut keys = places.take(most).map(|place| row_key(&scan.table, place)).collect();
@@ -142,8 +142,8 @@ impl ScanPrefetch {
     }
 }
 
-fn has_distant_index(table: &Relation, transaction: &Transaction) -> bool {
-    table.stored_indexes().any(|index| !index.primary && transaction.is_distant(index.storage))
+fn has_remote_index(table: &Relation, transaction: &Transaction) -> bool {
+    table.stored_indexes().any(|index| !index.primary && transaction.is_remote(index.storage))
 }
 
 /// The outer rows of a nested loop that were read early.
@@ -186,15 +186,14 @@ fn may_be_noticed(expr: &Expr) -> bool {
 impl OuterRows {
     /// `None` if the join searches here, or must read its outer rows one by one.
     pub(super) fn of(join: &Join, demand: Demand, context: &Context) -> Option<Box<Self>> {
-        let transaction = context.distant()?;
+        let transaction = context.remote()?;
         let (Scan { table, .. }, _) = search_of(join)?;
         let must_wait = |node: &Node| {
             // A recursion may go on for ever behind the rows that a LIMIT needs.
             (demand != Demand::All && matches!(node, Node::Kept(_)))
                 || node.expressions().into_iter().any(may_be_noticed)
         };
-        let is_due = (transaction.is_distant(table.storage)
-            || has_distant_index(table, transaction))
+        let is_due = (transaction.is_remote(table.storage) || has_remote_index(table, transaction))
             && !join.left.locks_or_writes()
             && !join.left.contains(&must_wait)
             && !join.lookup.values.iter().any(may_be_noticed);
@@ -251,10 +250,10 @@ impl OuterRows {
             let found = unless_refused(spans_for(join, scan, access, row, context))?;
             spans.extend(found.into_iter().flatten().take(ROWS_PER_SPAN));
         }
-        let Some(transaction) = context.distant() else { return Ok(()) };
+        let Some(transaction) = context.remote() else { return Ok(()) };
         let rows = PREFETCHED_ROWS.min(4 * ROWS_PER_SPAN * spans.len());
         announce(transaction, spans.clone(), scan.direction, rows);
-        if scan.covering.is_none() && transaction.is_distant(scan.table.storage) {
+        if scan.covering.is_none() && transaction.is_remote(scan.table.storage) {
             let (most, mut keys) = ([ROWS_PER_SPAN, PREFETCHED_ROWS], Vec::new());
             add_named_rows(transaction, scan, spans.iter(), most, &mut keys);
             transaction.prefetch_keys(keys.into_iter());

@@ -296,7 +296,7 @@ impl TableScan {
         Ok(false)
     }
 
-    /// Takes further places from the intersection, so that distant rows are fetched together.
+    /// Takes further places from the intersection, so that remote rows are fetched together.
     fn gather_places(&mut self, context: &mut Context) -> Result<()> {
         let Some(wanted) = self.prefetch.as_ref().map(|one| one.entries_wanted()) else {
             return Ok(());
@@ -359,7 +359,7 @@ impl Cursor for TableScan {
                 continue;
             }
             let passes = if let Some(key) = &named {
-                if !self.prefetch.as_ref().is_some_and(|prefetch| prefetch.has_distant_rows) {
+                if !self.prefetch.as_ref().is_some_and(|prefetch| prefetch.has_remote_rows) {
                     self.neighbours.prepare_get(table, key, places, context)?;
                 }
                 let Some(stored) = self.reader.get(key, context)? else { continue };
@@ -392,7 +392,7 @@ pub(super) fn has_more_entries(
     context: &mut Context,
 ) -> Result<bool> {
     let (mut entries, mut chunk) = (0, FIRST_CHUNK);
-    if let Some(transaction) = context.distant() {
+    if let Some(transaction) = context.remote() {
         let first = &spans[..spans.len().min(PREFETCHED_KEYS)];
         let each = (entries_max / first.len().max(1)).saturating_add(1).min(PREFETCHED_ROWS);
         transaction.prefetch(first.to_vec(), Direction::Ascending, each.max(FIRST_CHUNK));

@@ -151,7 +151,7 @@ fn start(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
 
 /// As [`record`], for the start of a workflow.
 fn workflow(context: &Context, function: &str, start: &WorkflowStart<'_>) -> Result<Effect> {
-    if context.outside.is_start_distant(start) {
+    if context.outside.is_start_remote(start) {
         context.work.give_way()?;
     }
     context.refuse_lent_rights(function, |outside| outside.start(start).map(drop))?;

@@ -78,8 +78,8 @@ impl Planner<'_> {
         }
         let transaction = self.context.transaction()?;
         let count = transaction.estimate(storage);
-        if let Err(distant @ Unready::Distant) = count {
-            return Err(distant.into());
+        if let Err(remote @ Unready::Remote) = count {
+            return Err(remote.into());
         }
         let committed = count.map_or(unknown, |count| Size {
             rows: count.rows as f64,

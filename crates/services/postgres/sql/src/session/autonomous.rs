@@ -271,8 +271,8 @@ impl Session {
             // It waits for a settlement, or for a thread that may read at another member.
             Err(Fail::Pause(pause)) => {
                 autonomous.view = Some(view);
-                let is_distant = matches!(pause, Pause::Host(Need::Thread));
-                Some(Step::Need(if is_distant { Need::Thread } else { Need::Settle }))
+                let is_remote = matches!(pause, Pause::Host(Need::Thread));
+                Some(Step::Need(if is_remote { Need::Thread } else { Need::Settle }))
             }
             // The statement has ended, and loses nothing.
             Err(Fail::Error(_)) if matches!(autonomous.change, Change::GiveBack(_)) => {

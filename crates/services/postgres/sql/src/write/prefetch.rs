@@ -29,7 +29,7 @@ pub(crate) struct Window<T>(Option<Vec<T>>);
 impl<T: Queued> Window<T> {
     /// It reads nothing early unless that is allowed, and some rows are at other members.
     pub(crate) fn new(is_allowed: bool, context: &Context) -> Self {
-        Self((is_allowed && context.distant().is_some()).then(Vec::new))
+        Self((is_allowed && context.remote().is_some()).then(Vec::new))
     }
 
     /// The next item of `source`, which may be asked again after its end.
@@ -58,7 +58,7 @@ impl<T: Queued> Window<T> {
 
 /// Announces gets of these rows.
 pub(crate) fn prefetch_rows(keys: impl Iterator<Item = Bytes>, context: &Context) {
-    context.distant().inspect(|transaction| transaction.prefetch_keys(keys));
+    context.remote().inspect(|transaction| transaction.prefetch_keys(keys));
 }
 
 /// Announces what `add` finds for the next items of a queue, if a window begins at this position.
@@ -83,7 +83,7 @@ pub(super) fn prefetch_referring(
     let add = |check: &DeferredCheck, spans: &mut Vec<Span>| check.add_reads(context, spans);
     let Some(mut spans) = window_spans(checks, position, context, add) else { return };
     prefetch_spans(spans.clone(), context);
-    let Some(view) = context.distant().map(|transaction| transaction.view()) else { return };
+    let Some(view) = context.remote().map(|transaction| transaction.view()) else { return };
     spans.retain(|span| !span.start.starts_with(&table.storage.to_be_bytes()));
     // The search meets the same failure.
     let entries = spans.iter().map(|span| view.scan(span, Direction::Ascending, REFERRING_ROWS));
@@ -99,7 +99,7 @@ fn window_spans<T: Queued>(
     context: &Context,
     add: impl Fn(&T, &mut Vec<Span>),
 ) -> Option<Vec<Span>> {
-    (position.is_multiple_of(PREFETCHED_KEYS) && context.distant().is_some()).then(|| {
+    (position.is_multiple_of(PREFETCHED_KEYS) && context.remote().is_some()).then(|| {
         let mut spans = Vec::new();
         let items = queue.items(position).take(PREFETCHED_KEYS).map_while(Result::ok);
         items.for_each(|item| add(&item, &mut spans));
@@ -108,7 +108,7 @@ fn window_spans<T: Queued>(
 }
 
 pub(super) fn prefetch_spans(spans: Vec<Span>, context: &Context) {
-    context.distant().inspect(|rows| rows.prefetch(spans, Direction::Ascending, REFERRING_ROWS));
+    context.remote().inspect(|rows| rows.prefetch(spans, Direction::Ascending, REFERRING_ROWS));
 }
 
 /// Adds what the check of a reference to these values reads.

@@ -82,7 +82,7 @@ fn sales(id_type: &str, id: &str) -> String {
 }
 
 #[test]
-fn neighbouring_rows_of_an_index_are_scanned_and_distant_ones_are_not() {
+fn neighbouring_rows_of_an_index_are_scanned_and_far_ones_are_not() {
     for (id_type, id, gets_max) in [("int", "g", 5), ("text", "(10000 + g) || '-sale'", 90)] {
         let mut client = MemoryHost::default().connect();
         client.measure(&sales(id_type, id));

@@ -1,7 +1,7 @@
-//! Prefetch: asks distant groups for the rows that a view is about to read, all groups at once.
+//! Prefetch: asks remote groups for the rows that a view is about to read, all groups at once.
 //!
 //! Invariant: it changes no result, and fails no statement. The reads that follow go the usual way,
-//! and find their records in the snapshots of those groups (`peer::DistantCopy`).
+//! and find their records in the snapshots of those groups (`peer::RemoteCopy`).
 
 use super::{Rows, SnapshotView};
 use crate::limits::{KEPT_ANNOUNCEMENTS, LONG_SCAN_ROWS, PREFETCHED_RANGES, STEADY_ROWS};
@@ -37,13 +37,13 @@ impl Announced {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Count {
     Exact,
-    /// Of a distant group, it may be some seconds old.
+    /// Of a remote group, it may be some seconds old.
     Recent,
 }
 
 impl SnapshotView {
     /// By the routes that were known last, so that it opens nothing.
-    pub(super) fn has_distant_rows(&self, span: &Span) -> bool {
+    pub(super) fn has_remote_rows(&self, span: &Span) -> bool {
         let (Some(routes), engine) = (self.tables.routes(), self.host.engine()) else {
             return false;
         };
@@ -55,7 +55,7 @@ impl SnapshotView {
     pub(super) fn lags(&self, snapshots: &Snapshots, group: GroupId, key: &[u8]) -> bool {
         let at = self.least_moment(key);
         let is_unopened = || snapshots.late(group).is_some_and(|late| !late.is_open());
-        self.has_distant.load(Relaxed)
+        self.has_remote.load(Relaxed)
             && snapshots.clock_of(group).is_some_and(|clock| clock < at)
             && !(is_unopened() && lock(&self.tables.advances).has_reached(group, at))
     }
@@ -67,7 +67,7 @@ impl SnapshotView {
         lagging
     }
 
-    /// Comes before each read of a distant group, which thus learns the limit of a scan.
+    /// Comes before each read of a remote group, which thus learns the limit of a scan.
     pub(super) fn announce(&self, snapshots: &Snapshots, group: GroupId, rows: Rows<'_>) {
         let mut wanted = vec![rows.wanted()];
         if snapshots.late(group).is_some_and(LateGroup::is_unused) {
@@ -105,7 +105,7 @@ impl SnapshotView {
                 add(route, Rows::First(&piece, direction, limit));
             }
         }
-        all.retain(|group, _| snapshots.is_distant(&*self.host, *group));
+        all.retain(|group, _| snapshots.is_remote(&*self.host, *group));
         let mut announced = lock(&self.announced);
         announced.lagging.append(&mut lagging);
         if all.is_empty() || !may_wait() {
@@ -131,7 +131,7 @@ impl SnapshotView {
             return Ok(());
         }
         if !may_wait() {
-            return Err(Unready::Distant);
+            return Err(Unready::Remote);
         }
         let Ok(reader) = self.tables.newest.of(&*self.host, group) else { return Ok(()) };
         let (mut announced, new) = (lock(&self.announced), Arc::downgrade(&reader));
@@ -145,15 +145,15 @@ impl SnapshotView {
 
     /// Adds up what the groups have counted of a storage.
     pub(super) fn count_as(&self, storage: u32, count: Count) -> Result<RowCount, Unready> {
-        if !self.has_distant.load(Relaxed) {
+        if !self.has_remote.load(Relaxed) {
             let snapshots = self.snapshots()?;
             return self.sum(&snapshots, snapshots.groups(), storage);
         }
-        memory::uncounted(|| self.count_distant(storage, count))
+        memory::uncounted(|| self.count_remote(storage, count))
     }
 
     /// Asks only the groups that have rows of the storage, and those at once.
-    fn count_distant(&self, storage: u32, count: Count) -> Result<RowCount, Unready> {
+    fn count_remote(&self, storage: u32, count: Count) -> Result<RowCount, Unready> {
         let snapshots = self.snapshots()?;
         let pieces = snapshots.routes.cut(&Span::prefix(&storage.to_be_bytes()));
         let may_have = |group: &GroupId| {
@@ -172,9 +172,9 @@ impl SnapshotView {
                 None => asked.push(group),
             }
         }
-        for group in asked.iter().filter(|group| snapshots.is_distant(&*self.host, **group)) {
+        for group in asked.iter().filter(|group| snapshots.is_remote(&*self.host, **group)) {
             if !may_wait() {
-                return Err(Unready::Distant);
+                return Err(Unready::Remote);
             }
             snapshots.prefetch(&*self.host, *group, vec![wanted::count(storage)]);
         }
@@ -194,7 +194,7 @@ impl SnapshotView {
                 Ok(count) => count,
                 Err(failure) => return Err(self.met(self.lost(group, &failure)?)),
             };
-            if reader.is_distant() {
+            if reader.is_remote() {
                 lock(&self.tables.estimates).insert((group, storage), (count, reader.clock()));
             }
             all = add(all, count);

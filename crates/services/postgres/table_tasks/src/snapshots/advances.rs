@@ -63,7 +63,7 @@ impl Tables {
         group: GroupId,
         at: Timestamp,
     ) -> Result<(), String> {
-        if !self.has_distant(&*host.engine()) {
+        if !self.has_remote(&*host.engine()) {
             return send(host, group, at).await;
         }
         let mut wished = std::mem::take(&mut lock(&self.advances).wished);

@@ -1,7 +1,7 @@
 //! Group Heads: what a view has to know of a group that has no copy here, in one round trip.
 //!
 //! The group's leader makes a read barrier, and then tells its clock and the version of its shard
-//! table. A view asks all groups at once, and opens a distant one only if it reads from it
+//! table. A view asks all groups at once, and opens a remote one only if it reads from it
 //! (`snapshots`). The statements of a member share these calls.
 //!
 //! Invariant: a statement uses only a call that was sent after it has asked. If anything is
@@ -140,7 +140,7 @@ impl Drop for Calling {
 }
 
 impl Tables {
-    /// As [`Tables::read`], without opening distant groups. `None`: they have to be opened.
+    /// As [`Tables::read`], without opening remote groups. `None`: they have to be opened.
     pub(crate) async fn read_by_heads(
         self: &Arc<Tables>,
         host: &SharedHost,
@@ -160,7 +160,7 @@ impl Tables {
             let group = groups[place];
             let found = match engine.holds(group) {
                 true => self.own_head(&**host, group, place == 0).await,
-                false => Ok(self.distant_head(host, group).await.map(|head| (head, None))),
+                false => Ok(self.remote_head(host, group).await.map(|head| (head, None))),
             };
             (place, found)
         };
@@ -205,7 +205,7 @@ impl Tables {
         Some((Head::of(&reader).ok()?, reader))
     }
 
-    async fn distant_head(self: &Arc<Tables>, host: &SharedHost, group: GroupId) -> Option<Head> {
+    async fn remote_head(self: &Arc<Tables>, host: &SharedHost, group: GroupId) -> Option<Head> {
         let (answer, is_calling) = {
             let mut calls = lock(&self.head_calls);
             match calls.get_mut(&group) {

@@ -75,7 +75,7 @@ struct Copies {
     /// Whether it believes that it leads all groups.
     leads: bool,
     /// Groups that it has no copy of, and reads at the first member.
-    distant: BTreeSet<GroupId>,
+    remote: BTreeSet<GroupId>,
     news: Vec<(GroupId, LogIndex, Filler<()>)>,
     /// What answers the calls of others.
     tables: Option<Arc<Tables>>,
@@ -292,7 +292,7 @@ impl Host for MemberHost {
 
     fn applied_beyond(&self, group: GroupId, index: LogIndex) -> Pending<()> {
         let (mut state, (filler, slot)) = (lock(&self.state), slot());
-        if state.members[self.member].distant.contains(&group) {
+        if state.members[self.member].remote.contains(&group) {
             return Box::pin(pending());
         }
         state.members[self.member].news.push((group, index, filler));
@@ -335,7 +335,7 @@ impl Host for MemberHost {
     fn engine(&self) -> Arc<dyn Engine> {
         let mut state = lock(&self.state);
         let engine = RoutedEngine::new(Arc::new(state.members[self.member].engine.clone()));
-        for group in state.members[self.member].distant.clone() {
+        for group in state.members[self.member].remote.clone() {
             let copy: Arc<dyn Engine> = if state.copies_are_lost {
                 Arc::new(LostCopy)
             } else {
@@ -425,7 +425,7 @@ impl Cluster {
             engine: MemEngine::new(),
             machines: BTreeMap::new(),
             leads: member == 0,
-            distant: BTreeSet::new(),
+            remote: BTreeSet::new(),
             news: Vec::new(),
             tables: None,
             is_cut_off: false,
@@ -556,7 +556,7 @@ impl Cluster {
 
     /// The member has no copy of the group, and reads it at the first member.
     pub(crate) fn remove_copy(&mut self, member: usize, group: GroupId) {
-        self.state().members[member].distant.insert(group);
+        self.state().members[member].remote.insert(group);
     }
 
     /// Has members reach the copies of others, or not.

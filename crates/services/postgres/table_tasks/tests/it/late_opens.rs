@@ -1,4 +1,4 @@
-//! Views that ask the leaders of distant groups for their clocks, and open a group on first use.
+//! Views that ask the leaders of remote groups for their clocks, and open a group on first use.
 
 use crate::client::Client;
 use crate::cluster::{Cluster, FIRST, STORAGES, three_groups};
@@ -40,7 +40,7 @@ fn a_thread_that_serves_others_reads_only_its_own_copies() {
     let (mut cluster, rows, _, client) = with_first_group(7);
     let (view, _) = cluster.run(client.view());
     assert!(matches!(without_waiting(|| view.get(&rows[0])), (Ok(Some(_)), false)));
-    assert_eq!(without_waiting(|| view.get(&rows[1])), (Err(Unready::Distant), true));
+    assert_eq!(without_waiting(|| view.get(&rows[1])), (Err(Unready::Remote), true));
     assert!(matches!(view.get(&rows[1]), Ok(Some(_))));
 }
 

@@ -36,13 +36,13 @@ impl Transaction {
     }
 
     /// Whether a storage has rows at another member.
-    pub fn is_distant(&self, storage: u32) -> bool {
-        self.has_distant() && self.view.is_distant(Some(&Span::prefix(&storage.to_be_bytes())))
+    pub fn is_remote(&self, storage: u32) -> bool {
+        self.has_remote() && self.view.is_remote(Some(&Span::prefix(&storage.to_be_bytes())))
     }
 
     /// Whether any rows are at another member. If not, nothing is worth announcing.
-    pub fn has_distant(&self) -> bool {
-        self.view.is_distant(None)
+    pub fn has_remote(&self) -> bool {
+        self.view.is_remote(None)
     }
 
     /// See [`RowView::check_thread`].
@@ -62,7 +62,7 @@ impl Transaction {
 
     /// Announces gets of these keys.
     pub fn prefetch_keys(&self, keys: impl Iterator<Item = Bytes>) {
-        if self.has_distant() {
+        if self.has_remote() {
             self.prefetch(keys.map(|key| Span::key(&key)).collect(), Direction::Ascending, 1);
         }
     }

@@ -177,7 +177,7 @@ pub fn read(reader: &Reader, calls: &[SlotCall], beside: &Surroundings<'_>) -> C
     let (reader, pending) = (KeyReader::new(reader), Pending::default());
     let mut state = reading(&reader, &pending, beside);
     state.begin_scope();
-    if reader.state().is_distant() {
+    if reader.state().is_remote() {
         let number = |slot: Option<u16>| Some(state.database_of(range_of(slot?)).ok()?.number);
         let calls = calls.iter().filter_map(|one| Some((number(one.slot)?, &one.call)));
         crate::records::prefetch::announce(reader.state(), calls);

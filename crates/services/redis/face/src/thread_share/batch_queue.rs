@@ -1,7 +1,7 @@
 //! Batch Queue: gathers what the connections of one front end ask of the cluster (request batch).
 //!
 //! A batch begins as soon as none is under way, so a lone client never waits. Otherwise it waits
-//! for those before it, but at most [`GATHERING_TIME`]: distant members or a slow disk must not
+//! for those before it, but at most [`GATHERING_TIME`]: remote members or a slow disk must not
 //! make two round trips of one.
 //!
 //! Invariants: nothing joins a batch that has begun. A connection is in at most one batch, which

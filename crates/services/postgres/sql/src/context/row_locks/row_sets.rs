@@ -329,7 +329,7 @@ impl Context {
         self.take_wanted_sets()?;
         taken.into_iter().try_for_each(|(keys, mode)| match keys {
             Some(keys) => {
-                self.distant().inspect(|rows| rows.prefetch_keys(keys.iter().cloned()));
+                self.remote().inspect(|rows| rows.prefetch_keys(keys.iter().cloned()));
                 keys.iter().try_for_each(|key| self.refuse_changed(key, mode))
             }
             None => self.begin_after_sets(),

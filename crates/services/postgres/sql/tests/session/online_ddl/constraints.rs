@@ -60,7 +60,7 @@ fn a_deferred_key_meets_the_rows_that_were_committed_meanwhile() {
 }
 
 #[test]
-fn other_keys_and_distant_ranges_pass_each_other() {
+fn other_keys_and_disjoint_ranges_pass_each_other() {
     let (mut first, mut second) = clients(Nodes::One, SCHEMA);
     works(&mut first, "begin; insert into keys values (1); insert into spans values ('[1,5)')");
     works(&mut second, "insert into keys values (2); insert into spans values ('[30,40)')");

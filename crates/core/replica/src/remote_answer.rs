@@ -7,18 +7,18 @@ use store::Refusal;
 
 /// The outcome of a request, sent to the member that made it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DistantAnswer {
+pub struct RemoteAnswer {
     /// Names the session among those of this member.
     pub incarnation: u64,
     /// Number within the session; 0 opened it.
     pub sequence: u64,
     /// The entry that decided the outcome.
     pub index: LogIndex,
-    pub outcome: DistantOutcome,
+    pub outcome: RemoteOutcome,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DistantOutcome {
+pub enum RemoteOutcome {
     SessionOpened,
     /// The state machine refused the command.
     Refused(Refusal),
@@ -26,16 +26,16 @@ pub enum DistantOutcome {
     Done(bytes::Bytes),
 }
 
-impl DistantAnswer {
+impl RemoteAnswer {
     /// Bytes of the outcome.
     #[must_use]
     pub fn weight(&self) -> usize {
         match &self.outcome {
-            DistantOutcome::Done(answer) => answer.len(),
-            DistantOutcome::SessionOpened | DistantOutcome::Refused(_) => 0,
+            RemoteOutcome::Done(answer) => answer.len(),
+            RemoteOutcome::SessionOpened | RemoteOutcome::Refused(_) => 0,
         }
     }
 }
 
 /// Answers by receiver.
-pub type DistantAnswers = BTreeMap<NodeId, Vec<DistantAnswer>>;
+pub type RemoteAnswers = BTreeMap<NodeId, Vec<RemoteAnswer>>;

@@ -1,4 +1,4 @@
-//! Distant copies: the readers of a member use the state of another one, for groups that it has no
+//! Remote copies: the readers of a member use the state of another one, for groups that it has no
 //! copy of.
 //!
 //! Such a read takes no time here, and no fault stops it while the other process runs. It sees the
@@ -14,7 +14,7 @@ use crate::faults::membership_nemesis::is_founded;
 use crate::feature::Feature;
 use crate::mark::Mark;
 use clocks::{GroupId, LogIndex, NodeId};
-use peer::{Awaited, BATCHES_LEVEL, DistantCopy, Holders, Read, answer_read};
+use peer::{Awaited, BATCHES_LEVEL, Holders, Read, RemoteCopy, answer_read};
 use replica::{AppliedState, CoreConfig, LogEvent};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -23,7 +23,7 @@ use store::{Engine, EngineError, MemEngine, RoutedEngine, Shortage, StateView};
 
 /// What a process knows about them.
 #[derive(Default)]
-pub(crate) struct DistantCopies {
+pub(crate) struct RemoteCopies {
     /// For each group without a copy here: the members that may have one.
     members: BTreeMap<GroupId, Vec<NodeId>>,
     /// Readers must see at least these entries.
@@ -100,14 +100,14 @@ impl Holders for Replicas {
     }
 }
 
-impl DistantCopies {
+impl RemoteCopies {
     /// Before the log machine has said anything.
-    pub(crate) fn at_first(config: &CoreConfig, applied: &AppliedState) -> DistantCopies {
+    pub(crate) fn at_first(config: &CoreConfig, applied: &AppliedState) -> RemoteCopies {
         let is_founded = |group: &GroupId| config.groups.iter().all(|(always, _)| always != group);
         let empty = applied.groups.iter().filter(|(_, applied)| applied.position.index == 0);
         let lacking = empty.map(|(group, _)| *group).filter(is_founded);
         let members = lacking.map(|group| (group, Vec::new())).collect();
-        DistantCopies { members, ..DistantCopies::default() }
+        RemoteCopies { members, ..RemoteCopies::default() }
     }
 
     /// How often the tasks of this process have waited for reads at other members, one wait after
@@ -190,7 +190,7 @@ impl World {
     }
 
     /// The same for its tasks, which may ask for a later entry.
-    pub(crate) fn distant_engine(&mut self, slot: Slot, group: GroupId) -> Option<Arc<dyn Engine>> {
+    pub(crate) fn remote_engine(&mut self, slot: Slot, group: GroupId) -> Option<Arc<dyn Engine>> {
         let copies = &self.nodes[slot].process.as_ref()?.copies;
         let seen = copies.seen.get(&group).copied().unwrap_or_default();
         let engines = self.copies_at(&copies.members[&group], group, seen);
@@ -202,7 +202,7 @@ impl World {
         let (replicas, engine) = copies.engines.entry(group).or_insert_with(|| {
             let (own, rounds) = (Arc::new(own.clone()), Arc::clone(&copies.rounds));
             let replicas = Arc::new(Replicas { own, rounds, state: Mutex::default() });
-            (Arc::clone(&replicas), Arc::new(DistantCopy::new(group, replicas)))
+            (Arc::clone(&replicas), Arc::new(RemoteCopy::new(group, replicas)))
         });
         let mut state = replicas.state();
         (state.engines, state.seen) = (engines, seen);

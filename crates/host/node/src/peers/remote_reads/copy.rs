@@ -1,10 +1,10 @@
 //! The groups that this node reads at other members, and what their readers have to see.
 
-use super::line::{Asked, DistantReads};
+use super::line::{Asked, RemoteReads};
 use super::replica_choice::ReplicaChoice;
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, NodeId};
-use peer::{Awaited, DistantCopy, Holders, Read};
+use peer::{Awaited, Holders, Read, RemoteCopy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -14,8 +14,8 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 /// The groups that this node reads elsewhere.
-pub(crate) struct DistantCopies {
-    reads: DistantReads,
+pub(crate) struct RemoteCopies {
+    reads: RemoteReads,
     routed: Arc<RoutedEngine>,
     choice: Arc<ReplicaChoice>,
     seen: Mutex<BTreeMap<GroupId, Arc<Seen>>>,
@@ -24,20 +24,20 @@ pub(crate) struct DistantCopies {
     calls: OnceLock<Handle>,
 }
 
-impl DistantCopies {
-    /// Without any. Also returns the requests that `distant_reads::run` carries out.
+impl RemoteCopies {
+    /// Without any. Also returns the requests that `remote_reads::run` carries out.
     pub(crate) fn new(
         member: NodeId,
         own: Arc<dyn Engine>,
-    ) -> (DistantCopies, UnboundedReceiver<Asked>) {
-        let (reads, asked) = DistantReads::new();
+    ) -> (RemoteCopies, UnboundedReceiver<Asked>) {
+        let (reads, asked) = RemoteReads::new();
         let choice = Arc::new(ReplicaChoice::new(member, Arc::clone(&own)));
         let routed = Arc::new(RoutedEngine::new(own));
         let (seen, groups, calls) = Default::default();
-        (DistantCopies { reads, routed, choice, seen, groups, calls }, asked)
+        (RemoteCopies { reads, routed, choice, seen, groups, calls }, asked)
     }
 
-    /// Appends the counters of distant reads as Prometheus text.
+    /// Appends the counters of remote reads as Prometheus text.
     pub(crate) fn render(&self, text: &mut String) {
         self.reads.render(text);
     }
@@ -52,12 +52,12 @@ impl DistantCopies {
         self.reads.call(member, Read::Call { content }).await
     }
 
-    /// Makes the current runtime the one for [`DistantCopies::answer_aside`].
+    /// Makes the current runtime the one for [`RemoteCopies::answer_aside`].
     pub(crate) fn answer_calls_here(&self) {
         self.calls.get_or_init(Handle::current);
     }
 
-    /// Calls arrive on the thread that carries distant reads, so an answer that reads a distant
+    /// Calls arrive on the thread that carries remote reads, so an answer that reads a remote
     /// group would wait for itself there. It runs on another thread if there is such a group.
     pub(crate) fn answer_aside(&self, answer: Pending<Option<Bytes>>) -> Pending<Option<Bytes>> {
         let has_all = self.groups.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
@@ -84,7 +84,7 @@ impl DistantCopies {
 
     fn copy(&self, group: GroupId, members: Vec<NodeId>, seen: Arc<Seen>) -> Arc<dyn Engine> {
         let (reads, choice) = (self.reads.clone(), Arc::clone(&self.choice));
-        Arc::new(DistantCopy::new(group, Arc::new(Replicas { members, reads, choice, seen })))
+        Arc::new(RemoteCopy::new(group, Arc::new(Replicas { members, reads, choice, seen })))
     }
 
     /// A member's replica of a group, however far it has come.
@@ -136,7 +136,7 @@ struct Seen {
 struct Replicas {
     /// The leader first.
     members: Vec<NodeId>,
-    reads: DistantReads,
+    reads: RemoteReads,
     choice: Arc<ReplicaChoice>,
     seen: Arc<Seen>,
 }

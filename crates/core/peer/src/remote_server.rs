@@ -1,4 +1,4 @@
-//! Answers the distant reads of another member from a view of this member's state.
+//! Answers the remote reads of another member from a view of this member's state.
 //!
 //! Invariant: an answer holds records of the view's group only, and fits into a frame. Not here:
 //! which views are open (`node`).

@@ -1,4 +1,4 @@
-//! Distant reads: readers of a group that this node has no copy of use the state of another member.
+//! Remote reads: readers of a group that this node has no copy of use the state of another member.
 //!
 //! Each view of a group is a snapshot at one member. Readers block their thread while they wait, as
 //! for a disk, so no front end may be one. Invariant: a view includes everything that this node
@@ -11,7 +11,7 @@ mod line;
 mod replica_choice;
 mod server;
 
-pub(crate) use copy::DistantCopies;
+pub(crate) use copy::RemoteCopies;
 pub(crate) use line::Asked;
 
 use crate::NodeHandle;
@@ -19,7 +19,7 @@ use crate::peers::PeerNetwork;
 use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-/// The thread that runs both sides. It cannot wait for a distant read itself.
+/// The thread that runs both sides. It cannot wait for a remote read itself.
 pub(crate) const THREAD: &str = "reads";
 
 /// How long a member may take to open a view: it may have to apply some entries first.

@@ -32,7 +32,7 @@ type OnAnswer = Box<dyn FnOnce(Found) + Send>;
 
 /// Asks other members; clones share the connections.
 #[derive(Clone)]
-pub(crate) struct DistantReads {
+pub(crate) struct RemoteReads {
     asks: UnboundedSender<Asked>,
     next: Arc<AtomicU64>,
     counts: Arc<Counts>,
@@ -45,11 +45,11 @@ struct Counts {
     on_front_ends: AtomicU64,
 }
 
-impl DistantReads {
+impl RemoteReads {
     /// Also returns what `run` needs.
-    pub(crate) fn new() -> (DistantReads, UnboundedReceiver<Asked>) {
+    pub(crate) fn new() -> (RemoteReads, UnboundedReceiver<Asked>) {
         let (asks, asked) = unbounded_channel();
-        (DistantReads { asks, next: Arc::default(), counts: Arc::default() }, asked)
+        (RemoteReads { asks, next: Arc::default(), counts: Arc::default() }, asked)
     }
 
     /// A number that no other request or view of this node has.

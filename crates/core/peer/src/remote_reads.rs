@@ -1,4 +1,4 @@
-//! Distant reads: a member without a copy of a group reads the group's state from one that has it.
+//! Remote reads: a member without a copy of a group reads the group's state from one that has it.
 //! Members also call each other here about what no log keeps, such as the locks of sessions.
 //!
 //! These conversations have connections of their own, since long answers would delay consensus.

@@ -1,4 +1,4 @@
-//! Views of a distant copy, against a member that answers from memory.
+//! Views of a remote copy, against a member that answers from memory.
 
 use super::*;
 use crate::{ReadAnswer, ReadRequest, answer_read, decode_frame};
@@ -76,7 +76,7 @@ fn name(number: u16) -> Bytes {
 }
 
 /// Every third number below 3,000 has a record of this size.
-fn member(takes_batches: bool, value_bytes: usize) -> (Arc<Member>, DistantCopy) {
+fn member(takes_batches: bool, value_bytes: usize) -> (Arc<Member>, RemoteCopy) {
     let engine: Arc<dyn Engine> = Arc::new(MemEngine::new());
     let machine =
         StateMachine::open(Arc::clone(&engine), GROUP, cluster::kind(), StoreLimits::default());
@@ -89,7 +89,7 @@ fn member(takes_batches: bool, value_bytes: usize) -> (Arc<Member>, DistantCopy)
     engine.write(batch).unwrap();
     let (views, numbers, rounds) = Default::default();
     let member = Arc::new(Member { engine, takes_batches, views, numbers, rounds });
-    (Arc::clone(&member), DistantCopy::new(GROUP, member))
+    (Arc::clone(&member), RemoteCopy::new(GROUP, member))
 }
 
 #[test]

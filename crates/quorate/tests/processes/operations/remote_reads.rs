@@ -150,7 +150,7 @@ fn check_keys(members: &[Node]) {
 #[test]
 #[ignore = "processes"]
 fn a_node_without_a_copy_reads_in_batches_and_off_its_front_ends() {
-    let scratch = Scratch::new("distant-reads");
+    let scratch = Scratch::new("remote-reads");
     std::fs::create_dir_all(&scratch.0).expect("the temporary directory is writable");
     let server = |node: &Node| {
         let ports = ["--postgres", &node.postgres, "--redis", &node.redis];

@@ -4,12 +4,12 @@
 
 use super::Applier;
 use crate::LogEvent;
-use crate::distant_answer::{DistantAnswer, DistantAnswers, DistantOutcome};
+use crate::remote_answer::{RemoteAnswer, RemoteAnswers, RemoteOutcome};
 use clocks::GroupId;
 use store::{Answered, Kind, Outcome, StoreFailure};
 
 impl Applier {
-    pub(super) fn answer_distant(
+    pub(super) fn answer_remote(
         &mut self,
         group: GroupId,
         answers: &[Answered],
@@ -24,7 +24,7 @@ impl Applier {
         if !voters.contains(&us) {
             return Ok(());
         }
-        let mut distant = DistantAnswers::new();
+        let mut remote = RemoteAnswers::new();
         for answered in answers.iter().filter(|answered| is_of_others(answered)) {
             let member = answered.session.member;
             // A voter applies the entry itself. One that leaves may not come to it, and one that
@@ -32,22 +32,22 @@ impl Applier {
             if (!voters.contains(&member) || state.snapshots.contains_key(&member))
                 && let Some(answer) = encode(state.machine.kind(), answered)
             {
-                distant.entry(member).or_default().push(answer);
+                remote.entry(member).or_default().push(answer);
             }
         }
-        if !distant.is_empty() {
-            self.tell_log(LogEvent::Answered { group, answers: distant });
+        if !remote.is_empty() {
+            self.tell_log(LogEvent::Answered { group, answers: remote });
         }
         Ok(())
     }
 }
 
-fn encode(kind: &Kind, answered: &Answered) -> Option<DistantAnswer> {
+fn encode(kind: &Kind, answered: &Answered) -> Option<RemoteAnswer> {
     let outcome = match &answered.outcome {
-        Outcome::SessionOpened => DistantOutcome::SessionOpened,
-        Outcome::Refused(refusal) => DistantOutcome::Refused(*refusal),
-        Outcome::Done(answer) => DistantOutcome::Done(kind.encode_answer(answer)?),
+        Outcome::SessionOpened => RemoteOutcome::SessionOpened,
+        Outcome::Refused(refusal) => RemoteOutcome::Refused(*refusal),
+        Outcome::Done(answer) => RemoteOutcome::Done(kind.encode_answer(answer)?),
     };
     let (incarnation, sequence) = (answered.session.incarnation, answered.sequence);
-    Some(DistantAnswer { incarnation, sequence, index: answered.index, outcome })
+    Some(RemoteAnswer { incarnation, sequence, index: answered.index, outcome })
 }

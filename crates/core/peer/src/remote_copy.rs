@@ -1,4 +1,4 @@
-//! Distant Copy: a group's state at other members, in the form of an engine.
+//! Remote Copy: a group's state at other members, in the form of an engine.
 //!
 //! Each snapshot is a view at one member. Its first request opens it. A reader that announces its
 //! reads ([`EngineSnapshot::prefetch`]) gets them in batches, and can ask several groups before it
@@ -54,17 +54,17 @@ pub trait Holders: Send + Sync {
 }
 
 /// Only its snapshots are of use.
-pub struct DistantCopy {
+pub struct RemoteCopy {
     group: GroupId,
     holders: Arc<dyn Holders>,
     /// Stays empty, unless a planted bug has all views share it.
     shared: Arc<Mutex<FetchedRanges>>,
 }
 
-impl DistantCopy {
+impl RemoteCopy {
     #[must_use]
-    pub fn new(group: GroupId, holders: Arc<dyn Holders>) -> DistantCopy {
-        DistantCopy { group, holders, shared: Arc::default() }
+    pub fn new(group: GroupId, holders: Arc<dyn Holders>) -> RemoteCopy {
+        RemoteCopy { group, holders, shared: Arc::default() }
     }
 }
 
@@ -76,7 +76,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Engine for DistantCopy {
+impl Engine for RemoteCopy {
     fn write(&self, _: WriteBatch) -> Result<(), EngineError> {
         cannot("takes no writes")
     }
@@ -395,7 +395,7 @@ impl EngineSnapshot for View {
         self.scanner(from, to, true)
     }
 
-    fn is_distant(&self, _: GroupId) -> bool {
+    fn is_remote(&self, _: GroupId) -> bool {
         true
     }
 
