@@ -26,7 +26,7 @@ const (
 	// One of so many cached reads is timed.
 	timedShare = 16
 	// A copy that stays stale for so long was never invalidated.
-	stalePatience = 10 * time.Second
+	staleTimeout = 10 * time.Second
 
 	limitPerSecond = 20_000_000
 	limitBlock     = 50_000
@@ -117,7 +117,7 @@ func invalidations(address string, end time.Time) (int, time.Duration, []time.Du
 	return oneByOne(end, func() time.Duration {
 		value, begun := change(writer, "greeting"), time.Now()
 		for must(CachedGet(ctx, reader, "greeting")) != value {
-			if time.Since(begun) > stalePatience {
+			if time.Since(begun) > staleTimeout {
 				log.Fatal("a copy is never invalidated")
 			}
 			runtime.Gosched()

@@ -9,7 +9,7 @@ from urllib.error import HTTPError
 from urllib.request import ProxyHandler, Request, build_opener
 
 ITEMS = ("tea", "cup", "kettle")
-PATIENCE_SECONDS = 90
+TIMEOUT_SECONDS = 90
 # The shop is fine, but wants the customer to wait: for the rate limiter, or for a delivery.
 LATER = (HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.CONFLICT)
 
@@ -33,7 +33,7 @@ def browse(url: str, visitor: str, failed: Callable[[], None]) -> None:
 
 def insist(request: Request, failed: Callable[[], None]) -> None:
     """Repeats a request until the shop accepts it."""
-    give_up = time.monotonic() + PATIENCE_SECONDS
+    give_up = time.monotonic() + TIMEOUT_SECONDS
     while True:
         try:
             return direct.open(request).close()

@@ -20,7 +20,7 @@ const FLAGS = [
   "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
   "--remote-debugging-pipe",
 ];
-const PATIENCE_MS = 240_000;
+const TIMEOUT_MS = 240_000;
 
 /** Chromium's DevTools protocol, over a pipe. */
 export class Browser {
@@ -29,7 +29,7 @@ export class Browser {
   #profile = mkdtempSync(join(tmpdir(), "viewer-check-"));
   #process = spawn("chromium", [...FLAGS, `--user-data-dir=${this.#profile}`], {
     stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"],
-    timeout: PATIENCE_MS,
+    timeout: TIMEOUT_MS,
   });
   #session;
 

@@ -6,7 +6,7 @@ import time
 
 from bulk_data import checksums, fill_topic
 from report import equal
-from scene import BINARY, PATIENCE, FullCluster, folder, quorate, restored, run, scaled
+from scene import BINARY, TIMEOUT, FullCluster, folder, quorate, restored, run, scaled
 from workload import Workload, records
 
 BACKUPS = 100
@@ -56,7 +56,7 @@ def a_save_survives_orderly_restarts_of_the_other_nodes():
             assert written(file.parent) < BALLAST_RECORDS * RECORD_BYTES / 2, "it paused too late"
             cluster.restart(others)
             save.send_signal(signal.SIGCONT)
-            print(save.communicate(timeout=PATIENCE)[0], end="")
+            print(save.communicate(timeout=TIMEOUT)[0], end="")
             equal(save.returncode, 0)
         finally:
             save.kill()

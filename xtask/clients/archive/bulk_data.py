@@ -7,7 +7,7 @@ from collections import Counter
 
 from confluent_kafka import Producer
 from report import equal
-from scene import PATIENCE
+from scene import TIMEOUT
 from service_loads import redis_client, sql_client
 from workload import KAFKA, records, s3_client
 
@@ -22,7 +22,7 @@ def checksums(values):
 def fill_topic(node, topic, count, size):
     """Returns the checksums of the new records."""
     producer = Producer(KAFKA | {"bootstrap.servers": node.at["kafka"], "enable.idempotence": True})
-    partitions = len(producer.list_topics(topic, PATIENCE).topics[topic].partitions)
+    partitions = len(producer.list_topics(topic, TIMEOUT).topics[topic].partitions)
     written, errors = Counter(), set()
     for number in range(count):
         value = os.urandom(size)
@@ -30,8 +30,8 @@ def fill_topic(node, topic, count, size):
         producer.produce(topic, value, partition=number % partitions,
                          on_delivery=lambda error, _: errors.add(error))
         if number % RECORDS_IN_FLIGHT == 0:
-            producer.flush(PATIENCE)
-    equal((producer.flush(PATIENCE), errors), (0, {None}))
+            producer.flush(TIMEOUT)
+    equal((producer.flush(TIMEOUT), errors), (0, {None}))
     return written
 
 

@@ -13,7 +13,7 @@ from nodes import until
 from object_stores import minio
 from psycopg.errors import SerializationFailure, UndefinedTable
 from report import equal
-from scene import BINARY, PATIENCE, FullCluster, folder, run, scaled
+from scene import BINARY, TIMEOUT, FullCluster, folder, run, scaled
 from service_loads import sql_client
 from workload import Workload
 
@@ -45,7 +45,7 @@ def clone(source):
     with open(place / "dev.log", "wb") as log:
         dev = subprocess.Popen(command, stdout=log, stderr=log)
     try:
-        yield until(address, PATIENCE, "the clone prints no address")[1]
+        yield until(address, TIMEOUT, "the clone prints no address")[1]
     finally:
         dev.terminate()
         dev.wait()
@@ -72,7 +72,7 @@ def drop_and_recover(cluster, archive, table):
     sql.execute(f"drop table {table}")
     dropped = time.time()
     for writer in writers:
-        writer.result(PATIENCE)
+        writer.result(TIMEOUT)
     bring_back(cluster, archive, table)
     found = {key for (key,) in sql.execute(f"select id from {table}")}
     equal(found - set(acknowledged), set())

@@ -8,7 +8,7 @@ import redis
 from all_protocols import BATCH, CLIENTS
 from object_stores import Proxy, minio, objects
 from report import equal
-from scene import PATIENCE, FullCluster, restored, run, scaled
+from scene import TIMEOUT, FullCluster, restored, run, scaled
 from service_loads import redis_client, sql_client
 from temporalio import workflow
 from temporalio.client import Client, WorkflowExecutionStatus
@@ -29,7 +29,7 @@ class Sleep:
 
 async def start_sleeper(node):
     client = await Client.connect(node.at["temporal"])
-    async with asyncio.timeout(PATIENCE), Worker(client, task_queue="sleep", workflows=[Sleep],
+    async with asyncio.timeout(TIMEOUT), Worker(client, task_queue="sleep", workflows=[Sleep],
                                                  workflow_runner=UnsandboxedWorkflowRunner()):
         sleeper = await client.start_workflow(Sleep.run, id="sleeper", task_queue="sleep")
         async for event in sleeper.fetch_history_events(wait_new_event=True):

@@ -6,7 +6,7 @@ import psycopg
 import redis
 from nodes import HOST, Node, until
 from report import equal
-from scene import PATIENCE
+from scene import TIMEOUT
 
 # Such a value gets an object of its own in the archive.
 RECEIPT_BYTES = 300_000
@@ -25,7 +25,7 @@ def ask(node: Node, statement: str) -> list[tuple]:
 
 def cache(node: Node, database: int = 0) -> redis.Redis:
     port = int(node.at["redis"].split(":")[1])
-    return redis.Redis(HOST, port, database, retry=None, socket_timeout=PATIENCE)
+    return redis.Redis(HOST, port, database, retry=None, socket_timeout=TIMEOUT)
 
 
 class Ledger:
@@ -46,7 +46,7 @@ class Ledger:
         cache(node).rpush("orders", number)
         cache(node, 8).incr("orders")
         node.call("kv/put", key=f"receipt/{number}".encode(), value=b"r" * RECEIPT_BYTES)
-        until(lambda: versions(node, "sent").get(number), PATIENCE, "the outbox is stuck")
+        until(lambda: versions(node, "sent").get(number), TIMEOUT, "the outbox is stuck")
         self.entries = number
 
     def audit(self, node: Node, entries: int | None = None) -> None:
@@ -62,7 +62,7 @@ class Ledger:
 
     def goes_on(self, node: Node, entries: int | None = None) -> None:
         """Audits a cluster that has taken over, before and after a new entry."""
-        until(node.is_ready, PATIENCE, f"{node.name} does not serve")
+        until(node.is_ready, TIMEOUT, f"{node.name} does not serve")
         self.entries = self.entries if entries is None else entries
         self.audit(node)
         self.add(node)

@@ -13,7 +13,7 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 from nodes import HOST, until
-from scene import ACCESS_KEY, FIRST_PORT, MINIO, PATIENCE, Archive, folder
+from scene import ACCESS_KEY, FIRST_PORT, MINIO, TIMEOUT, Archive, folder
 
 BUCKET = "backups"
 LOCATION = f"s3://{BUCKET}/shop"
@@ -56,7 +56,7 @@ def minio(tls=None):
     with open(place / "minio.log", "wb") as log:
         server = subprocess.Popen(command, env=settings, stdout=log, stderr=log)
     try:
-        until(has_bucket, PATIENCE, "MinIO does not serve")
+        until(has_bucket, TIMEOUT, "MinIO does not serve")
         yield archive
     finally:
         server.kill()

@@ -5,7 +5,7 @@ import time
 from nodes import until
 from object_stores import Proxy, minio
 from report import equal
-from scene import PATIENCE, FullCluster, instant, restored, run, scaled
+from scene import TIMEOUT, FullCluster, instant, restored, run, scaled
 from workload import Workload
 
 OUTAGE_SECONDS = scaled(300, 30)
@@ -41,7 +41,7 @@ def writes_go_on_and_the_archive_catches_up():
             assert cluster.ask("archive", "status").returncode != 0, "archive status succeeds"
             proxy.serve()
             ended = time.time()
-            until(lambda: max(gauge(cluster, "age_seconds")) <= LAG_SECONDS_MAX, PATIENCE,
+            until(lambda: max(gauge(cluster, "age_seconds")) <= LAG_SECONDS_MAX, TIMEOUT,
                   "the archive is still behind")
             print(f"after {ended - began:.0f} s without the store, the archive caught up in "
                   f"{time.time() - ended:.1f} s")

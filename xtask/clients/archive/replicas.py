@@ -13,7 +13,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from nodes import until
 from report import equal
-from scene import PATIENCE, FullCluster, folder, restored, run, scaled
+from scene import TIMEOUT, FullCluster, folder, restored, run, scaled
 from temporalio.client import Client
 from workload import KAFKA, Workload, contents
 
@@ -117,7 +117,7 @@ def kafka_health_and_backups_agree_with_the_factor():
         return str(admin.create_topics([topic])[name].exception() or "")
 
     def replicas(topic):
-        return len(admin.list_topics(topic, PATIENCE).topics[topic].partitions[0].replicas)
+        return len(admin.list_topics(topic, TIMEOUT).topics[topic].partitions[0].replicas)
 
     def is_written(topic):
         errors, producer = [], Producer(settings | {"message.timeout.ms": 20_000})
@@ -139,7 +139,7 @@ def kafka_health_and_backups_agree_with_the_factor():
         for node in pair:
             node.kill()
         named = "no majority in " + ", ".join(f"topics (group {group})" for group in lost) + "\n"
-        until(lambda: named in quorum_check(survivor), PATIENCE, f"it does not say: {named}")
+        until(lambda: named in quorum_check(survivor), TIMEOUT, f"it does not say: {named}")
         assert "3 respond" in cluster.ask("replicas", "5").stderr
         for node in pair:
             node.start()
@@ -186,7 +186,7 @@ def all_nodes_are_read_and_written_but_not_in_a_partition():
         equal([works(at, *call) for at in (first, last) for call in of_all], [False] * 6)
         assert works(first, 11, "get", "key") and works(last, 8, "set", "key", 2)
         drop_messages([])
-        until(lambda: all(works(first, *call) for call in of_all), PATIENCE, "they still fail")
+        until(lambda: all(works(first, *call) for call in of_all), TIMEOUT, "they still fail")
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ FIRST_PORT = int(sys.argv[4])
 # After the ports of five nodes. There is room for three restored ones.
 RESTORED_PORT = FIRST_PORT + 50
 SHARE = float(os.environ.get("ARCHIVE_SHARE", "1"))
-PATIENCE = 180
+TIMEOUT = 180
 ACCESS_KEY = ("archivist", "archivist-secret")
 
 for variable in [name for name in os.environ if name.startswith(("AWS_", "QUORATE_ARCHIVE"))]:
@@ -118,11 +118,11 @@ class FullCluster(Cluster):
     def admin(self, *words):
         return quorate(*words, "--endpoints", self.all("etcd"))
 
-    def succeeds(self, *words, seconds=PATIENCE):
+    def succeeds(self, *words, seconds=TIMEOUT):
         """Repeats a command until it does."""
         self.says(words, lambda done: done.returncode == 0, seconds)
 
-    def says(self, words, is_wanted, seconds=PATIENCE):
+    def says(self, words, is_wanted, seconds=TIMEOUT):
         """Repeats a command until its result is wanted, and returns its output."""
         give_up = time.monotonic() + seconds
         while not is_wanted(done := self.ask(*words)):
@@ -130,7 +130,7 @@ class FullCluster(Cluster):
             time.sleep(0.5)
         return done.stdout
 
-    def mark(self, name, seconds=PATIENCE):
+    def mark(self, name, seconds=TIMEOUT):
         """Returns the mark as `--at` takes it."""
         self.succeeds("archive", "mark", name, seconds=seconds)
         return f"mark:{name}"
@@ -141,17 +141,17 @@ class FullCluster(Cluster):
             names = [row[2] for row in rows if row[:1] == ["0"]]
             return next((node for node in self.nodes if node.name in names), None)
 
-        return until(leader, PATIENCE, "group 0 has no leader")
+        return until(leader, TIMEOUT, "group 0 has no leader")
 
     def start_again(self, node):
         node.start()
-        until(node.has_caught_up, PATIENCE, f"{node.name} has not caught up")
+        until(node.has_caught_up, TIMEOUT, f"{node.name} has not caught up")
 
     def restart(self, nodes):
         """One at a time, in an orderly way, with the cluster's present options."""
         for node in nodes:
             node.process.terminate()
-            node.process.wait(PATIENCE)
+            node.process.wait(TIMEOUT)
             self.start_again(node)
 
     def restore_command(self, node, source):

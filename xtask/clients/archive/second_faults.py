@@ -24,7 +24,7 @@ from report import equal
 from scene import (
     BINARY,
     FIRST_PORT,
-    PATIENCE,
+    TIMEOUT,
     Archive,
     FullCluster,
     attempt,
@@ -73,7 +73,7 @@ class Scene:
 
     def promotion(self, standby: FullCluster, *options: str) -> Words:
         return ("promote", "--admin", standby.all("admin"), "--archive-key", self.archive.key,
-                "--timeout", str(PATIENCE), *options)
+                "--timeout", str(TIMEOUT), *options)
 
     def spawn(self, words: Words) -> tuple[subprocess.Popen[bytes], pathlib.Path]:
         """A command in a process group of its own, and the file with its output."""
@@ -87,7 +87,7 @@ class Scene:
     def kill_at(self, request: str, words: Words) -> None:
         with self.store.holding(request) as is_held:
             process, output = self.spawn(words)
-            assert is_held.wait(PATIENCE), output.read_text()
+            assert is_held.wait(TIMEOUT), output.read_text()
             kill(process)
 
     def verify_and_repair(self) -> None:
@@ -120,7 +120,7 @@ def problems(standby: FullCluster) -> str:
 
 
 def await_advice(standby: FullCluster, way_on: str) -> None:
-    until(lambda: way_on in problems(standby), PATIENCE, f"the standby does not name {way_on}")
+    until(lambda: way_on in problems(standby), TIMEOUT, f"the standby does not name {way_on}")
 
 
 def await_cut(scene: Scene, standby: FullCluster, primary: FullCluster) -> None:
@@ -133,12 +133,12 @@ def await_cut(scene: Scene, standby: FullCluster, primary: FullCluster) -> None:
         reached = re.findall(r"at cut:(\d+)", done.stdout)
         return done.returncode == 0 and int(reached[0]) >= int(wanted[0])
 
-    until(has_it, PATIENCE, f"the standby does not follow {scene.archive.location}")
+    until(has_it, TIMEOUT, f"the standby does not follow {scene.archive.location}")
 
 
 def restart(node: Node, *options: str) -> None:
     node.process.terminate()
-    equal(node.process.wait(PATIENCE), 0)
+    equal(node.process.wait(TIMEOUT), 0)
     node.cluster.options += options
     node.start()
 
@@ -150,7 +150,7 @@ def copy_from_archive(scene: Scene, fault: str, words: Words, data: pathlib.Path
     if fault == "away":
         with scene.store.being(fault):
             process, output = scene.spawn(words)
-            until(lambda: "retr" in output.read_text(), PATIENCE, "it does not say that it waits")
+            until(lambda: "retr" in output.read_text(), TIMEOUT, "it does not say that it waits")
         return process, output
     if fault == "full":
         scene.stack.enter_context(scene.store.being(fault))
@@ -169,7 +169,7 @@ def restore(scene: Scene, fault: str) -> None:
     copy = scene.cluster(1, COPY_PORT)
     words = copy.restore_command(copy.nodes[0], scene.archive.source)
     process, output = copy_from_archive(scene, fault, words, copy.nodes[0].data)
-    assert process.wait(PATIENCE) == 0, output.read_text()
+    assert process.wait(TIMEOUT) == 0, output.read_text()
     with copy:
         scene.ledger.goes_on(copy.nodes[0])
 
@@ -185,10 +185,10 @@ def clone(scene: Scene, fault: str) -> None:
         return found[1] if found else None
 
     for face in ("etcd", "postgres", "redis"):
-        node.at[face] = until(lambda face=face: address(face), PATIENCE, f"no address of {face}")
+        node.at[face] = until(lambda face=face: address(face), TIMEOUT, f"no address of {face}")
     scene.ledger.audit(node)
     process.terminate()
-    process.wait(PATIENCE)
+    process.wait(TIMEOUT)
     shutil.rmtree(data)
 
 
@@ -227,7 +227,7 @@ def returning_primary_takes_no_write(scene: Scene) -> None:
             return error.sqlstate == "25006"
         raise AssertionError("the old primary has acknowledged a commit")
 
-    until(is_rejected, PATIENCE, "the old primary does not answer")
+    until(is_rejected, TIMEOUT, "the old primary does not answer")
 
 
 def failback(scene: Scene, fault: str) -> None:
@@ -274,22 +274,22 @@ def tear_a_transfer(scene: Scene) -> Node:
         is_settled = [first, second] == [before[it][1] for it in groups] and first != second
         return [first, second] if is_settled and len(first) == len(second) == 3 else None
 
-    first, second = until(placed, PATIENCE, "both groups have the same voters")
+    first, second = until(placed, TIMEOUT, "both groups have the same voters")
     *lost, late = sorted((it for it in cluster.nodes if it.name in second),
                          key=lambda it: it.name in first)
     cluster.mark("placed")
-    until(late.has_caught_up, PATIENCE, f"{late.name} is behind")
+    until(late.has_caught_up, TIMEOUT, f"{late.name} is behind")
     late.kill()
-    until(lambda: succeeds(lost[0], "select sum(money) from accounts"), PATIENCE, "no failover")
+    until(lambda: succeeds(lost[0], "select sum(money) from accounts"), TIMEOUT, "no failover")
     ask(lost[0], TRANSFER)
     for one in lost:
         one.kill()
         cluster.nodes.remove(one)
     late.start()
     order = "insert into orders values (0) on conflict do nothing"
-    until(lambda: succeeds(late, order), PATIENCE, "the healthy group takes no order")
+    until(lambda: succeeds(late, order), TIMEOUT, "the healthy group takes no order")
     for one in lost:
-        until(lambda one=one: is_removed(cluster, one), PATIENCE, f"{one.name} stays a member")
+        until(lambda one=one: is_removed(cluster, one), TIMEOUT, f"{one.name} stays a member")
     return late
 
 
@@ -320,7 +320,7 @@ def revive(scene: Scene, fault: str) -> None:
         equal(ask(node, "select count(*) from orders where id = 0"), [(1,)])
         if fault == "killed":
             process, output = scene.spawn((*words, "--roll-back"))
-            until(lambda: "continues with" in output.read_text(), PATIENCE, "nothing is revived")
+            until(lambda: "continues with" in output.read_text(), TIMEOUT, "nothing is revived")
             kill(process)
         quorate(*words, "--roll-back")
         scene.ledger.goes_on(node)
@@ -343,7 +343,7 @@ def key_rotation(scene: Scene, fault: str) -> None:
     if fault == "killed":
         with store.holding("PUT .*/base/") as is_held:
             restart(node)
-            assert is_held.wait(PATIENCE), "no base is written with the new key"
+            assert is_held.wait(TIMEOUT), "no base is written with the new key"
             node.kill()
     with store.being(fault):
         if fault == "killed":

@@ -22,7 +22,7 @@ from nodes import Node, until
 from object_stores import BUCKET, RemoteProxy, certificates, minio
 from scene import (
     FIRST_PORT,
-    PATIENCE,
+    TIMEOUT,
     Archive,
     FullCluster,
     attempt,
@@ -46,7 +46,7 @@ class Standby(FullCluster):
         options = ("--standby-of", archive.location, *archive.options)
         super().__init__(count, *options, first_port=first_port, name="standby")
         self.promotion = ("promote", "--admin", self.all("admin"), "--archive-key", archive.key,
-                          "--json", "--timeout", str(PATIENCE))
+                          "--json", "--timeout", str(TIMEOUT))
 
     def start(self) -> None:
         for node in self.nodes:
@@ -59,7 +59,7 @@ class Standby(FullCluster):
         return json.loads(said.stdout)
 
     def wait_until_following(self) -> None:
-        until(lambda: not self.status()["problems"], PATIENCE, "the standby does not follow")
+        until(lambda: not self.status()["problems"], TIMEOUT, "the standby does not follow")
 
     def promote(self, *options: str) -> dict[str, Any]:
         return json.loads(quorate(*self.promotion, *options))
@@ -155,7 +155,7 @@ def check_fenced(node: Node) -> None:
         else:
             raise AssertionError(f"the old cluster accepts a write of {service}")
     assert counts(node) == before
-    until(lambda: "a standby was promoted" in readiness(node), PATIENCE, "it passes /readyz")
+    until(lambda: "a standby was promoted" in readiness(node), TIMEOUT, "it passes /readyz")
 
 
 @contextlib.contextmanager
@@ -166,7 +166,7 @@ def shop_load(cluster: FullCluster) -> Iterator[None]:
         load = subprocess.Popen([*SHOP, "load"], env=variables | {"CHAOS_SEED": "1"},
                                 stdin=subprocess.PIPE, stdout=file, stderr=file)
     try:
-        until(lambda: '"ok": true' in output.read_text(), PATIENCE, f"no shop works: see {output}")
+        until(lambda: '"ok": true' in output.read_text(), TIMEOUT, f"no shop works: see {output}")
         yield
     finally:
         load.kill()
@@ -189,7 +189,7 @@ def lose_region(primary: FullCluster, standby: Standby) -> tuple[float, float, d
             for node in primary.nodes:
                 node.process.kill()
     cut, node = standby.promote()["cut"], standby.nodes[0]
-    until(node.is_ready, PATIENCE, "the first node does not serve")
+    until(node.is_ready, TIMEOUT, "the first node does not serve")
     began = probe.sent[:probes(node)][-1]
     assert put_probe(node) > probe.last, "a fencing token repeats"
     for write in writes(node).values():
@@ -235,14 +235,14 @@ def a_planned_promotion_loses_nothing_and_fences_all_services() -> None:
         prepare(primary.nodes[0])
         writers = [(service, Writer(write))
                    for node in primary.nodes[:2] for service, write in writes(node).items()]
-        until(lambda: all(len(it.sent) > 10 for _, it in writers), PATIENCE, "a writer fails")
+        until(lambda: all(len(it.sent) > 10 for _, it in writers), TIMEOUT, "a writer fails")
         standby.nodes[1].kill()
         standby.nodes[1].start()
         standby.wait_until_following()
         assert all(it.is_alive() for _, it in writers), "a writer failed before the promotion"
         assert standby.promote("--planned")["lossless"]
         pause = time.time() - min(it.sent[-1] for _, it in writers)
-        until(lambda: not any(it.is_alive() for _, it in writers), PATIENCE, "writes continue")
+        until(lambda: not any(it.is_alive() for _, it in writers), TIMEOUT, "writes continue")
         standby.succeeds("status")
         for service, count in counts(standby.nodes[1]).items():
             told = sum(len(it.sent) for name, it in writers if name == service)
@@ -258,7 +258,7 @@ def a_planned_promotion_loses_nothing_and_fences_all_services() -> None:
         for node in primary.nodes:
             node.start()
         for node in primary.nodes:
-            until(node.has_caught_up, PATIENCE, f"{node.name} has not caught up")
+            until(node.has_caught_up, TIMEOUT, f"{node.name} has not caught up")
         check_fenced(primary.nodes[2])
 
 
@@ -277,8 +277,8 @@ def of_two_standbys_promoted_at_once_one_wins() -> None:
         assert {first.returncode, second.returncode} == {0, 1}, (first, second)
         assert "another standby" in first.stderr + second.stderr, (first, second)
         winner, loser = (north, west) if first.returncode else (west, north)
-        until(lambda: loser.status()["nodes"][0]["state"] == "superseded", PATIENCE, "both follow")
-        until(lambda: not probe.is_alive(), PATIENCE, "the old cluster accepts writes")
+        until(lambda: loser.status()["nodes"][0]["state"] == "superseded", TIMEOUT, "both follow")
+        until(lambda: not probe.is_alive(), TIMEOUT, "the old cluster accepts writes")
         check_fenced(primary.nodes[0])
         assert all(counts(winner.nodes[0]).values())
         assert put_probe(winner.nodes[0]) > probe.last, "a fencing token repeats"
@@ -331,7 +331,7 @@ def no_switchover_goes_to_nodes_that_cannot_serve() -> None:
     for node, host in zip(west.nodes, ("127.0.0.1", "127.0.0.1", "localhost"), strict=True):
         node.at["peer"] = f"https://{host}:{node.at['peer'].split(':')[1]}"
     with FullCluster(1, *archive.options) as primary, west:
-        until(lambda: [it["state"] for it in west.status()["nodes"]] == ["following"] * 3, PATIENCE,
+        until(lambda: [it["state"] for it in west.status()["nodes"]] == ["following"] * 3, TIMEOUT,
               "the standby does not follow")
         for admin, why in ((west.nodes[0].at["admin"], "n2 may not be ready"),
                            (west.all("admin"), "n3: its peer certificate is not valid")):
@@ -350,7 +350,7 @@ def an_emptied_node_does_not_promote_itself_by_an_old_seal() -> None:
             node.kill()
             shutil.rmtree(node.data)
         west.start()
-        until(lambda: str(west.status()["problems"]).count("has sealed") == 2, PATIENCE, "it serves")
+        until(lambda: str(west.status()["problems"]).count("has sealed") == 2, TIMEOUT, "it serves")
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ from scene import (
     BINARY,
     DIRECTORY,
     FIRST_PORT,
-    PATIENCE,
+    TIMEOUT,
     Archive,
     FullCluster,
     attempt,
@@ -102,7 +102,7 @@ class Keys:
     def add(self, size=8):
         name, node = f"key-{len(self.values):04}", self.cluster.nodes[0]
         self.values[name.encode()] = value = os.urandom(size)
-        until(lambda: node.call("kv/put", key=name.encode(), value=value), PATIENCE, "no put works")
+        until(lambda: node.call("kv/put", key=name.encode(), value=value), TIMEOUT, "no put works")
         return self.cluster.mark(name)
 
     def restored_count(self, source):
@@ -197,7 +197,7 @@ def retention_deletes_and_the_rest_restores():
             for _ in range(2):
                 old = {it for it in objects(archive)
                        if re.search("/(log|manifest|mark|base/1)/", it)}
-                until(functools.partial(has_replaced_all, old), PATIENCE, "old objects remain")
+                until(functools.partial(has_replaced_all, old), TIMEOUT, "old objects remain")
             assert any("/base/" in name for name in old), "no base has expired"
         is_refused(archive.at(first), "no mark")
         is_refused(archive.at("cut:1"), "outside the archive")
@@ -225,11 +225,11 @@ def the_key_is_rotated():
         restart_with(old + new)
         restart_with(new + old)
         until(lambda: keys.add() and attempt("archive", "verify", *only_new.source).returncode == 0,
-              PATIENCE, "the old key is still needed")
+              TIMEOUT, "the old key is still needed")
         restart_with(new)
         first = only_new.extent()["first"]
         until(lambda: keys.add() and only_new.extent()["first"] != first,
-              PATIENCE, "nothing expires")
+              TIMEOUT, "nothing expires")
         cluster.succeeds("archive", "status")
     keys.are_in(only_new)
 

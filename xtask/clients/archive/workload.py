@@ -28,7 +28,7 @@ from confluent_kafka import (
 from nodes import until
 from psycopg.errors import SerializationFailure
 from report import equal
-from scene import PATIENCE
+from scene import TIMEOUT
 from service_loads import etcd_client, redis_client, sql_client
 
 PARTITIONS = 3
@@ -93,10 +93,10 @@ def records(node, topic):
     own = {"bootstrap.servers": node.at["kafka"], "group.id": "audit", "enable.auto.commit": False,
            "enable.partition.eof": True, "fetch.wait.max.ms": 10, "fetch.queue.backoff.ms": 10}
     with contextlib.closing(Consumer(KAFKA | own)) as reader:
-        unread = set(reader.list_topics(topic, PATIENCE).topics[topic].partitions)
+        unread = set(reader.list_topics(topic, TIMEOUT).topics[topic].partitions)
         reader.assign([TopicPartition(topic, part, OFFSET_BEGINNING) for part in unread])
         while unread:
-            record = reader.poll(PATIENCE)
+            record = reader.poll(TIMEOUT)
             assert record is not None, f"the partitions {unread} of {topic} cannot be read"
             if not record.error():
                 yield record.value()
@@ -143,13 +143,13 @@ class Workload:
     def __exit__(self, *_):
         self.stop.set()
         for thread in self.threads:
-            thread.join(PATIENCE)
+            thread.join(TIMEOUT)
 
     def advance(self):
         """Waits for a new write of each kind."""
         now = time.time()
         try:
-            until(lambda: min(self.last_success.values()) > now, PATIENCE, "a writer is stuck")
+            until(lambda: min(self.last_success.values()) > now, TIMEOUT, "a writer is stuck")
         except AssertionError as error:
             raise AssertionError(f"{error}: {self.failures[-3:]}") from None
 
@@ -197,7 +197,7 @@ def delivered_events(node, sql):
 
     for account in range(TELLERS):
         sql.execute(f"select quorate.send('events', '{account}', 'last')")
-    return until(all_events, PATIENCE, "the outbox is stuck") - Counter(last=TELLERS)
+    return until(all_events, TIMEOUT, "the outbox is stuck") - Counter(last=TELLERS)
 
 
 def contents(node):

@@ -12,7 +12,7 @@ T = TypeVar("T")
 # Chromium asks no other host by itself, and a page's request to one gets no address.
 FLAGS = ["--disable-gpu", "--disable-background-networking", "--disable-component-update",
          "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
-PATIENCE_SECONDS = 120
+TIMEOUT_SECONDS = 120
 
 # Marks each control that a user can see, and returns their number.
 MARK_CONTROLS = """() => {
@@ -38,7 +38,7 @@ class Tab:
         self.context = browser.new_context(
             viewport={"width": width, "height": 800}, ignore_https_errors=True)
         self.page = self.context.new_page()
-        self.page.set_default_timeout(PATIENCE_SECONDS * 1000)
+        self.page.set_default_timeout(TIMEOUT_SECONDS * 1000)
         self.requests: list[str] = []
         self.errors: list[str] = []
         self.page.on("request", lambda request: self.requests.append(request.url))
@@ -65,7 +65,7 @@ class Tab:
         return self.page.inner_text("main")
 
     def until(self, is_so: Callable[[], T], what: str) -> T:
-        give_up = time.monotonic() + PATIENCE_SECONDS
+        give_up = time.monotonic() + TIMEOUT_SECONDS
         while not (result := is_so()):
             assert time.monotonic() < give_up, f"{what} is missing in: {self.text()[:600]}"
             self.page.wait_for_timeout(200)

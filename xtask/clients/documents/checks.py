@@ -22,7 +22,7 @@ from editors import (
 )
 from nodes import until
 from report import equal, run
-from scene import DATABASE, PATIENCE, Scene, eventually, post
+from scene import DATABASE, TIMEOUT, Scene, eventually, post
 
 PLACE, FOLDER, CHECK = (sys.argv[1], sys.argv[2], int(sys.argv[3])), sys.argv[4], sys.argv[5]
 KEYSTROKES = int(sys.argv[6]) if len(sys.argv) > 6 else 100_000
@@ -184,7 +184,7 @@ def a_typed_document_takes_at_most_twice_the_bytes_of_its_encoding() -> None:
         ann.wait_until_saved()
         began = time.monotonic()
         ann.call("type", KEYSTROKES)
-        until(lambda: ann.state("unsaved") == 0, 10 * PATIENCE, "the keystrokes are not saved")
+        until(lambda: ann.state("unsaved") == 0, 10 * TIMEOUT, "the keystrokes are not saved")
         took, own, meanwhile = time.monotonic() - began, ann.call("encodedBytes"), stored_bytes(scene, "notes")
         equal(ann.state("closings"), [])
         ann.disconnect()

@@ -13,7 +13,7 @@ import pycrdt
 import websockets
 import websockets.sync.client
 from nodes import Node
-from scene import DATABASE, PATIENCE, eventually
+from scene import DATABASE, TIMEOUT, eventually
 
 
 def url(node: Node, name: str, ticket: str = "") -> str:
@@ -48,7 +48,7 @@ class PythonEditor:
     def do(self, work):
         async def there():
             return work()
-        return asyncio.run_coroutine_threadsafe(there(), self.loop).result(PATIENCE)
+        return asyncio.run_coroutine_threadsafe(there(), self.loop).result(TIMEOUT)
 
     def connect(self, node: Node, name: str) -> "PythonEditor":
         async def stay_connected() -> None:
@@ -159,7 +159,7 @@ def update_message(update: bytes) -> bytes:
 
 
 def plain_socket(address: str, **options: object) -> websockets.sync.client.ClientConnection:
-    return websockets.sync.client.connect(address, max_size=None, open_timeout=PATIENCE, **options)
+    return websockets.sync.client.connect(address, max_size=None, open_timeout=TIMEOUT, **options)
 
 
 def closing(socket: websockets.sync.client.ClientConnection, *messages: bytes | str) -> tuple:
@@ -169,7 +169,7 @@ def closing(socket: websockets.sync.client.ClientConnection, *messages: bytes | 
             for message in messages:
                 connection.send(message)
             while True:
-                connection.recv(PATIENCE)
+                connection.recv(TIMEOUT)
     except websockets.ConnectionClosed as closed:
         return (closed.rcvd.code, closed.rcvd.reason) if closed.rcvd else (1006, "")
 
@@ -178,7 +178,7 @@ def stored_text(node: Node, name: str) -> str:
     """What a new client gets. It sends nothing but its empty state vector."""
     with plain_socket(url(node, name)) as socket:
         socket.send(b"\0\0\1\0")
-        while not (message := socket.recv(PATIENCE)).startswith(b"\0\1"):
+        while not (message := socket.recv(TIMEOUT)).startswith(b"\0\1"):
             pass
     doc = pycrdt.Doc()
     doc.apply_update(pycrdt.read_message(message[2:]))

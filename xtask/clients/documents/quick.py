@@ -24,7 +24,7 @@ from editors import (
 )
 from nodes import until
 from report import equal, run
-from scene import DATABASE, PATIENCE, Scene, eventually, post
+from scene import DATABASE, TIMEOUT, Scene, eventually, post
 
 DEPTH = 100_000
 # One block of client 1 at clock 0, in the root named "a", and no deletions.
@@ -72,10 +72,10 @@ def bad_updates_close_only_their_own_connections() -> None:
         for bad in (NESTED_ARRAYS, FALSE_COUNT):
             equal(closing(plain_socket(url(node, "bad")), update_message(bad))[0], 4400)
         equal(scene.keys(node).exists("doc:bad"), 0)
-        assert bystander.ping().wait(PATIENCE)
+        assert bystander.ping().wait(TIMEOUT)
     with plain_socket(url(node, "deep")) as socket:
         socket.send(update_message(nested_types_that_are_deleted()))
-    until(lambda: sum(node.metrics("quorate_documents_fatal").values()) >= 2, PATIENCE,
+    until(lambda: sum(node.metrics("quorate_documents_fatal").values()) >= 2, TIMEOUT,
           "its compaction has not ended a child")
     eventually(lambda: [name[:2] for name in scene.keys(node).hkeys("doc:deep")] in ([b"m:"], [b"u:"]),
                True, "the update is not kept")
@@ -124,7 +124,7 @@ def children_are_started_again_after_an_upgrade_has_replaced_the_binary() -> Non
     assert ended
     for child in ended:
         os.kill(child, signal.SIGKILL)
-    until(lambda: not any(map(is_running, ended)), PATIENCE, "a child is left")
+    until(lambda: not any(map(is_running, ended)), TIMEOUT, "a child is left")
     edit_reaches_the_other("again ")
     equal(stored_text(node, "notes"), ann.text())
 
@@ -152,7 +152,7 @@ def a_ticket_opens_one_document_while_it_and_its_user_hold() -> None:
     ticket = ask_for_ticket("writer", access="write")[1]
     with plain_socket(url(node, "notes", ticket), origin="https://other.example") as socket:
         socket.send(b"\0\0\1\0")
-        assert socket.recv(PATIENCE).startswith(b"\0\0")
+        assert socket.recv(TIMEOUT).startswith(b"\0\0")
     short = ask_for_ticket("reader", access="read", seconds=1)[1]
     # A slow machine connects only after the ticket has expired.
     assert closing(plain_socket(url(node, "notes", short)))[0] in (1013, 4401)
@@ -168,7 +168,7 @@ def children_end_with_their_node() -> None:
     left = children()
     assert left
     node.kill()
-    until(lambda: not any(map(is_running, left)), PATIENCE, "a child is left")
+    until(lambda: not any(map(is_running, left)), TIMEOUT, "a child is left")
 
 
 def own_name_for(binary: str, directory: str) -> str:

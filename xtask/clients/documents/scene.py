@@ -8,7 +8,7 @@ import redis
 from nodes import HOST, Cluster, Node, until
 
 DATABASE = 8
-PATIENCE = 90
+TIMEOUT = 90
 
 
 class Scene(Cluster):
@@ -23,7 +23,7 @@ class Scene(Cluster):
         super().start()
         self.keys(self.nodes[0]).config_set(f"database-{DATABASE}", self.declared)
         for node in self.nodes:
-            until(lambda node=node: self.has_database(node), PATIENCE, "the database is unknown")
+            until(lambda node=node: self.has_database(node), TIMEOUT, "the database is unknown")
 
     def has_database(self, node: Node) -> bool:
         """Only an available database refuses lists."""
@@ -35,7 +35,7 @@ class Scene(Cluster):
 
     def keys(self, node: Node) -> redis.Redis:
         host, port = node.at["redis"].split(":")
-        return redis.Redis(host, int(port), DATABASE, socket_timeout=PATIENCE)
+        return redis.Redis(host, int(port), DATABASE, socket_timeout=TIMEOUT)
 
     def cut_off(self, node: Node) -> None:
         members = self.nodes[0].call("cluster/member/list")["members"]
@@ -52,7 +52,7 @@ def post(address: str, path: str, body: object, token: str = "") -> tuple[int, s
         headers["Authorization"] = f"Bearer {token}"
     request = urllib.request.Request(f"http://{address}{path}", json.dumps(body).encode(), headers)
     try:
-        with urllib.request.urlopen(request, timeout=PATIENCE) as answer:
+        with urllib.request.urlopen(request, timeout=TIMEOUT) as answer:
             return answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
@@ -61,6 +61,6 @@ def post(address: str, path: str, body: object, token: str = "") -> tuple[int, s
 def eventually(found, expected: object, what: str) -> None:
     """Waits until the function returns what is expected."""
     try:
-        until(lambda: found() == expected, PATIENCE, what)
+        until(lambda: found() == expected, TIMEOUT, what)
     except AssertionError as error:
         raise AssertionError(f"{error}: {found()!r:.300} and not {expected!r:.300}") from None

@@ -18,7 +18,7 @@ from report import equal, run
 
 CHECK, PLACE = sys.argv[1], (sys.argv[2], sys.argv[3], int(sys.argv[4]))
 ROWS = int(sys.argv[5]) if len(sys.argv) > 5 else 50_000
-PATIENCE = 180
+TIMEOUT = 180
 # The accounts from 2 on lie in another group than their index and the orders.
 SCHEMA = f"""
     create table accounts (id int primary key, name text unique, money int);
@@ -85,7 +85,7 @@ def settle(cluster: Cluster, node: Node, factor: int) -> dict[str, list[str]]:
         is_placed = all(len(names) == factor for names in before.values())
         return before if is_placed and before == voters() else None
 
-    return until(settled, PATIENCE, f"the tables have not {factor} replicas")
+    return until(settled, TIMEOUT, f"the tables have not {factor} replicas")
 
 
 @contextlib.contextmanager
@@ -95,7 +95,7 @@ def shop(which: str = "max", factor: int = 3,
     with Cluster(*PLACE, factor + 2, f"--non-voting-copies={copies}") as cluster:
         node = cluster.nodes[0]
         if factor != 3:
-            until(lambda: attempt(node, "replicas", str(factor))[0] == 0, PATIENCE, "no new factor")
+            until(lambda: attempt(node, "replicas", str(factor))[0] == 0, TIMEOUT, "no new factor")
         ask(node, SCHEMA)
         ask(node, "alter table accounts split at values (2)")
         shards = f"select {which}(groupid) from quorate_shards where tablename = 'accounts'"
@@ -119,7 +119,7 @@ def fall_behind(late: Node, other: Node) -> None:
     # A replica gets the last entries within moments, and no call tells when.
     time.sleep(3)
     late.kill()
-    until(lambda: not error_of(other, "select count(*) from accounts"), PATIENCE, "no failover")
+    until(lambda: not error_of(other, "select count(*) from accounts"), TIMEOUT, "no failover")
 
 
 def write(node: Node) -> None:
@@ -135,7 +135,7 @@ def restart(*nodes: Node) -> None:
     for node in nodes:
         node.start()
     for node in nodes:
-        until(lambda node=node: attempt(node, "put", "back", "yes")[0] == 0, PATIENCE, "it is down")
+        until(lambda node=node: attempt(node, "put", "back", "yes")[0] == 0, TIMEOUT, "it is down")
 
 
 def lose(lost: list[Node], *late: Node) -> None:
@@ -150,7 +150,7 @@ def lose(lost: list[Node], *late: Node) -> None:
             status, said = attempt(late[0], "member", "list")
             return status == 0 and name not in said.split()
 
-        until(is_removed, PATIENCE, f"{node.name} cannot be removed")
+        until(is_removed, TIMEOUT, f"{node.name} cannot be removed")
 
 
 def check_recovered(cluster: Cluster, lost: list[Node], expected: list[Rows]) -> None:
@@ -185,7 +185,7 @@ def an_interrupted_revive_rolls_torn_transactions_back() -> None:
             late.kill()
             second.kill()
         restart(late)
-        until(lambda: "quorate revive" in error_of(late, "table accounts"), PATIENCE, "no fence")
+        until(lambda: "quorate revive" in error_of(late, "table accounts"), TIMEOUT, "no fence")
         said = revive(late)
         assert "not repaired" not in said, said
         check_recovered(cluster, lost, expected)

@@ -38,12 +38,12 @@ async function call(path, body) {
   return text && JSON.parse(text);
 }
 
-async function until(what, isSo, patience = 60_000) {
-  const giveUp = Date.now() + patience;
+async function until(what, isSo, timeout = 60_000) {
+  const giveUp = Date.now() + timeout;
   for (;;) {
     const result = await isSo();
     if (result) return result;
-    assert.ok(Date.now() < giveUp, `after ${patience / 1000} s, ${what}`);
+    assert.ok(Date.now() < giveUp, `after ${timeout / 1000} s, ${what}`);
     await sleep(200);
   }
 }
@@ -61,10 +61,10 @@ async function check(name, run) {
 }
 
 class Tab extends Browser {
-  shows(part, pattern, patience) {
+  shows(part, pattern, timeout) {
     const text = () => this.value(`document.getElementById("${part}")?.innerText ?? ""`);
     const found = async () => pattern.exec(await text());
-    return until(`${part} does not show ${pattern}`, found, patience);
+    return until(`${part} does not show ${pattern}`, found, timeout);
   }
 
   /** By keyboard. */

@@ -17,7 +17,7 @@ from nodes import Cluster, until
 MIB = int(sys.argv[4]) if len(sys.argv) > 4 else 64
 SHARE_MAX = 0.65
 ROUND_SECONDS = 2
-PATIENCE_SECONDS = 200
+TIMEOUT_SECONDS = 200
 ACCOUNTS, BATCH = 1000, 250
 # A node may exceed the average by half of `spread-mib`, so the first check comes at four times that size.
 OPTIONS = (f"--spread-mib={max(MIB // 8, 1)}", f"--spread-seconds={ROUND_SECONDS}")
@@ -118,10 +118,10 @@ def grow() -> int:
             add_orders(orders)
             orders += BATCH
         began, meanwhile = time.monotonic(), largest_share()
-        until(lambda: largest_share() <= SHARE_MAX, PATIENCE_SECONDS, "a node has more than its share")
+        until(lambda: largest_share() <= SHARE_MAX, TIMEOUT_SECONDS, "a node has more than its share")
         print(f"{total_bytes() >> 20} MiB: the fullest node has {meanwhile:.0%}, "
               f"and {largest_share():.0%} after {time.monotonic() - began:.0f} s", flush=True)
-    until(is_at_rest, PATIENCE_SECONDS, "rows still move")
+    until(is_at_rest, TIMEOUT_SECONDS, "rows still move")
     print(f"at rest: {largest_share():.0%}, in {ranges()} ranges", flush=True)
     assert largest_share() <= SHARE_MAX
     check_rows(orders)
@@ -133,7 +133,7 @@ def shrink(orders: int, undivided: int) -> None:
     for first in range(0, orders, 500):
         query(f"delete from orders where id > {first} and id < {first + 500}")
     began = time.monotonic()
-    until(lambda: ranges() == undivided, PATIENCE_SECONDS, "the ranges have not merged")
+    until(lambda: ranges() == undivided, TIMEOUT_SECONDS, "the ranges have not merged")
     print(f"{time.monotonic() - began:.0f} s after the deletion: {undivided} ranges", flush=True)
     assert number("select count(distinct groupid) from quorate_shards") == 1, "the family is apart"
     check_rows(len(range(0, orders, 500)))

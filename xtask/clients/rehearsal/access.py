@@ -14,7 +14,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartiti
 from etcd3gw.client import Etcd3Client
 from redis.backoff import NoBackoff
 from redis.retry import Retry
-from scene import DIRECTORY, LONG_PATIENCE, NEW, PATIENCE, remember, remembered
+from scene import DIRECTORY, LONG_TIMEOUT, NEW, TIMEOUT, remember, remembered
 from temporalio.client import TLSConfig
 
 PROXY = "127.0.0.1"
@@ -35,7 +35,7 @@ os.environ |= {"AWS_EC2_METADATA_DISABLED": "true", "AWS_CONFIG_FILE": os.devnul
 
 def command(*words: object, stdin: str = "", **variables: str) -> str:
     done = subprocess.run([str(word) for word in words], input=stdin, env=os.environ | variables,
-                          capture_output=True, text=True, timeout=LONG_PATIENCE, check=False)
+                          capture_output=True, text=True, timeout=LONG_TIMEOUT, check=False)
     if done.returncode:
         raise ChildProcessError(f"{words[1:3]}: {done.stdout[-500:]} {done.stderr[-500:]}")
     return done.stdout
@@ -123,10 +123,10 @@ def create_topic(name: str, host: str = PROXY) -> None:
 def topic_values(topic: str) -> Iterator[bytes]:
     options = {"group.id": "audit", "enable.auto.commit": False, "enable.partition.eof": True}
     with closing(Consumer(kafka_options() | options)) as consumer:
-        unread = set(consumer.list_topics(topic, PATIENCE).topics[topic].partitions)
+        unread = set(consumer.list_topics(topic, TIMEOUT).topics[topic].partitions)
         consumer.assign([TopicPartition(topic, part, OFFSET_BEGINNING) for part in unread])
         while unread:
-            message = consumer.poll(PATIENCE)
+            message = consumer.poll(TIMEOUT)
             assert message is not None, f"the partitions {unread} of {topic} cannot be read"
             if message.error() is None:
                 yield message.value()

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import access
 from confluent_kafka import Producer
 from report import equal
-from scene import PATIENCE, figure, scaled, timed
+from scene import TIMEOUT, figure, scaled, timed
 
 ROWS, ROW_BYTES, ROWS_AT_ONCE = scaled(700_000), 1_000, 20_000
 KINDS = 1_000
@@ -57,11 +57,11 @@ def fill_topic() -> None:
             for number in batch:
                 producer.produce("bulk", value(number, RECORD_BYTES), partition=number % 3,
                                  on_delivery=lambda error, _: errors.add(error))
-            equal((producer.flush(PATIENCE), errors), (0, {None}))
+            equal((producer.flush(TIMEOUT), errors), (0, {None}))
 
 
 def fill_bucket() -> None:
-    s3 = access.s3(timeout=PATIENCE)
+    s3 = access.s3(timeout=TIMEOUT)
     if all(bucket["Name"] != "bulk" for bucket in s3.list_buckets()["Buckets"]):
         s3.create_bucket(Bucket="bulk")
     stored = s3.list_objects_v2(Bucket="bulk")["KeyCount"]
@@ -73,7 +73,7 @@ def fill_bucket() -> None:
 def fill_cache() -> None:
     access.quorate("budget", "set", f"database:{CACHE_DATABASE}", f"{CACHE_MIB}MiB",
                    "--evict", "allkeys-lru")
-    pipeline = access.keys(CACHE_DATABASE, socket_timeout=PATIENCE).pipeline(transaction=False)
+    pipeline = access.keys(CACHE_DATABASE, socket_timeout=TIMEOUT).pipeline(transaction=False)
     with timed(f"{CACHED} cached values"):
         for batch in batches(range(CACHED), CACHED_AT_ONCE):
             for number in batch:
@@ -94,7 +94,7 @@ def audit() -> None:
             assert row == (number, number % KINDS, value(number, ROW_BYTES)), f"row {number} differs"
     equal(access.ask("select count(*) from events where kind = 7"), [(len(range(7, ROWS, KINDS)),)])
     assert record_numbers() == list(range(RECORDS)), "records are lost or duplicated"
-    s3 = access.s3(timeout=PATIENCE)
+    s3 = access.s3(timeout=TIMEOUT)
     for number in range(OBJECTS):
         found = s3.get_object(Bucket="bulk", Key=str(number))["Body"].read()
         assert found == value(number, OBJECT_BYTES), f"object {number} differs"
@@ -110,7 +110,7 @@ def audit() -> None:
 def delete() -> None:
     if "bulk" in access.quorate("topics", "list").split():
         access.quorate("topics", "delete", "bulk")
-    access.keys(CACHE_DATABASE, socket_timeout=PATIENCE).flushdb()
+    access.keys(CACHE_DATABASE, socket_timeout=TIMEOUT).flushdb()
     objects = [{"Key": str(number)} for number in range(OBJECTS)]
-    access.s3(timeout=PATIENCE).delete_objects(Bucket="bulk", Delete={"Objects": objects})
+    access.s3(timeout=TIMEOUT).delete_objects(Bucket="bulk", Delete={"Objects": objects})
     access.ask("delete from events where id % 100 > 0")

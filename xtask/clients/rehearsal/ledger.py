@@ -15,7 +15,7 @@ import access
 import redis
 from confluent_kafka import Producer
 from nodes import until
-from scene import PATIENCE, record, recorded, remembered
+from scene import TIMEOUT, record, recorded, remembered
 from temporalio.client import Client
 
 PAUSE_SECONDS = 0.25
@@ -127,7 +127,7 @@ def create(host: str = access.PROXY) -> None:
     with access.sql(host=host) as sql:
         sql.execute("create table ledger (id uuid primary key, number bigint)")
     access.create_topic("ledger", host)
-    access.s3(host, PATIENCE).create_bucket(Bucket="ledger")
+    access.s3(host, TIMEOUT).create_bucket(Bucket="ledger")
     keys = access.keys(host=host)
     keys.config_set(f"database-{ACTIVE_ACTIVE_DATABASE}", "available w=1")
     keys.config_set(f"database-{QUORUM_VIEW}", f"view-of {ACTIVE_ACTIVE_DATABASE} w=quorum r=quorum")
@@ -144,7 +144,7 @@ class Ledger:
     def stop(self) -> None:
         self.stopped.set()
         for thread in self.threads:
-            thread.join(PATIENCE)
+            thread.join(TIMEOUT)
 
     def write(self, service: str) -> None:
         client = None
@@ -165,7 +165,7 @@ class Ledger:
         """Returns once each service has acknowledged a write that began after this call."""
         now = time.time()
         for name in SERVICES:
-            until(lambda name=name: self.last_success[name] > now, PATIENCE, f"{name} is down")
+            until(lambda name=name: self.last_success[name] > now, TIMEOUT, f"{name} is down")
 
 
 def changed_numbers() -> Iterable:
@@ -189,6 +189,6 @@ def audit() -> int:
         lost = missing(name, owed[name], service(access.PROXY).read)
         assert owed[name] and not lost, f"{name} has lost {len(lost)} writes: {lost[:3]}"
     if remembered("changefeed"):
-        until(lambda: not missing("the changefeed", owed["SQL"], changed_numbers), PATIENCE,
+        until(lambda: not missing("the changefeed", owed["SQL"], changed_numbers), TIMEOUT,
               "the changefeed lacks rows")
     return sum(map(len, owed.values()))

@@ -13,7 +13,7 @@ import urllib.request
 
 from access import AUTHORITY, PORTS, PROXY, command
 from nodes import IN_GROUP, memory_group, until
-from scene import DATA, DIRECTORY, LONG_PATIENCE, PATIENCE, record, remember, remembered
+from scene import DATA, DIRECTORY, LONG_TIMEOUT, TIMEOUT, record, remember, remembered
 
 MEMORY_BYTES = 1 << 30
 SAMPLE_SECONDS = 3
@@ -63,7 +63,7 @@ class Node:
         process, self.process = self.process, None
         if process:
             process.terminate() if is_orderly else process.kill()
-            process.wait(PATIENCE)
+            process.wait(TIMEOUT)
 
     def lose(self) -> None:
         """The machine is gone, with its disk."""
@@ -82,10 +82,10 @@ class Node:
             return True
 
     def wait_until_serving(self) -> None:
-        until(lambda: self.passes("readyz/caught_up") and self.passes("readyz"), LONG_PATIENCE,
+        until(lambda: self.passes("readyz/caught_up") and self.passes("readyz"), LONG_TIMEOUT,
               f"{self.name} has not caught up")
         if self.name in BALANCED:
-            until(lambda: self.name in proxied(), PATIENCE, f"the proxy lacks {self.name}")
+            until(lambda: self.name in proxied(), TIMEOUT, f"the proxy lacks {self.name}")
 
     def usage(self) -> dict[str, float]:
         """CPU seconds and bytes."""

@@ -12,7 +12,7 @@ from access import TIMEOUT_SECONDS, command
 from load import SERVICES as SHOP_PARTS
 from machines import start_machines
 from nodes import until
-from scene import DIRECTORY, LONG_PATIENCE, PATIENCE, figure, record, recorded
+from scene import DIRECTORY, LONG_TIMEOUT, TIMEOUT, figure, record, recorded
 
 SHOP = [sys.executable, pathlib.Path(__file__).with_name("secure_shop.py"), *sys.argv[1:4]]
 
@@ -42,7 +42,7 @@ class Production:
     def close_shop(self) -> None:
         """Lets the shop finish its orders, stops all clients, and runs its audit."""
         self.shop.stdin.close()
-        assert self.shop.wait(LONG_PATIENCE) == 0, "the shop has failed: see shop.log"
+        assert self.shop.wait(LONG_TIMEOUT) == 0, "the shop has failed: see shop.log"
         self.kill_clients()
         for line in command(*SHOP, "audit").splitlines():
             figure(f"shop: {' '.join(line.split()[1:])}")
@@ -58,7 +58,7 @@ class Production:
             parts = {it["service"] for it in recorded("shop") if it["ok"] and it["at"] > now}
             return parts >= SHOP_PARTS
 
-        until(works, PATIENCE, "a part of the shop stands still")
+        until(works, TIMEOUT, "a part of the shop stands still")
 
     @contextlib.contextmanager
     def fault(self, name: str) -> Iterator[None]:

@@ -13,7 +13,7 @@ from typing import Any
 OLD, NEW, DIRECTORY = sys.argv[1], sys.argv[2], pathlib.Path(sys.argv[3]).resolve()
 DATA = DIRECTORY / "data"
 SHARE = float(os.environ.get("REHEARSAL_SHARE", "1"))
-PATIENCE, LONG_PATIENCE = 180, 1800
+TIMEOUT, LONG_TIMEOUT = 180, 1800
 Entry = dict[str, Any]
 
 journal_lock = threading.Lock()

@@ -16,7 +16,7 @@ import load
 import psycopg
 import shop
 from psycopg.rows import dict_row
-from scene import DIRECTORY, NEW, PATIENCE, record, recorded, remembered
+from scene import DIRECTORY, NEW, TIMEOUT, record, recorded, remembered
 from temporalio.client import Client
 
 SET_UP = shop.set_up
@@ -52,13 +52,13 @@ def acknowledged(service: str) -> list[str]:
 
 Client.connect = functools.partial(Client.connect, **access.temporal_options())
 if sys.argv[4] == "audit":
-    cluster.TIMEOUT_SECONDS = PATIENCE
+    cluster.TIMEOUT_SECONDS = TIMEOUT
     check = audit.Audit(secure_cluster(), acknowledged("orders"), acknowledged("baskets"))
     sys.exit(not asyncio.run(check.run()))
 # The ids of a restarted shop differ from the earlier ones.
 os.environ["CHAOS_SEED"] = str(int(time.time()))
 cluster.TIMEOUT_SECONDS, cluster.Cluster.of_chaos = access.TIMEOUT_SECONDS, secure_cluster
-shop.set_up, shop.SETTLE_SECONDS, load.say, load.watch = set_up, 5 * PATIENCE, say, lambda _: None
+shop.set_up, shop.SETTLE_SECONDS, load.say, load.watch = set_up, 5 * TIMEOUT, say, lambda _: None
 # At its own pace, the worker of sagas falls behind while bulk loads use the cores.
 load.ORDER_EVERY_SECONDS, load.BASKET_EVERY_SECONDS = 4.0, 0.5
 asyncio.run(load.main())

@@ -20,10 +20,10 @@ from report import equal
 from scene import (
     DATA,
     DIRECTORY,
-    LONG_PATIENCE,
+    LONG_TIMEOUT,
     NEW,
     OLD,
-    PATIENCE,
+    TIMEOUT,
     figure,
     remember,
     remembered,
@@ -60,7 +60,7 @@ def join(node: Node, *options: str) -> None:
 
 
 def wait_for_replicas(count: int) -> None:
-    until(lambda: quorate("replicas", count), LONG_PATIENCE, f"some groups lack {count} replicas")
+    until(lambda: quorate("replicas", count), LONG_TIMEOUT, f"some groups lack {count} replicas")
 
 
 @contextlib.contextmanager
@@ -80,7 +80,7 @@ def wait_for_line(name: str, process: subprocess.Popen, pattern: str) -> re.Matc
         assert process.poll() is None, said[-500:]
         return re.search(pattern, said)
 
-    return until(found, LONG_PATIENCE, f"{name}.log lacks {pattern}")
+    return until(found, LONG_TIMEOUT, f"{name}.log lacks {pattern}")
 
 
 def check_bank() -> None:
@@ -112,7 +112,7 @@ def the_upgrade_is_finalized_and_archived(production: Production) -> None:
         ARCHIVE.mkdir(exist_ok=True)
         command(NEW, "archive", "keygen", ARCHIVE_KEY[1])
     restart_all(production, NEW, *ARCHIVED)
-    until(lambda: quorate("archive", "status"), PATIENCE, "the archive has not begun")
+    until(lambda: quorate("archive", "status"), TIMEOUT, "the archive has not begun")
 
 
 def a_database_is_imported(_: Production) -> None:
@@ -146,7 +146,7 @@ def an_index_and_a_changefeed_are_added(_: Production) -> None:
     assert "by_kind" in str(ask("explain select count(*) from events where kind = 7"))
     if not ask("select name from quorate_changefeeds"):
         ask("create changefeed ledger_changes for table ledger")
-    until(lambda: ask("select state from quorate_changefeeds") == [("live",)], LONG_PATIENCE,
+    until(lambda: ask("select state from quorate_changefeeds") == [("live",)], LONG_TIMEOUT,
           "the changefeed is not live")
     remember("changefeed")
 
@@ -198,15 +198,15 @@ def two_of_five_nodes_are_lost(production: Production) -> None:
     bulk.audit()
     quorate("replicas", 3, "--no-wait")
     for name in set(lost) & set(quorate("member", "list").split()):
-        until(lambda name=name: quorate("member", "remove", name), PATIENCE, f"{name} stays")
+        until(lambda name=name: quorate("member", "remove", name), TIMEOUT, f"{name} stays")
     wait_for_replicas(3)
 
 
 def a_dropped_table_comes_back(_: Production) -> None:
-    until(lambda: quorate("archive", "status"), LONG_PATIENCE, "the archive is behind")
+    until(lambda: quorate("archive", "status"), LONG_TIMEOUT, "the archive is behind")
     ask("drop table if exists pgbench_accounts", "bank", "root")
     event = r"DROP TABLE public\.pgbench_accounts .*last cut before it: (cut:\d+)"
-    cut = until(lambda: re.search(event, quorate("archive", "events")), PATIENCE, "no event")[1]
+    cut = until(lambda: re.search(event, quorate("archive", "events")), TIMEOUT, "no event")[1]
     place = DATA / "clone"
     shutil.rmtree(place, ignore_errors=True)
     dev = (NEW, "dev", "--from", ARCHIVE, *ARCHIVE_KEY, "--at", cut, "--only", "tables")
@@ -229,11 +229,11 @@ def a_standby_is_promoted(production: Production) -> None:
     if not remembered("promoted"):
         with timed("the standby has caught up"):
             until(lambda: standby.check_runs() or command(NEW, "standby", "status", *admin),
-                  LONG_PATIENCE, "the standby does not follow")
+                  LONG_TIMEOUT, "the standby does not follow")
     with production.fault("the standby is promoted"):
         if not remembered("promoted"):
             with timed("the promotion"):
-                command(NEW, "promote", "--planned", "--timeout", PATIENCE, *admin, *ARCHIVE_KEY)
+                command(NEW, "promote", "--planned", "--timeout", TIMEOUT, *admin, *ARCHIVE_KEY)
             remember("promoted")
         standby.wait_until_serving()
         # As the manual says, clients connect and log in again.

@@ -20,7 +20,7 @@ from report import equal, run
 
 cluster = Cluster(sys.argv[1], sys.argv[2], int(sys.argv[3]), 3)
 BROKERS = {"bootstrap.servers": cluster.all("kafka"), "log_level": 2}
-PATIENCE = 60
+TIMEOUT = 60
 
 
 def single_node(name, port_offset):
@@ -52,10 +52,10 @@ def the_audit_leaves_no_consumer_group():
         of_shop.quorate("topics", "create", clients.TOPIC)
         producer = Producer(of_shop.kafka)
         producer.produce(clients.TOPIC, b'{"id": "first"}')
-        equal(producer.flush(PATIENCE), 0)
+        equal(producer.flush(TIMEOUT), 0)
         equal(audit.events(of_shop), {"first": 1})
         admin = AdminClient(of_shop.kafka)
-        groups = admin.list_consumer_groups(request_timeout=PATIENCE).result()
+        groups = admin.list_consumer_groups(request_timeout=TIMEOUT).result()
         equal(([group.group_id for group in groups.valid], groups.errors), ([], []))
 
 
@@ -72,7 +72,7 @@ def has_partitions(consumer):
 
 def join_and_die():
     consumer = member()
-    until(lambda: has_partitions(consumer), PATIENCE, "the first member has no partitions")
+    until(lambda: has_partitions(consumer), TIMEOUT, "the first member has no partitions")
     os._exit(0)
 
 
@@ -90,9 +90,9 @@ def a_consumer_leaves_a_frozen_coordinator():
         first.join()
         assert first.exitcode == 0, "the first member has not joined"
         consumer, admin = member(), AdminClient(BROKERS)
-        at = until(lambda: rebalancing(admin), PATIENCE, "no rebalance has begun").coordinator
+        at = until(lambda: rebalancing(admin), TIMEOUT, "no rebalance has begun").coordinator
         next(node for node in cluster.nodes if node.at["kafka"] == f"{at.host}:{at.port}").pause()
-        until(lambda: has_partitions(consumer), PATIENCE, "it still waits for the frozen node")
+        until(lambda: has_partitions(consumer), TIMEOUT, "it still waits for the frozen node")
 
 
 if __name__ == "__main__":

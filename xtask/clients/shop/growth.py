@@ -21,7 +21,7 @@ from report import equal, holds, title
 
 BINARY, DIRECTORY, FIRST_PORT = sys.argv[1], sys.argv[2], int(sys.argv[3])
 SHOP = pathlib.Path(__file__).resolve().parents[3] / "examples/shop"
-PATIENCE = 180
+TIMEOUT = 180
 DISK_MIB = 1024
 PROBE_SECONDS = 0.1
 COPIED = ("tables", "structures", "workflows")
@@ -67,9 +67,9 @@ class Probe:
 
     def advance(self, readers: Iterable[Node], when: str) -> None:
         written, before = self.acknowledged + 20, self.reads.copy()
-        until(lambda: self.acknowledged >= written, PATIENCE, f"nothing is written {when}")
+        until(lambda: self.acknowledged >= written, TIMEOUT, f"nothing is written {when}")
         until(lambda: all(self.reads[node.name] >= before[node.name] + 20 for node in readers),
-              PATIENCE, f"a node answers no read {when}")
+              TIMEOUT, f"a node answers no read {when}")
         equal(self.failures, [])
 
 
@@ -112,7 +112,7 @@ def all_goes_on(readers: list[Node], when: str) -> None:
 
     rows.advance(readers, when)
     keys.advance(readers, when)
-    until(go_on, PATIENCE, f"the shop stands still {when}")
+    until(go_on, TIMEOUT, f"the shop stands still {when}")
 
 
 def command(*words: str) -> str:
@@ -130,7 +130,7 @@ def wait_for_copies(count: int) -> None:
         first = [next(it for it in groups if it["holds"] == what) for what in COPIED]
         return all((len(it["voters"]), len(it["copies"])) == (3, count) for it in first)
 
-    until(are_there, PATIENCE, f"the unsharded groups have not {count} copies")
+    until(are_there, TIMEOUT, f"the unsharded groups have not {count} copies")
 
 
 def the_shop_runs_on_three_nodes() -> None:
@@ -140,7 +140,7 @@ def the_shop_runs_on_three_nodes() -> None:
 def each_new_node_gets_a_copy() -> None:
     for count, node in enumerate(NEW, 1):
         node.launch("join", "--from", OLD[0].at["etcd"])
-        until(node.votes, PATIENCE, f"{node.name} has not joined")
+        until(node.votes, TIMEOUT, f"{node.name} has not joined")
         wait_for_copies(count)
     all_goes_on(OLD + NEW, "on six nodes")
 
@@ -163,7 +163,7 @@ def a_full_disk_loses_its_copies_and_gets_them_back() -> None:
         while True:
             file.write(bytes(1 << 20))
     equal(os.statvfs(filler).f_bavail * os.statvfs(filler).f_frsize >> 20, 0)
-    until(lambda: all(full not in copies(what) for what in COPIED), PATIENCE, "it keeps a copy")
+    until(lambda: all(full not in copies(what) for what in COPIED), TIMEOUT, "it keeps a copy")
     # Groups in which it votes refuse writes meanwhile.
     rows.advance(OLD + NEW, "beside a full disk")
     filler.unlink()
@@ -175,7 +175,7 @@ def the_cluster_shrinks_to_three_nodes() -> None:
     for node in NEW:
         command("drain", node.name)
         command("member", "remove", node.name)
-        node.process.wait(PATIENCE)
+        node.process.wait(TIMEOUT)
     wait_for_copies(0)
     all_goes_on(OLD, "on three nodes again")
 
@@ -184,8 +184,8 @@ def nothing_is_lost_and_no_read_was_stale() -> None:
     stop.set()
     assert load.stdin
     load.stdin.close()
-    equal(load.wait(2 * PATIENCE), 0)
-    equal(shop("audit.py", stdout=sys.stderr.fileno()).wait(PATIENCE), 0)
+    equal(load.wait(2 * TIMEOUT), 0)
+    equal(shop("audit.py", stdout=sys.stderr.fileno()).wait(TIMEOUT), 0)
     equal(rows.failures + keys.failures, [])
     print(f"{(rows.reads + keys.reads).total()} reads of {rows.acknowledged + keys.acknowledged} writes")
 

@@ -31,7 +31,7 @@ OLD, NEW, DIRECTORY, FIRST_PORT = sys.argv[1], sys.argv[2], sys.argv[3], int(sys
 # and Redis' clients say to try again. Releases up to level 4 cancel a running statement (57014).
 REPEATABLE_STATES = {"40001", "57014", "57P01", "57P02", "57P03"}
 REPEATABLE_WORDS = ("LOADING", "TRYAGAIN", "CLUSTERDOWN", "MASTERDOWN")
-PATIENCE = 60
+TIMEOUT = 60
 
 
 class Keys:
@@ -205,7 +205,7 @@ class Load:
                     client.write(self.cluster.nodes[place], number)
                     break
                 except Exception as error:
-                    if not is_repeatable(error) or time.monotonic() - began > PATIENCE:
+                    if not is_repeatable(error) or time.monotonic() - began > TIMEOUT:
                         raise
                     self.seen[f"{name}: {type(error).__name__}"] += 1
                     client.forget()
@@ -229,7 +229,7 @@ class Load:
                 break
             producer.produce("records", b"%d" % number, partition=0, on_delivery=answered)
             producer.poll(0)
-        if producer.flush(PATIENCE):
+        if producer.flush(TIMEOUT):
             self.failures.append("some records are never answered")
 
     def stop(self):
@@ -293,7 +293,7 @@ def an_upgrade_under_load_loses_nothing():
             def goes_on(before=before):
                 return load.failures or all(load.counts[kind] > before[kind] + 50 for kind in before)
 
-            until(goes_on, PATIENCE, f"clients stand still after {node.name}: {load.counts}")
+            until(goes_on, TIMEOUT, f"clients stand still after {node.name}: {load.counts}")
             equal(load.failures, [])
         time.sleep(3)
         load.stop()

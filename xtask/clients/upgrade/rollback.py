@@ -18,7 +18,7 @@ from all_protocols import (
     FIRST_PORT,
     NEW,
     OLD,
-    PATIENCE,
+    TIMEOUT,
     AvailableFields,
     Fields,
     Keys,
@@ -131,7 +131,7 @@ def go_on(load, when):
     before = load.counts.copy()
     names = [kind.__name__ for kind in KINDS]
     until(lambda: load.failures or all(load.counts[name] > before[name] + 20 for name in names),
-          PATIENCE, f"clients stand still {when}")
+          TIMEOUT, f"clients stand still {when}")
     equal(load.failures, [])
 
 
@@ -139,9 +139,9 @@ def replace(load, binary, nodes, how=signal.SIGTERM):
     cluster.binary = binary
     for node in nodes:
         node.process.send_signal(how)
-        node.process.wait(PATIENCE)
+        node.process.wait(TIMEOUT)
         node.start()
-        until(node.has_caught_up, PATIENCE, f"{node.name} has not caught up")
+        until(node.has_caught_up, TIMEOUT, f"{node.name} has not caught up")
         go_on(load, f"after {node.name}")
 
 
@@ -171,7 +171,7 @@ def there_and_back(load):
     refusal = cluster.refusal(*command("upgrade", "finalize"))
     assert "upgrade n3" in refusal or "older version" in refusal, refusal
     replace(load, NEW, cluster.nodes[2:])
-    until(lambda: pending_upgrade()["can_finalize"], PATIENCE, "finalizing is not due")
+    until(lambda: pending_upgrade()["can_finalize"], TIMEOUT, "finalizing is not due")
     if pending_upgrade()["in_force"] < 6:
         new_features_wait_for_finalizing(cluster.nodes[0])
     before_backup.update(load.counts)
@@ -206,10 +206,10 @@ def an_upgrade_its_rollback_and_finalizing_lose_nothing():
 def the_old_release_does_not_start_after_finalizing():
     node = cluster.nodes[0]
     node.process.send_signal(signal.SIGTERM)
-    node.process.wait(PATIENCE)
+    node.process.wait(TIMEOUT)
     cluster.binary = OLD
     node.start()
-    equal(node.process.wait(PATIENCE), 1)
+    equal(node.process.wait(TIMEOUT), 1)
     assert "start a newer quorate" in node.log.read_text().splitlines()[-1]
 
 
@@ -217,10 +217,10 @@ def the_old_release_restores_a_backup_from_before_finalizing():
     cluster.binary = OLD
     cluster.restore(backup)
     node = cluster.nodes[0]
-    until(node.has_caught_up, PATIENCE, "the restored cluster does not serve")
+    until(node.has_caught_up, TIMEOUT, "the restored cluster does not serve")
     for kind in KINDS:
         name = kind.__name__
-        until(lambda kind=kind, name=name: kind.read(node) >= before_backup[name], PATIENCE,
+        until(lambda kind=kind, name=name: kind.read(node) >= before_backup[name], TIMEOUT,
               f"the backup lacks {name}")
     count = before_backup["Records"]
     equal(read_records(cluster)[:count], list(range(count)))

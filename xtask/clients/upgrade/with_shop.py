@@ -22,7 +22,7 @@ from report import equal, run
 
 OLD, NEW, DIRECTORY, FIRST_PORT = sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4])
 SHOP = pathlib.Path(__file__).resolve().parents[3] / "examples/shop"
-PATIENCE = 90
+TIMEOUT = 90
 TEXT = "".join(f"word{number % 97}\n" for number in range(50_000)).encode()
 LARGE = random.Random(1).randbytes(20 << 20)
 
@@ -56,12 +56,12 @@ def wait_for_orders(load, when):
         done = successes() - before
         return all(done[service] >= 20 for service in ("orders", "sagas", "totals", "baskets"))
 
-    until(go_on, PATIENCE, f"the shop stands still {when}")
+    until(go_on, TIMEOUT, f"the shop stands still {when}")
 
 
 def audit():
     auditor = shop("audit.py", stdout=subprocess.PIPE, text=True)
-    said = auditor.communicate(timeout=PATIENCE)[0]
+    said = auditor.communicate(timeout=TIMEOUT)[0]
     assert auditor.returncode == 0, said
     print(said, end="", file=sys.stderr)
 
@@ -74,12 +74,12 @@ def the_shop_loses_nothing_while_members_are_upgraded():
         cluster.binary, cluster.faces = NEW, (*PORTS, *NEW_FACES)
         for node in cluster.nodes:
             node.process.send_signal(signal.SIGTERM)
-            node.process.wait(PATIENCE)
+            node.process.wait(TIMEOUT)
             node.start()
-            until(node.has_caught_up, PATIENCE, f"{node.name} has not caught up")
+            until(node.has_caught_up, TIMEOUT, f"{node.name} has not caught up")
             wait_for_orders(load, f"after {node.name}")
         load.stdin.close()
-        equal(load.wait(2 * PATIENCE), 0)
+        equal(load.wait(2 * TIMEOUT), 0)
     finally:
         load.kill()
     audit()
@@ -130,7 +130,7 @@ def a_job_counts_the_words_of_a_file():
     try:
         job = ["--input", "s3://lake/text", "--mapper", "cat", "--reducer", "uniq -c",
                "--output", "s3://lake/counts"]
-        subprocess.run([NEW, "mapreduce", *places, *job], check=True, timeout=PATIENCE,
+        subprocess.run([NEW, "mapreduce", *places, *job], check=True, timeout=TIMEOUT,
                        stdout=sys.stderr)
     finally:
         worker.kill()

@@ -103,7 +103,7 @@ fn turn(
     let mut servers = Servers::start(programs, contestant, NODES, data)
         .map_err(|why| format!("the servers did not start: {why}"))?;
     let mut command = bound_to_us("TERM", Path::new("timeout"));
-    command.args(["--kill-after=5", scenario.patience_seconds(size)]);
+    command.args(["--kill-after=5", scenario.timeout_seconds(size)]);
     command.arg(&programs.quorate).args(scenario.words(size)).arg("--json");
     command.args(["--endpoints", &servers.endpoints().join(",")]);
     command.args(["--pids", &servers.process_ids().join(",")]).arg("--data-dirs").arg(data);

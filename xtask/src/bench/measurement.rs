@@ -16,7 +16,7 @@ const VALUE_BYTES: &str = "256";
 const KEYS: &str = "10000";
 
 /// A run that takes so much longer than its load is ended: the client or the server hangs.
-const PATIENCE_SECONDS: u64 = 90;
+const TIMEOUT_SECONDS: u64 = 90;
 
 /// Seconds of writes before rows that start after a burst of writes, which slows down reads in some
 /// servers.
@@ -100,20 +100,20 @@ impl Load<'_> {
         warm_up: u64,
     ) -> Result<String, String> {
         let words = [words, &["--keys", KEYS]].concat();
-        bench(self.program, servers, &words, (seconds, warm_up), PATIENCE_SECONDS)
+        bench(self.program, servers, &words, (seconds, warm_up), TIMEOUT_SECONDS)
     }
 }
 
 /// Runs `quorate bench` with these arguments and durations, and returns its JSON. It may take up to
-/// `patience` seconds more.
+/// `timeout` seconds more.
 pub(super) fn bench(
     program: &Path,
     servers: &Servers,
     words: &[&str],
     (seconds, warm_up): (u64, u64),
-    patience: u64,
+    timeout: u64,
 ) -> Result<String, String> {
-    let limit = (seconds + warm_up + patience).to_string();
+    let limit = (seconds + warm_up + timeout).to_string();
     let mut command = super::bound_to_us("TERM", Path::new("timeout"));
     command.args(["--kill-after=5", &limit]).arg(program).arg("bench").args(words);
     command.args(["--json", "--value-size", VALUE_BYTES]);

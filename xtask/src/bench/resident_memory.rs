@@ -41,7 +41,7 @@ const NODES: usize = 3;
 const SECONDS: u64 = 3;
 
 /// Time limit for writing the keys.
-const PATIENCE_SECONDS: u64 = 900;
+const TIMEOUT_SECONDS: u64 = 900;
 
 /// Returns the resident memory of the largest server in MiB.
 pub(super) fn measure(
@@ -58,7 +58,7 @@ pub(super) fn measure(
         .map_err(|why| format!("the servers did not start: {why}"))?;
     let words = kept.words();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let report = bench(&programs.quorate, &servers, &words, (SECONDS, 0), PATIENCE_SECONDS)?;
+    let report = bench(&programs.quorate, &servers, &words, (SECONDS, 0), TIMEOUT_SECONDS)?;
     servers.stop().map_err(|why| format!("the servers did not end well: {why}"))?;
     // Without all its keys or watchers it would have failed: a late answer to the load that follows
     // takes nothing away.

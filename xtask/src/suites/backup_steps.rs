@@ -14,7 +14,7 @@ use super::tally::Tally;
 const BACKUPS: usize = 5;
 const SECONDS: &str = "8";
 /// How long a restored node may take to serve, and to deliver what the backup had not delivered.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const TRANSACTION: &str = "\\set id random(1, 1000000000)
 begin;
 insert into one values (:id);
@@ -97,7 +97,7 @@ fn agrees(node: &AnnouncedMember) -> Result<(), String> {
     let begun = Instant::now();
     loop {
         let found = compare(node);
-        if found.is_ok() || begun.elapsed() > PATIENCE {
+        if found.is_ok() || begun.elapsed() > TIMEOUT {
             return found;
         }
         std::thread::sleep(Duration::from_secs(1));

@@ -27,7 +27,7 @@ const SIXTH: [(&str, &str); 4] = [
     ("--postgres", "127.0.0.1:28833"),
 ];
 /// How long votes may take to move.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn shards(context: &Context, tally: &mut Tally) {
     let run = |tally: &mut Tally| {
@@ -123,8 +123,8 @@ fn voters(listed: &str) -> Vec<Vec<String>> {
 fn until(is_so: impl Fn() -> Result<bool, String>) -> Result<(), String> {
     let begun = Instant::now();
     while !is_so()? {
-        if begun.elapsed() > PATIENCE {
-            return Err(format!("it is not so after {} s", PATIENCE.as_secs()));
+        if begun.elapsed() > TIMEOUT {
+            return Err(format!("it is not so after {} s", TIMEOUT.as_secs()));
         }
         std::thread::sleep(Duration::from_millis(500));
     }

@@ -177,11 +177,11 @@ impl Raft {
     /// `from` answered heartbeat `round`: an append that was sent before and has no answer may be
     /// lost. Sends an empty append to find out.
     pub(crate) fn unpause(&mut self, now: Monotonic, from: NodeId, round: u64) {
-        let patience = self.config.heartbeat_interval;
+        let timeout = self.config.heartbeat_interval;
         let committed = self.mark.committed();
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Some(peer) = leader.peers.get_mut(&from) else { return };
-        if peer.unpause(now, round, patience)
+        if peer.unpause(now, round, timeout)
             && let Some(previous) = self.log.position_at(peer.next - 1)
         {
             let entries = Vec::new();

@@ -29,9 +29,9 @@ pub(crate) struct Sent {
 
 impl Sent {
     /// Whether this message may be lost: the peer has just answered the later `round`, and
-    /// `patience` has passed.
-    pub(crate) fn is_overdue(self, now: Monotonic, round: u64, patience: Duration) -> bool {
-        self.round < round && now.since(self.at) >= patience
+    /// `timeout` has passed.
+    pub(crate) fn is_overdue(self, now: Monotonic, round: u64, timeout: Duration) -> bool {
+        self.round < round && now.since(self.at) >= timeout
     }
 }
 
@@ -140,11 +140,11 @@ impl Peer {
     }
 
     /// The peer denies entries that it had acknowledged. One such answer may just be late. Returns
-    /// true, meaning that the peer has lost entries, if it keeps denying them for `patience` and
+    /// true, meaning that the peer has lost entries, if it keeps denying them for `timeout` and
     /// acknowledges nothing in between.
-    pub(crate) fn has_lost_entries(&mut self, now: Monotonic, patience: Duration) -> bool {
+    pub(crate) fn has_lost_entries(&mut self, now: Monotonic, timeout: Duration) -> bool {
         let since = *self.denies_since.get_or_insert(now);
-        let has_lost = now.since(since) >= patience;
+        let has_lost = now.since(since) >= timeout;
         if has_lost {
             self.denies_since = None;
         }
@@ -197,27 +197,27 @@ impl Peer {
     }
 
     /// The peer answered heartbeat round `round`. A message sent before that round that is still
-    /// unanswered after `patience` may be lost, or its answer may wait for a slow disk. Returns
+    /// unanswered after `timeout` may be lost, or its answer may wait for a slow disk. Returns
     /// whether the leader should send an empty append to find out.
-    pub(crate) fn unpause(&mut self, now: Monotonic, round: u64, patience: Duration) -> bool {
+    pub(crate) fn unpause(&mut self, now: Monotonic, round: u64, timeout: Duration) -> bool {
         match &mut self.sending {
             Sending::Probe(probe) => {
-                probe.take_if(|probe| probe.sent.is_overdue(now, round, patience));
+                probe.take_if(|probe| probe.sent.is_overdue(now, round, timeout));
                 false
             }
             Sending::Replicate => {
                 let first = self.window.front();
-                let overdue = first.is_some_and(|r| r.sent.is_overdue(now, round, patience));
+                let overdue = first.is_some_and(|r| r.sent.is_overdue(now, round, timeout));
                 // A member that is no longer damaged has not yet vouched for its older entries.
                 let ask =
-                    (overdue || self.vouched < self.matched) && now.since(self.checked) >= patience;
+                    (overdue || self.vouched < self.matched) && now.since(self.checked) >= timeout;
                 if ask {
                     self.checked = now;
                 }
                 ask
             }
             Sending::Snapshot(snapshot) => {
-                snapshot.unpause(now, round, patience);
+                snapshot.unpause(now, round, timeout);
                 false
             }
         }

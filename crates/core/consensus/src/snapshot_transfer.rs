@@ -20,7 +20,7 @@ use core::time::Duration;
 
 /// The answer to a chunk may take this many times as long as that to an append, because the
 /// follower writes the chunk first.
-const PATIENCE_FACTOR: u32 = 5;
+const TIMEOUT_FACTOR: u32 = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
@@ -62,9 +62,9 @@ impl OutgoingSnapshot {
         self.position.map_or(0, |position| position.index)
     }
 
-    pub(crate) fn unpause(&mut self, now: Monotonic, round: u64, patience: Duration) {
-        let patience = patience * PATIENCE_FACTOR;
-        if matches!(self.stage, Stage::Sent(sent) if sent.is_overdue(now, round, patience)) {
+    pub(crate) fn unpause(&mut self, now: Monotonic, round: u64, timeout: Duration) {
+        let timeout = timeout * TIMEOUT_FACTOR;
+        if matches!(self.stage, Stage::Sent(sent) if sent.is_overdue(now, round, timeout)) {
             self.stage = Stage::Wanted;
             self.repeated = true;
         }

@@ -96,8 +96,8 @@ impl Admission {
         if (is_next || planted(Bug::FlowOvertaken)) && self.has_light_room(write.bytes) {
             return Some(self.admit_light(write));
         }
-        let patience = write.deadline.since(now);
-        let expires = now.after(patience - COMMIT_TIME.min(patience / 4));
+        let timeout = write.deadline.since(now);
+        let expires = now.after(timeout - COMMIT_TIME.min(timeout / 4));
         self.queue.push(Queued { write, class, arrived: now, expires });
         None
     }

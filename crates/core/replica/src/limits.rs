@@ -84,7 +84,7 @@ pub struct ReplicaLimits {
     pub condition_interval: Duration,
     /// How long a member must be silent before others vote in its place, and how long the member
     /// that is to lead a group must be ready before it gets the leadership.
-    pub placement_patience: Duration,
+    pub placement_timeout: Duration,
     /// Open snapshots for lagging members, per group. If the group has more members, that number
     /// counts instead.
     pub open_snapshots: usize,
@@ -110,7 +110,7 @@ impl Default for ReplicaLimits {
             flush_bytes: 64 << 20,
             forward_retry: Duration::from_millis(500),
             condition_interval: Duration::from_secs(1),
-            placement_patience: Duration::from_secs(30),
+            placement_timeout: Duration::from_secs(30),
             open_snapshots: 4,
             small_snapshot_bytes: 16 << 20,
             compared_hashes: 64,

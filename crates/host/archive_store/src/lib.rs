@@ -18,7 +18,7 @@ mod variables;
 
 pub use location::{Credentials, Location};
 pub use provider::Provider;
-pub use store::Patience;
+pub use store::RetryPolicy;
 
 fn failed(why: impl ToString) -> archive::Error {
     archive::Error::Failed(why.to_string())

@@ -2,7 +2,7 @@
 
 use crate::store::Store;
 use crate::variables::Variables;
-use crate::{Patience, Provider, failed};
+use crate::{Provider, RetryPolicy, failed};
 use archive::{Error, ObjectStore};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -96,14 +96,14 @@ impl Location {
     }
 
     /// The same with operations that outlast an outage.
-    pub fn open_waiting(&self, patience: Patience) -> Result<Arc<dyn ObjectStore>, Error> {
-        self.open_with(&Variables::of_process(), Some(patience))
+    pub fn open_waiting(&self, retry_policy: RetryPolicy) -> Result<Arc<dyn ObjectStore>, Error> {
+        self.open_with(&Variables::of_process(), Some(retry_policy))
     }
 
     pub(crate) fn open_with(
         &self,
         variables: &Variables,
-        patience: Option<Patience>,
+        retry_policy: Option<RetryPolicy>,
     ) -> Result<Arc<dyn ObjectStore>, Error> {
         let (objects, prefix): (Box<dyn object_store::ObjectStore>, _) = match self {
             Location::Directory(path) => {
@@ -120,12 +120,12 @@ impl Location {
                     credentials: *credentials,
                     variables: own.as_ref().unwrap_or(variables),
                     shared_variables: variables,
-                    is_retried_above: patience.is_some(),
+                    is_retried_above: retry_policy.is_some(),
                 };
                 (provider.client(&access)?, Path::parse(prefix))
             }
         };
-        Ok(Arc::new(Store::start(self.clone(), objects, prefix.map_err(failed)?, patience)?))
+        Ok(Arc::new(Store::start(self.clone(), objects, prefix.map_err(failed)?, retry_policy)?))
     }
 }
 

@@ -1,5 +1,5 @@
 //! Runs the operations of a store on a thread of its own. They go on while their caller computes,
-//! and a store that hangs blocks no other thread. With `Patience` they outlast an outage.
+//! and a store that hangs blocks no other thread. With a `RetryPolicy` they outlast an outage.
 
 use crate::Location;
 use crate::failure::Failure;
@@ -27,7 +27,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(3);
 const NO_BUCKET: [&str; 2] = ["NoSuchBucket", "ContainerNotFound"];
 
 /// How an operation waits for a store that is away or overloaded.
-pub struct Patience {
+pub struct RetryPolicy {
     /// From its first failure on.
     pub limit: Duration,
     pub on_wait: OnWait,
@@ -47,7 +47,7 @@ struct Backend {
     location: Location,
     objects: Box<dyn object_store::ObjectStore>,
     prefix: Path,
-    patience: Option<Patience>,
+    retry_policy: Option<RetryPolicy>,
     /// Whether the location is known to exist. A directory that never did is probably misspelled.
     is_known: AtomicBool,
 }
@@ -57,7 +57,7 @@ impl Store {
         location: Location,
         objects: Box<dyn object_store::ObjectStore>,
         prefix: Path,
-        patience: Option<Patience>,
+        retry_policy: Option<RetryPolicy>,
     ) -> Result<Store, Error> {
         let failed = |error| Error::Failed(format!("cannot start the archive's thread: {error}"));
         let mut builder = Builder::new_current_thread();
@@ -70,7 +70,7 @@ impl Store {
         };
         std::thread::Builder::new().name("archive-store".to_owned()).spawn(run).map_err(failed)?;
         let is_known = AtomicBool::new(matches!(location, Location::Bucket { .. }));
-        let backend = Arc::new(Backend { location, objects, prefix, patience, is_known });
+        let backend = Arc::new(Backend { location, objects, prefix, retry_policy, is_known });
         Ok(Store { backend, runtime, _running: running })
     }
 
@@ -138,16 +138,18 @@ impl Backend {
     fn pause_after(&self, failure: &Failure, attempts: &mut Attempts) -> Result<Duration, Error> {
         let error = self.unavailable(&failure.cause);
         let can_pass = failure.is_transient && self.is_known.load(Ordering::Relaxed);
-        let Some(patience) = self.patience.as_ref().filter(|_| can_pass) else { return Err(error) };
+        let Some(retry_policy) = self.retry_policy.as_ref().filter(|_| can_pass) else {
+            return Err(error);
+        };
         let waited = attempts.since.get_or_insert_with(Instant::now).elapsed();
-        if waited >= patience.limit {
+        if waited >= retry_policy.limit {
             return Err(Error::Unavailable(format!(
                 "{error}; gave up after {} s: repeat the command when the store is back, or give \
                  it a longer --archive-wait",
                 waited.as_secs()
             )));
         }
-        (patience.on_wait)(&error)?;
+        (retry_policy.on_wait)(&error)?;
         attempts.timeout = attempts.timeout.saturating_mul(1 + u32::from(failure.is_timeout));
         let next = PAUSE_MAX.min(attempts.pause * 2);
         Ok(std::mem::replace(&mut attempts.pause, next))

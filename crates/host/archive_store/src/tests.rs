@@ -2,7 +2,7 @@
 
 use crate::mock_server::{MockServer, answer, refusal};
 use crate::variables::Variables;
-use crate::{Credentials, Location, Patience};
+use crate::{Credentials, Location, RetryPolicy};
 use archive::{Creation, Error, ObjectStore};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -21,10 +21,10 @@ fn open(
     location: &str,
     endpoint: &str,
     settings: &str,
-    patience: Option<Patience>,
+    retry_policy: Option<RetryPolicy>,
 ) -> Result<Arc<dyn ObjectStore>, Error> {
     let location = Location::parse(location, Some(endpoint.to_owned()), Credentials::default())?;
-    location.open_with(&variables(settings), patience)
+    location.open_with(&variables(settings), retry_policy)
 }
 
 fn finish<T>(task: impl Future<Output = T>) -> T {
@@ -32,14 +32,14 @@ fn finish<T>(task: impl Future<Output = T>) -> T {
 }
 
 /// Also returns the failures that it has waited for.
-fn patience(limit: Duration) -> (Option<Patience>, Arc<Mutex<Vec<String>>>) {
+fn retry_policy(limit: Duration) -> (Option<RetryPolicy>, Arc<Mutex<Vec<String>>>) {
     let heard = Arc::new(Mutex::new(Vec::new()));
     let own = Arc::clone(&heard);
     let on_wait = move |error: &Error| {
         own.lock().unwrap().push(error.to_string());
         Ok(())
     };
-    (Some(Patience { limit, on_wait: Box::new(on_wait) }), heard)
+    (Some(RetryPolicy { limit, on_wait: Box::new(on_wait) }), heard)
 }
 
 #[test]
@@ -116,7 +116,8 @@ fn a_proxy_forwards_plain_requests_and_tunnels_tls() {
     let url = proxy.url.replace("//", "//ann:p%40ss@");
     let get = |endpoint: &str, more: &str| {
         let settings = format!("{KEYS} HTTP_PROXY={url} HTTPS_PROXY={url} {more}");
-        let store = open("s3://bucket", endpoint, &settings, patience(Duration::ZERO).0).unwrap();
+        let store =
+            open("s3://bucket", endpoint, &settings, retry_policy(Duration::ZERO).0).unwrap();
         finish(store.get("about"))
     };
     assert_eq!(get(&bucket.url, ""), Ok(None));
@@ -137,8 +138,9 @@ fn a_proxy_forwards_plain_requests_and_tunnels_tls() {
 #[test]
 fn a_command_waits_for_what_can_pass_and_for_nothing_else() {
     for scheme in ["s3", "gs", "az"] {
-        let (server, (patience, heard)) = (MockServer::start(), patience(Duration::MAX));
-        let store = open(&format!("{scheme}://bucket/shop"), &server.url, KEYS, patience).unwrap();
+        let (server, (retry_policy, heard)) = (MockServer::start(), retry_policy(Duration::MAX));
+        let store =
+            open(&format!("{scheme}://bucket/shop"), &server.url, KEYS, retry_policy).unwrap();
         server.state().scripted.extend([refusal(503, "SlowDown"), "no HTTP\r\n\r\n".to_owned()]);
         assert_eq!(finish(store.create("about", "one".into())), Ok(Creation::Created));
         server.state().scripted.push_back(refusal(429, "Busy"));
@@ -162,11 +164,11 @@ fn waiting_ends_at_its_limit_or_on_request() {
     let server = MockServer::start();
     server.state().scripted.extend(vec![refusal(503, "SlowDown"); 20]);
     let on_wait = Box::new(|_: &Error| Err(Error::Failed("interrupted".to_owned())));
-    for (patience, why) in [
-        (patience(Duration::from_millis(200)).0, "--archive-wait"),
-        (Some(Patience { limit: Duration::MAX, on_wait }), "interrupted"),
+    for (retry_policy, why) in [
+        (retry_policy(Duration::from_millis(200)).0, "--archive-wait"),
+        (Some(RetryPolicy { limit: Duration::MAX, on_wait }), "interrupted"),
     ] {
-        let store = open("s3://bucket", &server.url, KEYS, patience).unwrap();
+        let store = open("s3://bucket", &server.url, KEYS, retry_policy).unwrap();
         assert!(finish(store.get("about")).unwrap_err().to_string().ends_with(why));
     }
 }
@@ -177,8 +179,8 @@ fn a_directory_is_awaited_only_if_it_has_been_there() {
     let (root, away) = (scratch.path().join("archive"), scratch.path().join("away"));
     let (from, to) = (away.clone(), root.clone());
     let on_wait = Box::new(move |_: &Error| std::fs::rename(&from, &to).map_err(crate::failed));
-    let patience = Patience { limit: Duration::MAX, on_wait };
-    let store = Location::Directory(root.clone()).open_waiting(patience).unwrap();
+    let retry_policy = RetryPolicy { limit: Duration::MAX, on_wait };
+    let store = Location::Directory(root.clone()).open_waiting(retry_policy).unwrap();
     assert!(matches!(finish(store.get("about")), Err(Error::Unavailable(_))));
     std::fs::create_dir(&root).unwrap();
     finish(store.create("about", "one".into())).unwrap();
@@ -189,8 +191,8 @@ fn a_directory_is_awaited_only_if_it_has_been_there() {
 #[test]
 #[ignore = "processes"]
 fn a_stalled_download_is_repeated() {
-    let (server, (patience, heard)) = (MockServer::start(), patience(Duration::MAX));
-    let store = open("s3://bucket", &server.url, KEYS, patience).unwrap();
+    let (server, (retry_policy, heard)) = (MockServer::start(), retry_policy(Duration::MAX));
+    let store = open("s3://bucket", &server.url, KEYS, retry_policy).unwrap();
     finish(store.create("about", "whole".into())).unwrap();
     server.state().scripted.push_back(answer(200, "", "whole").replace("whole", "wh"));
     assert_eq!(finish(store.get("about")), Ok(Some("whole".into())));

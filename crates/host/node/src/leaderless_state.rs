@@ -58,11 +58,11 @@ pub trait LeaderlessState: Send + Sync {
     fn keep(self: Arc<Self>, node: NodeHandle, member: NodeId) -> Pending<()>;
 
     /// Before a backup: gets what the other members have acknowledged alone. Those that do not
-    /// answer within `patience` are left out. Returns whether it has got all in time.
+    /// answer within `timeout` are left out. Returns whether it has got all in time.
     fn gather(
         self: Arc<Self>,
         node: NodeHandle,
-        patience: Duration,
+        timeout: Duration,
     ) -> Pending<Result<bool, StoreFailure>>;
 
     /// Its part of a backup; `None` if the state is not in use.

@@ -32,7 +32,7 @@ mod task_host;
 mod upgrade;
 
 pub use archive;
-pub use archive_store::Patience;
+pub use archive_store::RetryPolicy;
 pub use backup::archiving::ArchiveOverview;
 pub use backup::backup_file::{
     BackupDescription, BackupFile, BackupLabel, BackupWriter, GroupSnapshot, Opening,

@@ -19,7 +19,7 @@ const NOT_HANDED_OVER: &str = "quorate: the node has changes of active-active da
      other one has yet; remove it again in a moment, or stop it before to lose them";
 
 /// How long a promotion waits for the learner to catch up, and the pause between attempts.
-const LEARNER_PATIENCE: Duration = Duration::from_secs(2);
+const LEARNER_TIMEOUT: Duration = Duration::from_secs(2);
 const LEARNER_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) struct ClusterService {
@@ -176,7 +176,7 @@ impl Cluster for ClusterService {
                 // A learner that just started may be in sync without having reported it.
                 Err(status)
                     if status.message() == errors::LEARNER_NOT_READY.message
-                        && begun.elapsed() < LEARNER_PATIENCE => {}
+                        && begun.elapsed() < LEARNER_TIMEOUT => {}
                 changed => break changed?,
             }
             tokio::time::sleep(LEARNER_INTERVAL).await;

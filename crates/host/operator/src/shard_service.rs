@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 use tonic::{Request, Response, Status};
 
 /// How long a request waits for the end of a move.
-const MOVE_PATIENCE: Duration = Duration::from_secs(3);
+const MOVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) struct ShardService {
     handle: NodeHandle,
@@ -161,8 +161,8 @@ impl Shards for ShardService {
             let place = core.topic(id)?.and_then(|topic| place(&topic, partition));
             Ok::<_, StoreFailure>((place == Some(to), core.applied().index))
         };
-        let patience = tokio::time::sleep(MOVE_PATIENCE.min(deadline.timeout / 2));
-        tokio::pin!(patience);
+        let max_wait = tokio::time::sleep(MOVE_TIMEOUT.min(deadline.timeout / 2));
+        tokio::pin!(max_wait);
         loop {
             let (done, applied) = has_moved().map_err(read)?;
             if done {
@@ -170,7 +170,7 @@ impl Shards for ShardService {
             }
             tokio::select! {
                 () = self.handle.applied_beyond(GroupId::CONSISTENT_CORE, applied) => {}
-                () = &mut patience => {
+                () = &mut max_wait => {
                     return Ok(Response::new(MovePartitionResponse { group: to.0, done }));
                 }
             }

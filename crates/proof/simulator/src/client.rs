@@ -86,7 +86,7 @@ pub(crate) type Read = Box<dyn FnOnce(&mut World, &Sent) -> Response>;
 /// A request that takes several steps within a member.
 pub(crate) trait Call {
     /// Nanoseconds for which the client waits, given the timeout of a plain request.
-    fn patience(&self, timeout: u64) -> u64;
+    fn max_wait(&self, timeout: u64) -> u64;
 
     /// Begins it, with `World::begin_call`.
     fn begin(self: Box<Self>, world: &mut World, sent: &Sent);

@@ -39,7 +39,7 @@ const SAMPLES_MAX: usize = 12;
 /// Groups are in place once no leader and no voter has changed for so many nanoseconds.
 const CALM: u64 = 3 * SECOND;
 /// No step takes more nanoseconds.
-const PATIENCE: u64 = 60 * SECOND;
+const TIMEOUT: u64 = 60 * SECOND;
 
 /// Each with the feature that brings its kinds of groups.
 const SERVICES: [(Option<Feature>, Service); 7] = [
@@ -140,7 +140,7 @@ fn calm_swarm() -> Swarm {
     (sizes.append_bytes, sizes.snapshot_chunk_bytes) = (1 << 20, 1 << 20);
     (sizes.log_batch_bytes, sizes.segment_bytes) = (1 << 20, 4 << 20);
     (sizes.cache_bytes, sizes.unapplied_bytes) = (4 << 20, 16 << 20);
-    (clients.clients_per_node, clients.timeout) = (0, PATIENCE);
+    (clients.clients_per_node, clients.timeout) = (0, TIMEOUT);
     swarm
 }
 
@@ -151,12 +151,12 @@ impl Cluster {
         // These need the tasks that their workloads begin with each process.
         swarm.features.extend(service.filter(|one| [Feature::SQL, Feature::SLOTS].contains(one)));
         let mut options = Options::default();
-        options.plan.safety = 1_000 * PATIENCE;
+        options.plan.safety = 1_000 * TIMEOUT;
         let mut world = World::new(Seed(0), swarm, &options);
         let kinds = crate::workloads::kinds(&service.into_iter().collect(), None);
         for node in &mut world.nodes {
             node.config.kinds.clone_from(&kinds);
-            node.config.limits.placement_patience = Duration::from_nanos(CALM / 3);
+            node.config.limits.placement_timeout = Duration::from_nanos(CALM / 3);
         }
         // In this phase the workloads' clients rest, and no message is lost.
         world.phase = Phase::Settle;
@@ -183,7 +183,7 @@ impl Cluster {
         task: impl Future<Output = T> + Send + 'static,
     ) -> T {
         let result = Arc::new(Mutex::new(None));
-        let (told, give_up) = (Arc::clone(&result), self.world.heap.now().after(PATIENCE));
+        let (told, give_up) = (Arc::clone(&result), self.world.heap.now().after(TIMEOUT));
         let task = async move {
             let output = task.await;
             *told.lock().unwrap_or_else(PoisonError::into_inner) = Some(output);
@@ -217,7 +217,7 @@ impl Cluster {
 
     /// Waits until all groups have their members and leaders for good.
     fn await_placement(&mut self) {
-        let give_up = self.world.heap.now().after(PATIENCE);
+        let give_up = self.world.heap.now().after(TIMEOUT);
         let (mut known, mut since) = (Vec::new(), self.world.heap.now());
         while self.world.heap.now() < since.after(CALM) {
             assert!(self.world.heap.now() < give_up, "the groups keep moving");

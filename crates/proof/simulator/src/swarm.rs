@@ -335,7 +335,7 @@ impl Swarm {
                 unapplied_bytes: sizes.unapplied_bytes,
                 open_snapshots: sizes.open_snapshots,
                 small_snapshot_bytes: 0,
-                placement_patience: Duration::from_nanos(3 * timing.election_timeout),
+                placement_timeout: Duration::from_nanos(3 * timing.election_timeout),
                 ..ReplicaLimits::default()
             },
             feature_level: LEVEL,

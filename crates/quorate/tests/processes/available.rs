@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use crate::plain_clients::ask_redis_in;
-use crate::running::{PATIENCE, Running, Scratch};
+use crate::running::{Running, Scratch, TIMEOUT};
 
 const NODES: u16 = 3;
 
@@ -30,7 +30,7 @@ fn ask(node: u16, command: &str) -> std::io::Result<String> {
 }
 
 fn until_it_says(node: u16, command: &str, expected: &str) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         match ask(node, command) {
             Ok(said) if said == expected => return,
@@ -70,7 +70,7 @@ fn each_part_of_a_cluster_counts_alone_and_all_nodes_show_the_sum() {
     drop(others);
     let alone = "select 8,set a 2,waitaof 1 1 50,multi,waitaof 1 1 0,exec,select 0,wait 1 50";
     assert_eq!(converse(alone), "+OK +OK *2 :1 :0 +OK +QUEUED *1 *2 :1 :0 +OK :0");
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while converse("wait 1 50,waitaof 1 1 50") != ":0 *2 :1 :0" {
         assert!(Instant::now() < give_up, "nodes that are gone are counted");
     }
@@ -79,7 +79,7 @@ fn each_part_of_a_cluster_counts_alone_and_all_nodes_show_the_sum() {
 /// Sends commands, separated by commas, on one connection to node 0. Returns all lines of answers.
 fn converse(commands: &str) -> String {
     let mut stream = TcpStream::connect(port(0, 3)).expect("the node listens");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
     let requests = commands.replace(',', "\r\n") + "\r\nquit\r\n";
     stream.write_all(requests.as_bytes()).expect("the node reads");
     let answers = std::io::read_to_string(stream).expect("it answers");

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use clients::member_client::MemberClient;
 
 use crate::plain_clients::ask_redis_in;
-use crate::running::{PATIENCE, Running, Scratch};
+use crate::running::{Running, Scratch, TIMEOUT};
 
 const FOUNDERS: u16 = 3;
 /// A member that does not answer counts as down after this at most.
@@ -55,7 +55,7 @@ impl World {
     }
 
     fn until(&self, node: u16, command: (u8, &str), expected: &str) {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             match self.ask(node, command) {
                 Ok(said) if said == expected => return,
@@ -84,7 +84,7 @@ impl World {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let members = runtime.expect("a runtime").block_on(async {
             // Its own list: after an earlier cut the node may not reach the leader.
-            let client = MemberClient::connect(&self.port(0, 0), PATIENCE).await;
+            let client = MemberClient::connect(&self.port(0, 0), TIMEOUT).await;
             client.expect("it listens").members().await.expect("members")
         });
         let others = members.iter().filter(|member| others.contains(&&*member.name));
@@ -226,9 +226,9 @@ fn members_join_and_leave_under_load_and_no_acknowledged_write_is_lost() {
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(async {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
-            let client = MemberClient::connect(&world.port(0, 0), PATIENCE).await;
+            let client = MemberClient::connect(&world.port(0, 0), TIMEOUT).await;
             let client = client.expect("it listens");
             let members = client.members_now().await.expect("members");
             let Some(leaving) = members.iter().find(|member| member.name == "n1") else { break };
@@ -242,7 +242,7 @@ fn members_join_and_leave_under_load_and_no_acknowledged_write_is_lost() {
     stop.store(true, Ordering::Release);
     let counted = counting.into_iter().map(|one| one.join().expect("it counts")).sum::<u64>();
     let most = counted + unknown.load(Ordering::Acquire);
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let sums = [0, 2, 3].map(|node| world.ask(node, (8, "get visits")).expect("it answers"));
         let numbers = sums.each_ref().map(|sum| sum.parse::<u64>().unwrap_or(0));

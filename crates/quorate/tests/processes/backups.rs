@@ -16,7 +16,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use crate::plain_clients::{ask_postgres, ask_redis, ask_redis_in};
-use crate::running::{PATIENCE, Running, Scratch, send};
+use crate::running::{Running, Scratch, TIMEOUT, send};
 use crate::status::{Cluster, POSTGRES, REDIS, REDIS_CLUSTER};
 use crate::terminal::Terminal;
 
@@ -88,7 +88,7 @@ fn a_backup_replaces_the_last_one_only_if_it_is_whole() {
     }
     let (stalled, begun) = proxy(&etcd, Fault::Stall);
     let mut saving = Running::spawn(stalled.command(&save).stderr(Stdio::null()));
-    begun.recv_timeout(PATIENCE).expect("the backup is under way");
+    begun.recv_timeout(TIMEOUT).expect("the backup is under way");
     send("-TERM", &saving.child.id().to_string());
     assert_eq!(saving.wait().code(), Some(1));
     terminal.refused(&format!("snapshot save {}", backups.0.display()), "no regular file");
@@ -149,7 +149,7 @@ fn a_stale_backup_is_named_as_one_and_strict_keeps_the_last_good_file() {
 
 /// Sends a command of Redis Cluster to one member after the other, until one serves it.
 fn ask_slots(cluster: &Cluster, command: &str) -> String {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     for node in (0..3).cycle() {
         let answer = ask_redis(&cluster.port(node, REDIS_CLUSTER), command);
         if !["MOVED", "CLUSTERDOWN", "TRYAGAIN", "ERR"].iter().any(|one| answer.starts_with(one)) {
@@ -196,7 +196,7 @@ fn keys_that_have_expired_since_the_backup_stay_expired_at_all_restored_members(
     };
     for (node, database) in (0..3).flat_map(|node| [(node, 0), (node, 8)]) {
         let ask = |command| ask_redis_in(database, &cluster.port(node, REDIS), command);
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         // The very first answer counts.
         while ask("get token").ok().inspect(|token| assert_ne!(token, "old")) != Some(String::new())
         {

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use crate::running::{PATIENCE, Running, Scratch};
+use crate::running::{Running, Scratch, TIMEOUT};
 
 struct Page {
     address: String,
@@ -80,7 +80,7 @@ fn the_page_needs_its_key_and_its_own_host() {
         assert_eq!(page.call("POST /fault", &request).0, 400, "{request}");
     }
     // On a busy machine, the node may be refused as silent at first.
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let (status, why) = page.call("POST /fault", &json!({ "fault": "kill", "member": "n1" }));
         assert!(status == 409 && Instant::now() < give_up, "{status} {why}");

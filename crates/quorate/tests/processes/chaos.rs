@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use crate::running::Scratch;
 
 /// Time limit for a process to end.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The report of a run.
 fn read(scratch: &Scratch, file: &str) -> String {
@@ -155,7 +155,7 @@ fn a_run_that_is_interrupted_or_killed_leaves_nothing_running() {
         send(signal, &run);
         let status = run.wait().expect("our child");
         assert!(!status.success());
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         while !ports_are_free(&[5729, 15_729, 25_729]) {
             assert!(Instant::now() < give_up, "{signal} left something running");
             std::thread::sleep(Duration::from_millis(50));
@@ -196,7 +196,7 @@ fn lone_node(scratch: &Scratch, port: u16) -> Child {
     node.args(["--initial-cluster", &format!("n1={}", address(1)), "--etcd", &address(0)]);
     node.args(["--admin", &address(2), "--stop-with-stdin"]).current_dir(&scratch.0);
     let node = node.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it runs");
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while ports_are_free(&[port]) || ports_are_free(&[port + 2]) {
         assert!(Instant::now() < give_up, "the node does not start");
         std::thread::sleep(Duration::from_millis(50));
@@ -230,7 +230,7 @@ fn a_fault_of_a_run_that_was_killed_lapses() {
     send("-KILL", &run);
     assert!(!run.wait().expect("our child").success());
     assert!(pretended(admin).contains("\"free_bytes\":0"), "{}", pretended(admin));
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while !pretended(admin).contains("\"free_bytes\":null") {
         assert!(
             Instant::now() < give_up,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::plain_clients::ask_postgres;
-use crate::running::{PATIENCE, Running, Scratch, send};
+use crate::running::{Running, Scratch, TIMEOUT, send};
 use crate::terminal::Terminal;
 
 /// A browser's tab at one node.
@@ -39,7 +39,7 @@ impl Tab {
     /// `line` has the method and the path.
     fn request(&self, line: &str, body: &str) -> std::io::Result<Response> {
         let mut stream = TcpStream::connect(&self.address)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         let headers = self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n"));
         let (headers, length) = (headers.collect::<Vec<_>>().concat(), body.len());
         let end = format!("Connection: close\r\nContent-Length: {length}\r\n\r\n{body}");
@@ -57,7 +57,7 @@ impl Tab {
 
     /// Repeats a request until its response is as expected, and returns the JSON in it.
     fn until(&self, line: &str, body: &str, is_expected: impl Fn(u16, &Value) -> bool) -> Value {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             let response = self.request(line, body).ok();
             let json = response.as_ref().and_then(|one| serde_json::from_str(&one.body).ok());
@@ -183,7 +183,7 @@ fn users_log_in_and_see_only_what_their_rights_cover() {
 
     // The history outlives the process, and its statements still need their permission.
     operator.done("user add eve:e");
-    let (file, give_up) = (scratch.0.join("n1/console-history"), Instant::now() + PATIENCE);
+    let (file, give_up) = (scratch.0.join("n1/console-history"), Instant::now() + TIMEOUT);
     while !std::fs::read_to_string(&file).is_ok_and(|text| text.contains("wages")) {
         assert!(Instant::now() < give_up, "the history is not saved");
         std::thread::sleep(Duration::from_millis(100));

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use clients::member_client::MemberClient;
 
-use crate::running::{PATIENCE, Running, Scratch, client, send, talk, until_all_answer};
+use crate::running::{Running, Scratch, TIMEOUT, client, send, talk, until_all_answer};
 
 /// Runs `dev` with text output, errors included.
 fn dev(data_dir: &Path) -> Running {
@@ -28,10 +28,10 @@ fn process_id(line: &str) -> String {
 }
 
 async fn until_it_has_the_key(address: &str) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let get = async {
-            let client = MemberClient::connect(address, PATIENCE).await?;
+            let client = MemberClient::connect(address, TIMEOUT).await?;
             client.get(b"k").await.map_err(|error| error.to_string())
         };
         match get.await {

@@ -10,7 +10,7 @@ use local_cluster::LocalCluster;
 use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan;
 
-use crate::running::{PATIENCE, Scratch, talk};
+use crate::running::{Scratch, TIMEOUT, talk};
 
 /// How long to check that a member without a quorum does nothing.
 const A_WHILE: Duration = Duration::from_secs(3);
@@ -30,12 +30,12 @@ fn three(offset: u16, directory: &Path) -> LocalCluster {
 
 async fn client(cluster: &LocalCluster, member: usize) -> MemberClient {
     let address = &cluster.endpoints()[member];
-    MemberClient::connect(address, PATIENCE).await.expect("it listens")
+    MemberClient::connect(address, TIMEOUT).await.expect("it listens")
 }
 
 /// Until it succeeds; the cluster may be between leaders.
 async fn put(cluster: &LocalCluster, member: usize, key: &str) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while let Err(error) = client(cluster, member).await.put(key.as_bytes(), b"value").await {
         assert!(Instant::now() < give_up, "no put: {error}");
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -81,7 +81,7 @@ fn a_lone_survivor_goes_on_and_the_old_cluster_is_fenced_off() {
     let mut cluster = three(1400, &scratch.0);
     talk(async {
         cluster.start_all().expect("started");
-        cluster.await_all_ready(PATIENCE).await.expect("ready");
+        cluster.await_all_ready(TIMEOUT).await.expect("ready");
         let old = cluster_id(&cluster, 0).await;
         for number in 0..50 {
             put(&cluster, number % 3, &format!("before{number:02}")).await;
@@ -93,7 +93,7 @@ fn a_lone_survivor_goes_on_and_the_old_cluster_is_fenced_off() {
 
         cluster.run_as(0, server(&["--force-new-cluster"]));
         cluster.start(0).expect("started");
-        cluster.await_ready(0, PATIENCE).await.expect("ready alone");
+        cluster.await_ready(0, TIMEOUT).await.expect("ready alone");
         let forced = cluster_id(&cluster, 0).await;
         assert_ne!(forced, old);
         assert_eq!(keys(&cluster, 0).await.len(), 50);
@@ -105,7 +105,7 @@ fn a_lone_survivor_goes_on_and_the_old_cluster_is_fenced_off() {
             cluster.kill(&[0]).await.expect("killed");
             cluster.run_as(0, server(options));
             cluster.start(0).expect("started");
-            cluster.await_ready(0, PATIENCE).await.expect("ready");
+            cluster.await_ready(0, TIMEOUT).await.expect("ready");
             assert_eq!(cluster_id(&cluster, 0).await, forced);
         }
         put(&cluster, 0, "plain").await;
@@ -113,7 +113,7 @@ fn a_lone_survivor_goes_on_and_the_old_cluster_is_fenced_off() {
         // The others return to the old cluster, and even have a majority in it.
         cluster.start(1).expect("started");
         cluster.start(2).expect("started");
-        cluster.await_ready(1, PATIENCE).await.expect("ready");
+        cluster.await_ready(1, TIMEOUT).await.expect("ready");
         put(&cluster, 1, "zombie").await;
         tokio::time::sleep(A_WHILE).await;
         assert_eq!(cluster_id(&cluster, 1).await, old);
@@ -153,7 +153,7 @@ fn a_backup_becomes_a_new_cluster_and_zombies_stay_out() {
     let file = scratch.0.join("backup").display().to_string();
     let old_id = talk(async {
         old.start_all().expect("started");
-        old.await_all_ready(PATIENCE).await.expect("ready");
+        old.await_all_ready(TIMEOUT).await.expect("ready");
         for number in 0..30 {
             put(&old, number % 3, &format!("kept{number:02}")).await;
         }
@@ -184,7 +184,7 @@ fn a_backup_becomes_a_new_cluster_and_zombies_stay_out() {
 
     talk(async {
         new.start_all().expect("started");
-        new.await_all_ready(PATIENCE).await.expect("ready");
+        new.await_all_ready(TIMEOUT).await.expect("ready");
         assert_ne!(cluster_id(&new, 0).await, old_id);
         for member in 0..3 {
             let kept = keys(&new, member).await;
@@ -207,7 +207,7 @@ fn a_backup_becomes_a_new_cluster_and_zombies_stay_out() {
         assert!(!keys(&old, 2).await.contains(&"without".to_owned()));
         old.kill(&[2]).await.expect("killed");
         new.start(2).expect("started");
-        new.await_ready(2, PATIENCE).await.expect("ready");
+        new.await_ready(2, TIMEOUT).await.expect("ready");
         put(&new, 2, "again").await;
         assert_eq!(keys(&new, 2).await.len(), 35);
         new.stop().await.expect("stopped");

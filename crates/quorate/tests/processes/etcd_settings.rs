@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use clients::member_client::{CallError, MemberClient};
 
-use crate::running::{PATIENCE, Running, Scratch, talk, until_all_answer};
+use crate::running::{Running, Scratch, TIMEOUT, talk, until_all_answer};
 
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -30,10 +30,10 @@ fn members(port: u16, scratch: &Path, options: &[&str]) -> Vec<Running> {
 
 /// Of each member, once it listens.
 async fn clients(port: u16) -> Vec<MemberClient> {
-    let (mut clients, give_up) = (Vec::new(), Instant::now() + PATIENCE);
+    let (mut clients, give_up) = (Vec::new(), Instant::now() + TIMEOUT);
     while clients.len() < 3 {
         let address = format!("127.0.0.1:{}", usize::from(port) + 10 * clients.len());
-        match MemberClient::connect(&address, PATIENCE).await {
+        match MemberClient::connect(&address, TIMEOUT).await {
             Ok(client) => clients.push(client),
             Err(error) => assert!(Instant::now() < give_up, "{error}"),
         }
@@ -73,7 +73,7 @@ fn etcds_file_says_all_that_its_flags_could() {
     command.args(["start", "--name", "flag"]).env("ETCD_CONFIG_FILE", &file);
     let _member = Running::spawn(command.env("ETCD_NAME", "variable"));
     let said = || std::fs::read_to_string(&log).unwrap_or_default();
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while !said().contains("ready to serve client requests") {
         assert!(Instant::now() < give_up, "{}", said());
         std::thread::sleep(PAUSE);
@@ -102,7 +102,7 @@ fn a_large_request_is_taken_where_it_is_allowed_and_kept_by_all() {
     talk(async {
         for (member, client) in clients(PORT).await.into_iter().enumerate() {
             let key = format!("k{member}");
-            let give_up = Instant::now() + PATIENCE;
+            let give_up = Instant::now() + TIMEOUT;
             // A new cluster accepts it only once all members are known to support it.
             while let Err(error) = client.put(key.as_bytes(), &value).await {
                 assert!(Instant::now() < give_up, "member {member}: {error}");

@@ -14,7 +14,7 @@ use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan;
 
 /// How long anything may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Protection {
@@ -84,7 +84,7 @@ fn a_founder_that_never_started_holds_nothing_back() {
         cluster.start(0).expect("started");
         cluster.start(1).expect("started");
         for member in [0, 1] {
-            cluster.await_ready(member, PATIENCE).await.expect("ready");
+            cluster.await_ready(member, TIMEOUT).await.expect("ready");
         }
         // A member that is ready accepts leases at once.
         cluster.await_all_capable(Duration::ZERO).await.expect("capable");

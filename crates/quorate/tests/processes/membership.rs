@@ -15,7 +15,7 @@ use clients::client_access::ClientAccess;
 use clients::member_client::{CallError, MemberClient};
 
 /// How long anything may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const CALL: Duration = Duration::from_secs(10);
 const KEY: &[u8] = b"counter";
 
@@ -97,7 +97,7 @@ async fn client(address: &str) -> MemberClient {
 
 /// Tries until it works.
 async fn until<T>(what: &str, mut step: impl AsyncFnMut() -> Result<T, String>) -> T {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         match step().await {
             Ok(done) => return done,

@@ -11,7 +11,7 @@ use local_cluster::LocalCluster;
 use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Metrics of one name.
 #[derive(Debug, Default)]
@@ -179,7 +179,7 @@ async fn check_backup_time(cluster: &LocalCluster) {
     let name = "quorate_backup_timestamp_seconds";
     let time =
         |member: usize| total(&parse(&scrape(&cluster.spec(member).addresses.admin)), name, name);
-    let client = MemberClient::connect(&cluster.endpoints()[0], PATIENCE).await;
+    let client = MemberClient::connect(&cluster.endpoints()[0], TIMEOUT).await;
     let begun = UNIX_EPOCH.elapsed().expect("it is later").as_secs_f64();
     client.expect("it listens").snapshot().await.expect("a backup");
     assert!(time(0) >= begun.floor() && time(1) == 0.0, "{} and {}", time(0), time(1));
@@ -187,7 +187,7 @@ async fn check_backup_time(cluster: &LocalCluster) {
 
 /// Waits until the member hears from exactly one of the two others.
 fn await_one_unreachable(admin: &str, lost: &str) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let families = parse(&scrape(admin));
         let samples = families["quorate_peer_reachable"].samples.iter();
@@ -228,7 +228,7 @@ fn total(families: &BTreeMap<String, Family>, family: &str, sample: &str) -> f64
 
 async fn write_something(cluster: &LocalCluster) {
     for address in cluster.endpoints() {
-        let client = MemberClient::connect(&address, PATIENCE).await.expect("it listens");
+        let client = MemberClient::connect(&address, TIMEOUT).await.expect("it listens");
         let (lease, _) = client.grant_lease(3600).await.expect("a lease");
         for number in 0..20 {
             let key = format!("k{number}");
@@ -251,8 +251,8 @@ fn a_scrape_is_well_formed_and_has_what_is_documented() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(async {
         cluster.start_all().expect("started");
-        cluster.await_all_ready(PATIENCE).await.expect("ready");
-        cluster.await_all_capable(PATIENCE).await.expect("leases are taken");
+        cluster.await_all_ready(TIMEOUT).await.expect("ready");
+        cluster.await_all_capable(TIMEOUT).await.expect("leases are taken");
         write_something(&cluster).await;
         // Kubernetes probes there, and Prometheus reads calls there.
         for probe in ["/livez", "/readyz", "/health?serializable=true", "/version"] {
@@ -261,7 +261,7 @@ fn a_scrape_is_well_formed_and_has_what_is_documented() {
         let calls = "grpc_server_handled_total";
         assert!(total(&parse(&scrape(&admin)), calls, calls) >= 20.0, "those of clients");
         // A leader may change between two scrapes, and one that does not answer in time tells less.
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             let endpoints = cluster.endpoints();
             let addresses = endpoints.iter().map(|address| address.trim_start_matches("http://"));
@@ -284,7 +284,7 @@ fn a_scrape_is_well_formed_and_has_what_is_documented() {
 /// Returns how many others replicate from the member: from a leader, all of them.
 fn check_member(address: &str) -> usize {
     // Members apply the leases at different times.
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     let families = loop {
         let families = parse(&scrape(address));
         if total(&families, "quorate_leases", "quorate_leases") == 3.0 {

@@ -17,7 +17,7 @@ use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan;
 
 /// How long anything may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Runs one member with these options and has `conversation` talk to it.
@@ -29,7 +29,7 @@ fn with_one_member(
 ) {
     with_members(1, name, offset, options, async |cluster| {
         let address = &cluster.endpoints()[0];
-        conversation(MemberClient::connect(address, PATIENCE).await.expect("it listens")).await;
+        conversation(MemberClient::connect(address, TIMEOUT).await.expect("it listens")).await;
     });
 }
 
@@ -54,7 +54,7 @@ fn with_members(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(async {
         cluster.start_all().expect("started");
-        cluster.await_all_ready(PATIENCE).await.expect("ready");
+        cluster.await_all_ready(TIMEOUT).await.expect("ready");
         operator(&mut cluster).await;
         cluster.stop().await.expect("stopped");
     });
@@ -79,7 +79,7 @@ fn noise(seed: u64) -> Vec<u8> {
 fn above_the_quota_puts_are_refused_and_come_back_by_themselves() {
     let options = ["--quota-backend-bytes", "6000000"];
     with_one_member("quota", 7800, &options, async |client| {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         let mut written = 0_u64;
         let refusal = loop {
             assert!(Instant::now() < give_up, "{written} puts were taken");
@@ -115,7 +115,7 @@ fn auto_compaction_forgets_what_is_old_enough() {
     with_one_member("auto-compaction", 7900, &options, async |client| {
         let old = client.put(b"k", b"old").await.expect("a put");
         client.put(b"k", b"new").await.expect("a put");
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             match client.get_at(b"k", old).await {
                 Err(CallError::Refused(why)) if why.contains("has been compacted") => break,
@@ -149,7 +149,7 @@ async fn keep_putting(
 
 /// Waits until a member has acknowledged another write.
 async fn another_put(acknowledged: &AtomicU64) {
-    let (before, give_up) = (acknowledged.load(Ordering::Relaxed), Instant::now() + PATIENCE);
+    let (before, give_up) = (acknowledged.load(Ordering::Relaxed), Instant::now() + TIMEOUT);
     while acknowledged.load(Ordering::Relaxed) == before {
         assert!(Instant::now() < give_up, "no put is acknowledged after {before}");
         tokio::time::sleep(PAUSE).await;
@@ -163,7 +163,7 @@ fn members_that_are_restarted_in_turn_answer_all_that_they_were_asked() {
         let done = Arc::new(AtomicBool::new(false));
         let (mut putting, mut acknowledged) = (Vec::new(), Vec::new());
         for address in cluster.endpoints() {
-            let client = MemberClient::connect(&address, PATIENCE).await.expect("it listens");
+            let client = MemberClient::connect(&address, TIMEOUT).await.expect("it listens");
             let count = Arc::new(AtomicU64::new(0));
             acknowledged.push(Arc::clone(&count));
             putting.push(tokio::spawn(keep_putting(client, address, Arc::clone(&done), count)));
@@ -173,7 +173,7 @@ fn members_that_are_restarted_in_turn_answer_all_that_they_were_asked() {
             another_put(&acknowledged[member]).await;
             cluster.stop_one(member).await.expect("stopped in good order");
             cluster.start(member).expect("started");
-            cluster.await_ready(member, PATIENCE).await.expect("ready");
+            cluster.await_ready(member, TIMEOUT).await.expect("ready");
         }
         done.store(true, Ordering::Relaxed);
         for putting in putting {

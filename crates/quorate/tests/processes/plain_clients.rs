@@ -3,11 +3,11 @@
 use std::io::{BufRead, BufReader, ErrorKind, Read, Result, Write};
 use std::net::TcpStream;
 
-use crate::running::PATIENCE;
+use crate::running::TIMEOUT;
 
 fn connect(address: &str) -> TcpStream {
     let stream = TcpStream::connect(address).expect("the node listens");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+    stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
     stream
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn ask_redis(address: &str, command: &str) -> String {
 /// The same in another database. Fails if the connection does.
 pub(crate) fn ask_redis_in(database: u8, address: &str, command: &str) -> Result<String> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     stream.write_all(format!("select {database}\r\n{command}\r\n").as_bytes())?;
     let mut lines = BufReader::new(stream).lines();
     let mut next = || lines.next().unwrap_or_else(|| Err(ErrorKind::UnexpectedEof.into()));

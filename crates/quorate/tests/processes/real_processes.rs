@@ -9,11 +9,11 @@ use admin::status_report;
 use clients::client_access::ClientAccess;
 use clients::member_client::MemberClient;
 
-use crate::running::{Announced, PATIENCE, Running, Scratch, client, send, talk};
+use crate::running::{Announced, Running, Scratch, TIMEOUT, client, send, talk};
 
 /// Retries until a put succeeds; the cluster may be between leaders.
-async fn put_within_patience(address: &str, key: &[u8]) {
-    let give_up = Instant::now() + PATIENCE;
+async fn put_within_timeout(address: &str, key: &[u8]) {
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let put = async {
             let client = MemberClient::connect(address, Duration::from_secs(5)).await?;
@@ -64,9 +64,9 @@ fn three_nodes_serve_survive_their_leader_and_restart_it() {
         let (leader, others): (Vec<_>, Vec<_>) =
             members.iter().partition(|member| member.name == leader);
         send("-KILL", &leader[0].process_id);
-        put_within_patience(&others[0].etcd, b"after").await;
+        put_within_timeout(&others[0].etcd, b"after").await;
         // The supervisor brings the leader back, and it catches up.
-        put_within_patience(&leader[0].etcd, b"again").await;
+        put_within_timeout(&leader[0].etcd, b"again").await;
         for member in &members {
             let (_, found) = client(&member.etcd).await.get(b"before").await.expect("a get");
             assert_eq!(found.map(|found| found.value), Some(b"1".to_vec()), "{}", member.name);
@@ -107,9 +107,9 @@ fn a_secure_cluster_serves_under_tls_those_who_say_who_they_are() {
     let password = std::fs::read_to_string(scratch.0.join("root-password")).expect("a password");
     let access = anonymous.as_user("root", password.trim());
     talk(async {
-        let first = MemberClient::connect_by(&access, &members[0].etcd, PATIENCE).await;
+        let first = MemberClient::connect_by(&access, &members[0].etcd, TIMEOUT).await;
         first.expect("TLS").put(b"k", b"v").await.expect("a put");
-        let second = MemberClient::connect_by(&access, &members[1].etcd, PATIENCE).await;
+        let second = MemberClient::connect_by(&access, &members[1].etcd, TIMEOUT).await;
         let second = second.expect("TLS");
         assert!(second.get(b"k").await.expect("a get").1.is_some());
         let urls = second.members().await.expect("members");
@@ -118,11 +118,11 @@ fn a_secure_cluster_serves_under_tls_those_who_say_who_they_are() {
             assert!(member.client_ur_ls.iter().chain(&member.peer_ur_ls).all(secure), "{member:?}");
         }
         let plain = async {
-            let client = MemberClient::connect(&members[0].etcd, PATIENCE).await?;
+            let client = MemberClient::connect(&members[0].etcd, TIMEOUT).await?;
             client.get(b"k").await.map_err(|error| error.to_string())
         };
         plain.await.expect_err("without TLS");
-        let unknown = MemberClient::connect_by(&anonymous, &members[0].etcd, PATIENCE).await;
+        let unknown = MemberClient::connect_by(&anonymous, &members[0].etcd, TIMEOUT).await;
         let refused = unknown.expect("TLS").get(b"k").await.expect_err("without a password");
         assert!(refused.to_string().contains("user name is empty"), "{refused}");
     });
@@ -173,12 +173,12 @@ fn a_node_that_joined_comes_back_with_dev_and_one_that_was_removed_does_not() {
     let both: Vec<String> = places(dev.members());
     assert_eq!(both, ["127.0.0.1:9979", "127.0.0.1:19979"]);
     talk(async {
-        let client = MemberClient::connect_by(&access, &both[1], PATIENCE).await.expect("TLS");
+        let client = MemberClient::connect_by(&access, &both[1], TIMEOUT).await.expect("TLS");
         let members = client.members().await.expect("members");
         let first = members.iter().find(|one| one.name == "n1").expect("it is one").id;
         client.remove_member(first).await.expect("removed");
     });
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while std::net::TcpStream::connect(&both[0]).is_ok() {
         assert!(Instant::now() < give_up, "n1 was removed and goes on");
         std::thread::sleep(Duration::from_millis(20));
@@ -200,7 +200,7 @@ fn a_node_that_joined_comes_back_with_dev_and_one_that_was_removed_does_not() {
 
 /// Waits until exactly one member reports to be the leader. Returns its name.
 async fn one_leader(address: &str) -> String {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let report = status_report::collect(&ClientAccess::default(), &[address.to_owned()]).await;
         let members = report.iter().flat_map(|report| &report.members);
@@ -216,7 +216,7 @@ async fn one_leader(address: &str) -> String {
 /// Repeats a command until `holds` accepts its exit code and output; a slow member may need more
 /// than one attempt.
 fn until_it_says(command: &mut Command, holds: impl Fn(Option<i32>, &str) -> bool) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let output = command.output().expect("it runs");
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -230,7 +230,7 @@ fn until_it_says(command: &mut Command, holds: impl Fn(Option<i32>, &str) -> boo
 
 /// Waits until this member and another one report their status.
 async fn two_members(access: &ClientAccess, address: &str) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         match status_report::collect(access, &[address.to_owned()]).await {
             Ok(report) if report.members.len() == 2 && report.shortcoming().is_none() => return,
@@ -248,7 +248,7 @@ fn a_unit_file_of_etcd_starts_a_node() {
     let program = scratch.0.join("etcd");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), &program).expect("a link");
     let manager = std::os::unix::net::UnixDatagram::bind(scratch.0.join("notify")).expect("bound");
-    manager.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    manager.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let arguments = "--name=infra0 --initial-advertise-peer-urls http://127.0.0.1:25981 \
         --listen-peer-urls http://127.0.0.1:25981 \
         --listen-client-urls http://127.0.0.1:25980,http://127.0.0.2:25980 \
@@ -288,7 +288,7 @@ fn nodes_end_with_a_parent_that_is_killed() {
     let address = dev.members()[0].etcd.clone();
     dev.signal("-KILL");
     dev.wait();
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while std::net::TcpStream::connect(&address).is_ok() {
         assert!(Instant::now() < give_up, "the node outlives its parent");
         std::thread::sleep(Duration::from_millis(20));

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use clients::member_client::MemberClient;
 
 /// How long anything may take on a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A directory that goes away with the test, unless the test fails.
 pub(crate) struct Scratch(pub(crate) PathBuf);
@@ -83,14 +83,14 @@ impl Running {
     }
 
     pub(crate) fn wait(&mut self) -> ExitStatus {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         while Instant::now() < give_up {
             if let Some(status) = self.child.try_wait().expect("our child") {
                 return status;
             }
             std::thread::sleep(Duration::from_millis(20));
         }
-        panic!("it did not end within {PATIENCE:?}");
+        panic!("it did not end within {TIMEOUT:?}");
     }
 }
 
@@ -141,7 +141,7 @@ pub(crate) fn send(signal: &str, process_id: &str) {
     let status = Command::new("sh").args(["-c", "kill $0 $1", signal, process_id]).status();
     assert!(status.expect("the shell runs").success(), "kill {signal} {process_id}");
     // One thread takes the signal. Until it gets a core, the others go on answering.
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while signal == "-STOP" && !is_stopped(process_id) {
         assert!(Instant::now() < give_up, "{process_id} does not stop");
         std::thread::sleep(Duration::from_millis(1));
@@ -164,13 +164,13 @@ pub(crate) fn talk<T>(conversation: impl Future<Output = T>) -> T {
 }
 
 pub(crate) async fn client(address: &str) -> MemberClient {
-    MemberClient::connect(address, PATIENCE).await.expect("it is ready")
+    MemberClient::connect(address, TIMEOUT).await.expect("it is ready")
 }
 
 /// Waits until `quorate status` finds every member. A member tells its name and its URLs once there
 /// is a leader, so a moment after the first answers.
 pub(crate) fn until_all_answer(endpoint: &str) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let mut status = Command::new(env!("CARGO_BIN_EXE_quorate"));
         let status = status.args(["status", "--endpoints", endpoint]).output();

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::plain_clients::{ask_postgres, ask_redis, ask_redis_in};
-use crate::running::{Announced, PATIENCE, Running, Scratch, until_all_answer};
+use crate::running::{Announced, Running, Scratch, TIMEOUT, until_all_answer};
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
 
@@ -52,7 +52,7 @@ impl Site {
 impl Viewer {
     fn request(&self, line: &str, body: &str) -> (u16, Value) {
         let mut stream = TcpStream::connect(&self.address).expect("the node listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
         let (host, token, length) = (&self.address, &self.token, body.len());
         let request = format!(
             "{line} HTTP/1.1\r\nHost: {host}\r\nAuthorization: Bearer {token}\r\n\
@@ -74,7 +74,7 @@ impl Viewer {
 
     /// Asks until the reply is as wanted. A busy member may be late with an answer.
     fn reply_when(&self, question: &str, is_wanted: impl Fn(u16, &Value) -> bool) -> (u16, Value) {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             let (status, reply) = self.request(&format!("GET /api/report/{question}"), "");
             if status != 503 && is_wanted(status, &reply) {

@@ -9,7 +9,7 @@ use local_cluster::LocalCluster;
 use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The begin of the line in the log.
 const PUT: &str = ": put (key of 6 bytes, value of 6) took ";
 
@@ -43,15 +43,15 @@ fn a_slow_put_says_which_stage_was_slow_and_nothing_of_what_was_put() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(async {
         cluster.start_all().expect("started");
-        cluster.await_all_ready(PATIENCE).await.expect("ready");
-        let client = MemberClient::connect(&cluster.endpoints()[0], PATIENCE).await;
+        cluster.await_all_ready(TIMEOUT).await.expect("ready");
+        let client = MemberClient::connect(&cluster.endpoints()[0], TIMEOUT).await;
         let client = client.expect("it listens");
         // A member's first write also waits for the session that numbers its writes.
         client.put(b"k", b"v").await.expect("a put");
         slow_the_disk(&cluster.spec(0).addresses.admin, 200);
         client.put(b"hidden", b"secret").await.expect("a put");
         let log = cluster.spec(0).data_dir.with_extension("log");
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         let line = loop {
             let text = std::fs::read_to_string(&log).expect("the log");
             let mut lines = text.lines().filter(|line| line.contains("slow request"));

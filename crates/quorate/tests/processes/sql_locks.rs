@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::running::{PATIENCE, Running, Scratch, send};
+use crate::running::{Running, Scratch, TIMEOUT, send};
 use crate::sql_session::SqlSession;
 
 const JOBS: usize = 400;
@@ -88,7 +88,7 @@ fn a_queue_hands_out_each_job_once_though_a_node_is_killed() {
         for worker in 0..WORKERS {
             let (ledger, members) = (&ledger, &members);
             scope.spawn(move || {
-                let give_up = Instant::now() + PATIENCE;
+                let give_up = Instant::now() + TIMEOUT;
                 for node in worker.. {
                     assert!(Instant::now() < give_up, "worker {worker} does not come to an end");
                     let address = &members[node % members.len()].postgres;
@@ -100,7 +100,7 @@ fn a_queue_hands_out_each_job_once_though_a_node_is_killed() {
                 }
             });
         }
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         while ledger.count() < KILLED_AFTER {
             assert!(Instant::now() < give_up, "{} jobs were done", ledger.count());
             std::thread::sleep(Duration::from_millis(5));
@@ -163,7 +163,7 @@ fn all_nodes_know_the_locks_of_clients() {
 
     // What a session has locked is free once it has left.
     drop(other);
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while ask(&mut third, "select pg_try_advisory_lock(1)").unwrap() != taken {
         assert!(Instant::now() < give_up, "the lock outlives its session");
         std::thread::sleep(Duration::from_millis(10));

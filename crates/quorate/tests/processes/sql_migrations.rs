@@ -4,7 +4,7 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use crate::running::{Announced, PATIENCE, Running, Scratch, send};
+use crate::running::{Announced, Running, Scratch, TIMEOUT, send};
 use crate::sql_session::{Answer, SqlSession};
 
 #[track_caller]
@@ -32,7 +32,7 @@ fn waiting(
     let waits = format!("select pg_isolation_test_session_is_blocked({process}, '{{}}')");
     std::thread::scope(|scope| {
         let answer = scope.spawn(|| ask(session, text));
-        let (mut observer, give_up) = (open(member), Instant::now() + PATIENCE);
+        let (mut observer, give_up) = (open(member), Instant::now() + TIMEOUT);
         while works(&mut observer, &waits) != "t" {
             assert!(!answer.is_finished() && Instant::now() < give_up, "{text} does not wait");
             std::thread::sleep(Duration::from_millis(10));

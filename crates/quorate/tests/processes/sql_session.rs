@@ -3,7 +3,7 @@
 use std::io::{Error, ErrorKind, Read, Result, Write};
 use std::net::TcpStream;
 
-use crate::running::PATIENCE;
+use crate::running::TIMEOUT;
 
 pub(crate) struct SqlSession {
     stream: TcpStream,
@@ -21,7 +21,7 @@ impl SqlSession {
 
     pub(crate) fn open_in(address: &str, database: &str) -> Result<SqlSession> {
         let mut stream = TcpStream::connect(address)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         let settings = format!("user\0postgres\0database\0{database}\0\0");
         let login = [&(3_u32 << 16).to_be_bytes()[..], settings.as_bytes()].concat();
         stream.write_all(&(login.len() as u32 + 4).to_be_bytes())?;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::plain_clients::ask_redis_in;
-use crate::running::{PATIENCE, Running, Scratch};
+use crate::running::{Running, Scratch, TIMEOUT};
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
 
@@ -123,7 +123,7 @@ impl Cluster {
 
     /// Repeats a command until it succeeds.
     pub(crate) fn set(&self, node: usize, database: u8, command: &str) {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         while ask_redis_in(database, &self.port(node, REDIS), command).ok().as_deref() != Some("OK")
         {
             assert!(Instant::now() < give_up, "n{node} does not take {command}");
@@ -159,7 +159,7 @@ impl Cluster {
     /// The first status, as JSON, of which this is true.
     #[track_caller]
     pub(crate) fn until(&self, is_expected: impl Fn(&Value) -> bool) -> Value {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             let status = serde_json::from_str(&self.status(&["--json"]).1).unwrap_or_default();
             if is_expected(&status) {
@@ -199,7 +199,7 @@ fn copies<'a>(status: &'a Value, service: &str) -> Vec<&'a Value> {
 
 /// Waits until one node passes the check, and that is not the old one.
 fn leader_by_check(cluster: &Cluster, service: &str, old: Option<usize>) -> usize {
-    let (request, give_up) = (format!("GET /readyz/leader/{service}"), Instant::now() + PATIENCE);
+    let (request, give_up) = (format!("GET /readyz/leader/{service}"), Instant::now() + TIMEOUT);
     loop {
         let passes = |node: &usize| cluster.http(*node, &request, "").contains(" 200 ");
         match (0..3).filter(passes).collect::<Vec<_>>()[..] {

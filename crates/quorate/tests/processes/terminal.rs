@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::running::PATIENCE;
+use crate::running::TIMEOUT;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Terminal {
@@ -62,7 +62,7 @@ impl Terminal {
 
     /// Repeats a command until it succeeds.
     pub(crate) fn eventually(&self, line: &str) -> String {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             let Output { status, stdout, stderr } = self.run(line, "");
             if status.success() {

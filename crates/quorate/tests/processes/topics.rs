@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::running::{PATIENCE, Running, Scratch};
+use crate::running::{Running, Scratch, TIMEOUT};
 use crate::terminal::Terminal;
 
 fn topics(etcd: &str, arguments: &[&str]) -> Output {
@@ -151,7 +151,7 @@ fn every_replica_describes_the_producers_of_a_partition() {
     let mut dev = Running::start(&["dev", "--json", "--offset", "2760"], &scratch.0);
     let etcd = dev.members()[0].etcd.clone();
     assert!(topics(&etcd, &["create", "t"]).status.success());
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     // A follower may not know the topic yet.
     while [11_852, 21_852, 31_852].map(describe_producers) != [0; 3] {
         assert!(Instant::now() < give_up, "a replica refuses");
@@ -185,7 +185,7 @@ fn a_node_that_joins_leads_its_share_of_an_existing_topic() {
     };
     produce(0);
     let _second = node(2, "join --from 127.0.0.1:27510");
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let described = terminal.eventually("topics describe orders");
         let leaders = described.lines().filter_map(|line| line.split_whitespace().nth(1));

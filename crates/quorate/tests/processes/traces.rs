@@ -17,7 +17,7 @@ use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
 use crate::plain_clients::{ask_postgres, ask_redis};
-use crate::running::{PATIENCE, Running, Scratch, talk};
+use crate::running::{Running, Scratch, TIMEOUT, talk};
 
 const OFFSET: u16 = 2_170;
 const TRACE: u128 = 0x0af7_6519_16cd_43dd_8448_eb21_1c80_319c;
@@ -85,7 +85,7 @@ fn calls_of_every_protocol_have_spans_without_the_data_of_users() {
     // Calls are exported in the order of their ends, each with all its spans.
     let mut spans = Vec::new();
     while !spans.iter().any(|span: &Span| span.name == "etcdserverpb.KV/Put") {
-        spans.push(exported.recv_timeout(PATIENCE).expect("the put is exported"));
+        spans.push(exported.recv_timeout(TIMEOUT).expect("the put is exported"));
     }
     let last: BTreeMap<&str, &Span> = spans.iter().map(|span| (&*span.name, span)).collect();
     for name in ["kafka/Produce", "postgresql/INSERT", "redis/SET"] {

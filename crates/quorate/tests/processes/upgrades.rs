@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::running::{PATIENCE, Running, Scratch};
+use crate::running::{Running, Scratch, TIMEOUT};
 use crate::terminal::Terminal;
 
 const FIRST_PORT: usize = 27_610;
@@ -28,7 +28,7 @@ fn start(member: usize, build: &str, scratch: &Scratch) -> Running {
 
 /// Waits until `status` finds a healthy cluster, and says this of its upgrade.
 fn await_upgrade(terminal: &Terminal, is_expected: impl Fn(&Value) -> bool) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let status: Value =
             serde_json::from_str(&terminal.eventually("status --json")).expect("JSON");

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::running::{PATIENCE, Running, Scratch, until_all_answer};
+use crate::running::{Running, Scratch, TIMEOUT, until_all_answer};
 
 const NODES: u16 = 3;
 
@@ -25,7 +25,7 @@ fn start(node: u16, scratch: &Scratch) -> Running {
 }
 
 fn until<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         if let Some(done) = attempt() {
             return done;
@@ -38,7 +38,7 @@ fn until<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
 /// Sends this to a listener of the first node, and reads until that hangs up.
 fn exchange(listener: u16, request: &str) -> Option<String> {
     let mut stream = TcpStream::connect(port(0, listener)).ok()?;
-    stream.set_read_timeout(Some(PATIENCE)).ok()?;
+    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
     stream.write_all(request.as_bytes()).ok()?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).ok()?;

@@ -17,7 +17,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long to repeat a step that the cluster refuses temporarily: during an election, or until the
 /// previous change of members is complete.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// The options of a join.
@@ -54,7 +54,7 @@ pub struct Admitted {
 /// Calls `tell` once if a step must be repeated, with the reason. An error is one sentence, which
 /// also says whether a member was removed already.
 pub async fn admit(wanted: &Admission, tell: impl FnOnce(&str)) -> Result<Admitted, String> {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     let (mut removal, mut tell) = (None, Some(tell));
     loop {
         let error = match try_to_admit(wanted, &mut removal).await {
@@ -66,7 +66,7 @@ pub async fn admit(wanted: &Admission, tell: impl FnOnce(&str)) -> Result<Admitt
             return Err(with_removal(error, removal));
         }
         if let Some(tell) = tell.take() {
-            tell(&format!("{error}; trying again for {} s", PATIENCE.as_secs()));
+            tell(&format!("{error}; trying again for {} s", TIMEOUT.as_secs()));
         }
         tokio::time::sleep(PAUSE).await;
     }

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::topic_contact::{Whereabouts, contact};
 use crate::topic_lists::table;
-use crate::topic_reader::{PATIENCE, PAUSE, TopicReader};
+use crate::topic_reader::{PAUSE, TIMEOUT, TopicReader};
 
 /// Where a group continues. An offset outside a partition becomes its start or its end.
 #[derive(Debug, Clone, Copy)]
@@ -168,14 +168,14 @@ async fn ask_coordinator<C: Call>(
     request: &C,
     check: impl Fn(&C::Answer) -> Result<(), Failure>,
 ) -> Result<C::Answer, String> {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let mut any = contact(at).await?;
         let asked = async {
             let found = any.ask(&FindCoordinatorRequest::default().with_key(text(group))).await?;
             succeeded(found.error_code)?;
             let address = format!("{}:{}", &*found.host, found.port);
-            let mut coordinator = KafkaConnection::open_by(at.access, &address, PATIENCE).await?;
+            let mut coordinator = KafkaConnection::open_by(at.access, &address, TIMEOUT).await?;
             let answer = coordinator.ask(request).await?;
             check(&answer).map(|()| answer)
         };

@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const PAGE: i64 = 1_000;
 
 /// How often a watch tries to find a member, and the pause between attempts.
-const PATIENCE: u32 = 120;
+const ATTEMPTS: u32 = 120;
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// The keys that a command selects.
@@ -163,13 +163,13 @@ pub async fn watch(
                     return Ok(());
                 }
                 failures = if next > before { 0 } else { failures + 1 };
-                if failures >= PATIENCE {
+                if failures >= ATTEMPTS {
                     return Err("nodes answer, and end the watch each time".to_owned());
                 }
             }
             // On the first attempt, report the error at once, because a user is waiting.
             Err(error @ ConnectError::Refused(_)) => return Err(error.into()),
-            Err(error) if next == 0 || failures >= PATIENCE => return Err(error.into()),
+            Err(error) if next == 0 || failures >= ATTEMPTS => return Err(error.into()),
             Err(_) => failures += 1,
         }
         tokio::time::sleep(PAUSE).await;

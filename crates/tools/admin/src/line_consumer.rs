@@ -13,7 +13,7 @@ use crate::topic_changes::refusal;
 use crate::topic_contact::Whereabouts;
 use crate::topic_leaders::TopicLeaders;
 pub use crate::topic_reader::Begin;
-use crate::topic_reader::{PATIENCE, PAUSE, Position, fetch, offset};
+use crate::topic_reader::{PAUSE, Position, TIMEOUT, fetch, offset};
 
 /// Passes the values of a topic to `show` until it returns false. A record without a value has an
 /// empty one.
@@ -29,10 +29,10 @@ pub async fn consume(
     let leaders = TopicLeaders::find(at, topic).await?;
     let first_partitions = leaders.partitions();
     let mut consumer = LineConsumer { leaders, first_partitions, positions: Vec::new() };
-    let mut give_up = Instant::now() + PATIENCE;
+    let mut give_up = Instant::now() + TIMEOUT;
     loop {
         match consumer.read(begin, show).await {
-            Ok(true) => give_up = Instant::now() + PATIENCE,
+            Ok(true) => give_up = Instant::now() + TIMEOUT,
             Ok(false) => return Ok(()),
             Err(Failure::Refused(error)) => return Err(refusal(topic, error, None)),
             Err(Failure::Damaged(why)) => return Err(why),

@@ -27,7 +27,7 @@ const BATCH_RECORDS_MAX: usize = 1000;
 const BATCH_BYTES: usize = 512 << 10;
 
 /// How long a batch is repeated.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Time limit for the replicas, in milliseconds.
@@ -109,7 +109,7 @@ impl LineProducer<'_> {
         let sequence = self.written[partition];
         let contents = values.iter().map(|value| (self.key.clone(), value.clone()));
         let request = self.request(partition, encode_batch(contents, false, self.id, sequence));
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             let answer = self.leaders.ask(partition, &request).await;
             let first = answer.as_ref().ok().and_then(|all| all.responses.first());

@@ -19,7 +19,7 @@ use etcd_api::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRe
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long to repeat the attempt while other callers are faster.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_LIMIT: Duration = Duration::from_secs(60);
 
 /// Takes the next number of the sequence `name`, through the first endpoint that answers.
 ///
@@ -31,7 +31,7 @@ pub async fn next(access: &ClientAccess, endpoints: &[String], name: &str) -> Re
 }
 
 async fn take(mut client: KvClient<Transport>, name: &str) -> Result<i64, String> {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + RETRY_LIMIT;
     while Instant::now() < until {
         let look = RangeRequest { key: name.to_owned().into(), ..RangeRequest::default() };
         let found = client.range(look).await.map_err(CallError::from);
@@ -50,7 +50,7 @@ async fn take(mut client: KvClient<Transport>, name: &str) -> Result<i64, String
             }
         }
     }
-    Err(format!("others were faster for {PATIENCE:?}"))
+    Err(format!("others were faster for {RETRY_LIMIT:?}"))
 }
 
 /// Increases the key's version from `version`. The value is the new number, for people who read the

@@ -27,7 +27,7 @@ const NEWS_WITHIN_MS: i32 = 100;
 const FETCH_BYTES: i32 = 1 << 20;
 
 /// How long a partition may be without a leader.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 
 /// Kafka's numbers for reading all records, and only what is committed.
@@ -79,7 +79,7 @@ impl<'a> TopicReader<'a> {
     pub async fn offsets(&mut self) -> Result<Vec<Range<i64>>, CommandError> {
         let mut all = Vec::new();
         for partition in 0..self.leaders.partitions() {
-            let range = self.patiently(async |leaders| {
+            let range = self.with_retries(async |leaders| {
                 let start = offset(leaders, partition, Begin::Start).await?;
                 Ok(start..offset(leaders, partition, Begin::Now).await?.max(start))
             });
@@ -90,7 +90,7 @@ impl<'a> TopicReader<'a> {
 
     /// The offset at which a partition's committed records end now.
     pub async fn end(&mut self, partition: usize) -> Result<i64, CommandError> {
-        self.patiently(async |leaders| offset(leaders, partition, Begin::Now).await).await
+        self.with_retries(async |leaders| offset(leaders, partition, Begin::Now).await).await
     }
 
     /// The offset of the first record at or after a time in milliseconds, if there is one.
@@ -100,15 +100,17 @@ impl<'a> TopicReader<'a> {
         time_ms: u64,
     ) -> Result<Option<i64>, CommandError> {
         let time = i64::try_from(time_ms).unwrap_or(i64::MAX);
-        self.patiently(async |leaders| list_offset(leaders, partition, time, READ_COMMITTED).await)
-            .await
+        self.with_retries(async |leaders| {
+            list_offset(leaders, partition, time, READ_COMMITTED).await
+        })
+        .await
     }
 
     /// The offsets that all partitions have used so far, also in open transactions.
     pub async fn written(&mut self) -> Result<u64, CommandError> {
         let mut sum = 0;
         for partition in 0..self.leaders.partitions() {
-            let end = self.patiently(async |leaders| {
+            let end = self.with_retries(async |leaders| {
                 list_offset(leaders, partition, Begin::Now.timestamp(), READ_UNCOMMITTED).await
             });
             sum += end.await?.unwrap_or(0).unsigned_abs();
@@ -119,7 +121,7 @@ impl<'a> TopicReader<'a> {
     /// Whether newer records take the place of older ones with the same key.
     pub async fn is_compacted(&mut self) -> Result<bool, CommandError> {
         let request = setting_request(self.topic, CLEANUP_POLICY);
-        let is_compacted = self.patiently(async |leaders| {
+        let is_compacted = self.with_retries(async |leaders| {
             let answer = leaders.ask(0, &request).await?;
             succeeded(answer.results.first().map_or(0, |result| result.error_code))?;
             Ok(setting_in(&answer, CLEANUP_POLICY).is_some_and(|it| it.contains("compact")))
@@ -140,7 +142,7 @@ impl<'a> TopicReader<'a> {
     pub async fn read(&mut self, from: Position) -> Result<Committed, CommandError> {
         let (topic, Position { partition, offset }) = (self.topic, from);
         let place = format!("offset {offset} of partition {partition} of topic {topic}");
-        let read = self.patiently(async |leaders| {
+        let read = self.with_retries(async |leaders| {
             let answered = fetch(leaders, &[from]).await?.into_iter().next();
             let answered = answered.ok_or_else(names_no_partition)?;
             if answered.error_code == ResponseError::OffsetOutOfRange.code() {
@@ -157,11 +159,11 @@ impl<'a> TopicReader<'a> {
         read.await
     }
 
-    async fn patiently<T>(
+    async fn with_retries<T>(
         &mut self,
         ask: impl AsyncFn(&mut TopicLeaders<'a>) -> Result<T, Failure>,
     ) -> Result<T, CommandError> {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             match ask(&mut self.leaders).await {
                 Ok(answer) => return Ok(answer),

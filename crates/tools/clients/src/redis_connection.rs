@@ -93,7 +93,7 @@ impl RedisConnection {
     /// # Errors
     /// As for `ask`.
     pub async fn answer(&mut self) -> Result<Answer, String> {
-        let answering = timeout(ANSWERED_WITHIN, self.answer_patiently());
+        let answering = timeout(ANSWERED_WITHIN, self.answer_without_timeout());
         answering.await.map_err(|_| "no answer in time".to_owned())?
     }
 
@@ -118,7 +118,7 @@ impl RedisConnection {
     ///
     /// # Errors
     /// One sentence: the connection is of no further use.
-    pub async fn answer_patiently(&mut self) -> Result<Answer, String> {
+    pub async fn answer_without_timeout(&mut self) -> Result<Answer, String> {
         loop {
             if let Some((answer, length)) = parse(&self.received)? {
                 self.received.advance(length);

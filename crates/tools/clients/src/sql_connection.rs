@@ -36,13 +36,13 @@ pub struct SqlSettings<'a> {
     pub application: &'a str,
     pub login_within: Duration,
     /// Time limit of each read and write, and of a whole [`SqlConnection::query`].
-    pub patience: Duration,
+    pub max_wait: Duration,
 }
 
 pub struct SqlConnection {
     stream: Box<dyn Stream>,
     received: BytesMut,
-    patience: Duration,
+    max_wait: Duration,
 }
 
 #[derive(Debug)]
@@ -83,26 +83,26 @@ impl SqlConnection {
         address: &'a str,
         settings: SqlSettings<'a>,
     ) -> Pending<'a, SqlConnection> {
-        let SqlSettings { database, application, login_within, patience } = settings;
+        let SqlSettings { database, application, login_within, max_wait } = settings;
         let open = async move {
             let stream = access.stream_after(address, &TLS_REQUEST).await.map_err(disconnected)?;
             let (user, password) = access.user().unwrap_or(("postgres", ""));
             let parameters = &[("database", database), ("application_name", application)];
             let login = Login { user, password, parameters, methods: Methods::Scram };
-            SqlConnection::over(stream, login, patience).await
+            SqlConnection::over(stream, login, max_wait).await
         };
         let silent = move |_| disconnected(format!("{address} does not answer"));
         Box::pin(async move { timeout(login_within, open).await.map_err(silent)? })
     }
 
-    /// Logs in on an open connection. `patience` limits each read and write.
+    /// Logs in on an open connection. `max_wait` limits each read and write.
     pub fn over(
         stream: Box<dyn Stream>,
         login: Login<'_>,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Pending<'_, SqlConnection> {
         Box::pin(async move {
-            let mut connection = SqlConnection { stream, received: BytesMut::new(), patience };
+            let mut connection = SqlConnection { stream, received: BytesMut::new(), max_wait };
             connection.log_in(login).await?;
             Ok(connection)
         })
@@ -111,14 +111,14 @@ impl SqlConnection {
     /// Runs statements, and returns the rows of all.
     pub fn query<'a>(&'a mut self, sql: &'a str) -> Pending<'a, Vec<Row>> {
         Box::pin(async move {
-            let (mut rows, patience) = (Vec::new(), self.patience);
+            let (mut rows, max_wait) = (Vec::new(), self.max_wait);
             let mut take = |kind, content: &[u8]| {
                 if kind == b'D' {
                     rows.push(row(content).ok_or_else(|| permanent("a row is malformed"))?);
                 }
                 Ok(())
             };
-            timeout(patience, self.run(sql, &[], &mut take)).await.map_err(disconnected)??;
+            timeout(max_wait, self.run(sql, &[], &mut take)).await.map_err(disconnected)??;
             Ok(rows)
         })
     }
@@ -228,7 +228,7 @@ impl SqlConnection {
             self.stream.write_all(frames).await?;
             self.stream.flush().await
         };
-        timeout(self.patience, write).await.map_err(disconnected)?.map_err(disconnected)
+        timeout(self.max_wait, write).await.map_err(disconnected)?.map_err(disconnected)
     }
 
     /// Waits for the next message. Nothing is lost if the caller stops waiting.
@@ -238,7 +238,7 @@ impl SqlConnection {
                 return Ok(message);
             }
             self.received.reserve(CHUNK_BYTES);
-            let read = timeout(self.patience, self.stream.read_buf(&mut self.received)).await;
+            let read = timeout(self.max_wait, self.stream.read_buf(&mut self.received)).await;
             if read.map_err(disconnected)?.map_err(disconnected)? == 0 {
                 return Err(disconnected("the server closed the connection"));
             }
@@ -366,8 +366,8 @@ mod tests {
     #[tokio::test]
     async fn rows_and_copied_lines_reach_the_caller() {
         let (near, mut far) = tokio::io::duplex(CHUNK_BYTES);
-        let (stream, patience) = (Box::new(near), Duration::from_secs(60));
-        let mut connection = SqlConnection { stream, received: BytesMut::new(), patience };
+        let (stream, max_wait) = (Box::new(near), Duration::from_secs(60));
+        let mut connection = SqlConnection { stream, received: BytesMut::new(), max_wait };
         let ready = b"Z\0\0\0\x05I";
         let answers = [
             &b"D\0\0\0\x0b\0\x01\0\0\0\x017"[..],

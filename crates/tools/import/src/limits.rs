@@ -7,8 +7,8 @@ pub(crate) const CONNECT_TIME: Duration = Duration::from_secs(10);
 /// TCP probes a silent connection this often, and gives up after three probes.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// Time for an answer of a server whose machine is up. One statement can delete a whole table.
-pub(crate) const SQL_PATIENCE: Duration = Duration::from_secs(6 * 3600);
-pub(crate) const REDIS_PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const SQL_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
+pub(crate) const REDIS_TIMEOUT: Duration = Duration::from_secs(120);
 /// An import ends if it has made no progress through failures for this long …
 pub(crate) const RETRY_TIME: Duration = Duration::from_secs(600);
 /// … or after so many in a row that a failover would hardly explain.

@@ -16,7 +16,7 @@ import redis
 from nodes import HOST, until
 from playwright.sync_api import BrowserContext, Page, sync_playwright
 from report import equal, run
-from scene import PATIENCE, eventually
+from scene import TIMEOUT, eventually
 
 BINARY, DIRECTORY, OFFSET, EDITOR = sys.argv[1], pathlib.Path(sys.argv[2]), int(sys.argv[3]), sys.argv[4]
 NODES = [f"ws://{HOST}:{port + OFFSET}" for port in (2385, 12385, 22385)]
@@ -53,7 +53,7 @@ def declare() -> bool:
 
 def open_tab(profile: BrowserContext, name: str, node: int) -> Page:
     tab = profile.new_page()
-    tab.set_default_timeout(1000 * PATIENCE)
+    tab.set_default_timeout(1000 * TIMEOUT)
     tab.on("pageerror", lambda error: errors.append(str(error)))
     tab.goto(f"http://{HOST}:{PAGE_PORT}/?nodes={','.join(NODES)}")
     tab.wait_for_selector(".cm-content")
@@ -126,8 +126,8 @@ signal.signal(signal.SIGTERM, lambda *_: sys.exit("it took too long"))
 with (running("dev.log", BINARY, "dev", "--offset", str(OFFSET), "--data-dir", DIRECTORY / "data"),
       running("npm.log", "npm", "start", cwd=EDITOR, env={**os.environ, "PORT": str(PAGE_PORT)}),
       sync_playwright() as playwright):
-    until(declare, PATIENCE, "the cluster does not start")
-    until(lambda: urllib.request.urlopen(f"http://{HOST}:{PAGE_PORT}/").status == 200, PATIENCE,
+    until(declare, TIMEOUT, "the cluster does not start")
+    until(lambda: urllib.request.urlopen(f"http://{HOST}:{PAGE_PORT}/").status == 200, TIMEOUT,
           "the page is not served")
     browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
     ann, bob = (open_tab(browser.new_context(viewport={"width": 900, "height": 360}), name, node)

@@ -20,7 +20,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
 /** A cluster whose nodes can be killed, and numbers in its topics. */
 final class Nodes {
     private static final int PARTITIONS = 3;
-    private static final long PATIENCE_MS = 180_000;
+    private static final long WAIT_MS = 180_000;
 
     final String endpoints;
     private final Map<String, Long> processes = new HashMap<>();
@@ -76,7 +76,7 @@ final class Nodes {
         }
         Properties settings = settings();
         settings.put("isolation.level", "read_committed");
-        long end = System.currentTimeMillis() + PATIENCE_MS;
+        long end = System.currentTimeMillis() + WAIT_MS;
         BitSet seen = new BitSet(count);
         int read = 0;
         try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {

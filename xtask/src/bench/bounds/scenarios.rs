@@ -91,7 +91,7 @@ impl Scenario {
     }
 
     /// A server that takes longer hangs.
-    pub(super) fn patience_seconds(&self, size: Size) -> &'static str {
+    pub(super) fn timeout_seconds(&self, size: Size) -> &'static str {
         match size {
             Size::Whole => "7200",
             Size::Quick => "180",

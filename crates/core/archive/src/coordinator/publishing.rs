@@ -168,8 +168,8 @@ impl Coordinator<'_> {
             if !batch.is_empty() {
                 return Some(batch);
             }
-            let patience = self.limits.cut_interval * TOLERATED_INTERVALS;
-            let is_late = self.host.within(patience, self.has_cuts.notified()).await.is_none();
+            let timeout = self.limits.cut_interval * TOLERATED_INTERVALS;
+            let is_late = self.host.within(timeout, self.has_cuts.notified()).await.is_none();
             if is_late && self.host.now().since(looked) >= PROMOTION_INTERVAL {
                 looked = self.host.now();
                 if self.is_overtaken(head).await {

@@ -20,7 +20,7 @@ const SHORTAGES_FEATURE_LEVEL: u32 = 3;
 const SHORTAGE_FLUSH_INTERVAL: Duration = Duration::from_secs(5);
 /// Election timeouts for which a snapshot stays open for a silent member. The member may come back
 /// and continue the transfer.
-const SNAPSHOT_PATIENCE: u32 = 30;
+const SNAPSHOT_TIMEOUT: u32 = 30;
 
 impl LogMachine {
     pub(super) fn on_condition(&mut self, member: NodeId, shortage: Shortage) {
@@ -138,7 +138,7 @@ impl LogMachine {
 
     /// Closes snapshots that no member needs. An open one keeps deleted data in the engine.
     fn close_snapshots(&mut self, now: Monotonic) {
-        let silence_max = self.config.election_timeout * SNAPSHOT_PATIENCE;
+        let silence_max = self.config.election_timeout * SNAPSHOT_TIMEOUT;
         for log in self.groups.values_mut() {
             for peer in log.take_unneeded_snapshots(now, silence_max) {
                 let close = ApplierEvent::CloseSnapshot { group: log.group, peer };
@@ -155,9 +155,9 @@ impl LogMachine {
         (position, chunk): (Option<LogPosition>, u64),
         now: Monotonic,
     ) -> Option<LogPosition> {
-        let patience = self.config.election_timeout * SNAPSHOT_PATIENCE;
+        let timeout = self.config.election_timeout * SNAPSHOT_TIMEOUT;
         let open = self.groups[&group].sending.get(&peer);
-        let is_old = open.is_some_and(|open| now.since(open.since) > patience);
+        let is_old = open.is_some_and(|open| now.since(open.since) > timeout);
         position.filter(|_| chunk > 0 || !is_old)
     }
 

@@ -115,7 +115,7 @@ impl LogMachine {
 
     /// Copies give way first. The pause lets their space return before they are tried again.
     pub(super) fn on_short_of_copy_space(&mut self, now: Monotonic) {
-        self.copy_space.short_until = Some(now.after(self.config.limits.placement_patience));
+        self.copy_space.short_until = Some(now.after(self.config.limits.placement_timeout));
     }
 
     /// At the leader of the consistent core, before it changes a placement: the voters that leave

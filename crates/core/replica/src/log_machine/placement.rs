@@ -29,13 +29,13 @@ impl LogMachine {
     /// Finds the groups that have had no leader for a while, since too many of their voters are
     /// gone. They adopt no change, and must not keep the others from it.
     fn note_lost_groups(&mut self, now: Monotonic) {
-        let patience = self.config.limits.placement_patience;
+        let timeout = self.config.limits.placement_timeout;
         let before = std::mem::take(&mut self.reconciler.leaderless);
         let leaderless = self.groups.iter().filter(|(_, log)| log.raft.leader().is_none());
         let since = |group: &GroupId| before.get(group).copied().unwrap_or(now);
         self.reconciler.leaderless = leaderless.map(|(group, _)| (*group, since(group))).collect();
         let lost = self.reconciler.leaderless.iter();
-        let lost = lost.filter(|(group, since)| **group != CORE && now.since(**since) >= patience);
+        let lost = lost.filter(|(group, since)| **group != CORE && now.since(**since) >= timeout);
         self.reconciler.lost = lost.map(|(group, _)| *group).collect();
     }
 
@@ -62,7 +62,7 @@ impl LogMachine {
                 {
                     Health::Up
                 }
-                Some(peer) if is_active(peer, now, limits.placement_patience) => Health::Unclear,
+                Some(peer) if is_active(peer, now, limits.placement_timeout) => Health::Unclear,
                 _ => Health::Lost,
             }
         };
@@ -95,8 +95,8 @@ impl LogMachine {
     /// while. A member that is drained, or does not serve their clients, hands them over at once.
     fn give_way(&mut self, now: Monotonic) {
         let us = self.config.node;
-        let (patience, silence_max) =
-            (self.config.limits.placement_patience, self.config.election_timeout);
+        let (timeout, silence_max) =
+            (self.config.limits.placement_timeout, self.config.election_timeout);
         let before = std::mem::take(&mut self.reconciler.successors);
         let mut offers = Vec::new();
         for (id, log) in self.groups.iter().filter(|(_, log)| log.leading().is_some()) {
@@ -120,7 +120,7 @@ impl LogMachine {
             // What was planned before the member was drained does not delay that.
             let is_same =
                 |planned: &&Successor| planned.member == member && planned.is_urgent == is_urgent;
-            let at_first = if is_urgent { now } else { now.after(patience) };
+            let at_first = if is_urgent { now } else { now.after(timeout) };
             let due = before.get(id).filter(is_same).map_or(at_first, |planned| planned.offer_at);
             let offer_at = if due <= now { now.after(silence_max * OFFER_INTERVAL) } else { due };
             let planned = Successor { member, is_urgent, offer_at };

@@ -19,7 +19,7 @@ fn founded(size: u64) -> Cluster {
         retained_entries: 10,
         flush_bytes: 1024,
         away_log_bytes: 1 << 30,
-        placement_patience: Duration::from_secs(5),
+        placement_timeout: Duration::from_secs(5),
         ..ReplicaLimits::default()
     };
     let mut cluster = Cluster::speaking(COPIES_LEVEL, size, limits);

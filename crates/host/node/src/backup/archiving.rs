@@ -18,7 +18,7 @@ use store::StoreLimits;
 use tasks::Pending;
 
 /// How long a cut waits for a member's changes of the leaderless state.
-const GATHER_PATIENCE: Duration = Duration::from_millis(500);
+const GATHER_TIMEOUT: Duration = Duration::from_millis(500);
 /// The newest marks that an overview lists.
 const SHOWN_MARKS: usize = 20;
 
@@ -104,7 +104,7 @@ impl ArchiveOverview {
 pub(crate) fn run(node: NodeHandle, archiver: Arc<Archiver>) -> Pending<()> {
     let host = Arc::new(node.clone());
     let gather = move || -> Pending<bool> {
-        let gathering = node.leaderless().map(|state| state.gather(node.clone(), GATHER_PATIENCE));
+        let gathering = node.leaderless().map(|state| state.gather(node.clone(), GATHER_TIMEOUT));
         Box::pin(async move {
             let Some(gathering) = gathering else { return true };
             gathering.await.unwrap_or(false)

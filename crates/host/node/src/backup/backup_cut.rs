@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use tasks::join::all;
 
 /// How long a backup tries to get a cut.
-const CUT_PATIENCE: Duration = Duration::from_secs(30);
+const CUT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Bytes of one group's entries that a backup keeps in memory.
 const LOG_BYTES_MAX: usize = 128 << 20;
 
@@ -24,20 +24,20 @@ impl NodeHandle {
     pub(super) async fn open_at_cut(
         &self,
         groups: &BTreeSet<GroupId>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Option<(Opening, TakenCut)> {
         let (begun, mut cutter) = (Instant::now(), Cutter::default());
         loop {
             match self.try_cut(&mut cutter).await {
                 Ok(opened) => return Some(opened),
-                Err(error) if begun.elapsed() >= CUT_PATIENCE || self.is_stopping() => {
+                Err(error) if begun.elapsed() >= CUT_TIMEOUT || self.is_stopping() => {
                     tracing::warn!("a backup gets no consistent cut: {error}");
                     return None;
                 }
                 Err(error) => tracing::debug!("a backup repeats its cut: {error}"),
             }
             tokio::time::sleep(cutter.pause()).await;
-            self.catch_up(groups.clone(), patience).await;
+            self.catch_up(groups.clone(), timeout).await;
         }
     }
 

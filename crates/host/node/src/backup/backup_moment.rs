@@ -17,7 +17,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 /// A backup is possible without a majority, so it does not wait long for one. This is the least; an
 /// election may take longer.
-const PATIENCE: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_millis(500);
 /// How many election timeouts a group without a leader gets to elect one.
 const ELECTIONS: u32 = 3;
 /// How long to look for a moment at which all groups agree (`Opening::end`).
@@ -43,12 +43,12 @@ impl NodeHandle {
     /// # Errors
     /// If the engine fails, or a service finds no moment at which its groups hold all its data.
     pub async fn begin_backup(&self) -> Result<BackupWriter, StoreFailure> {
-        let patience = PATIENCE.max(self.timings().election_timeout * ELECTIONS);
+        let timeout = TIMEOUT.max(self.timings().election_timeout * ELECTIONS);
         let known = self.all_groups()?;
-        let mut heard = self.catch_up(known.clone(), patience).await;
+        let mut heard = self.catch_up(known.clone(), timeout).await;
         // Groups may have been founded while this member was away.
         let new: BTreeSet<_> = self.all_groups()?.difference(&known).copied().collect();
-        heard.append(&mut self.catch_up(new.clone(), patience).await);
+        heard.append(&mut self.catch_up(new.clone(), timeout).await);
         let founded = self.cluster()?.groups()?;
         let silent: BTreeSet<_> = &(&known | &new) - &heard;
         let named = |group: &GroupId| (group.0, self.service_of(*group, founded.get(group)).into());
@@ -59,9 +59,9 @@ impl NodeHandle {
         });
         let tries_cut =
             stale.is_empty() && self.cluster()?.feature_level() >= archive::FEATURE_LEVEL;
-        let at_cut = if tries_cut { self.open_at_cut(&heard, patience).await } else { None };
+        let at_cut = if tries_cut { self.open_at_cut(&heard, timeout).await } else { None };
         if let Some(state) = self.leaderless()
-            && !state.clone().gather(self.clone(), patience).await?
+            && !state.clone().gather(self.clone(), timeout).await?
         {
             stale.insert(state.place().group.0, state.place().name.to_owned());
         }
@@ -73,7 +73,7 @@ impl NodeHandle {
             for (rules, groups) in backup_rules(&self.shared.services, &founded) {
                 rules.prepare(self.clone(), groups).await?;
             }
-            let (writer, agrees) = self.search_agreement(&silent, patience).await?;
+            let (writer, agrees) = self.search_agreement(&silent, timeout).await?;
             let is_consistent = agrees && !tries_cut;
             (writer, BackupLabel { stale, is_consistent, ..BackupLabel::default() })
         };
@@ -85,13 +85,13 @@ impl NodeHandle {
     async fn search_agreement(
         &self,
         silent: &BTreeSet<GroupId>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(BackupWriter, bool), StoreFailure> {
         let (begun, mut attempts) = (Instant::now(), 0);
         loop {
             attempts += 1;
             // A service may refuse these snapshots, and accept later ones.
-            let opened = self.open_backup(silent, patience).await;
+            let opened = self.open_backup(silent, timeout).await;
             let is_last = begun.elapsed() >= SEARCH && attempts >= ATTEMPTS_MIN;
             if is_last || matches!(opened, Ok((_, true))) {
                 return opened;
@@ -110,14 +110,14 @@ impl NodeHandle {
     async fn open_backup(
         &self,
         silent: &BTreeSet<GroupId>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(BackupWriter, bool), StoreFailure> {
         let (engine, services) = (self.engine().clone(), self.shared.services.clone());
         let mut opening = blocking(move || Opening::begin(&engine, &services)).await?;
         let asked: BTreeSet<GroupId> = self.all_groups()?.difference(silent).copied().collect();
-        let heard = self.catch_up(asked.clone(), patience).await;
+        let heard = self.catch_up(asked.clone(), timeout).await;
         let opening = blocking(move || opening.go_on().map(|()| opening)).await?;
-        let is_current = self.catch_up(heard, patience).await == asked;
+        let is_current = self.catch_up(heard, timeout).await == asked;
         let (cluster, member) = (self.cluster_id(), self.member_id());
         let (writer, agrees) = blocking(move || opening.end(cluster, member)).await?;
         Ok((writer, agrees && is_current))
@@ -128,7 +128,7 @@ impl NodeHandle {
     pub(super) async fn catch_up(
         &self,
         groups: BTreeSet<GroupId>,
-        patience: Duration,
+        timeout: Duration,
     ) -> BTreeSet<GroupId> {
         let mut asking = JoinSet::new();
         for group in groups {
@@ -137,7 +137,7 @@ impl NodeHandle {
                 let host: &dyn Host = &node;
                 let is_parked = || node.meters().panics.parked_groups().contains(&group);
                 loop {
-                    match host.barrier_within(group, patience).await {
+                    match host.barrier_within(group, timeout).await {
                         Ok(()) => return Some(group),
                         Err(RequestError::Behind) if !node.is_stopping() && !is_parked() => {}
                         Err(error) => {

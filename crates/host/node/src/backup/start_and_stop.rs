@@ -22,9 +22,9 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 /// How long a starting node waits for the archive's head.
-const SEAL_PATIENCE: Duration = Duration::from_secs(5);
+const SEAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping node waits for its last cut. Docker kills after ten seconds.
-const LAST_CUT_PATIENCE: Duration = Duration::from_secs(8);
+const LAST_CUT_TIMEOUT: Duration = Duration::from_secs(8);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// In the data directory: the events that the last process could not upload, as JSON.
@@ -108,7 +108,7 @@ async fn await_head(
             sleep(RETRY_INTERVAL).await;
         }
     };
-    let ended = timeout(SEAL_PATIENCE, looking).await;
+    let ended = timeout(SEAL_TIMEOUT, looking).await;
     ended.unwrap_or(Err(last))
 }
 
@@ -156,7 +156,7 @@ async fn archive_last_writes(node: &NodeHandle, archiver: &Archiver) {
     };
     let drained = tokio::select! {
         biased;
-        drained = archiver.drain(node, LAST_CUT_PATIENCE) => drained,
+        drained = archiver.drain(node, LAST_CUT_TIMEOUT) => drained,
         () = alone => Err(Error::Unavailable("a cut needs a majority of the nodes".to_owned())),
     };
     match drained {

@@ -152,9 +152,9 @@ async fn accept(
 }
 
 /// Waits for the client's first byte, or the end of its connection. Pools connect long before they
-/// send, so a silent client is given up only if connections are scarce after `patience`.
-async fn speaks(stream: &TcpStream, limit: &ConnectionLimit, patience: Duration) -> bool {
-    while tokio::time::timeout(patience, stream.peek(&mut [0])).await.is_err() {
+/// send, so a silent client is given up only if connections are scarce after `max_wait`.
+async fn speaks(stream: &TcpStream, limit: &ConnectionLimit, max_wait: Duration) -> bool {
+    while tokio::time::timeout(max_wait, stream.peek(&mut [0])).await.is_err() {
         if limit.is_scarce() {
             return false;
         }
@@ -262,11 +262,11 @@ mod tests {
             let address = listener.local_addr().expect("bound");
             let mut client = TcpStream::connect(address).await.expect("it listens");
             let (stream, _) = listener.accept().await.expect("accepted");
-            let (limit, patience) = (ConnectionLimit::new(4), Duration::from_millis(1));
-            let waiting = tokio::time::timeout(50 * patience, speaks(&stream, &limit, patience));
+            let (limit, max_wait) = (ConnectionLimit::new(4), Duration::from_millis(1));
+            let waiting = tokio::time::timeout(50 * max_wait, speaks(&stream, &limit, max_wait));
             assert!(waiting.await.is_err(), "it is still waited for");
             let _others: Vec<_> = (0..3).map(|_| limit.try_acquire()).collect();
-            assert!(!speaks(&stream, &limit, patience).await);
+            assert!(!speaks(&stream, &limit, max_wait).await);
             client.write_u8(7).await.expect("written");
             assert!(speaks(&stream, &limit, SILENCE_TIMEOUT).await);
         });

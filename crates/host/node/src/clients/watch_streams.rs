@@ -229,8 +229,8 @@ impl WatchStreams {
         let mut more_history = false;
         loop {
             let until_tick = next_tick.saturating_duration_since(Instant::now());
-            let patience = if more_history { Duration::ZERO } else { until_tick };
-            if !self.shared.inbox.take(&mut batch, Some(patience)) {
+            let timeout = if more_history { Duration::ZERO } else { until_tick };
+            if !self.shared.inbox.take(&mut batch, Some(timeout)) {
                 return Ok(());
             }
             for input in batch.drain(..) {

@@ -98,12 +98,12 @@ pub(crate) async fn accept(listener: TcpListener, routes: Router) {
     }
 }
 
-async fn answer(stream: TcpStream, routes: Router, patience: Duration) {
+async fn answer(stream: TcpStream, routes: Router, max_wait: Duration) {
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).keep_alive(false);
     let service = TowerToHyperService::new(routes);
     let exchange = builder.serve_connection(TokioIo::new(stream), service);
-    match tokio::time::timeout(patience, exchange).await {
+    match tokio::time::timeout(max_wait, exchange).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::debug!(%error, "an operator's connection broke"),
         Err(_) => tracing::debug!("an operator's connection was cut: it took too long"),

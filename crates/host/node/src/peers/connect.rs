@@ -31,11 +31,11 @@ async fn first_of(places: Vec<SocketAddr>, attempt_timeout: Duration) -> io::Res
     let mut failure = io::Error::other("the name has no address");
     loop {
         let next = places.next();
-        let patience = if next.is_some() { HEAD_START } else { attempt_timeout };
+        let max_wait = if next.is_some() { HEAD_START } else { attempt_timeout };
         if let Some(place) = next {
             calls.spawn(timeout(attempt_timeout, TcpStream::connect(place)));
         }
-        match timeout(patience, calls.join_next()).await {
+        match timeout(max_wait, calls.join_next()).await {
             Ok(None) => return Err(failure),
             Ok(Some(Ok(Ok(Ok(stream))))) => return Ok(stream),
             Ok(Some(Ok(Ok(Err(error))))) => failure = error,

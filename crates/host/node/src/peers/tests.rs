@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const CLUSTER: u64 = 0xc1;
 const FIRST: NodeId = NodeId(1);
 const SECOND: NodeId = NodeId(2);
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The facts about members that a test provides.
 #[derive(Clone, Default)]
@@ -87,7 +87,7 @@ fn start(id: NodeId, known: Known, listener: std::net::TcpListener) -> Node {
         id,
         directory_id: u128::from(id.0),
         feature_level: 1,
-        user_timeout: PATIENCE,
+        user_timeout: TIMEOUT,
     };
     let log = UpdateQueue::new(QueueLimits { items: 1 << 20, bytes: 1 << 30 });
     let meters = Arc::new(Meters::default());
@@ -117,10 +117,10 @@ impl Node {
     fn next(&mut self) -> LogEvent {
         if self.seen.is_empty() {
             let mut batch = VecDeque::new();
-            self.log.take(&mut batch, Some(PATIENCE));
+            self.log.take(&mut batch, Some(TIMEOUT));
             self.seen.extend(batch.into_iter().map(|input| input.event));
         }
-        self.seen.pop_front().expect("an event within the test's patience")
+        self.seen.pop_front().expect("an event within the test's timeout")
     }
 
     fn expect_connected(&mut self, peer: NodeId) {
@@ -255,7 +255,7 @@ fn messages_flow_both_ways_and_a_stop_is_heard_at_once() {
     second.stop();
     first.expect_disconnected(SECOND);
     // The end must be noticed long before the TCP timeout.
-    assert!(stopped_at.elapsed() < costs::time_limit(PATIENCE / 2), "{:?}", stopped_at.elapsed());
+    assert!(stopped_at.elapsed() < costs::time_limit(TIMEOUT / 2), "{:?}", stopped_at.elapsed());
     first.network.send(SECOND, round(9));
     assert!(first.meters.peer("2").dropped.get() >= 1, "nothing is kept for the absent");
 
@@ -341,7 +341,7 @@ fn garbage_ends_only_its_own_connection() {
             // It may be closed before everything is written.
             let _ = stranger.write_all(bytes).await;
             let mut answer = Vec::new();
-            let closed = tokio::time::timeout(PATIENCE, stranger.read_to_end(&mut answer)).await;
+            let closed = tokio::time::timeout(TIMEOUT, stranger.read_to_end(&mut answer)).await;
             assert!(closed.is_ok(), "the stranger is not kept");
         });
     }
@@ -360,7 +360,7 @@ fn garbage_after_the_handshake_ends_the_connection() {
             stream.write_all(bytes).await.expect("written");
             let mut rest = Vec::new();
             // Closed or reset: ended either way.
-            let _ = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut rest)).await;
+            let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut rest)).await;
         });
         second.expect_disconnected(FIRST);
     }
@@ -439,7 +439,7 @@ fn an_emptied_directory_stops_its_member_whichever_side_connects() {
         let first = start(FIRST, pick(FIRST), first_listener);
         let second = start(SECOND, pick(SECOND), second_listener);
         let emptied = if other == FIRST { &first } else { &second };
-        let expelled = emptied.expelled.recv_timeout(PATIENCE).expect("it has to stop");
+        let expelled = emptied.expelled.recv_timeout(TIMEOUT).expect("it has to stop");
         assert_eq!(expelled, Expelled::OtherDirectory { by: knows_better });
     }
 }
@@ -461,7 +461,7 @@ fn a_removed_member_is_told_so_whichever_side_connects() {
         let early = leaver.expelled.recv_timeout(Duration::from_millis(300));
         assert!(early.is_err(), "a group may need it still: {early:?}");
         keeper.network.tell_removed(true);
-        let expelled = leaver.expelled.recv_timeout(PATIENCE).expect("it has to stop");
+        let expelled = leaver.expelled.recv_timeout(TIMEOUT).expect("it has to stop");
         assert_eq!(expelled, Expelled::Removed { by: knows_better });
     }
 }
@@ -563,8 +563,8 @@ fn what_the_log_machine_does_not_take_is_not_read() {
         }
         assert!(second.log.len() <= 17, "{} MiB are queued", second.log.len());
         let mut batch = VecDeque::new();
-        second.log.take(&mut batch, Some(PATIENCE));
+        second.log.take(&mut batch, Some(TIMEOUT));
         drop(batch);
-        second.log.take(&mut VecDeque::new(), Some(PATIENCE));
+        second.log.take(&mut VecDeque::new(), Some(TIMEOUT));
     });
 }

@@ -250,8 +250,8 @@ impl LogTask {
         let (shared, mut deadline) = (Arc::clone(&self.shared), self.machine.deadline());
         let task = shared.direct_writes.lend(self);
         loop {
-            let patience = deadline.map_or(SLEEP_MAX, |at| at.since(monotonic_now()));
-            if !queue.take_as_task(&mut batch, patience.min(SLEEP_MAX)).await {
+            let timeout = deadline.map_or(SLEEP_MAX, |at| at.since(monotonic_now()));
+            if !queue.take_as_task(&mut batch, timeout.min(SLEEP_MAX)).await {
                 return;
             }
             let begun = Instant::now();
@@ -434,8 +434,8 @@ impl ApplierThread {
         let mut effects = Vec::new();
         let mut wants_idle = self.drain(&mut effects);
         loop {
-            let patience = wants_idle.then_some(Duration::ZERO);
-            if !self.queue.take(batch, patience)
+            let timeout = wants_idle.then_some(Duration::ZERO);
+            if !self.queue.take(batch, timeout)
                 || self.shared.meters.panics.parked_kind(self.kind).is_some()
             {
                 return;

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// How long to wait for the members to answer, and to learn that this one was added.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two rounds of questions.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -154,7 +154,7 @@ async fn discover(
     question: &Question,
     others: &[&str],
 ) -> Result<Answer, String> {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let (mut strangers, mut complaints) = (Vec::new(), Vec::new());
         for address in others {

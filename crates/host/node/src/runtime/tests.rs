@@ -15,7 +15,7 @@ use keyspace::reply::Outcome;
 use plain_face::PlainFace;
 use std::time::Instant;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const REQUEST: Duration = Duration::from_secs(5);
 
 /// Names and peer ports of a cluster with its directories under `root`.
@@ -78,7 +78,7 @@ fn put(key: &str, value: &str) -> Command {
 
 /// Writes through `node`. Repeats the write only if it certainly had no effect.
 fn write(node: &Node, key: &str, value: &str) {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let command = put(key, value);
         match block_on(node.handle().write(GroupId::KEYSPACE, command, REQUEST)) {
@@ -90,7 +90,7 @@ fn write(node: &Node, key: &str, value: &str) {
 
 /// A linearizable read.
 fn read(node: &Node, key: &str) -> Option<String> {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while let Err(error) = block_on(node.handle().read_barrier(GroupId::KEYSPACE, REQUEST)) {
         assert!(Instant::now() < until, "{error}");
     }
@@ -100,7 +100,7 @@ fn read(node: &Node, key: &str) -> Option<String> {
 }
 
 fn leader(nodes: &[&Node]) -> NodeId {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let leaders: Vec<_> =
             nodes.iter().map(|node| node.handle().leader(GroupId::KEYSPACE)).collect();
@@ -255,7 +255,7 @@ fn writes_that_expire_without_a_leader_leave_nothing_behind() {
         let write = node.handle().write(GroupId::KEYSPACE, put("key", ""), REQUEST / 500);
         block_on(write).expect_err("no other member runs");
     }
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     let appliers = &node.handle().shared.appliers;
     let queue = appliers.of_kind(keyspace::kind().code()).pop().expect("every node has one");
     while queue.len() > 0 {
@@ -272,7 +272,7 @@ fn an_emptied_data_directory_is_noticed_by_the_others() {
         write(node, "key", "value");
     }
     // A member's own writes may succeed before or after it has registered.
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     let registered = |node: &Node| {
         let reader = node.handle().cluster().expect("reads");
         let members = reader.members().expect("reads");
@@ -301,7 +301,7 @@ fn writes_are_refused_while_space_is_short_and_taken_again_after() {
     let node = Node::start(&config, Vec::new()).expect("starts");
     write(&node, "key", "before");
     std::fs::write(&file, "1000").expect("write");
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     let try_put =
         || block_on(node.handle().write(GroupId::KEYSPACE, put("key", "during"), REQUEST));
     while try_put() != Err(replica::RequestError::NoSpace) {
@@ -359,7 +359,7 @@ fn a_failing_disk_stops_the_node_with_a_sentence() {
 fn a_lease_ends_by_itself_and_its_keys_with_it() {
     let plan = Plan::new([24_095]);
     let node = plan.start(0);
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     let ask = |command| block_on(node.handle().write(GroupId::KEYSPACE, command, REQUEST));
     let grant = Command::LeaseGrant { id: 7, ttl_s: 1 };
     let granted = loop {

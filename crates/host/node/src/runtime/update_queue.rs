@@ -149,24 +149,24 @@ impl<T> UpdateQueue<T> {
     }
 
     /// For the owner: moves all waiting items into `batch`, which must be empty. Sleeps up to
-    /// `patience` if there are none, or without limit if it is `None`. Returns false once the queue
+    /// `max_wait` if there are none, or without limit if it is `None`. Returns false once the queue
     /// is closed and empty.
-    pub(crate) fn take(&self, batch: &mut VecDeque<T>, patience: Option<Duration>) -> bool {
+    pub(crate) fn take(&self, batch: &mut VecDeque<T>, max_wait: Option<Duration>) -> bool {
         assert!(batch.is_empty(), "a batch was left half done");
         let mut state = self.state();
-        if state.items.is_empty() && !state.closed && patience != Some(Duration::ZERO) {
+        if state.items.is_empty() && !state.closed && max_wait != Some(Duration::ZERO) {
             state.owner = Owner::Thread;
             let idle = |state: &mut State<T>| state.items.is_empty() && !state.closed;
-            state = match patience {
+            state = match max_wait {
                 None => self
                     .shared
                     .arrival
                     .wait_while(state, idle)
                     .unwrap_or_else(PoisonError::into_inner),
-                Some(patience) => {
+                Some(max_wait) => {
                     self.shared
                         .arrival
-                        .wait_timeout_while(state, patience, idle)
+                        .wait_timeout_while(state, max_wait, idle)
                         .unwrap_or_else(PoisonError::into_inner)
                         .0
                 }
@@ -178,7 +178,7 @@ impl<T> UpdateQueue<T> {
 
     /// Like `take`, for an owner that is a task of a single-threaded runtime. The runtime's other
     /// tasks run first, so that the batch includes their items.
-    pub(crate) async fn take_as_task(&self, batch: &mut VecDeque<T>, patience: Duration) -> bool {
+    pub(crate) async fn take_as_task(&self, batch: &mut VecDeque<T>, max_wait: Duration) -> bool {
         assert!(batch.is_empty(), "a batch was left half done");
         tokio::task::yield_now().await;
         let arrival = std::future::poll_fn(|context| {
@@ -190,7 +190,7 @@ impl<T> UpdateQueue<T> {
             Poll::Pending
         });
         // After a timeout the batch is empty.
-        let _ = tokio::time::timeout(patience, arrival).await;
+        let _ = tokio::time::timeout(max_wait, arrival).await;
         let mut state = self.state();
         state.owner = Owner::Awake;
         state.hand_over(batch)
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn patience_ends_without_an_arrival() {
+    fn timeout_ends_without_an_arrival() {
         let silent = queue(1, 1);
         let mut batch = VecDeque::new();
         assert!(silent.take(&mut batch, Some(Duration::from_millis(5))));

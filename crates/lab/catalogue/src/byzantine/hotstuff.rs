@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use super::client::{Answer, Client, Service};
 use super::ledger::Ledger;
 use super::quorum::{leader, one_correct, quorum, reached_by};
-use super::timers::{Patience, Stall};
+use super::timers::{LeaderTimeout, Stall};
 use super::{FAMILY, broadcast_after_sync};
 use block_tree::{Block, BlockId, BlockTree, Certificate, Round};
 
@@ -77,7 +77,7 @@ pub(super) struct Replica {
     parked: Vec<(NodeId, Message)>,
     ledger: Ledger,
     stall: Stall,
-    patience: Patience,
+    leader_timeout: LeaderTimeout,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -192,7 +192,7 @@ impl Replica {
             parked: Vec::new(),
             ledger: Ledger::default(),
             stall: Stall::default(),
-            patience: Patience::default(),
+            leader_timeout: LeaderTimeout::default(),
         };
         records.into_iter().for_each(|record| replica.apply(record, out));
         replica
@@ -206,7 +206,7 @@ impl Replica {
             Input::EndOfBatch => {
                 self.on_beat(out);
                 if self.wish <= self.view {
-                    self.patience.watch(&self.ledger, Timer::NextView, &self.setup, out);
+                    self.leader_timeout.watch(&self.ledger, Timer::NextView, &self.setup, out);
                 }
                 if !self.ledger.pending().is_empty() {
                     self.stall.watch(&self.ledger, Timer::Stall, &self.setup, out);
@@ -438,7 +438,7 @@ impl Replica {
     fn wish_for(&mut self, view: u64, out: &mut Out) {
         assert!(view > self.wish, "wishes only grow");
         self.record(Record::Wish(view), out);
-        self.patience.give_up(Timer::NextView, out);
+        self.leader_timeout.give_up(Timer::NextView, out);
         broadcast_after_sync(self.setup.servers(), &self.new_view(), out);
     }
 

@@ -2,13 +2,13 @@
 //!
 //! The papers assume that lost messages are sent again. Here a replica that is stuck says where it
 //! stands, and its peers send what it lacks ([`Stall`]). If that does not help, it gives up on the
-//! leader ([`Patience`]).
+//! leader ([`LeaderTimeout`]).
 
 use protocol::{Effects, Protocol, RequestId, Setup};
 
 use super::ledger::Ledger;
 
-/// How often the patience doubles at most.
+/// How often the timeout doubles at most.
 const DOUBLINGS_MAX: u32 = 2;
 
 /// Notices that a replica has executed nothing for two heartbeats.
@@ -41,13 +41,13 @@ impl Stall {
 /// Times the oldest pending request. Other requests do not reset it, so a leader cannot pass one
 /// client over.
 #[derive(Default)]
-pub(super) struct Patience {
+pub(super) struct LeaderTimeout {
     watched: Option<RequestId>,
     /// The leaders that were given up since a watched request was last executed.
     failures: u32,
 }
 
-impl Patience {
+impl LeaderTimeout {
     pub(super) fn watch<P: Protocol>(
         &mut self,
         ledger: &Ledger,

@@ -328,7 +328,7 @@ impl Mvto {
         out.set_timer(Timer::Resend(id), resend_interval(&self.setup));
     }
 
-    /// Pending versions keep readers waiting, so a writer has less patience than a reader.
+    /// Pending versions keep readers waiting, so a writer has a shorter timeout than a reader.
     fn on_resend(&mut self, id: TransactionId, out: &mut Out) {
         let running = self.running.get_mut(&id).expect("the transaction runs");
         running.resends += 1;

@@ -401,8 +401,8 @@ impl ThreePhaseCommit {
     /// compete.
     fn await_leader(&self, id: TransactionId, out: &mut Out) {
         let timeout = self.setup.timing.timeout;
-        let patience = timeout + out.jitter(timeout / 4);
-        out.set_timer(Timer::Terminate(id), patience);
+        let max_wait = timeout + out.jitter(timeout / 4);
+        out.set_timer(Timer::Terminate(id), max_wait);
     }
 
     fn on_state_request(&mut self, id: TransactionId, election: Election, out: &mut Out) {

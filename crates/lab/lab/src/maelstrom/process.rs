@@ -34,7 +34,7 @@ const QUOTED_BYTES_MAX: usize = 300;
 const LOG_BYTES_MAX: usize = 32 << 20;
 
 /// How long a complaint waits for the last words of a program that has ended.
-const LAST_WORDS_PATIENCE: Duration = Duration::from_secs(1);
+const LAST_WORDS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One of Maelstrom's messages.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -184,7 +184,7 @@ impl Process {
         if !has_exited {
             self.signal(Signal::KILL);
         }
-        let give_up = Instant::now() + LAST_WORDS_PATIENCE;
+        let give_up = Instant::now() + LAST_WORDS_TIMEOUT;
         while !self.logger.is_finished() && Instant::now() < give_up {
             thread::sleep(Duration::from_millis(2));
         }

@@ -20,7 +20,7 @@ use super::nemesis::Strike;
 use super::process::{Complaint, Envelope, Output, Process, Program, Trouble};
 use super::recording::Recording;
 use super::services::Services;
-use super::stepped_program::PATIENCE;
+use super::stepped_program::TIMEOUT;
 use super::{BROADCAST, bodies};
 
 /// Messages that one node may send in a second.
@@ -129,7 +129,7 @@ impl ProgramCluster {
         let process = Process::start(&self.program, node, Some(&self.directory.join(&name)), hear)?;
         let body = json!({"type": "init", "msg_id": 0, "node_id": node, "node_ids": self.names});
         let sent = process.send(&Envelope { src: FOUNDER.to_owned(), dest: name.clone(), body });
-        let (second, answers_by) = (Instant::now(), Some(Instant::now() + PATIENCE));
+        let (second, answers_by) = (Instant::now(), Some(Instant::now() + TIMEOUT));
         self.running
             .insert(node, Running { process, number, answers_by, second, sent_this_second: 0 });
         self.recording.step(Event::Start { node: name });
@@ -143,7 +143,7 @@ impl ProgramCluster {
             let now = Instant::now();
             let late = self.running.iter().find(|(_, it)| it.answers_by.is_some_and(|by| by < now));
             if let Some((node, _)) = late {
-                return Err(self.complain(*node, Trouble::Hangs("init_ok", PATIENCE)));
+                return Err(self.complain(*node, Trouble::Hangs("init_ok", TIMEOUT)));
             }
             if now >= deadline {
                 return Ok(None);

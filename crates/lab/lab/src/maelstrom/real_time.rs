@@ -145,11 +145,11 @@ fn first_violation(promise: &str, history: &[Call]) -> Option<(Violation, runner
 
 impl Run<'_> {
     fn go(&mut self, duration: Duration) -> Result<(), Complaint> {
-        let patience = self.plan.timing.timeout * PROGRESS_TIMEOUTS as u32;
+        let max_wait = self.plan.timing.timeout * PROGRESS_TIMEOUTS as u32;
         self.cluster.heal()?;
-        self.serve(Load::Off, patience, |run| run.cluster.is_ready())?;
+        self.serve(Load::Off, max_wait, |run| run.cluster.is_ready())?;
         // A fault before the first answers would test nothing.
-        if !self.all_get_answers(patience, "since the start")? {
+        if !self.all_get_answers(max_wait, "since the start")? {
             return Ok(());
         }
         let faults = self.plan.faults.clone().unwrap_or_default();
@@ -164,10 +164,10 @@ impl Run<'_> {
             }
             self.serve(Load::On, half, |_| false)?;
             self.cluster.heal()?;
-            self.serve(Load::On, patience, |run| run.cluster.is_ready())?;
+            self.serve(Load::On, max_wait, |run| run.cluster.is_ready())?;
         }
-        if self.all_get_answers(patience, "after the last fault")? {
-            self.serve(Load::Off, patience, |run| {
+        if self.all_get_answers(max_wait, "after the last fault")? {
+            self.serve(Load::Off, max_wait, |run| {
                 run.clients.values().all(|it| it.open.is_none())
             })?;
             let converges = |promise: &&str| ["convergence", "broadcast"].contains(promise);
@@ -175,22 +175,22 @@ impl Run<'_> {
                 if self.plan.promises().iter().any(converges) { CONVERGENCE_MAX } else { QUIET };
             self.serve(Load::Off, (duration / 2).clamp(QUIET, most), |_| false)?;
             self.judge.begin_closing();
-            self.serve(Load::Closing, patience, |run| {
+            self.serve(Load::Closing, max_wait, |run| {
                 run.clients.values().all(|it| it.has_closed)
             })?;
         }
         Ok(())
     }
 
-    fn all_get_answers(&mut self, patience: Duration, when: &str) -> Result<bool, Complaint> {
+    fn all_get_answers(&mut self, max_wait: Duration, when: &str) -> Result<bool, Complaint> {
         self.clients.values_mut().for_each(|client| client.answers = 0);
         let starving = |run: &Run| run.clients.iter().find(|it| it.1.answers == 0).map(|it| *it.0);
-        self.serve(Load::On, patience, |run| starving(run).is_none())?;
+        self.serve(Load::On, max_wait, |run| starving(run).is_none())?;
         let Some(client) = starving(self) else { return Ok(true) };
         // A wrong answer says more than a missing one.
         if self.judge.verdict().violation().is_none() {
             let server = self.clients[&client].server;
-            let sentence = format!("{client} got no answer from {server} in {patience:?} {when}");
+            let sentence = format!("{client} got no answer from {server} in {max_wait:?} {when}");
             let witnesses = vec![client, server];
             self.judge.stop(Verdict::Broken(Violation { promise: PROGRESS, sentence, witnesses }));
         }

@@ -20,7 +20,7 @@ use super::step_protocol::{Call, Description, Init, Input, Notice, ShownEntry, S
 use super::{BROADCAST, bodies};
 
 /// How long a program may take to answer `init`, or to end a step.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Messages in one step.
 const STEP_MESSAGES_MAX: usize = 10_000;
@@ -29,7 +29,7 @@ const STEP_MESSAGES_MAX: usize = 10_000;
 const NAMES_MAX: usize = 1_000;
 
 thread_local! {
-    /// Shrinking repeats a hang many times, so only the first one gets all the patience.
+    /// Shrinking repeats a hang many times, so only the first one gets the whole timeout.
     static HAS_HUNG: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -71,7 +71,7 @@ impl Conversation {
         let is_hasty = HAS_HUNG.get() && message.kind() != "init";
         process.send(&Input { message, now: now.into() })?;
         let mut messages = Vec::new();
-        let give_up = Instant::now() + if is_hasty { PATIENCE / 20 } else { PATIENCE };
+        let give_up = Instant::now() + if is_hasty { TIMEOUT / 20 } else { TIMEOUT };
         while messages.len() <= STEP_MESSAGES_MAX {
             match self.output.recv_timeout(give_up.saturating_duration_since(Instant::now())) {
                 Ok(Output::Message(message)) => messages.push(message),
@@ -79,7 +79,7 @@ impl Conversation {
                 Ok(Output::Trouble(trouble)) => return Err(trouble),
                 Err(_) => {
                     HAS_HUNG.set(true);
-                    return Err(Trouble::Hangs("line `done`", PATIENCE));
+                    return Err(Trouble::Hangs("line `done`", TIMEOUT));
                 }
             }
         }
@@ -102,7 +102,7 @@ pub(super) fn probe(
     let process = Process::start(program, setup.me, Some(directory), hear)?;
     let init =
         Input { message: Init::new(setup, 0, Vec::new()).into_message(), now: setup.now.into() };
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     let answer = process.send(&init).and_then(|()| {
         while let Some(left) = give_up.checked_duration_since(Instant::now()) {
             match output.recv_timeout(left) {
@@ -111,7 +111,7 @@ pub(super) fn probe(
                 _ => {}
             }
         }
-        Err(Trouble::Hangs("init_ok", PATIENCE))
+        Err(Trouble::Hangs("init_ok", TIMEOUT))
     });
     let description = answer.and_then(|answer| match Option::deserialize(&answer.body["about"]) {
         _ if answer.body["stepped"] != true => Ok(None),

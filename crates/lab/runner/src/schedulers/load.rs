@@ -210,8 +210,8 @@ impl Timed<'_> {
             Clients::AtMostOnce => 3,
             Clients::Own => TIMEOUTS_MAX,
         };
-        let patience = nanos(self.world.plan.timing.timeout * timeouts);
-        self.after(patience, Due::Client(ClientEvent::Timeout { client, serial }));
+        let max_wait = nanos(self.world.plan.timing.timeout * timeouts);
+        self.after(max_wait, Due::Client(ClientEvent::Timeout { client, serial }));
     }
 
     fn on_timeout(&mut self, client: NodeId) {
@@ -224,8 +224,8 @@ impl Timed<'_> {
         let caller = self.load.callers.get_mut(&client).expect("it has called");
         (caller.server, caller.redirects) = (next, 0);
         caller.timeouts += 1;
-        let is_patient = caller.timeouts < TIMEOUTS_MAX || self.world.healed_after.is_some();
-        if self.world.plan.about.clients == Clients::Retrying && is_patient {
+        let may_wait = caller.timeouts < TIMEOUTS_MAX || self.world.healed_after.is_some();
+        if self.world.plan.about.clients == Clients::Retrying && may_wait {
             self.resend(client);
         } else {
             self.try_step(&Step::GiveUp(client));

@@ -49,10 +49,10 @@ const ROUND: Duration = Duration::from_secs(2);
 const BESIDE_APPLICATION: [(Level, Duration); 1] = [(Level::Put, Duration::from_millis(100))];
 
 /// How long members may take to answer before the load begins.
-const START_PATIENCE: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a fault waits for a leader in the lab, where a protocol need not have one.
-const LAB_LEADER_PATIENCE: Duration = Duration::from_secs(2);
+const LAB_LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// All tasks of the load.
 pub(crate) struct ChaosLoad {
@@ -89,7 +89,7 @@ impl ChaosLoad {
         endpoints: &[String],
         prefix: &str,
     ) -> Result<ChaosLoad, String> {
-        let give_up = Instant::now() + START_PATIENCE;
+        let give_up = Instant::now() + START_TIMEOUT;
         let is_lab = matches!(plan.target, Target::Lab { .. });
         let (clients, before) = loop {
             if is_lab {
@@ -230,9 +230,9 @@ impl ChaosLoad {
     }
 
     /// The member that leads. Waits for one; `None` if there is none in time.
-    pub(crate) async fn await_leader(&self, patience: std::time::Duration) -> Option<usize> {
-        let patience = if self.registers.is_some() { LAB_LEADER_PATIENCE } else { patience };
-        self.sightings.await_leader(self.members.len(), patience).await
+    pub(crate) async fn await_leader(&self, timeout: std::time::Duration) -> Option<usize> {
+        let timeout = if self.registers.is_some() { LAB_LEADER_TIMEOUT } else { timeout };
+        self.sightings.await_leader(self.members.len(), timeout).await
     }
 
     /// Every change in what members reported about their leader.

@@ -29,7 +29,7 @@ const DATABASE: &str = "9";
 const KEYS: usize = 9;
 
 /// How long the cluster may take for one step.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
 
 /// Repeats a step until it succeeds. It gets the number of the attempt.
@@ -37,7 +37,7 @@ pub(crate) async fn insist<T>(step: impl AsyncFn(usize) -> Result<T, String>) ->
     let (begun, mut attempt) = (Instant::now(), 0);
     loop {
         match step(attempt).await {
-            Err(_) if begun.elapsed() < PATIENCE => tokio::time::sleep(AGAIN_AFTER).await,
+            Err(_) if begun.elapsed() < TIMEOUT => tokio::time::sleep(AGAIN_AFTER).await,
             done => return done,
         }
         attempt += 1;

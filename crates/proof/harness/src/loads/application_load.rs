@@ -27,11 +27,11 @@ use crate::loads::service_log::ServiceLog;
 use crate::verdicts::verdict::Verdict;
 
 /// How long the load may take until its first success, and to end once its input has ended.
-const LOAD_PATIENCE: Duration = Duration::from_secs(120);
+const LOAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time limit of the check.
-const CHECK_PATIENCE: Duration = Duration::from_secs(300);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a pipe may take to accept a line, or to give out the last ones.
-const PIPE_PATIENCE: Duration = Duration::from_secs(1);
+const PIPE_TIMEOUT: Duration = Duration::from_secs(1);
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why a command did not do its part. The user has to correct the command.
@@ -53,7 +53,7 @@ impl fmt::Display for CommandError {
                 write!(f, "was killed {} s after the end of its input", time.as_secs())
             }
             CommandError::NoSuccess => {
-                write!(f, "reported no successful operation within {} s", LOAD_PATIENCE.as_secs())
+                write!(f, "reported no successful operation within {} s", LOAD_TIMEOUT.as_secs())
             }
         }
     }
@@ -91,7 +91,7 @@ impl ApplicationLoad {
     ) -> Result<ApplicationLoad, CommandError> {
         let running = Running::start("load", &application.load, &surroundings);
         let mut running = running.map_err(CommandError::NotStarted)?;
-        let give_up = Instant::now() + LOAD_PATIENCE;
+        let give_up = Instant::now() + LOAD_TIMEOUT;
         while !surroundings.log.has_begun() {
             running.still_runs()?;
             if Instant::now() > give_up {
@@ -105,7 +105,7 @@ impl ApplicationLoad {
     /// Writes a line to the load, which need not read it.
     pub(crate) async fn tell(&mut self, line: &str) {
         if let Some(input) = &mut self.running.child.stdin {
-            drop(timeout(PIPE_PATIENCE, input.write_all(format!("{line}\n").as_bytes())).await);
+            drop(timeout(PIPE_TIMEOUT, input.write_all(format!("{line}\n").as_bytes())).await);
         }
     }
 
@@ -120,9 +120,9 @@ impl ApplicationLoad {
 
     /// Ends the load, and runs the check.
     pub(crate) async fn end(self) -> ApplicationEnd {
-        let (ended, load) = self.running.finish(LOAD_PATIENCE).await;
+        let (ended, load) = self.running.finish(LOAD_TIMEOUT).await;
         let (checked, check) = match Running::start("check", &self.check, &self.surroundings) {
-            Ok(running) => running.finish(CHECK_PATIENCE).await,
+            Ok(running) => running.finish(CHECK_TIMEOUT).await,
             Err(error) => (Err(CommandError::NotStarted(error)), Transcript::default()),
         };
         let directory = &self.surroundings.directory;
@@ -195,16 +195,16 @@ impl Running {
     }
 
     /// Closes its input, and waits for its end and its last lines.
-    async fn finish(mut self, patience: Duration) -> (Result<(), CommandError>, Transcript) {
-        let ended = match timeout(patience, self.child.wait()).await {
+    async fn finish(mut self, max_wait: Duration) -> (Result<(), CommandError>, Transcript) {
+        let ended = match timeout(max_wait, self.child.wait()).await {
             Ok(Ok(status)) if status.success() => Ok(()),
             Ok(Ok(status)) => Err(CommandError::Ended(status)),
             Ok(Err(error)) => Err(CommandError::NotStarted(error)),
-            Err(_) => Err(CommandError::NotEnded(patience)),
+            Err(_) => Err(CommandError::NotEnded(max_wait)),
         };
         self.kill();
         // A process that has left the group may keep the pipe open.
-        if let Ok(Ok(Err(error))) = timeout(PIPE_PATIENCE, &mut self.reader).await {
+        if let Ok(Ok(Err(error))) = timeout(PIPE_TIMEOUT, &mut self.reader).await {
             self.transcript().refusal = Some(format!("lines are missing: {error}"));
         }
         (ended, self.transcript.take())

@@ -22,7 +22,7 @@ const PACE: Duration = Duration::from_millis(10);
 /// Pause before a member that did not answer is asked again.
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// How long the database may take to be declared, and the members to agree in the end.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 const DATABASE: &str = "8";
 const COUNTER: &str = "chaos:counter";
@@ -153,7 +153,7 @@ pub(crate) async fn declare(address: &str, database: &str) -> Result<(), String>
         };
         match declaring.await {
             Ok(_) => return Ok(()),
-            Err(_) if begun.elapsed() < PATIENCE => tokio::time::sleep(AGAIN_AFTER).await,
+            Err(_) if begun.elapsed() < TIMEOUT => tokio::time::sleep(AGAIN_AFTER).await,
             Err(why) => return Err(format!("no active-active database can be declared: {why}")),
         }
     }
@@ -185,7 +185,7 @@ async fn agreed(members: &[String]) -> Result<State, String> {
         {
             return Ok(first.clone());
         }
-        if begun.elapsed() > PATIENCE {
+        if begun.elapsed() > TIMEOUT {
             return Err(format!("the nodes do not agree: {}", differences(members, &states)));
         }
         tokio::time::sleep(AGAIN_AFTER).await;

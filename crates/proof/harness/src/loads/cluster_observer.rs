@@ -74,8 +74,8 @@ impl Sightings {
     }
 
     /// Waits until a member reports to be the leader. `None` if none does in time.
-    pub(crate) async fn await_leader(&self, members: usize, patience: Duration) -> Option<usize> {
-        let give_up = tokio::time::Instant::now() + patience;
+    pub(crate) async fn await_leader(&self, members: usize, timeout: Duration) -> Option<usize> {
+        let give_up = tokio::time::Instant::now() + timeout;
         while self.leader(members).is_none() && tokio::time::Instant::now() < give_up {
             tokio::time::sleep(LOOK_INTERVAL).await;
         }

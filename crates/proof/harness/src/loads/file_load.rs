@@ -26,7 +26,7 @@ const PACE: Duration = Duration::from_millis(40);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the members may take to create the bucket, and to show a file in the end.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What clients were told.
 #[derive(Default)]
@@ -64,7 +64,7 @@ impl FileLoad {
             connection: None,
         };
         let mut judge = client(0);
-        let created = judge.patiently(&S3Request::new("PUT", BUCKET)).await;
+        let created = judge.with_retries(&S3Request::new("PUT", BUCKET)).await;
         created.filter(S3Response::is_success).ok_or("cannot create a bucket")?;
         let clients = 0..members.len() * CLIENTS_PER_MEMBER;
         Ok(FileLoad {
@@ -83,11 +83,14 @@ impl FileLoad {
             self.judge.read(&format!("register-{name}")).await;
         }
         let Told { history, added, reads, torn } = self.judge.told.take();
-        let give_up = Instant::now() + 3 * PATIENCE;
+        let give_up = Instant::now() + 3 * TIMEOUT;
         for version in &added {
             let request = S3Request::new("GET", format!("{BUCKET}/{version}"));
-            let found =
-                if Instant::now() < give_up { self.judge.patiently(&request).await } else { None };
+            let found = if Instant::now() < give_up {
+                self.judge.with_retries(&request).await
+            } else {
+                None
+            };
             if found.is_none_or(|found| found.body != content(version)) {
                 self.judge.log.lost(SERVICE, version);
                 lost.push(format!("the object {version} is not as it was written"));
@@ -204,8 +207,8 @@ impl Client {
         Some(found)
     }
 
-    async fn patiently(&mut self, request: &S3Request) -> Option<S3Response> {
-        let give_up = Instant::now() + PATIENCE;
+    async fn with_retries(&mut self, request: &S3Request) -> Option<S3Response> {
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             match self.send(request).await {
                 None if Instant::now() < give_up => sleep(PACE).await,

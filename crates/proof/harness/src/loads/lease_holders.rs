@@ -29,7 +29,7 @@ const TTL_S: (i64, i64) = (2, 4);
 const RENEWALS_MAX: u64 = 6;
 
 /// How long a holder may take after the load has ended, until its last lease is certainly gone.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Random stream of the first holder; the others follow.
 const CHOICE_STREAM: u64 = 0x1ea5_e000;
@@ -217,7 +217,7 @@ impl Holder {
         if !self.load.finished.get() {
             return false;
         }
-        let give_up = *self.give_up.get_or_insert_with(|| Instant::now() + PATIENCE);
+        let give_up = *self.give_up.get_or_insert_with(|| Instant::now() + TIMEOUT);
         let is_over = Instant::now() > give_up;
         if is_over {
             let endpoint = &self.plan.endpoint;

@@ -34,7 +34,7 @@ const FIRST_OPEN_CLIENT: u64 = 1_000;
 
 /// Connections that read the keys back, and how long they try.
 const READERS: usize = 24;
-const READ_BACK_PATIENCE: Duration = Duration::from_secs(60);
+const READ_BACK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What all tasks of the load share.
 pub(crate) struct RegisterLoad {
@@ -87,7 +87,7 @@ impl RegisterLoad {
         for reader in 0..READERS {
             readers.spawn_local(Rc::clone(self).read_keys(reader, Rc::clone(&unread)));
         }
-        let found = timeout(READ_BACK_PATIENCE, readers.join_all()).await.ok()?;
+        let found = timeout(READ_BACK_TIMEOUT, readers.join_all()).await.ok()?;
         Some(found.into_iter().flatten().collect())
     }
 

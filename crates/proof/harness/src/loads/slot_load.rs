@@ -16,7 +16,7 @@ use crate::verdicts::verdict::Verdict;
 
 const PACE: Duration = Duration::from_millis(200);
 /// The operator then begins the next move. The last one goes on.
-const MOVE_PATIENCE: Duration = Duration::from_secs(5);
+const MOVE_TIMEOUT: Duration = Duration::from_secs(5);
 const RANGE_SLOTS: u16 = 64;
 
 pub(crate) struct SlotLoad {
@@ -62,7 +62,7 @@ async fn keep_moving(load: Rc<Load>, mut members: Vec<String>) -> usize {
     let (mut moves, mut turn) = (0, 0);
     while !load.finished.get() {
         let key = [COUNTER, QUEUE][turn % 2];
-        let moved = timeout(MOVE_PATIENCE, move_key(&members[0], key, turn / 2)).await;
+        let moved = timeout(MOVE_TIMEOUT, move_key(&members[0], key, turn / 2)).await;
         moves += usize::from(matches!(moved, Ok(Ok(()))));
         members.rotate_left(1);
         turn += 1;

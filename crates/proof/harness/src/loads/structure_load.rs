@@ -22,7 +22,7 @@ use crate::verdicts::verdict::{Verdict, shortened};
 const CLIENTS_PER_MEMBER: usize = 4;
 const PACE: Duration = Duration::from_millis(10);
 /// How long the members may take to show what they have in the end.
-const LOOK_PATIENCE: Duration = Duration::from_secs(30);
+const LOOK_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) const COUNTER: &str = "chaos:counter";
 pub(super) const QUEUE: &str = "chaos:queue";
@@ -135,7 +135,7 @@ async fn look(address: &str) -> Result<(u64, BTreeSet<String>), String> {
     let begun = Instant::now();
     loop {
         match look_once(address).await {
-            Err(_) if begun.elapsed() < LOOK_PATIENCE => tokio::time::sleep(PACE * 10).await,
+            Err(_) if begun.elapsed() < LOOK_TIMEOUT => tokio::time::sleep(PACE * 10).await,
             looked => return looked,
         }
     }

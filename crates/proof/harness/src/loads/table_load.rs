@@ -23,7 +23,7 @@ const PACE: Duration = Duration::from_millis(30);
 /// Time limit of a login and of a transaction.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the tables may take to be created, and to be read in the end.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The random streams of the clients begin here.
 const FIRST_STREAM: u64 = 0x7ab1_0000;
 
@@ -78,19 +78,19 @@ impl TableLoad {
     }
 }
 
-/// `patience` is the time limit of the login, and of each query.
-async fn connect(address: &str, patience: Duration) -> Result<SqlConnection, SqlError> {
+/// `max_wait` is the time limit of the login, and of each query.
+async fn connect(address: &str, max_wait: Duration) -> Result<SqlConnection, SqlError> {
     let settings = SqlSettings {
         database: "postgres",
         application: "chaos",
-        login_within: patience,
-        patience,
+        login_within: max_wait,
+        max_wait,
     };
     SqlConnection::open(&ClientAccess::default(), address, settings).await
 }
 
 async fn create(members: &[String]) -> Result<(), SqlError> {
-    let mut connection = connect(&members[0], PATIENCE).await?;
+    let mut connection = connect(&members[0], TIMEOUT).await?;
     // The ledger has no key, so that nothing but the server keeps a transfer from doubling.
     let tables = format!(
         "create table accounts (id int primary key, balance bigint not null); \
@@ -111,10 +111,10 @@ async fn look(address: &str) -> Result<Bank, SqlError> {
     let both = "select null::text, id, 0, balance from accounts union all select * from ledger";
     let begun = Instant::now();
     loop {
-        let reading = async { connect(address, PATIENCE).await?.query(both).await };
+        let reading = async { connect(address, TIMEOUT).await?.query(both).await };
         match reading.await {
             Ok(rows) => return Ok(bank(&rows)),
-            Err(_) if begun.elapsed() < PATIENCE => tokio::time::sleep(PACE * 10).await,
+            Err(_) if begun.elapsed() < TIMEOUT => tokio::time::sleep(PACE * 10).await,
             Err(why) => return Err(why),
         }
     }

@@ -32,10 +32,10 @@ const TRANSACTION_PRODUCERS: u64 = 3;
 const REPLICAS: usize = 3;
 
 /// How long the first topic may take: every member must have started, and know it.
-const CREATION_PATIENCE: Duration = Duration::from_secs(30);
+const CREATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long producers and consumers may take to finish after the load.
-const FINISH_PATIENCE: Duration = Duration::from_secs(30);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a producer or consumer was told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,7 +117,7 @@ impl TopicStage {
 
     /// Whether what did not succeed by now will not.
     pub(crate) fn is_too_late(&self) -> bool {
-        self.is_finished() && self.finished.get().is_some_and(|at| at.elapsed() > FINISH_PATIENCE)
+        self.is_finished() && self.finished.get().is_some_and(|at| at.elapsed() > FINISH_TIMEOUT)
     }
 }
 
@@ -207,10 +207,10 @@ async fn create_topics(members: &Rc<[String]>) -> Result<(), String> {
             .with_replication_factor(replicas)
             .with_configs(vec![any_time.clone()])
     };
-    let patience = i32::try_from(CREATION_PATIENCE.as_millis()).expect("some seconds");
+    let timeout = i32::try_from(CREATION_TIMEOUT.as_millis()).expect("some seconds");
     for name in TOPICS {
         let create =
-            CreateTopicsRequest::default().with_topics(vec![topic(name)]).with_timeout_ms(patience);
+            CreateTopicsRequest::default().with_topics(vec![topic(name)]).with_timeout_ms(timeout);
         let read = |answer: CreateTopicsResponse| {
             let code = answer.topics.first().map_or(0, |topic| topic.error_code);
             match succeeded(code) {
@@ -222,7 +222,7 @@ async fn create_topics(members: &Rc<[String]>) -> Result<(), String> {
         let begun = Instant::now();
         let mut routes = KafkaRoutes::new(members, 0);
         let created =
-            routes.insist(&Role::Any, &create, read, || begun.elapsed() > CREATION_PATIENCE).await;
+            routes.insist(&Role::Any, &create, read, || begun.elapsed() > CREATION_TIMEOUT).await;
         created.map_err(|why| format!("cannot create the topic {name}: {why}"))?;
     }
     Ok(())

@@ -73,7 +73,7 @@ async fn is_woken(member: &str, giver: &str, key: &str, wait: Duration) -> Resul
     }
     let mut slept = 0;
     for _ in 0..CHECKS_MAX {
-        if let Ok(answer) = timeout(CHECK_INTERVAL, waiting.answer_patiently()).await {
+        if let Ok(answer) = timeout(CHECK_INTERVAL, waiting.answer_without_timeout()).await {
             return if let Answer::Refused(why) = answer? { Err(why) } else { Ok(true) };
         }
         let length = async { connect(member).await?.ask(&["LLEN", key]).await };

@@ -40,7 +40,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// After this time, a task goes to another worker.
 const TASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the workflows may take to end once the load is off.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Histories that are read at the same time in the end.
 const READERS: usize = 16;
 
@@ -98,7 +98,7 @@ impl WorkflowLoad {
         for caller in self.callers {
             missing.extend(caller.await.err().map(|why| format!("a caller failed: {why}")));
         }
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         let ids: Vec<String> = self.shared.told.borrow().started.iter().cloned().collect();
         let read = |reader: usize| {
             let own: Vec<String> = ids.iter().skip(reader).step_by(READERS).cloned().collect();

@@ -19,10 +19,10 @@ use crate::verdicts::topic_evidence::TopicEvidence;
 use crate::verdicts::verdict::Verdict;
 
 /// How long a member may take to send its history, and a watcher to see the last change.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long the last write is repeated, and the timeout of each attempt.
-const LAST_WRITE_PATIENCE: Duration = Duration::from_secs(30);
+const LAST_WRITE_RETRY_LIMIT: Duration = Duration::from_secs(30);
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The state of one member at the end.
@@ -59,7 +59,7 @@ pub(crate) async fn last_write(
     prefix: &str,
     members: &[(String, String)],
 ) -> Result<u64, String> {
-    let give_up = Instant::now() + LAST_WRITE_PATIENCE;
+    let give_up = Instant::now() + LAST_WRITE_RETRY_LIMIT;
     let key = format!("{prefix}z/last").into_bytes();
     let mut why = String::new();
     while Instant::now() < give_up {
@@ -84,7 +84,7 @@ pub(crate) async fn end_of_watches(
 ) -> (Vec<(String, WatchRecord)>, Vec<String>) {
     let (mut records, mut complaints) = (Vec::new(), Vec::new());
     for (name, mut watcher) in watchers {
-        match tokio::time::timeout(PATIENCE, &mut watcher).await {
+        match tokio::time::timeout(TIMEOUT, &mut watcher).await {
             Ok(Ok(watched)) => records.push((name, watched)),
             Ok(Err(error)) => complaints.push(format!("the watcher of {name} failed: {error}")),
             Err(_) => {
@@ -123,12 +123,12 @@ async fn of_member(
 ) -> Result<MemberEvidence, String> {
     let until = Rc::new(Cell::new(last));
     let log = record(access.clone(), address.to_owned(), scope.clone(), until);
-    let log = tokio::time::timeout(PATIENCE, log).await;
+    let log = tokio::time::timeout(TIMEOUT, log).await;
     let log = log.map_err(|_| format!("{name} does not tell its history"))?;
     if let Some(complaint) = log.complaint {
         return Err(format!("collecting the history of {name} was {complaint}"));
     }
-    let client = MemberClient::connect_by(access, address, PATIENCE).await?;
+    let client = MemberClient::connect_by(access, address, TIMEOUT).await?;
     let keys = client.local_range(&scope.prefix).await;
     let (_, keys) = keys.map_err(|error| format!("{name}: {error}"))?;
     Ok(MemberEvidence { name: name.to_owned(), log: log.changes, keys })

@@ -18,7 +18,7 @@ use crate::loads::topic_load::{Told, TopicAnswers};
 use crate::loads::topic_records::Place;
 
 /// How long a member may take to lead every partition and to send it.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// How often it is tried.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
@@ -143,7 +143,7 @@ async fn of_member(
     answers.map_err(|why| format!("it does not answer: {why}"))?;
     shard_lists::end_draining(access, endpoints, &member.name).await?;
     let mut replicas = Replicas::new();
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     for place in Place::all() {
         let replica = loop {
             match read_from(&member.kafka, place).await {
@@ -167,5 +167,5 @@ async fn of_member(
 async fn read_from(address: &str, place: Place) -> Result<Replica, Failure> {
     let reading = async { read_whole(&mut KafkaConnection::open(address).await?, place).await };
     let too_slow = |_| Failure::Retry("reading it whole takes too long".to_owned());
-    tokio::time::timeout(PATIENCE, reading).await.map_err(too_slow)?
+    tokio::time::timeout(TIMEOUT, reading).await.map_err(too_slow)?
 }

@@ -104,7 +104,7 @@ impl World {
             Action::Look => return self.look(index, group),
             Action::Call(call) => {
                 let sent = pending.sent.clone();
-                self.heap.after(call.patience(timeout), timed_out);
+                self.heap.after(call.max_wait(timeout), timed_out);
                 return call.begin(self, &sent);
             }
         };

@@ -30,9 +30,9 @@ impl Feature {
 }
 
 const WORKERS: usize = 4;
-/// A job's patience where members are near, and where they are far apart.
-const PATIENCE_MS: u64 = 800;
-const FAR_PATIENCE_MS: u64 = 4_000;
+/// A job's timeout where members are near, and where they are far apart.
+const TIMEOUT_MS: u64 = 800;
+const FAR_TIMEOUT_MS: u64 = 4_000;
 /// Requests of workers that a healed cluster has to answer before a job must have ended. A cluster
 /// that is slower says nothing about the driver.
 const ANSWERS_FOR_A_JOB: u64 = 1_500;
@@ -44,7 +44,7 @@ struct Site {
     jobs: BTreeMap<String, Job>,
     /// The living workers, by the numbers of their clients.
     workers: BTreeMap<u64, Worker>,
-    patience_ms: u64,
+    timeout_ms: u64,
     /// Answers to workers since the faults ended. None before that.
     answers_since_healing: Option<u64>,
 }
@@ -69,7 +69,7 @@ impl Workload for Jobs {
     fn on_created(&self, world: &mut World, _: Seed) {
         let network = &world.swarm.network;
         let is_near = network.regions.is_empty() && network.min_delay < 10 * MILLISECOND;
-        world.judges.of::<Site>().patience_ms = if is_near { PATIENCE_MS } else { FAR_PATIENCE_MS };
+        world.judges.of::<Site>().timeout_ms = if is_near { TIMEOUT_MS } else { FAR_TIMEOUT_MS };
     }
 
     fn on_healed(&self, world: &mut World) {
@@ -79,7 +79,7 @@ impl Workload for Jobs {
     fn check_progress(&self, world: &mut World) -> Result<(), Violation> {
         let site = world.judges.of::<Site>();
         let answers = site.answers_since_healing.unwrap_or(0);
-        let is_due = site.patience_ms == PATIENCE_MS && answers >= ANSWERS_FOR_A_JOB;
+        let is_due = site.timeout_ms == TIMEOUT_MS && answers >= ANSWERS_FOR_A_JOB;
         match site.jobs.iter().find(|(_, job)| is_due && job.end.is_none()) {
             Some((id, _)) => {
                 let detail = format!("{id} is open after {answers} answers to its workers");

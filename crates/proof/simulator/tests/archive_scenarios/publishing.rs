@@ -82,19 +82,19 @@ fn a_new_coordinator_marks_a_gap_only_if_it_finds_old_writes() {
 
 #[test]
 fn a_stopping_member_waits_for_its_writes_and_events_but_not_for_long() {
-    let (model, patience) = (Model::archiving(), Duration::from_secs(8));
+    let (model, timeout) = (Model::archiving(), Duration::from_secs(8));
     let archiver = model.archiver();
     model.state().put(KEYS, "a");
     archiver.note_event(0, "", "DROP TABLE a");
-    assert!(model.finish(archiver.drain(&model, patience)).unwrap().is_some());
+    assert!(model.finish(archiver.drain(&model, timeout)).unwrap().is_some());
     assert_eq!(model.restored_keys(KEYS, &Target::Latest), "a");
     assert_eq!(archiver.waiting_events(), []);
 
     model.state().store_fault = Some(StoreFault::Holds(0));
     archiver.note_event(0, "", "DROP TABLE b");
     let begun = model.state().now;
-    assert!(model.finish(archiver.drain(&model, patience)).is_err());
-    assert!(model.state().now.since(begun) < patience + Duration::from_secs(1));
+    assert!(model.finish(archiver.drain(&model, timeout)).is_err());
+    assert!(model.state().now.since(begun) < timeout + Duration::from_secs(1));
     assert_eq!(archiver.waiting_events()[0].text, "DROP TABLE b");
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::plain_clients::{ask_postgres, ask_redis, ask_redis_in};
-use crate::running::{PATIENCE, Running, Scratch};
+use crate::running::{Running, Scratch, TIMEOUT};
 use crate::status::{Cluster, POSTGRES, REDIS};
 use crate::terminal::Terminal;
 
@@ -17,7 +17,7 @@ fn under_load(cluster: &Cluster, first_job: u32, command: &str) -> u32 {
         for node in 0..3 {
             let (sql, redis) = (cluster.port(node, POSTGRES), cluster.port((node + 1) % 3, REDIS));
             let goes_on =
-                move |_: &u32| !is_over.load(Ordering::SeqCst) && begun.elapsed() < PATIENCE;
+                move |_: &u32| !is_over.load(Ordering::SeqCst) && begun.elapsed() < TIMEOUT;
             scope.spawn(move || {
                 for job in (first_job + node as u32..).step_by(3).take_while(goes_on) {
                     ask_postgres(&sql, &format!("insert into results values ({job})"));
@@ -26,7 +26,7 @@ fn under_load(cluster: &Cluster, first_job: u32, command: &str) -> u32 {
                 }
             });
         }
-        while done.load(Ordering::SeqCst) < 10 && begun.elapsed() < PATIENCE {
+        while done.load(Ordering::SeqCst) < 10 && begun.elapsed() < TIMEOUT {
             std::thread::sleep(Duration::from_millis(10));
         }
         let before = done.load(Ordering::SeqCst);

@@ -9,7 +9,7 @@ use clients::s3_connection::{AccessKey, S3Connection, S3Request};
 use local_cluster::local_member;
 
 use crate::plain_clients::{ask_postgres, ask_redis, ask_redis_in};
-use crate::running::{Announced, PATIENCE, Running, Scratch, client, send, talk};
+use crate::running::{Announced, Running, Scratch, TIMEOUT, client, send, talk};
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
 
@@ -69,7 +69,7 @@ impl Dev {
 }
 
 fn until(what: &str, holds: impl Fn() -> bool) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while !holds() {
         assert!(Instant::now() < give_up, "not in time: {what}");
         std::thread::sleep(Duration::from_millis(50));

@@ -4,7 +4,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use crate::plain_clients::ask_redis;
-use crate::running::{PATIENCE, Running, Scratch};
+use crate::running::{Running, Scratch, TIMEOUT};
 use crate::terminal::Terminal;
 
 fn stop(mut node: Running) {
@@ -94,7 +94,7 @@ fn standbys_get_the_last_writes_and_a_new_key_and_take_over_with_or_without_the_
     let (_returned, begun) = (start(0, "key", &archiving), Instant::now());
     loop {
         let put = east.run("put late 1", "");
-        assert!(!put.status.success() && begun.elapsed() < PATIENCE, "{put:?}");
+        assert!(!put.status.success() && begun.elapsed() < TIMEOUT, "{put:?}");
         if String::from_utf8_lossy(&put.stderr).contains("read-only") {
             break;
         }
@@ -141,7 +141,7 @@ fn a_standby_keeps_its_copy_if_the_archive_is_set_back() {
     std::fs::rename(&older, &archive).unwrap();
     let (standby, begun) = (start(28_442, &following), Instant::now());
     while !String::from_utf8_lossy(&west.run(status, "").stdout).contains("lost its newest cuts") {
-        assert!(begun.elapsed() < PATIENCE, "it does not notice");
+        assert!(begun.elapsed() < TIMEOUT, "it does not notice");
     }
     stop(standby);
     let _forced = start(28_442, &format!("{following} --force-new-cluster"));
@@ -193,7 +193,7 @@ fn a_spread_standby_at_two_cuts_takes_over_with_the_nodes_of_the_newer_one() {
             Some((_, option)) if option.trim().ends_with("=w0,w1") => {
                 break option.trim().to_owned();
             }
-            _ => assert!(begun.elapsed() < PATIENCE, "{said}"),
+            _ => assert!(begun.elapsed() < TIMEOUT, "{said}"),
         }
     };
     running.into_iter().for_each(stop);

@@ -4,7 +4,7 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use super::bucket::Bucket;
-use crate::running::{PATIENCE, Running, Scratch};
+use crate::running::{Running, Scratch, TIMEOUT};
 use crate::terminal::Terminal;
 
 struct Scene {
@@ -58,7 +58,7 @@ impl Scene {
     fn until_it_says(&self, line: &str, words: &str) {
         let begun = Instant::now();
         while !self.run(line).1.contains(words) {
-            assert!(begun.elapsed() < PATIENCE, "{:?}", self.run(line));
+            assert!(begun.elapsed() < TIMEOUT, "{:?}", self.run(line));
             std::thread::sleep(Duration::from_millis(200));
         }
     }

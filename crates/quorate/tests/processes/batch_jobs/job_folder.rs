@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use crate::running::{PATIENCE, Scratch};
+use crate::running::{Scratch, TIMEOUT};
 
 pub(crate) struct JobFolder(Scratch);
 
@@ -50,7 +50,7 @@ impl JobFolder {
 
     /// Waits until a line succeeds.
     pub(crate) fn until(&self, line: &str) {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         while !self.shell(line).output().expect("it runs").status.success() {
             assert!(Instant::now() < give_up, "{line} never succeeds");
             std::thread::sleep(Duration::from_millis(50));

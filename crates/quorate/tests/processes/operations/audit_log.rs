@@ -12,7 +12,7 @@ use tonic::transport::Endpoint;
 use tonic_prost::ProstCodec;
 
 use crate::plain_clients::{ask_postgres, ask_redis};
-use crate::running::{PATIENCE, Running, Scratch, talk};
+use crate::running::{Running, Scratch, TIMEOUT, talk};
 use crate::terminal::Terminal;
 
 const PORTS: [&str; 9] =
@@ -86,7 +86,7 @@ impl Node {
     /// Sends the bytes, and returns all that comes back until the node closes the connection.
     fn exchange(&self, protocol: &str, request: &str) -> String {
         let mut stream = TcpStream::connect(self.at(protocol)).expect("it listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
         stream.write_all(request.as_bytes()).expect("sent");
         let mut answer = String::new();
         stream.read_to_string(&mut answer).expect("an answer");
@@ -105,7 +105,7 @@ impl Node {
             let channel = endpoint.expect("an address").connect().await.expect("it listens");
             let (mut client, mut request) = (Grpc::new(channel), tonic::Request::new(()));
             request.metadata_mut().insert("token", token.parse().expect("a text"));
-            request.set_timeout(PATIENCE);
+            request.set_timeout(TIMEOUT);
             client.ready().await.expect("it is connected");
             let (path, codec) = (path.parse().expect("a path"), ProstCodec::<(), ()>::default());
             drop(client.server_streaming(request, path, codec).await);
@@ -215,7 +215,7 @@ fn changes_logins_and_denials_of_all_protocols_have_events() {
 /// Turns authentication on at the end.
 fn changes_have_events(node: &Node) {
     let (anybody, kafka) = (node.terminal(), node.at("kafka"));
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while !node.http("s3", "PUT /web", "").contains(" 200 ") {
         assert!(Instant::now() < give_up, "there is no bucket");
         std::thread::sleep(Duration::from_millis(50));

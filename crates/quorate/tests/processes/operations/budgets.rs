@@ -15,7 +15,7 @@ use temporal_api::workflowservice::v1::{
 };
 
 use crate::plain_clients::ask_redis_in;
-use crate::running::{PATIENCE, Running, Scratch, talk};
+use crate::running::{Running, Scratch, TIMEOUT, talk};
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
 
@@ -47,7 +47,7 @@ fn run(number: usize, data_dir: &Path, options: &str) -> Running {
 }
 
 fn until(mut is_done: impl FnMut() -> bool) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while !is_done() {
         assert!(Instant::now() < give_up, "it never happens");
         std::thread::sleep(Duration::from_millis(50));
@@ -99,7 +99,7 @@ impl Node {
     fn http(&self, protocol: &str, line: &str, bytes: usize) -> String {
         let (host, body) = (address(self.number, protocol), "x".repeat(bytes));
         let mut stream = TcpStream::connect(&host).expect("the node listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
         let headers = format!("Host: {host}\r\nConnection: close\r\nContent-Length: {bytes}");
         let request = format!("{line} HTTP/1.1\r\n{headers}\r\n\r\n{body}");
         stream.write_all(request.as_bytes()).expect("the node reads");
@@ -111,8 +111,8 @@ impl Node {
     fn temporal(&self, call: impl Call) -> Result<(), tonic::Status> {
         let (access, address) = (ClientAccess::default(), address(self.number, "temporal"));
         talk(async {
-            let connection = TemporalConnection::open(&access, &address, PATIENCE).await;
-            connection.expect("the node listens").call(call, PATIENCE).await.map(drop)
+            let connection = TemporalConnection::open(&access, &address, TIMEOUT).await;
+            connection.expect("the node listens").call(call, TIMEOUT).await.map(drop)
         })
     }
 }

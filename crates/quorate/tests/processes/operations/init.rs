@@ -101,7 +101,7 @@ fn a_cluster_begins_closed_keeps_a_new_password_and_tells_its_status_without_a_m
     let changed = anonymous.as_user("root", "changed");
     changed.eventually(&status);
     drop(others);
-    let give_up = std::time::Instant::now() + crate::running::PATIENCE;
+    let give_up = std::time::Instant::now() + crate::running::TIMEOUT;
     while !String::from_utf8_lossy(&changed.run(&status, "").stdout).contains("start n2, n3") {
         assert!(std::time::Instant::now() < give_up, "status does not name the missing nodes");
     }

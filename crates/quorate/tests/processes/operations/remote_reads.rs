@@ -11,7 +11,7 @@ use local_cluster::port_plan::{self, MemberAddresses};
 
 use crate::metrics::scrape;
 use crate::plain_clients::ask_redis;
-use crate::running::{PATIENCE, Scratch, talk};
+use crate::running::{Scratch, TIMEOUT, talk};
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
 
@@ -88,7 +88,7 @@ fn with_few_requests<T>(node: &Node, what: &str, mut work: impl FnMut() -> T) ->
 
 /// A replica of the first group that holds this, and the node that is none.
 fn roles<'a>(members: &'a [Node], holds: &str) -> [&'a Node; 2] {
-    let (terminal, give_up) = (Terminal::at(&members[0].etcd), Instant::now() + PATIENCE);
+    let (terminal, give_up) = (Terminal::at(&members[0].etcd), Instant::now() + TIMEOUT);
     loop {
         let shards = terminal.eventually("shards");
         let mut rows = shards.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
@@ -139,7 +139,7 @@ fn check_keys(members: &[Node]) {
     let keys: String = numbers().map(|number| format!(" k{number}")).collect();
     let values = with_few_requests(other, "MGET", || {
         let mut stream = TcpStream::connect(&other.redis).expect("it listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("it is not zero");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("it is not zero");
         stream.write_all(format!("mget{keys}\r\n").as_bytes()).expect("it reads");
         let lines = BufReader::new(stream).lines().take(201).map(|line| line.expect("it answers"));
         lines.skip(2).step_by(2).collect::<Vec<_>>()
@@ -164,8 +164,8 @@ fn a_node_without_a_copy_reads_in_batches_and_off_its_front_ends() {
     members.iter().enumerate().for_each(|(member, node)| cluster.run_as(member, server(node)));
     talk(async {
         cluster.start_all().expect("started");
-        cluster.await_all_ready(PATIENCE).await.expect("ready");
-        cluster.await_all_capable(PATIENCE).await.expect("all know the feature level");
+        cluster.await_all_ready(TIMEOUT).await.expect("ready");
+        cluster.await_all_capable(TIMEOUT).await.expect("all know the feature level");
         check_tables(&members);
         check_keys(&members);
         for node in &members {

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::running::{PATIENCE, Running, Scratch, send};
+use crate::running::{Running, Scratch, TIMEOUT, send};
 
 /// `quorate dev` with its temporary directories in `scratch`, for a line of the shell.
 fn dev(scratch: &Scratch, options: &[&str], script: &str) -> Command {
@@ -78,7 +78,7 @@ fn a_signal_reaches_the_command_once_and_nothing_outlives_a_kill() {
     running.signal("-INT");
     running.line_with("got INT");
     running.signal("-KILL");
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while !left_behind(&scratch).is_empty() {
         assert!(Instant::now() < give_up, "{:?}", left_behind(&scratch));
         std::thread::sleep(Duration::from_millis(20));

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{ADMIN, Cluster, ETCD, PEER, REDIS, causes, drain};
 use crate::plain_clients::{ask_redis, ask_redis_in};
-use crate::running::PATIENCE;
+use crate::running::TIMEOUT;
 
 const HOUR_MS: i64 = 3_600_000;
 const S3: u16 = 4;
@@ -16,7 +16,7 @@ const OFFSET: &str = "quorate_clock_offset_seconds";
 
 #[track_caller]
 fn until(mut holds: impl FnMut() -> bool) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while !holds() {
         assert!(Instant::now() < give_up, "it did not come true");
         std::thread::sleep(Duration::from_millis(50));

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use clients::member_client::MemberClient;
 
 use crate::plain_clients::{ask_postgres, ask_redis, ask_redis_in};
-use crate::running::{Announced, PATIENCE, Running, Scratch, client, talk};
+use crate::running::{Announced, Running, Scratch, TIMEOUT, client, talk};
 
 // The ports stand in the archives: those of `dev --offset 8100` in `ddd843f`, and of `dev --offset
 // 1300` in the later ones, which therefore take turns.
@@ -62,10 +62,10 @@ async fn value(client: &MemberClient, key: &str) -> Option<String> {
 
 /// Waits until the node answers.
 async fn serving(address: &str) -> MemberClient {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let ready = async {
-            let client = MemberClient::connect(address, PATIENCE).await?;
+            let client = MemberClient::connect(address, TIMEOUT).await?;
             client.get(b"k059").await.map_err(|error| error.to_string())?;
             Ok::<_, String>(client)
         };

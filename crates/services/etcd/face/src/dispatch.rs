@@ -232,9 +232,9 @@ impl Dispatch {
         // Stock clients treat this error as final for a stream. They also reopen streams just when
         // a leader is lost, which this member notices earlier than etcd does. So the services
         // themselves wait for the next leader.
-        let is_patient = PATIENT_PATHS.contains(&path);
+        let may_wait = WAITING_PATHS.contains(&path);
         let leaderless = || self.handle.leader(GroupId::KEYSPACE).is_none();
-        if requires_leader(headers) && !is_patient && leaderless() {
+        if requires_leader(headers) && !may_wait && leaderless() {
             return Err(refusal::status(NO_LEADER));
         }
         let admitted = self.admission.admit(path, headers, request.extensions())?;
@@ -271,7 +271,7 @@ impl Dispatch {
 const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 
 /// Streams that go on when the leader changes.
-const PATIENT_PATHS: [&str; 2] =
+const WAITING_PATHS: [&str; 2] =
     ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseKeepAlive"];
 
 /// The calls that a learner serves: status, a backup of its own state, and serializable ranges (the

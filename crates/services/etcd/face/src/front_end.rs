@@ -6,7 +6,7 @@ use crate::connection_settings::connection_builder;
 use crate::dispatch::Dispatch;
 use crate::http_endpoints;
 use crate::key_pages;
-use crate::limits::LISTING_PATIENCE;
+use crate::limits::LISTING_TIMEOUT;
 use crate::operator_routes::OperatorRoutes;
 use crate::request_body::RequestBody;
 use crate::users::authentication::Authentication;
@@ -61,7 +61,7 @@ impl EtcdFace {
 
     async fn serve_port(&self, node: NodeHandle, port: ClientPort) -> io::Result<()> {
         // As in etcd: a client that gets an answer finds this member in the list.
-        let _late = tokio::time::timeout(LISTING_PATIENCE, node.listed()).await;
+        let _late = tokio::time::timeout(LISTING_TIMEOUT, node.listed()).await;
         let (handle, delivering) = node.with_mailbox();
         // Ends after the last connection.
         let mut mailbox = JoinSet::new();

@@ -337,10 +337,10 @@ impl Kv for KeyspaceService {
         if message.physical {
             // Wait as long as the client does, as in etcd: a client that repeats the call would get
             // `COMPACTED`.
-            let patience = asked(&metadata).unwrap_or(Duration::MAX);
-            let patience = patience.saturating_sub(begun.elapsed());
+            let timeout = asked(&metadata).unwrap_or(Duration::MAX);
+            let timeout = timeout.saturating_sub(begun.elapsed());
             tokio::select! {
-                done = self.handle.physically_compacted(message.revision, patience) => {
+                done = self.handle.physically_compacted(message.revision, timeout) => {
                     done.map_err(|_| refusal::status(DEADLINE_EXCEEDED))?;
                 }
                 () = self.handle.stopping() => return Err(refusal::status(STOPPED)),

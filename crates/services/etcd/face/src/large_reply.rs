@@ -197,14 +197,14 @@ impl Waiting {
     }
 
     /// Frees the parts if none is taken for so long.
-    fn patient(patience: Duration, reply: LargeReply) -> Waiting {
+    fn patient(timeout: Duration, reply: LargeReply) -> Waiting {
         let queue = Arc::new(Mutex::new(Queue { parts: reply.parts, ..Queue::default() }));
         let mut watch = JoinSet::new();
         let watched = Arc::clone(&queue);
         watch.spawn(async move {
             let mut before = 0;
             loop {
-                tokio::time::sleep(patience).await;
+                tokio::time::sleep(timeout).await;
                 let mut queue = lock(&watched);
                 if queue.taken == before {
                     queue.is_cut_off = !queue.parts.is_empty();

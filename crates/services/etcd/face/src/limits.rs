@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// How long the first clients may wait until the cluster lists this member (etcd's
 /// `wait-cluster-ready-timeout`). Afterwards they are served in any case.
-pub(super) const LISTING_PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const LISTING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The part of a request's timeout that does not depend on elections (etcd's `ReqTimeout`).
 pub(super) const REQUEST_TIME_BASE: Duration = Duration::from_secs(5);

@@ -7,7 +7,7 @@ use node::NodeHandle;
 use std::time::Duration;
 
 /// Short, because other checks report a stuck core.
-const STATUS_PATIENCE: Duration = Duration::from_secs(1);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Clients take their endpoints from the list of members, which they read once this one is ready.
 pub(super) const UNLISTED: &str = "the cluster does not list this node yet";
@@ -66,7 +66,7 @@ impl Probe {
             }
             // A member whose state differs from a majority's stops. This check is for states
             // without a majority.
-            Probe::DataCorruption => match handle.status(STATUS_PATIENCE).await {
+            Probe::DataCorruption => match handle.status(STATUS_TIMEOUT).await {
                 Ok(status) if !status.corrupt.is_empty() => Err("alarm activated: CORRUPT".into()),
                 _ => Ok(()),
             },

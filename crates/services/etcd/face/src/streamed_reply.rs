@@ -55,11 +55,11 @@ where
     S: Send + 'static,
     T: Message + 'static,
 {
-    streamed_to(Patience::new(STALLED_READER), handle, permit, source, read)
+    streamed_to(StallTimeout::new(STALLED_READER), handle, permit, source, read)
 }
 
 fn streamed_to<S, T>(
-    patience: Patience,
+    stall_timeout: StallTimeout,
     handle: NodeHandle,
     permit: OwnedSemaphorePermit,
     source: S,
@@ -74,7 +74,7 @@ where
     tokio::spawn(async move {
         let _permit = permit;
         let sent = tokio::select! {
-            sent = send_all(patience, source, read, &sender) => sent,
+            sent = send_all(stall_timeout, source, read, &sender) => sent,
             () = handle.stopping() => Err(refusal::status(STOPPED)),
         };
         if let Err(status) = sent {
@@ -88,14 +88,14 @@ where
 /// How long a client may still receive nothing. The time runs down while it does, and received data
 /// restores it. A slow client therefore needs a minimum average rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Patience {
+struct StallTimeout {
     most: Duration,
     left: Duration,
 }
 
-impl Patience {
-    fn new(most: Duration) -> Patience {
-        Patience { most, left: most }
+impl StallTimeout {
+    fn new(most: Duration) -> StallTimeout {
+        StallTimeout { most, left: most }
     }
 
     fn taken(&mut self, bytes: usize, waited: Duration) {
@@ -105,7 +105,7 @@ impl Patience {
 }
 
 async fn send_all<S, T>(
-    mut patience: Patience,
+    mut stall_timeout: StallTimeout,
     mut source: S,
     read: impl Fn(&mut S) -> Result<Option<T>, StoreFailure> + Clone + Send + 'static,
     sender: &mpsc::Sender<Part<T>>,
@@ -128,10 +128,10 @@ where
         let bytes = part.as_ref().map(Message::encoded_len);
         let part = part.map_or(Part::End, Part::Next);
         let began = Instant::now();
-        let taken = tokio::time::timeout(patience.left, sender.send(part)).await;
+        let taken = tokio::time::timeout(stall_timeout.left, sender.send(part)).await;
         let taken = taken.map_err(|_| refusal::status(SLOW_READER))?;
         match bytes {
-            Some(bytes) if taken.is_ok() => patience.taken(bytes, began.elapsed()),
+            Some(bytes) if taken.is_ok() => stall_timeout.taken(bytes, began.elapsed()),
             // The client has received everything, or has gone.
             _ => return Ok(()),
         }
@@ -173,21 +173,21 @@ mod tests {
     use tonic::Code;
 
     fn endless(
-        patience: Patience,
+        stall_timeout: StallTimeout,
         core: &FakeCore,
     ) -> (StreamedReply<SnapshotResponse>, Arc<Semaphore>) {
         let permits = Arc::new(Semaphore::new(1));
         let permit = Arc::clone(&permits).try_acquire_owned().expect("no reply has it");
         let read = |_: &mut ()| Ok(Some(SnapshotResponse::default()));
-        (streamed_to(patience, core.handle.clone(), permit, (), read), permits)
+        (streamed_to(stall_timeout, core.handle.clone(), permit, (), read), permits)
     }
 
     #[test]
     fn a_client_that_takes_nothing_is_cut_off_gives_back_its_permit_and_hears_why() {
         let core = FakeCore::start();
         block_on(async {
-            let patience = Patience::new(Duration::from_millis(1));
-            let (mut reply, permits) = endless(patience, &core);
+            let stall_timeout = StallTimeout::new(Duration::from_millis(1));
+            let (mut reply, permits) = endless(stall_timeout, &core);
             drop(permits.acquire().await.expect("it comes back"));
             for _ in 0..STREAMED_PARTS {
                 assert!(reply.next().await.expect("a part").is_ok(), "what waited still arrives");
@@ -203,7 +203,7 @@ mod tests {
     fn a_reader_is_told_that_the_node_stops() {
         let core = FakeCore::start();
         block_on(async {
-            let (mut reply, permits) = endless(Patience::new(STALLED_READER), &core);
+            let (mut reply, permits) = endless(StallTimeout::new(STALLED_READER), &core);
             reply.next().await.expect("a part").expect("it goes on");
             core.node.stop();
             drop(permits.acquire().await.expect("it comes back"));
@@ -219,20 +219,20 @@ mod tests {
     #[test]
     fn a_slow_client_must_keep_up_a_rate_on_the_whole() {
         let second = Duration::from_secs(1);
-        let mut patience = Patience::new(STALLED_READER);
+        let mut stall_timeout = StallTimeout::new(STALLED_READER);
         let rate = SLOW_READER_BYTES_PER_SECOND as usize;
         for _ in 0..1000 {
-            patience.taken(rate, second);
+            stall_timeout.taken(rate, second);
         }
-        assert_eq!(patience.left, STALLED_READER, "as fast as asked for, for ever");
-        patience.taken(100 * rate, Duration::ZERO);
-        assert_eq!(patience.left, STALLED_READER, "nothing is saved up");
+        assert_eq!(stall_timeout.left, STALLED_READER, "as fast as asked for, for ever");
+        stall_timeout.taken(100 * rate, Duration::ZERO);
+        assert_eq!(stall_timeout.left, STALLED_READER, "nothing is saved up");
         // As slowly as allowed, each time.
         let mut waited = Duration::ZERO;
         for _ in 0..1000 {
-            let wait = patience.left;
+            let wait = stall_timeout.left;
             waited += wait;
-            patience.taken(RANGE_PART_BYTES, wait);
+            stall_timeout.taken(RANGE_PART_BYTES, wait);
         }
         let allowed = Duration::from_secs(1000 * RANGE_PART_BYTES as u64 / rate as u64);
         assert!(waited <= STALLED_READER + allowed, "{waited:?}");

@@ -52,11 +52,11 @@ impl AbandonedTransactions {
         let mut before = std::mem::take(&mut self.watched);
         let mut abandoned = Vec::new();
         for (id, transaction) in kept {
-            let Some(patience) = patience(&transaction, now_ms) else { continue };
+            let Some(timeout) = timeout(&transaction, now_ms) else { continue };
             let stage = transaction.stage();
             let known = before.remove(&id).filter(|known| known.stage == stage);
             let known = known.unwrap_or(Watched { stage, since: now, tries: 0 });
-            if now.since(known.since) >= patience && !self.under_way.contains_key(&id) {
+            if now.since(known.since) >= timeout && !self.under_way.contains_key(&id) {
                 abandoned.push((known.tries, id.clone(), transaction));
             }
             self.watched.insert(id, known);
@@ -86,7 +86,7 @@ impl AbandonedTransactions {
 }
 
 /// How long a transaction may stay where it stands; `None`: there is nothing to do.
-fn patience(transaction: &Transaction, now_ms: i64) -> Option<Duration> {
+fn timeout(transaction: &Transaction, now_ms: i64) -> Option<Duration> {
     match transaction.phase {
         TransactionPhase::Ending { .. } => Some(Duration::ZERO),
         TransactionPhase::Ongoing => {

@@ -52,7 +52,7 @@ pub struct PartitionMover {
     /// When the old group began to refuse new transactions.
     closed_at: Option<Monotonic>,
     open_until: Monotonic,
-    patience: Duration,
+    timeout: Duration,
     is_deleted: bool,
     /// The new group has taken over, with this added to its terms.
     owned: Option<i32>,
@@ -69,7 +69,7 @@ impl PartitionMover {
             is_busy: false,
             closed_at: None,
             open_until: Monotonic(0),
-            patience: CLOSED,
+            timeout: CLOSED,
             is_deleted: false,
             owned: None,
         }
@@ -155,12 +155,12 @@ impl PartitionMover {
             return (now >= self.open_until).then_some(MoveCommand::Close(partition));
         }
         let since = *self.closed_at.get_or_insert(now);
-        if now.since(since) < self.patience {
+        if now.since(since) < self.timeout {
             return Some(MoveCommand::Close(partition));
         }
         // An open transaction may wait for another partition that closes, too.
-        self.open_until = now.after(self.patience);
-        self.patience = (2 * self.patience).min(CLOSED_MAX);
+        self.open_until = now.after(self.timeout);
+        self.timeout = (2 * self.timeout).min(CLOSED_MAX);
         Some(MoveCommand::Copy(partition))
     }
 

@@ -217,10 +217,10 @@ impl Connection {
         if !(2..=most).contains(&length) {
             return Err(refused(format!("a request of {length} bytes; at most {most} are taken")));
         }
-        let patience = STALLED_CLIENT + Duration::from_secs((length / SLOWEST_CLIENT) as u64);
+        let max_wait = STALLED_CLIENT + Duration::from_secs((length / SLOWEST_CLIENT) as u64);
         let budget = &self.shared.request_budget;
         let receiving = budget.receive(stream, &mut self.received, 4 + length);
-        let memory = timeout(patience, receiving).await;
+        let memory = timeout(max_wait, receiving).await;
         let memory = memory.map_err(|_| refused("a request took too long to arrive"))??;
         Ok(Some((budget.split(&mut self.received, 4 + length).slice(4..), memory)))
     }

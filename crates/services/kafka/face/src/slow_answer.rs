@@ -126,9 +126,9 @@ fn read(
 async fn write_within(
     stream: &mut (impl AsyncWrite + Unpin),
     bytes: &[u8],
-    patience: Duration,
+    max_wait: Duration,
 ) -> io::Result<()> {
-    let written = timeout(patience, stream.write_all(bytes)).await;
+    let written = timeout(max_wait, stream.write_all(bytes)).await;
     written.map_err(|_| refused("the client took no answer"))?
 }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct TestNode {
     node: Node,
@@ -31,16 +31,16 @@ impl TestNode {
         let node = std::thread::spawn(start).join().expect("no panic").expect("the node starts");
         let (handle, id, kind) = (node.handle(), 7, topics::CODE);
         let founding =
-            tasks::found_groups(handle, tasks::GroupKind { code: kind, since: 3 }, 1, PATIENCE);
+            tasks::found_groups(handle, tasks::GroupKind { code: kind, since: 3 }, 1, TIMEOUT);
         founding.await.expect("the group is founded");
         let (name, settings) = ("orders".to_owned(), BTreeMap::new());
         let create = TopicCommand::Create { name, id, partitions: 1, kind, settings };
         let created =
-            handle.write(GroupId::CONSISTENT_CORE, cluster::Command::Topics(create), PATIENCE);
+            handle.write(GroupId::CONSISTENT_CORE, cluster::Command::Topics(create), TIMEOUT);
         created.await.expect("a quorum of one");
         let topic = handle.cluster().and_then(|core| core.topic(id)).expect("a store");
         let topic = topic.expect("it was created");
-        handle.read_barrier(topic.partitions[0].group, PATIENCE).await.expect("it has a leader");
+        handle.read_barrier(topic.partitions[0].group, TIMEOUT).await.expect("it has a leader");
         TestNode { node, shared: KafkaFace::default().shared, topic, _root: root }
     }
 
@@ -49,7 +49,7 @@ impl TestNode {
     }
 
     pub(crate) async fn write(&self, command: topics::Command) {
-        let written = self.handle().write(self.topic.partitions[0].group, command, PATIENCE);
+        let written = self.handle().write(self.topic.partitions[0].group, command, TIMEOUT);
         written.await.expect("a quorum of one");
     }
 }

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::Cluster;
 use crate::error::{about, disconnected, permanent};
-use crate::limits::{CLUSTER_PATIENCE, PAUSE, S3_TIMEOUT, UPLOADED_PART_BYTES};
+use crate::limits::{CLUSTER_TIMEOUT, PAUSE, S3_TIMEOUT, UPLOADED_PART_BYTES};
 
 /// In a request, asks which members have a range. They and the member that answers are headers of
 /// the response.
@@ -203,7 +203,7 @@ impl Buckets {
     /// A missing file is `NotFound`, and a failed condition `AlreadyExists`.
     fn send(&self, request: &S3Request) -> io::Result<S3Response> {
         let runtime = RUNTIME.as_ref().map_err(|error| about("no runtime", error))?;
-        let sending = || runtime.block_on(self.send_patiently(request));
+        let sending = || runtime.block_on(self.send_with_retries(request));
         let response = std::thread::scope(|scope| scope.spawn(sending).join());
         let response =
             response.map_err(|_| io::Error::other("a request to a bucket has panicked"))??;
@@ -218,10 +218,10 @@ impl Buckets {
         Err(io::Error::new(kind, format!("s3:/{}: {why} (status {status})", request.path)))
     }
 
-    async fn send_patiently(&self, request: &S3Request) -> io::Result<S3Response> {
+    async fn send_with_retries(&self, request: &S3Request) -> io::Result<S3Response> {
         let find = || self.cluster.addresses("s3", &self.cluster.given.s3);
         let (addresses, give_up) =
-            (self.addresses.get_or_try_init(find).await?, Instant::now() + CLUSTER_PATIENCE);
+            (self.addresses.get_or_try_init(find).await?, Instant::now() + CLUSTER_TIMEOUT);
         loop {
             let place = self.current.load(Ordering::Relaxed);
             let sent = timeout(S3_TIMEOUT, self.send_once(place, &addresses[place], request)).await;

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 use crate::BatchError;
 use crate::buckets::Buckets;
 use crate::error::{disconnected, permanent};
-use crate::limits::{CLUSTER_PATIENCE, PAUSE};
+use crate::limits::{CLUSTER_TIMEOUT, PAUSE};
 use crate::storage::Storage;
 use temporal_client::TemporalClient;
 
@@ -101,7 +101,7 @@ impl Cluster {
             database: name,
             application: "batch",
             login_within: LOGIN_TIME,
-            patience: CLUSTER_PATIENCE,
+            max_wait: CLUSTER_TIMEOUT,
         };
         for address in self.postgres.get_or_try_init(find).await? {
             match SqlConnection::open(&self.access, address, settings).await {
@@ -168,10 +168,10 @@ impl Cluster {
 }
 
 /// Repeats SQL that can be repeated, while its errors may pass.
-pub(crate) async fn patiently<T>(
+pub(crate) async fn with_retries<T>(
     mut work: impl AsyncFnMut() -> Result<T, SqlError>,
 ) -> io::Result<T> {
-    let give_up = Instant::now() + CLUSTER_PATIENCE;
+    let give_up = Instant::now() + CLUSTER_TIMEOUT;
     loop {
         match work().await {
             Err(error) if error.is_transient() && Instant::now() < give_up => sleep(PAUSE).await,

@@ -11,7 +11,7 @@ pub(crate) const SHIPPED_BYTES_MAX: u64 = 64 << 20;
 pub(crate) const JOB_FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// How long a request is repeated while no member answers it.
-pub(crate) const CLUSTER_PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const CLUSTER_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two tries.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 

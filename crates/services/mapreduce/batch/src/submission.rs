@@ -71,7 +71,7 @@ pub async fn cancel(cluster: &Cluster, job: &str) -> Result<String, BatchError> 
         ..Default::default()
     };
     if !Progress::read(&client, job).await?.ok_or_else(|| progress::unknown(job))?.has_ended() {
-        client.patiently(request).await?;
+        client.with_retries(request).await?;
     }
     match follow_until_interrupted(&client, job).await?.ending() {
         Some(Ending::Completed) => {
@@ -275,7 +275,7 @@ async fn resume(
 }
 
 async fn start(client: &TemporalClient, job: &str, outline: &Outline) -> Result<(), Status> {
-    match client.patiently(start_request(&client.namespace, job, outline)).await {
+    match client.with_retries(start_request(&client.namespace, job, outline)).await {
         Err(error) if error.code() != Code::AlreadyExists => Err(error),
         _ => Ok(()),
     }

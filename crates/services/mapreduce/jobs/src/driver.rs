@@ -49,7 +49,7 @@ pub fn start_request(
         workflow_type: Some(WorkflowType { name: JOB_TYPE.to_owned() }),
         task_queue: Some(queue(JOB_TYPE.to_owned())),
         input: Some(payload::encode(outline)),
-        workflow_task_timeout: duration(outline.patience_ms / 2),
+        workflow_task_timeout: duration(outline.timeout_ms / 2),
         request_id: job.to_owned(),
         // A start that arrives late must not run the job again.
         workflow_id_reuse_policy: WorkflowIdReusePolicy::RejectDuplicate as i32,
@@ -118,7 +118,7 @@ impl Driver {
         events.iter().for_each(|event| drop(state.apply(event)));
         let sticky = Some(StickyExecutionAttributes {
             worker_task_queue: Some(sticky_queue(&self.worker)),
-            schedule_to_start_timeout: duration(state.outline.patience_ms / 10),
+            schedule_to_start_timeout: duration(state.outline.timeout_ms / 10),
         });
         if let Some(ending) = ending(&state) {
             let commands = vec![command(closing(ending, Some(&state)))];
@@ -269,7 +269,7 @@ impl<'a> Round<'a> {
             let is_alone = task.open == 1 && task.winner.is_none();
             let Some(median_ms) = durations.get(durations.len() / 2) else { continue };
             if is_alone && state.kind(attempt.task).is_command() {
-                let allowed_ms = state.outline.patience_ms.max(median_ms.saturating_mul(2));
+                let allowed_ms = state.outline.timeout_ms.max(median_ms.saturating_mul(2));
                 slow.push((open.since_ms.saturating_add(allowed_ms), *attempt, open.queue.clone()));
             }
         }
@@ -311,16 +311,16 @@ impl<'a> Round<'a> {
         let plan_digest = state.outline.plan_digest.clone();
         let input = payload::encode(&Order { plan_digest, attempt, work });
         self.order_bytes += input.payloads.iter().map(|payload| payload.data.len()).sum::<usize>();
-        let patience_ms = state.outline.patience_ms;
+        let timeout_ms = state.outline.timeout_ms;
         let doublings = state.tasks[task].unstarted.min(DOUBLINGS_MAX);
         let activity = ScheduleActivityTaskCommandAttributes {
             activity_id: attempt.to_string(),
             activity_type: Some(ActivityType { name: JOB_TYPE.to_owned() }),
             task_queue: Some(queue(name.clone())),
             input: Some(input),
-            schedule_to_start_timeout: duration(patience_ms << doublings),
+            schedule_to_start_timeout: duration(timeout_ms << doublings),
             start_to_close_timeout: duration(ATTEMPT_TIME_MS),
-            heartbeat_timeout: duration(patience_ms),
+            heartbeat_timeout: duration(timeout_ms),
             retry_policy: Some(RetryPolicy { maximum_attempts: 1, ..RetryPolicy::default() }),
             ..ScheduleActivityTaskCommandAttributes::default()
         };
@@ -354,10 +354,10 @@ impl<'a> Round<'a> {
     /// takes five events of its history.
     fn look_for_workers(&mut self) {
         let JobState { now_ms, started_ms, .. } = *self.state;
-        let patience_ms = self.state.outline.patience_ms;
+        let timeout_ms = self.state.outline.timeout_ms;
         if self.state.roster.is_none() {
             let pause_ms = (now_ms - started_ms) / 20;
-            self.look_at(now_ms + pause_ms.clamp(patience_ms / 10, patience_ms * LOOK_PAUSE_MAX));
+            self.look_at(now_ms + pause_ms.clamp(timeout_ms / 10, timeout_ms * LOOK_PAUSE_MAX));
         }
     }
 
@@ -368,7 +368,7 @@ impl<'a> Round<'a> {
     fn set_timer(&mut self) {
         let Some(due_ms) = self.due_ms else { return };
         // A timer begins a little after its decision, so one that is slightly late will do.
-        let latest_ms = due_ms.saturating_add(self.state.outline.patience_ms / 10);
+        let latest_ms = due_ms.saturating_add(self.state.outline.timeout_ms / 10);
         if self.state.timers.values().all(|fires_ms| *fires_ms > latest_ms) {
             let timer = StartTimerCommandAttributes {
                 timer_id: self.state.next_event_id.to_string(),

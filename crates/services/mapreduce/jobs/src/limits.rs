@@ -18,10 +18,10 @@ pub const FAILURES_MAX: u32 = 4;
 pub const LOSSES_MAX: u32 = 10;
 
 /// How long an attempt may wait for its start, may be silent, and runs before it gets a backup.
-pub const PATIENCE_MS: u64 = 10_000;
-/// How often the patience for a task's start doubles.
+pub const TIMEOUT_MS: u64 = 10_000;
+/// How often the timeout for a task's start doubles.
 pub(crate) const DOUBLINGS_MAX: u32 = 6;
-/// The longest pause between two looks for new workers, in units of the patience.
+/// The longest pause between two looks for new workers, in units of the timeout.
 pub(crate) const LOOK_PAUSE_MAX: u64 = 30;
 
 /// A job fails at these sizes of its history, while there is room left to clear its store. The

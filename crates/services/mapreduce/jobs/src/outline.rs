@@ -2,7 +2,7 @@
 //!
 //! Tasks are numbered through all stages, so those of the plan have the same numbers here.
 
-use crate::limits::PATIENCE_MS;
+use crate::limits::TIMEOUT_MS;
 use crate::location::Place;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -14,7 +14,8 @@ pub struct Outline {
     pub stages: Vec<StageOutline>,
     /// Whether slow attempts get backups.
     pub has_backups: bool,
-    pub patience_ms: u64,
+    #[serde(rename = "patience_ms")]
+    pub timeout_ms: u64,
     /// By task: the members that have a copy of its input.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub near: BTreeMap<usize, Vec<String>>,
@@ -53,7 +54,7 @@ impl Outline {
             plan_digest: String::new(),
             stages,
             has_backups: true,
-            patience_ms: PATIENCE_MS,
+            timeout_ms: TIMEOUT_MS,
             near: BTreeMap::new(),
         }
     }
@@ -72,7 +73,7 @@ impl Outline {
             }
             earlier_tasks += stage.tasks.len();
         }
-        (10..=100 * PATIENCE_MS).contains(&self.patience_ms)
+        (10..=100 * TIMEOUT_MS).contains(&self.timeout_ms)
     }
 }
 

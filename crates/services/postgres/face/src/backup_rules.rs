@@ -12,7 +12,7 @@ use store::{Engine, EngineError, Parcel, StoreFailure};
 use table_tasks::last_rounds;
 
 /// A backup is possible without a majority, so it does not wait long for one.
-const PATIENCE: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) struct TableRules;
 
@@ -69,7 +69,7 @@ async fn align_clocks(node: NodeHandle, groups: Vec<GroupId>) -> Result<(), Stor
     // A group that nothing was moved to has no clock yet.
     let is_behind = |clock: Timestamp| clock.0 > 0 && clock < newest;
     for (group, _) in clocks.into_iter().filter(|(_, clock)| is_behind(*clock)) {
-        if let Err(error) = node.write(group, Command::Advance(newest), PATIENCE).await {
+        if let Err(error) = node.write(group, Command::Advance(newest), TIMEOUT).await {
             tracing::info!(%group, "a backup begins without the group's last moments: {error}");
         }
     }

@@ -5,8 +5,8 @@
 
 mod answer;
 mod batch;
+mod idle_timeout;
 mod login;
-mod patience;
 mod rare_event;
 mod statements;
 mod turns;
@@ -26,9 +26,9 @@ use crate::wire::startup_packet::Startup;
 use answer::Answer;
 use bytes::BytesMut;
 use clocks::Monotonic;
+use idle_timeout::IdleTimeout;
 use keyspace::command::PermissionKind;
 use node::{Access, NodeHandle, SecureStream, TraceParent};
-use patience::Patience;
 use rare_event::RareEvent;
 use sql::{Error, Request, Session, SqlState, TransactionStatus, state};
 use sql_tasks::{SessionRunner, passed};
@@ -173,7 +173,7 @@ impl Connection {
         let mut has_synced = false;
         loop {
             let Some(received) =
-                self.next_message(runner, Patience::of(&session), &mut alarms).await?
+                self.next_message(runner, IdleTimeout::of(&session), &mut alarms).await?
             else {
                 return Ok(());
             };
@@ -309,11 +309,11 @@ impl Connection {
     }
 
     /// Sends what there is. A client that takes none of it cannot prolong a session that is to end,
-    /// nor a statement that was stopped or had to end at `ends_at`. `patience` limits all others.
+    /// nor a statement that was stopped or had to end at `ends_at`. `max_wait` limits all others.
     async fn flush_within(
         &mut self,
         ends_at: Option<Monotonic>,
-        patience: Option<Duration>,
+        max_wait: Option<Duration>,
     ) -> Result<(), Ended> {
         if self.out.is_empty() {
             return Ok(());
@@ -321,7 +321,7 @@ impl Connection {
         // Mostly the socket takes all at once, and the timers are never made.
         let (registration, host) = (&self.registration, &self.host);
         let given_up =
-            async { Box::pin(give_up_sending(registration, host, ends_at, patience)).await };
+            async { Box::pin(give_up_sending(registration, host, ends_at, max_wait)).await };
         let sent = async {
             self.stream.write_all(&self.out).await?;
             self.stream.flush().await
@@ -347,7 +347,7 @@ async fn give_up_sending(
     Registration { termination, cancelled, .. }: &Registration,
     host: &SharedHost,
     ends_at: Option<Monotonic>,
-    patience: Option<Duration>,
+    max_wait: Option<Duration>,
 ) {
     let terminated = async {
         termination.told().await;
@@ -363,7 +363,7 @@ async fn give_up_sending(
     tokio::select! {
         () = terminated => {}
         () = stopped => {}
-        () = sleep(patience.unwrap_or_default()), if patience.is_some() => {}
+        () = sleep(max_wait.unwrap_or_default()), if max_wait.is_some() => {}
     }
 }
 

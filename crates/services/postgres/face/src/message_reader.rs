@@ -121,8 +121,8 @@ impl MessageReader {
     ) -> Result<Option<Option<OwnedSemaphorePermit>>, ReadError> {
         let budget = Arc::clone(&self.budget);
         let part = budget.part(length);
-        let patience = STALLED_CLIENT + Duration::from_secs((length / SLOWEST_CLIENT) as u64);
-        let mut give_up_at = Instant::now() + patience;
+        let timeout = STALLED_CLIENT + Duration::from_secs((length / SLOWEST_CLIENT) as u64);
+        let mut give_up_at = Instant::now() + timeout;
         let mut memory = None;
         let (mut check_at, mut checked) = (Instant::now() + ARRIVAL_CHECK, self.received.len());
         while self.received.len() < 1 + length {
@@ -132,8 +132,7 @@ impl MessageReader {
                     Malformed("the server has had no memory for a large message for too long")
                 })?);
                 // The client could not go on while its message waited.
-                (give_up_at, check_at) =
-                    (Instant::now() + patience, Instant::now() + ARRIVAL_CHECK);
+                (give_up_at, check_at) = (Instant::now() + timeout, Instant::now() + ARRIVAL_CHECK);
             }
             let missing = 1 + length - self.received.len();
             self.received.reserve(missing.clamp(READ_BYTES, COPY_BYTES));
@@ -151,7 +150,7 @@ impl MessageReader {
             // libpq sends a COPY in blocks, so it waits for its own input in the middle of a row.
             let may_pause = memory.is_none() && self.received[0] == b'd';
             if may_pause {
-                give_up_at = Instant::now() + patience;
+                give_up_at = Instant::now() + timeout;
             } else if give_up_at <= Instant::now() {
                 return Err(Malformed("a message took too long to arrive").into());
             }

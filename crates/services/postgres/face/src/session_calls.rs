@@ -20,7 +20,7 @@ use tasks::join::all;
 /// The first byte of these calls. Those about locks have lower ones.
 pub(crate) const KIND: u8 = 32;
 /// How long a node may take to answer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a node is asked to end its sessions.
 const END_ATTEMPTS: usize = 10;
 const STATES: [&str; 4] =
@@ -83,7 +83,7 @@ pub(crate) async fn end_all(host: &dyn Host, shared: &Shared) -> Result<(), Stri
         if silent.is_empty() {
             break;
         }
-        host.pause(PATIENCE).await;
+        host.pause(TIMEOUT).await;
     }
     silent.pop().map_or(Ok(()), |(_, name)| Err(name))
 }
@@ -148,7 +148,7 @@ async fn call_each(
 ) -> Vec<((NodeId, String), Option<ClusterActivity>)> {
     let content = call.encode();
     let calls = members.into_iter().map(|member| {
-        let called = host.within(PATIENCE, host.call(member.0, content.clone()));
+        let called = host.within(TIMEOUT, host.call(member.0, content.clone()));
         let read = |answer| decode_answer(answer).ok();
         async move { (member, called.await.flatten().and_then(read)) }
     });

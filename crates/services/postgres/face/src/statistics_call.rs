@@ -19,7 +19,7 @@ use tokio::time::timeout;
 pub(crate) const KIND: u8 = 83;
 
 /// How long a statement waits for a node that was not silent before.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A longer report would not fit into a frame between members.
 const REPORT_BYTES_MAX: usize = 15 << 20;
@@ -52,7 +52,7 @@ async fn ask(node: &NodeHandle, member: NodeId, content: Bytes) -> Option<Report
     if !node.hears(member) {
         return None;
     }
-    let answer = timeout(PATIENCE, Host::call(node, member, content)).await.ok()??;
+    let answer = timeout(TIMEOUT, Host::call(node, member, content)).await.ok()??;
     read_apart(move || Ok(serde_json::from_slice(&answer).ok())).await.ok()?
 }
 

@@ -11,7 +11,7 @@ pub(crate) const SHIPMENT_BYTES: usize = 2 << 20;
 /// Memory of the effects that a relay reads at once.
 pub(crate) const READ_BYTES: usize = 8 << 20;
 /// How long a round waits for partitions that do not answer.
-pub const PATIENCE: Duration = Duration::from_millis(500);
+pub const TIMEOUT: Duration = Duration::from_millis(500);
 /// Partitions that the next rounds go on without. Each takes 52 bytes in the record of every round.
 /// If there are more, which the effects of one round can cause, all new effects wait.
 pub const BACKLOGS_MAX: usize = 4096;
@@ -27,8 +27,8 @@ pub const NOTED_ROWS_MAX: usize = 256;
 
 /// `max.message.bytes` of a changefeed's topic.
 pub const FEED_RECORD_BYTES: usize = 8 << 20;
-/// [`PATIENCE`] for changefeeds, whose bulk makes partitions slow.
-pub const FEED_PATIENCE: Duration = Duration::from_secs(5);
+/// [`TIMEOUT`] for changefeeds, whose bulk makes partitions slow.
+pub const FEED_TIMEOUT: Duration = Duration::from_secs(5);
 /// The feature level from which the records of changefeeds are packed, and stamped by the relay.
 pub const PACKS_LEVEL: u32 = 7;
 /// [`ROUND_BYTES`] for packs.

@@ -205,7 +205,7 @@ impl Relay {
         self.topics.clear();
     }
 
-    /// [`crate::limits::PATIENCE`] has passed since the last round was recorded, or since the last
+    /// [`crate::limits::TIMEOUT`] has passed since the last round was recorded, or since the last
     /// call. Rounds go on without the groups that have not answered yet.
     pub fn on_silence(&mut self) {
         self.unanswered.on_silence();

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use sql_rows::Timestamp;
 pub use sql_transactions::Attempt;
-use sql_transactions::{LockMode, Patience, WantedLock};
+use sql_transactions::{LockMode, WaitPolicy, WantedLock};
 use sql_types::error::Error;
 
 /// Names the session that holds a lock.
@@ -82,7 +82,7 @@ pub trait Locks: Send + Sync {
 /// Locks that all nodes are to know. [`Locks::unlock`] frees them, too.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockRequest {
-    pub patience: Patience,
+    pub wait_policy: WaitPolicy,
     /// How many are needed, if others are skipped.
     pub enough: usize,
     /// When the rows were read.

@@ -6,7 +6,7 @@
 //! (`table_reservations`).
 
 use crate::commit::ask;
-use crate::limits::{RESERVED_MAX, RESERVING_PATIENCE, SIGN_INTERVAL, SIGN_PATIENCE};
+use crate::limits::{RESERVED_MAX, RESERVING_TIMEOUT, SIGN_INTERVAL, SIGN_TIMEOUT};
 use crate::settlement::Obstacle;
 use crate::waiting::look;
 use crate::{Tables, lock};
@@ -116,7 +116,7 @@ impl Tables {
             // Boxed: each statement makes this function's future, and few come here.
             let Some(obstacle) = Box::pin(self.send_wanted(host, attempts)).await else { return };
             Box::pin(self.give_back(host, attempts)).await;
-            let give_up = *give_up.get_or_insert(host.now().after(RESERVING_PATIENCE));
+            let give_up = *give_up.get_or_insert(host.now().after(RESERVING_TIMEOUT));
             if !Box::pin(self.pass(&**host, obstacle, give_up)).await {
                 // A table may be locked. Then the commit waits, where a deadlock is found.
                 return lock(&attempts.reserved).rows.forget_refusals();
@@ -231,14 +231,14 @@ impl Tables {
         // It may have reserved rows in many groups. A holder that is alive after all gives another
         // sign soon.
         let is_dead = *lock(&self.dead) == Some(transaction);
-        let patience = if is_dead { 2 * SIGN_INTERVAL } else { SIGN_PATIENCE };
+        let timeout = if is_dead { 2 * SIGN_INTERVAL } else { SIGN_TIMEOUT };
         let (mut last, mut since) = (None, host.now());
         loop {
             let renewed = look(host, group, move |reader| reader.reservation(transaction)).await?;
             let Some(renewed) = renewed else { return Ok(()) };
             if last.replace(renewed) != Some(renewed) {
                 since = host.now();
-            } else if host.now().since(since) > patience {
+            } else if host.now().since(since) > timeout {
                 *lock(&self.dead) = Some(transaction);
                 let release = ShardCommand::Release { transaction, renewed: Some(renewed) };
                 let released = host.write(group, Command::Shard(release)).await;

@@ -281,7 +281,7 @@ impl Tables {
         let known = routes.as_ref().map_or(&[][..], |routes| &routes.groups()[1..]);
         let mut missing = self.hear_from(host, first, known.iter().copied()).await?;
         let open = async || {
-            let opened = self.patiently(host, || self.open_first(host, Own::Shared)).await;
+            let opened = self.with_retries(host, || self.open_first(host, Own::Shared)).await;
             opened.map(|(_, reader)| reader).map_err(|error| error.to_string())
         };
         let mut reader = open().await?;

@@ -19,7 +19,7 @@ pub(crate) const SILENCE: Duration = Duration::from_secs(2);
 /// Pause before a silent group is asked again.
 pub(crate) const LISTENING_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a transaction that is prepared may keep others waiting before they have it decided.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause before a transaction looks again whether rows have arrived in their new group.
 pub(crate) const SHARD_INTERVAL: Duration = Duration::from_millis(2);
 /// How long the records of finished transactions are collected before they are removed.
@@ -27,10 +27,10 @@ pub(crate) const FORGET_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause before something is tried again that has failed half-way.
 pub(crate) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A move is finished by another member when it was found half-way this often.
-pub(crate) const MOVE_PATIENCE: u32 = 5;
+pub(crate) const MOVE_SIGHTINGS: u32 = 5;
 /// A copy for a move that did not grow is given up when it was found this often: after five
 /// minutes.
-pub(crate) const COPY_PATIENCE: u32 = 150;
+pub(crate) const COPY_SIGHTINGS: u32 = 150;
 /// How often a member looks for transactions and moves that were left unfinished.
 pub(crate) const CARE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a statement looks for a member whose copy of a group it can use, if this one has none.
@@ -57,15 +57,15 @@ pub(crate) const COUNTED_ROWS: usize = 1_000;
 /// How often a statement that has reserved rows says that it is still there …
 pub(crate) const SIGN_INTERVAL: Duration = Duration::from_secs(1);
 /// … after how long without a sign others end its reservation …
-pub(crate) const SIGN_PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const SIGN_TIMEOUT: Duration = Duration::from_secs(5);
 /// … and how long it keeps others waiting. They give up after [`CLUSTER_TIMEOUT`]. Locked tables
 /// have no such limit: their writers wait at the leader of the locks.
 pub(crate) const RESERVED_MAX: Duration = Duration::from_secs(20);
 /// How long a statement waits for the reservations of others before it runs without its own.
-pub(crate) const RESERVING_PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const RESERVING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// After how long without a sign of life others discard a stage. An election takes less.
-pub(crate) const STAGE_PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const STAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a transaction waits for a reservation before it gives up its stages.
 pub(crate) const STAGED_WAIT: Duration = Duration::from_secs(2);
 /// Pause before a transaction asks again whether a group has room for its stage.
@@ -107,7 +107,7 @@ pub(crate) const RECALL_WAIT: Duration = Duration::from_millis(500);
 /// A member whose connection is refused so often in a row has stopped, and loses its row locks.
 pub(crate) const REFUSED_CALLS: u32 = 3;
 /// A writer that gets no answer for so long goes on with the locks of its node.
-pub(crate) const WRITER_PATIENCE: Duration = Duration::from_secs(8);
+pub(crate) const WRITER_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long a member may take to answer a call about locks …
 pub const LOCK_CALL: Duration = Duration::from_secs(1);
 /// … and after how long a silent one loses the locks of its sessions.
@@ -126,7 +126,7 @@ pub(crate) const COUNTER_CALL: Duration = Duration::from_secs(1);
 /// Pause before a request to a counter is sent again …
 pub(crate) const COUNTER_INTERVAL: Duration = Duration::from_millis(30);
 /// … and after how long the session uses the sequence's row instead.
-pub(crate) const COUNTER_PATIENCE: Duration = Duration::from_secs(8);
+pub(crate) const COUNTER_TIMEOUT: Duration = Duration::from_secs(8);
 /// A counter that has given no number for this long is written back within as long again.
 pub(crate) const COUNTER_IDLE: Duration = Duration::from_secs(1);
 /// Most counters of a member. Further sequences use their rows.
@@ -159,8 +159,8 @@ const _: () = assert!(
     sql_rows::limits::RETENTION.as_secs() / 2 < SETTLING_ROUNDS * SPREAD_INTERVAL.as_secs()
 );
 const _: () = assert!(RECALL_WAIT.as_millis() < LOCK_CALL.as_millis());
-const _: () = assert!(LOCK_SILENCE.as_secs() + LOCK_CALL.as_secs() < WRITER_PATIENCE.as_secs());
+const _: () = assert!(LOCK_SILENCE.as_secs() + LOCK_CALL.as_secs() < WRITER_TIMEOUT.as_secs());
 const _: () = assert!(COUNTER_WAIT.as_millis() < COUNTER_CALL.as_millis());
 const _: () = assert!(2 * PART_BYTES < replica::COMMAND_BYTES);
 const _: () = assert!(RESERVED_MAX.as_secs() < CLUSTER_TIMEOUT.as_secs());
-const _: () = assert!(SIGN_PATIENCE.as_secs() < RESERVING_PATIENCE.as_secs());
+const _: () = assert!(SIGN_TIMEOUT.as_secs() < RESERVING_TIMEOUT.as_secs());

@@ -23,7 +23,7 @@ use mutants::{Bug, planted};
 use sql_rows::{Command, Commit, Direction, Outcome, Read, Reader, Span, Timestamp, Write};
 use sql_transactions::{
     Admission, Delegations, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Grant, LockAnswer, LockAsk,
-    LockCall, LockKeeper, LockName, Locked, OpenChanges, Patience, Route, Scope, SessionReport,
+    LockCall, LockKeeper, LockName, Locked, OpenChanges, Route, Scope, SessionReport, WaitPolicy,
     Wakes, WantedLock, guard_key,
 };
 use std::collections::BTreeMap;
@@ -443,7 +443,7 @@ impl Tables {
             let places = std::mem::take(&mut locked.taken);
             let keys: Vec<&Bytes> = places.iter().map(|place| &ask.locks[*place].key).collect();
             // A session that has to wait gets its index later.
-            let reads_next = locked.end == GivenEnd::Whole || ask.patience != Patience::Waits;
+            let reads_next = locked.end == GivenEnd::Whole || ask.wait_policy != WaitPolicy::Waits;
             let has_scope = |lock: &WantedLock| Scope::of(&lock.key).is_some();
             let wants_index = ask.wants_index && reads_next && ask.locks.iter().any(has_scope);
             let Some((changed, index)) = self.changed(&**host, &keys, wants_index).await else {
@@ -454,7 +454,7 @@ impl Tables {
             };
             let (mut stale, at) = (Vec::new(), |place| u32::try_from(place).unwrap_or(u32::MAX));
             for (place, changed) in places.into_iter().zip(changed) {
-                if ask.patience == Patience::Skips && changed > ask.seen {
+                if ask.wait_policy == WaitPolicy::Skips && changed > ask.seen {
                     stale.extend(ask.locks[place].names());
                 } else {
                     taken.push((at(place), changed));

@@ -6,7 +6,7 @@
 
 use crate::limits::{
     ASKED_BYTES_MAX, CLUSTER_TIMEOUT, DELEGATIONS_LEVEL, LOCK_BYTES_MAX, LOCK_CALL, LOCK_INTERVAL,
-    LOCKS_LEVEL, RETRY_INTERVAL, WRITER_PATIENCE,
+    LOCKS_LEVEL, RETRY_INTERVAL, WRITER_TIMEOUT,
 };
 use crate::{Tables, lock};
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use mutants::{Bug, planted};
 use sql_rows::Timestamp;
 use sql_transactions::{
     FreedLocks, Given, GivenEnd, Grant, Handover, LockAnswer, LockAsk, LockCall, LockMode,
-    LockName, Patience, Recall, Scope, SessionLock, SessionReport, WantedLock, is_advisory,
+    LockName, Recall, Scope, SessionLock, SessionReport, WaitPolicy, WantedLock, is_advisory,
 };
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -28,7 +28,7 @@ use tasks::{Host, Pending, SharedHost};
 #[derive(Clone, Debug)]
 pub struct LockWish {
     pub session: u64,
-    pub patience: Patience,
+    pub wait_policy: WaitPolicy,
     /// How many it needs, if it skips some.
     pub enough: usize,
     /// When the rows were read. Those that were changed later are skipped.
@@ -289,7 +289,7 @@ impl<'a> Asking<'a> {
             state.bytes += lock.names().map(add).sum::<usize>();
         }
         if let GivenEnd::Held(place) = given.end
-            && self.wish.patience == Patience::Waits
+            && self.wish.wait_policy == WaitPolicy::Waits
         {
             own.waits_for = self.wish.locks.get(place as usize).cloned();
         }
@@ -366,7 +366,7 @@ impl Tables {
         let can_do_without = self.delegates_locks(&**host)
             && wish.locks.iter().all(|lock| Scope::of(&lock.key).is_some());
         let give_up =
-            host.now().after(if can_do_without { WRITER_PATIENCE } else { CLUSTER_TIMEOUT });
+            host.now().after(if can_do_without { WRITER_TIMEOUT } else { CLUSTER_TIMEOUT });
         while host.now() < give_up {
             let asking = Asking::begin(&self.locks, &wish);
             let call = LockCall::Ask(self.ask_of(&**host, &wish));
@@ -411,7 +411,7 @@ impl Tables {
             turn: self.locks.turns.fetch_add(1, Ordering::Relaxed) + 1,
             delegates: self.delegates_locks(host),
             wants_index: self.follows_locks(host),
-            patience: wish.patience,
+            wait_policy: wish.wait_policy,
             enough: u32::try_from(wish.enough).unwrap_or(u32::MAX),
             seen: wish.seen,
             waits: wish.waits.clone(),

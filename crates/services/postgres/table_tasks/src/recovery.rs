@@ -5,7 +5,7 @@
 //! at every member, for the groups that the member leads. What it finds twice was left alone for a
 //! while. All that it does is harmless when it is done again.
 
-use crate::limits::{CARE_INTERVAL, COPY_PATIENCE, MOVE_PATIENCE};
+use crate::limits::{CARE_INTERVAL, COPY_SIGHTINGS, MOVE_SIGHTINGS};
 use crate::settlement::resolve;
 use crate::stage_care::OrphanedStages;
 use crate::{Tables, lock};
@@ -91,13 +91,13 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
         seen = found.iter().map(|(trace, _)| (trace.clone(), times(trace))).collect();
         let mut lines: BTreeMap<Line, Vec<Chore>> = BTreeMap::new();
         for (trace, chore) in found {
-            let patience = match chore {
+            let sightings_max = match chore {
                 // Its mover may only be slow, and another one would begin anew.
-                Chore::Move(..) => MOVE_PATIENCE,
-                Chore::Discard(..) => COPY_PATIENCE,
+                Chore::Move(..) => MOVE_SIGHTINGS,
+                Chore::Discard(..) => COPY_SIGHTINGS,
                 _ => 2,
             };
-            if seen[&trace] >= patience {
+            if seen[&trace] >= sightings_max {
                 lines.entry(chore.line()).or_default().push(chore);
             }
         }

@@ -7,7 +7,7 @@
 use crate::limits::{DELIVERY_TIMEOUT, FEED_REST, LEAD_INTERVAL, RELAY_REST, RETRY_INTERVAL};
 use crate::{Tables, workflow_starts};
 use clocks::{GroupId, LogIndex, Monotonic, Term};
-use outbox::limits::{FEED_PATIENCE, PATIENCE};
+use outbox::limits::{FEED_TIMEOUT, TIMEOUT};
 use outbox::{Action, Failures, Lane, Relay, Shipment, Topic};
 use replica::RequestError;
 use sql_rows::Reader;
@@ -62,13 +62,13 @@ async fn deliver(
     host.barrier_within(outbox, DELIVERY_TIMEOUT).await?;
     let mut relay = Relay::new(lane, outbox);
     let mut under_way = UnderWay::new();
-    let patience = if lane == Lane::Feeds { FEED_PATIENCE } else { PATIENCE };
-    let mut is_silent_at = host.now().after(patience);
+    let timeout = if lane == Lane::Feeds { FEED_TIMEOUT } else { TIMEOUT };
+    let mut is_silent_at = host.now().after(timeout);
     let mut rests_until = host.now();
     while host.leads(outbox) == Some(term) {
         if host.now() >= is_silent_at {
             relay.on_silence();
-            is_silent_at = host.now().after(patience);
+            is_silent_at = host.now().after(timeout);
         }
         let (seen, now) = (host.visible(outbox), host.wall_ms());
         // It may read many rows.
@@ -88,7 +88,7 @@ async fn deliver(
                 for _ in 0..under_way.len() {
                     hear(&mut relay, &mut under_way, ready(())).await?;
                 }
-                is_silent_at = host.now().after(patience);
+                is_silent_at = host.now().after(timeout);
             }
             Action::Describe(topics) => describe(host, &mut relay, topics).await?,
             Action::Refresh(topics) => {

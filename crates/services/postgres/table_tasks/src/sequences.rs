@@ -5,7 +5,7 @@
 //! arrive meanwhile for the next one. If no counter answers, the session uses the sequence's row.
 
 use crate::latch::Latch;
-use crate::limits::{COUNTER_CALL, COUNTER_INTERVAL, COUNTER_PATIENCE, REQUESTS_PER_CALL};
+use crate::limits::{COUNTER_CALL, COUNTER_INTERVAL, COUNTER_TIMEOUT, REQUESTS_PER_CALL};
 use crate::{Tables, lock};
 use clocks::GroupId;
 use sql_rows::Span;
@@ -45,7 +45,7 @@ impl Tables {
         requests: &[SequenceRequest],
     ) -> Vec<SequenceAnswer> {
         let mut answers = Vec::with_capacity(requests.len());
-        let give_up = host.now().after(COUNTER_PATIENCE);
+        let give_up = host.now().after(COUNTER_TIMEOUT);
         for some in requests.chunks(REQUESTS_PER_CALL) {
             let mut known = self.count_once(host, some).await;
             while known.contains(&None) && host.now() < give_up {

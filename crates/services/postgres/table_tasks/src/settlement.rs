@@ -3,7 +3,7 @@
 //! A coordinator that died leaves prepared parts behind. A transaction that meets one waits for a
 //! moment. Then it has the deciding group abort the other transaction, if that is not committed.
 
-use crate::limits::{PATIENCE, REMOTE_INTERVAL, SHARD_INTERVAL};
+use crate::limits::{REMOTE_INTERVAL, SHARD_INTERVAL, TIMEOUT};
 use crate::waiting::look;
 use crate::{Tables, lock, unread};
 use clocks::GroupId;
@@ -67,7 +67,7 @@ impl Tables {
     ) -> Result<(), String> {
         // It may have left parts in many groups, and a decision never changes.
         let is_decided = *lock(&self.decided) == Some(holder.transaction);
-        let give_up = host.now().after(if is_decided { Duration::ZERO } else { PATIENCE });
+        let give_up = host.now().after(if is_decided { Duration::ZERO } else { TIMEOUT });
         loop {
             let seen = host.visible(group);
             let engine = host.engine();

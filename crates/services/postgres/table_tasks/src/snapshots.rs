@@ -423,10 +423,10 @@ impl Tables {
         host: &dyn Host,
         missing: &BTreeSet<GroupId>,
     ) -> Result<Snapshots, StoreFailure> {
-        Box::pin(self.patiently(host, || self.open_all(host, missing))).await
+        Box::pin(self.with_retries(host, || self.open_all(host, missing))).await
     }
 
-    pub(crate) async fn patiently<T, Read: Future<Output = Result<T, StoreFailure>>>(
+    pub(crate) async fn with_retries<T, Read: Future<Output = Result<T, StoreFailure>>>(
         &self,
         host: &dyn Host,
         read: impl Fn() -> Read,

@@ -5,7 +5,7 @@
 //! is done twice.
 
 use crate::commit::ask;
-use crate::limits::{CARE_INTERVAL, REST_MAX, SIGN_INTERVAL, STAGE_PATIENCE};
+use crate::limits::{CARE_INTERVAL, REST_MAX, SIGN_INTERVAL, STAGE_TIMEOUT};
 use crate::waiting::look;
 use crate::{Tables, lock};
 use clocks::{GroupId, LogIndex, Monotonic};
@@ -138,7 +138,7 @@ impl Tables {
             }
             if last.replace(stage.renewed) != Some(stage.renewed) {
                 since = host.now();
-            } else if host.now().since(since) > STAGE_PATIENCE {
+            } else if host.now().since(since) > STAGE_TIMEOUT {
                 discard_if_silent(host, group, &stage).await?;
             }
             host.pause(SIGN_INTERVAL / 50).await;
@@ -213,7 +213,7 @@ impl OrphanedStages {
                 let known = before.get(&name).filter(|(known, _)| *known == stage);
                 let times = known.map_or(0, |(_, times)| times + 1);
                 let is_silent =
-                    stage.state == StageState::Open && CARE_INTERVAL * times >= STAGE_PATIENCE;
+                    stage.state == StageState::Open && CARE_INTERVAL * times >= STAGE_TIMEOUT;
                 if is_silent || (is_decided(&stage) && times > 0) {
                     let (tables, ending, stage) = (tables.clone(), host.clone(), stage.clone());
                     host.spawn(Box::pin(async move {

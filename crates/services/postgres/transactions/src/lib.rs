@@ -34,7 +34,7 @@ pub use delegations::{Admission, Delegation, Delegations, Extent, Grant, OwnDele
 pub use large_value::{LargeValue, REFERENCE_BYTES};
 pub use lock_call::{
     CommitNotice, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Handover, LockAnswer, LockAsk,
-    LockCall, Patience, SessionReport, guard_key,
+    LockCall, SessionReport, WaitPolicy, guard_key,
 };
 pub use lock_keeper::{LockKeeper, Locked, OpenChanges, Wakes};
 pub use lock_names::{LockMode, LockName, Scope, WantedLock, is_advisory};

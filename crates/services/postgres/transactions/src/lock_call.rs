@@ -14,7 +14,7 @@ use crate::lock_names::{LockMode, Scope, WantedLock};
 
 /// What a session does about a lock that others have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Patience {
+pub enum WaitPolicy {
     /// It asks again once the lock is free.
     Waits,
     /// It wants all locks or none.
@@ -36,7 +36,7 @@ pub struct LockAsk {
     pub delegates: bool,
     /// The answer should have a read index. From feature level 7.
     pub wants_index: bool,
-    pub patience: Patience,
+    pub wait_policy: WaitPolicy,
     /// How many locks it needs, if it skips some.
     pub enough: u32,
     /// A session that skips rows skips also those that were changed after this.
@@ -202,21 +202,21 @@ fn finish<T>(input: &Bytes, read: T) -> Reading<T> {
     if input.is_empty() { Ok(read) } else { Err(DecodeError("bytes follow its end")) }
 }
 
-impl Patience {
+impl WaitPolicy {
     fn code(self) -> u8 {
         match self {
-            Patience::Waits => 0,
-            Patience::Refuses => 1,
-            Patience::Skips => 2,
+            WaitPolicy::Waits => 0,
+            WaitPolicy::Refuses => 1,
+            WaitPolicy::Skips => 2,
         }
     }
 
-    fn get(input: &mut Bytes) -> Reading<Patience> {
+    fn get(input: &mut Bytes) -> Reading<WaitPolicy> {
         match get_u8(input)? {
-            0 => Ok(Patience::Waits),
-            1 => Ok(Patience::Refuses),
-            2 => Ok(Patience::Skips),
-            _ => Err(DecodeError("the patience is unknown")),
+            0 => Ok(WaitPolicy::Waits),
+            1 => Ok(WaitPolicy::Refuses),
+            2 => Ok(WaitPolicy::Skips),
+            _ => Err(DecodeError("the wait policy is unknown")),
         }
     }
 }
@@ -302,7 +302,7 @@ impl LockAsk {
             turn,
             delegates,
             wants_index,
-            patience: Patience::get(input)?,
+            wait_policy: WaitPolicy::get(input)?,
             enough: get_u32(input)?,
             seen: Timestamp(get_u64(input)?),
             waits: get_list(input, |input| Ok((get_u64(input)?, get_u64(input)?)))?,
@@ -317,7 +317,7 @@ impl LockAsk {
         if !self.delegates {
             out.put_u8(self.locks.iter().any(|lock| lock.mode.is_exclusive()).into());
         }
-        out.put_u8(self.patience.code());
+        out.put_u8(self.wait_policy.code());
         out.put_u32(self.enough);
         out.put_u64(self.seen.0);
         put_list(out, &self.waits, |out, (waiting, holder)| {
@@ -581,7 +581,7 @@ mod tests {
             turn: 3,
             delegates: false,
             wants_index: false,
-            patience: Patience::Skips,
+            wait_policy: WaitPolicy::Skips,
             enough: 4,
             seen: Timestamp(5),
             waits: vec![(6, 7)],

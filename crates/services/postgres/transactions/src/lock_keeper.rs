@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use clocks::NodeId;
 
-use crate::lock_call::{FreedLocks, GivenEnd, Handover, LockAsk, Patience, SessionReport};
+use crate::lock_call::{FreedLocks, GivenEnd, Handover, LockAsk, SessionReport, WaitPolicy};
 use crate::lock_names::{LockMode, Scope, WantedLock};
 use crate::{Attempt, LockTable};
 
@@ -199,7 +199,7 @@ impl LockKeeper {
     ) -> Locked {
         let mut taken = Vec::new();
         for (place, wanted) in ask.locks.iter().enumerate().skip(from) {
-            if ask.patience == Patience::Skips && taken.len() >= enough {
+            if ask.wait_policy == WaitPolicy::Skips && taken.len() >= enough {
                 return Locked { taken, examined: place, end: GivenEnd::Whole };
             }
             let at = u32::try_from(place).unwrap_or(u32::MAX);
@@ -208,7 +208,7 @@ impl LockKeeper {
                     taken.push(place);
                     continue;
                 }
-                Attempt::Held if ask.patience == Patience::Skips => continue,
+                Attempt::Held if ask.wait_policy == WaitPolicy::Skips => continue,
                 Attempt::Held => GivenEnd::Held(at),
                 Attempt::Deadlock => GivenEnd::Deadlock(at),
             };
@@ -226,7 +226,8 @@ impl LockKeeper {
             self.table.unlock(ask.session, &[]);
             return Attempt::Taken;
         }
-        let (is_exclusive, waits) = (wanted.mode.is_exclusive(), ask.patience == Patience::Waits);
+        let (is_exclusive, waits) =
+            (wanted.mode.is_exclusive(), ask.wait_policy == WaitPolicy::Waits);
         if wanted.mode == LockMode::WithKeys
             && let Some(name) =
                 wanted.names().find(|name| !self.table.can_take(ask.session, name, true))
@@ -382,14 +383,14 @@ mod tests {
     const ROWS: [Bytes; 3] =
         [Bytes::from_static(b"a"), Bytes::from_static(b"b"), Bytes::from_static(b"c")];
 
-    fn ask(session: u64, turn: u64, patience: Patience, keys: &[Bytes]) -> LockAsk {
+    fn ask(session: u64, turn: u64, wait_policy: WaitPolicy, keys: &[Bytes]) -> LockAsk {
         LockAsk {
             member: NodeId(session / 10),
             session,
             turn,
             delegates: true,
             wants_index: false,
-            patience,
+            wait_policy,
             enough: 1,
             seen: Timestamp(0),
             waits: Vec::new(),
@@ -418,12 +419,12 @@ mod tests {
     fn each_session_skips_what_others_have() {
         let mut keeper = LockKeeper::default();
         for (session, place) in [(10, 0), (20, 1), (30, 2)] {
-            let got = taken(&mut keeper, &ask(session, 1, Patience::Skips, &ROWS));
+            let got = taken(&mut keeper, &ask(session, 1, WaitPolicy::Skips, &ROWS));
             assert_eq!(got, (vec![place], GivenEnd::Whole));
         }
         let got = keeper
             .ask(
-                &ask(40, 1, Patience::Skips, &ROWS),
+                &ask(40, 1, WaitPolicy::Skips, &ROWS),
                 (0, 1),
                 &OpenChanges::new(),
                 &mut Wakes::new(),
@@ -431,7 +432,7 @@ mod tests {
             .expect("it asks");
         assert_eq!((got.taken, got.examined), (Vec::new(), 3));
         assert_eq!(free(&mut keeper, 20, 2, &ROWS), Wakes::new(), "none waits");
-        let got = taken(&mut keeper, &ask(40, 2, Patience::Skips, &ROWS));
+        let got = taken(&mut keeper, &ask(40, 2, WaitPolicy::Skips, &ROWS));
         assert_eq!(got, (vec![1], GivenEnd::Whole));
     }
 
@@ -439,30 +440,30 @@ mod tests {
     fn the_first_in_line_is_woken() {
         let mut keeper = LockKeeper::default();
         let row = &ROWS[..1];
-        taken(&mut keeper, &ask(10, 1, Patience::Waits, row));
+        taken(&mut keeper, &ask(10, 1, WaitPolicy::Waits, row));
         for session in [20, 30, 20] {
-            let got = taken(&mut keeper, &ask(session, 1, Patience::Waits, row));
+            let got = taken(&mut keeper, &ask(session, 1, WaitPolicy::Waits, row));
             assert_eq!(got, (Vec::new(), GivenEnd::Held(0)));
         }
         assert_eq!(free(&mut keeper, 10, 2, row), [(NodeId(2), vec![20])].into());
         // It has left meanwhile, so the next one is.
         assert_eq!(free(&mut keeper, 20, 2, row), [(NodeId(3), vec![30])].into());
-        assert_eq!(taken(&mut keeper, &ask(30, 1, Patience::Waits, row)).0, [0]);
+        assert_eq!(taken(&mut keeper, &ask(30, 1, WaitPolicy::Waits, row)).0, [0]);
     }
 
     #[test]
     fn calls_that_come_late_change_nothing() {
         let mut keeper = LockKeeper::default();
-        taken(&mut keeper, &ask(10, 1, Patience::Waits, &ROWS));
+        taken(&mut keeper, &ask(10, 1, WaitPolicy::Waits, &ROWS));
         // The session has freed the locks in its turn 2, and taken them again.
-        taken(&mut keeper, &ask(10, 3, Patience::Waits, &ROWS));
+        taken(&mut keeper, &ask(10, 3, WaitPolicy::Waits, &ROWS));
         free(&mut keeper, 10, 2, &ROWS);
-        let others = ask(20, 1, Patience::Refuses, &ROWS);
+        let others = ask(20, 1, WaitPolicy::Refuses, &ROWS);
         assert_eq!(taken(&mut keeper, &others).1, GivenEnd::Held(0));
         free(&mut keeper, 10, 4, &ROWS);
         assert_eq!(
             keeper.ask(
-                &ask(10, 3, Patience::Waits, &ROWS),
+                &ask(10, 3, WaitPolicy::Waits, &ROWS),
                 (0, 1),
                 &OpenChanges::new(),
                 &mut Wakes::new()
@@ -476,10 +477,10 @@ mod tests {
     #[test]
     fn a_late_unlock_leaves_a_later_request_in_line() {
         let (mut keeper, row) = (LockKeeper::default(), &ROWS[..1]);
-        taken(&mut keeper, &ask(10, 1, Patience::Waits, row));
+        taken(&mut keeper, &ask(10, 1, WaitPolicy::Waits, row));
         free(&mut keeper, 10, 2, row);
-        taken(&mut keeper, &ask(20, 1, Patience::Waits, row));
-        assert_eq!(taken(&mut keeper, &ask(10, 4, Patience::Waits, row)).1, GivenEnd::Held(0));
+        taken(&mut keeper, &ask(20, 1, WaitPolicy::Waits, row));
+        assert_eq!(taken(&mut keeper, &ask(10, 4, WaitPolicy::Waits, row)).1, GivenEnd::Held(0));
         free(&mut keeper, 10, 3, row);
         assert_eq!(free(&mut keeper, 20, 2, row), [(NodeId(1), vec![10])].into());
     }
@@ -488,10 +489,10 @@ mod tests {
     #[test]
     fn a_session_that_gives_up_during_a_recall_gets_no_lock() {
         let mut keeper = LockKeeper::default();
-        let [freed, replaced] = [10, 20].map(|session| ask(session, 1, Patience::Waits, &ROWS));
+        let [freed, replaced] = [10, 20].map(|session| ask(session, 1, WaitPolicy::Waits, &ROWS));
         keeper.expect(&freed);
         free(&mut keeper, 10, 2, &ROWS);
-        taken(&mut keeper, &ask(20, 2, Patience::Waits, &[Bytes::from_static(b"other")]));
+        taken(&mut keeper, &ask(20, 2, WaitPolicy::Waits, &[Bytes::from_static(b"other")]));
         for late in [freed, replaced] {
             assert_eq!(keeper.ask(&late, (0, 1), &OpenChanges::new(), &mut Wakes::new()), None);
         }
@@ -502,40 +503,40 @@ mod tests {
         let (mut keeper, row) = (LockKeeper::default(), &ROWS[..1]);
         let shares = |session| LockAsk {
             locks: in_mode(row, LockMode::Shared),
-            ..ask(session, 1, Patience::Waits, row)
+            ..ask(session, 1, WaitPolicy::Waits, row)
         };
         [10, 20].iter().for_each(|session| _ = taken(&mut keeper, &shares(*session)));
-        assert_eq!(taken(&mut keeper, &ask(10, 2, Patience::Waits, row)).1, GivenEnd::Held(0));
+        assert_eq!(taken(&mut keeper, &ask(10, 2, WaitPolicy::Waits, row)).1, GivenEnd::Held(0));
         assert_eq!(taken(&mut keeper, &shares(30)).1, GivenEnd::Held(0));
         assert_eq!(free(&mut keeper, 10, 3, &[]), [(NodeId(3), vec![30])].into());
         [20, 30].iter().for_each(|session| _ = free(&mut keeper, *session, 2, row));
-        assert_eq!(taken(&mut keeper, &ask(40, 1, Patience::Refuses, row)).1, GivenEnd::Held(0));
+        assert_eq!(taken(&mut keeper, &ask(40, 1, WaitPolicy::Refuses, row)).1, GivenEnd::Held(0));
     }
 
     #[test]
     fn a_deadlock_over_two_members_is_found() {
         let mut keeper = LockKeeper::default();
-        taken(&mut keeper, &ask(10, 1, Patience::Waits, &ROWS[..1]));
-        taken(&mut keeper, &ask(20, 1, Patience::Waits, &ROWS[1..2]));
-        let got = taken(&mut keeper, &ask(10, 1, Patience::Waits, &ROWS[1..2]));
+        taken(&mut keeper, &ask(10, 1, WaitPolicy::Waits, &ROWS[..1]));
+        taken(&mut keeper, &ask(20, 1, WaitPolicy::Waits, &ROWS[1..2]));
+        let got = taken(&mut keeper, &ask(10, 1, WaitPolicy::Waits, &ROWS[1..2]));
         assert_eq!(got.1, GivenEnd::Held(0));
-        let got = taken(&mut keeper, &ask(20, 1, Patience::Waits, &ROWS[..1]));
+        let got = taken(&mut keeper, &ask(20, 1, WaitPolicy::Waits, &ROWS[..1]));
         assert_eq!(got.1, GivenEnd::Deadlock(0));
     }
 
     #[test]
     fn sessions_that_are_gone_lose_their_locks() {
         let mut keeper = LockKeeper::default();
-        taken(&mut keeper, &ask(10, 1, Patience::Waits, &ROWS[..1]));
-        taken(&mut keeper, &ask(11, 1, Patience::Waits, &ROWS[1..2]));
+        taken(&mut keeper, &ask(10, 1, WaitPolicy::Waits, &ROWS[..1]));
+        taken(&mut keeper, &ask(11, 1, WaitPolicy::Waits, &ROWS[1..2]));
         let round = keeper.begin_round();
-        taken(&mut keeper, &ask(12, 1, Patience::Waits, &ROWS[2..]));
-        taken(&mut keeper, &ask(20, 1, Patience::Waits, &ROWS[1..2]));
+        taken(&mut keeper, &ask(12, 1, WaitPolicy::Waits, &ROWS[2..]));
+        taken(&mut keeper, &ask(20, 1, WaitPolicy::Waits, &ROWS[1..2]));
         let report = [SessionReport { session: 10, locks: Vec::new() }];
         let mut wakes = Wakes::new();
         keeper.on_report(NodeId(1), round, &report, &mut wakes);
         assert_eq!(wakes, [(NodeId(2), vec![20])].into());
-        let others = ask(20, 2, Patience::Skips, &ROWS);
+        let others = ask(20, 2, WaitPolicy::Skips, &ROWS);
         assert_eq!(
             keeper
                 .ask(&others, (0, 3), &OpenChanges::new(), &mut Wakes::new())
@@ -558,7 +559,7 @@ mod tests {
         let (row, keys) = (&ROWS[..1], &[LockName::KeysOf(&ROWS[0]).key()][..]);
         let wants = |session, keys, mode| LockAsk {
             locks: in_mode(keys, mode),
-            ..ask(session, 1, Patience::Waits, keys)
+            ..ask(session, 1, WaitPolicy::Waits, keys)
         };
         let (refers, updates) =
             (wants(10, keys, LockMode::Shared), wants(10, row, LockMode::Exclusive));
@@ -580,9 +581,9 @@ mod tests {
     fn a_member_that_is_down_keeps_only_its_advisory_locks() {
         let mut keeper = LockKeeper::default();
         let keys = [LockName::Advisory(b"a").key(), LockName::Writers(20).key()];
-        taken(&mut keeper, &ask(10, 1, Patience::Waits, &keys));
+        taken(&mut keeper, &ask(10, 1, WaitPolicy::Waits, &keys));
         keeper.end_scoped(NodeId(1), &mut Wakes::new());
-        assert_eq!(taken(&mut keeper, &ask(20, 1, Patience::Skips, &keys)).0, [1]);
+        assert_eq!(taken(&mut keeper, &ask(20, 1, WaitPolicy::Skips, &keys)).0, [1]);
     }
 
     #[test]
@@ -593,9 +594,9 @@ mod tests {
             keeper.restore(NodeId(session / 10), &[SessionReport { session, locks }]);
         }
         free(&mut keeper, 10, 1, &row);
-        assert_eq!(taken(&mut keeper, &ask(30, 1, Patience::Refuses, &row)).1, GivenEnd::Held(0));
+        assert_eq!(taken(&mut keeper, &ask(30, 1, WaitPolicy::Refuses, &row)).1, GivenEnd::Held(0));
         free(&mut keeper, 20, 1, &row);
-        assert_eq!(taken(&mut keeper, &ask(30, 2, Patience::Refuses, &row)).0, [0]);
+        assert_eq!(taken(&mut keeper, &ask(30, 2, WaitPolicy::Refuses, &row)).0, [0]);
     }
 
     #[test]
@@ -603,7 +604,7 @@ mod tests {
         let mut keeper = LockKeeper::default();
         let locks = vec![(ROWS[0].clone(), true)];
         keeper.restore(NodeId(1), &[SessionReport { session: 10, locks }]);
-        let others = ask(20, 1, Patience::Refuses, &ROWS[..1]);
+        let others = ask(20, 1, WaitPolicy::Refuses, &ROWS[..1]);
         assert_eq!(taken(&mut keeper, &others).1, GivenEnd::Held(0));
         free(&mut keeper, 10, 1, &ROWS);
         assert_eq!(taken(&mut keeper, &others).0, [0]);

@@ -67,8 +67,8 @@ impl Call {
     ///
     /// # Errors
     /// The text for the client.
-    pub fn patience(&self) -> Result<Option<Duration>, &'static str> {
-        patience(&self.arguments)
+    pub fn max_wait(&self) -> Result<Option<Duration>, &'static str> {
+        max_wait(&self.arguments)
     }
 
     /// Whether its words can be right, whatever the keys hold.
@@ -167,7 +167,7 @@ fn waiting(arguments: &[Bytes]) -> Option<Waiting> {
     find(arguments.first()?).ok()?.waiting
 }
 
-fn patience(arguments: &[Bytes]) -> Result<Option<Duration>, &'static str> {
+fn max_wait(arguments: &[Bytes]) -> Result<Option<Duration>, &'static str> {
     const NO_TIMEOUT: &str = "ERR timeout is not a float or out of range";
     const NO_INTEGER: &str = "ERR timeout is not an integer or out of range";
     const NEGATIVE: &str = "ERR timeout is negative";
@@ -195,8 +195,8 @@ fn patience(arguments: &[Bytes]) -> Result<Option<Duration>, &'static str> {
 }
 
 /// Within a transaction nobody waits, but a wrong timeout is still wrong.
-pub(crate) fn check_patience(call: &[Bytes]) -> crate::failure::Result<()> {
-    patience(call).map(drop).or_else(refuse)
+pub(crate) fn check_timeout(call: &[Bytes]) -> crate::failure::Result<()> {
+    max_wait(call).map(drop).or_else(refuse)
 }
 
 #[cfg(test)]

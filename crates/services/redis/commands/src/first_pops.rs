@@ -3,7 +3,7 @@
 
 use crate::answer::Answer;
 use crate::arguments::{Arguments, has_word, positive};
-use crate::awaited::{WaitedKeys, Waiting, check_patience};
+use crate::awaited::{WaitedKeys, Waiting, check_timeout};
 use crate::command::Access::{Free, Write};
 use crate::command::Merging::Refused;
 use crate::command::{Command, command};
@@ -97,7 +97,7 @@ fn pop_lists(
 }
 
 fn pop_list(state: &mut State<'_>, call: &[Bytes], side: Side) -> Result<Answer> {
-    check_patience(call)?;
+    check_timeout(call)?;
     let found = pop_lists(state, &call[1..call.len() - 1], side, 1)?;
     Ok(found
         .map_or(Answer::NullList, |(key, taken)| Answer::texts(std::iter::once(key).chain(taken))))
@@ -112,17 +112,17 @@ fn right(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 }
 
 fn move_element(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    check_patience(call)?;
+    check_timeout(call)?;
     lists::move_element(state, call)
 }
 
 fn pop_push(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    check_patience(call)?;
+    check_timeout(call)?;
     move_between(state, call, Side::Right, Side::Left)
 }
 
 fn pop_sorted(state: &mut State<'_>, call: &[Bytes], is_back: bool) -> Result<Answer> {
-    check_patience(call)?;
+    check_timeout(call)?;
     for key in &call[1..call.len() - 1] {
         let taken = take_ends(state, key, 1, is_back)?;
         if !taken.is_empty() {
@@ -174,7 +174,7 @@ fn counted(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 }
 
 fn counted_waiting(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    check_patience(call)?;
+    check_timeout(call)?;
     pop_counted_lists(state, &call[2..])
 }
 
@@ -205,7 +205,7 @@ fn counted_sorted(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 }
 
 fn counted_sorted_waiting(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    check_patience(call)?;
+    check_timeout(call)?;
     pop_counted_sorted(state, &call[2..])
 }
 

@@ -709,7 +709,7 @@ impl Connection {
         // A write has happened, so its answer is sent without a share too, but not for long.
         let is_unshared = self.out.len() > UNSHARED_ANSWER_BYTES && self.share.is_none();
         let slowest = Duration::from_secs((UNSHARED_ANSWER_BYTES / SLOWEST_CLIENT) as u64);
-        let patience = if is_unshared { UNSHARED_ANSWER_TIME } else { STALLED_CLIENT + slowest };
+        let timeout = if is_unshared { UNSHARED_ANSWER_TIME } else { STALLED_CLIENT + slowest };
         let (mut from, mut to) = tokio::io::split(&mut self.stream);
         let (mut left, taken) = (&self.out[..], Notify::new());
         let mut sending = pin!(async {
@@ -721,7 +721,7 @@ impl Connection {
             }
             to.flush().await
         });
-        let mut give_up = Instant::now() + patience;
+        let mut give_up = Instant::now() + timeout;
         let (mut reads_ahead, begins) = (true, Instant::now() + READ_AHEAD_DELAY);
         loop {
             let read = async {
@@ -738,7 +738,7 @@ impl Connection {
                 }
             }
             if !is_unshared {
-                give_up = Instant::now() + patience;
+                give_up = Instant::now() + timeout;
             }
         }
     }

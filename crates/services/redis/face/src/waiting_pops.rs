@@ -36,8 +36,8 @@ impl Connection {
         // Copies, because the arguments are parts of a larger request.
         let copied = call.arguments.iter().map(|argument| Bytes::copy_from_slice(argument));
         call.arguments = copied.collect();
-        let until = match call.patience() {
-            Ok(patience) => patience.map(|patience| Instant::now() + patience),
+        let until = match call.max_wait() {
+            Ok(max_wait) => max_wait.map(|max_wait| Instant::now() + max_wait),
             Err(why) => return Ok(Answer::Error(why.to_owned())),
         };
         if let Err(why) = call.check_words() {

@@ -64,14 +64,14 @@ pub(crate) async fn begin(call: &Call<'_>, file: &File, range: Range<u64>) -> Re
 
 impl Source {
     /// The next bytes, and the memory that counts them. Waits so long for memory.
-    async fn read(&mut self, patience: Duration) -> Result<(Vec<Bytes>, Memory)> {
+    async fn read(&mut self, timeout: Duration) -> Result<(Vec<Bytes>, Memory)> {
         let (connection, stride) = (&self.connection, self.stride());
         // A read takes the whole blocks that it lies in.
         let blocks = self.download.left() + 2 * self.block_bytes();
         let taken = stride.max(self.block_bytes()).min(blocks).min(self.file_bytes);
         let kept = taken.min(stride);
-        let memory = connection.reserve_within(kept, self.bounds.unsent, patience).await?;
-        let _rest = connection.reserve_within(taken - kept, self.bounds.read, patience).await?;
+        let memory = connection.reserve_within(kept, self.bounds.unsent, timeout).await?;
+        let _rest = connection.reserve_within(taken - kept, self.bounds.read, timeout).await?;
         let Some(blocks) = self.download.next_within(stride).await? else {
             return Ok((Vec::new(), memory));
         };

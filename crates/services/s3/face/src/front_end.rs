@@ -157,9 +157,9 @@ impl Connection {
         &self,
         bytes: u64,
         sixteenths: usize,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Memory> {
-        let give_up = Instant::now() + patience;
+        let give_up = Instant::now() + timeout;
         loop {
             let reserved = match bytes == 0 || self.sixteenths_taken() < sixteenths {
                 true => self.reserve(bytes as usize),

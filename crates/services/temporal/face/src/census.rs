@@ -6,7 +6,7 @@
 //! console. Not here: what is counted (`workflows::census`).
 
 use crate::limits::{
-    BREAKERS_ASKED, CENSUS_INTERVAL, CENSUS_REST_FACTOR, FIRST_CENSUS_AFTER, LEADER_PATIENCE,
+    BREAKERS_ASKED, CENSUS_INTERVAL, CENSUS_REST_FACTOR, FIRST_CENSUS_AFTER, LEADER_TIMEOUT,
     WATCHED_CENSUS_INTERVAL,
 };
 use crate::operator;
@@ -76,7 +76,7 @@ async fn count_all(node: &NodeHandle, shared: &Shared, group: GroupId) -> Result
             // A census matters most when something is wrong, so it does without the leader's word.
             if is_leader_there {
                 let asked = operator::flows(node, shared, &namespace, &limits.queue);
-                let answer = timeout(LEADER_PATIENCE, asked).await.ok().and_then(Result::ok);
+                let answer = timeout(LEADER_TIMEOUT, asked).await.ok().and_then(Result::ok);
                 is_leader_there = answer.is_some();
                 flows.extend(answer.map(|answer| (limits.queue, answer)));
             }

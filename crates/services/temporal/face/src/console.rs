@@ -4,7 +4,7 @@
 //! searches and schedules, which Temporal's own web UI shows.
 
 use crate::census::Counted;
-use crate::limits::{FINISHED_LISTED, FINISHED_OF_NAMESPACE, FIRST_CENSUS_PATIENCE, LISTED_BYTES};
+use crate::limits::{FINISHED_LISTED, FINISHED_OF_NAMESPACE, FIRST_CENSUS_TIMEOUT, LISTED_BYTES};
 use crate::refusals::of_read;
 use crate::shared::Shared;
 use node::data_page::first_rows;
@@ -74,7 +74,7 @@ async fn overview(
     if is_used {
         shared.censuses.wanted.notify_one();
         let is_whole = |all: &BTreeMap<String, Arc<Counted>>| all.values().any(|one| one.is_whole);
-        drop(timeout(FIRST_CENSUS_PATIENCE, news.wait_for(is_whole)).await);
+        drop(timeout(FIRST_CENSUS_TIMEOUT, news.wait_for(is_whole)).await);
     }
     let latest = news.borrow().clone();
     let namespaces = latest.iter().map(|(name, counted)| namespace(name, counted));

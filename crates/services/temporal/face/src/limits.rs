@@ -59,9 +59,9 @@ pub(crate) const FIRST_CENSUS_AFTER: Duration = Duration::from_secs(5);
 /// A census rests so many times as long as it works: it takes 1 % of a processor.
 pub(crate) const CENSUS_REST_FACTOR: u32 = 99;
 /// How long a census waits for the leader's word on breakers.
-pub(crate) const LEADER_PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the console waits for the first census, before it shows what is counted so far.
-pub(crate) const FIRST_CENSUS_PATIENCE: Duration = Duration::from_millis(500);
+pub(crate) const FIRST_CENSUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Bytes of one of the console's lists, as JSON.
 pub(crate) const LISTED_BYTES: usize = 512 << 10;
 /// Namespaces and task queues with series of their own: the first ones by name.

@@ -46,12 +46,12 @@ mod tests {
     use std::sync::mpsc;
     use std::time::Duration;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     #[tokio::test(flavor = "current_thread")]
     async fn other_clients_are_served_during_a_read() {
         let (reads, (other, served)) = (LongReads::new(1), mpsc::channel());
-        let read = reads.run(move |_| served.recv_timeout(PATIENCE));
+        let read = reads.run(move |_| served.recv_timeout(TIMEOUT));
         let (read, _) = tokio::join!(read, async move { other.send(()) });
         assert_eq!(read.ok(), Some(Ok(())));
     }
@@ -66,6 +66,6 @@ mod tests {
             ended.send(())
         });
         tokio::time::timeout(Duration::from_millis(20), read).await.expect_err("it goes on");
-        assert_eq!(end.recv_timeout(PATIENCE), Ok(()));
+        assert_eq!(end.recv_timeout(TIMEOUT), Ok(()));
     }
 }

@@ -30,8 +30,8 @@ pub const PAYLOAD_BYTES: usize = 2 << 20;
 pub const TASK_TIMEOUT: Duration = Duration::from_secs(10);
 pub const TASK_TIMEOUT_MAX: Duration = Duration::from_secs(120);
 /// From the third attempt of a workflow task on, each has more time by twice as much.
-pub const TASK_PATIENCE: Duration = Duration::from_secs(5);
-pub const TASK_PATIENCE_MAX: Duration = Duration::from_secs(600);
+pub const EXTRA_TASK_TIME: Duration = Duration::from_secs(5);
+pub const EXTRA_TASK_TIME_MAX: Duration = Duration::from_secs(600);
 
 /// The runs of a workflow begin at least so far apart, so that a loop by mistake stays cheap.
 pub(crate) const RUN_INTERVAL_MS: u64 = 1000;

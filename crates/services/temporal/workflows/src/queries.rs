@@ -29,7 +29,7 @@ use temporal_api::workflowservice::v1::{
 };
 
 /// How long a question waits for a worker.
-const PATIENCE_MS: u64 = 60_000;
+const TIMEOUT_MS: u64 = 60_000;
 /// A question waits for the first task of a run that begins within this time.
 const BEGINS_SOON_MS: u64 = 10_000;
 /// From this attempt of a workflow task on, its worker seems unable to answer.
@@ -77,7 +77,7 @@ pub(crate) fn begin(
         return Err(Refusal::busy(text).into());
     }
     let id = work.number();
-    let due_ms = work.now_ms + PATIENCE_MS;
+    let due_ms = work.now_ms + TIMEOUT_MS;
     let record = QueryRecord {
         face,
         ticket,

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use node::archive::{Archive, Error, Keys, Limits, Point, Target};
-use node::{ArchiveConfig, Patience, wall_now};
+use node::{ArchiveConfig, RetryPolicy, wall_now};
 
 use super::Failure;
 use super::archive::restore_progress::check_interrupted;
@@ -56,7 +56,7 @@ pub(super) async fn open_all(
     let config = ArchiveConfig::of(&settings).map_err(Failure::Usage)?.ok_or_else(unnamed)?;
     let store = match wait.is_zero() {
         true => config.location.open()?,
-        false => config.location.open_waiting(patience(wait))?,
+        false => config.location.open_waiting(retry_policy(wait))?,
     };
     let mut clusters = Archive::clusters(&*store).await?;
     clusters.retain(|cluster| choice.cluster.is_none_or(|chosen| chosen == *cluster));
@@ -73,7 +73,7 @@ pub(super) async fn open_all(
         .collect())
 }
 
-fn patience(limit: Duration) -> Patience {
+fn retry_policy(limit: Duration) -> RetryPolicy {
     let noticed = Mutex::new(None::<Instant>);
     let on_wait = move |error: &Error| {
         let mut noticed = noticed.lock().unwrap_or_else(PoisonError::into_inner);
@@ -83,7 +83,7 @@ fn patience(limit: Duration) -> Patience {
         }
         check_interrupted()
     };
-    Patience { limit, on_wait: Box::new(on_wait) }
+    RetryPolicy { limit, on_wait: Box::new(on_wait) }
 }
 
 /// The one archive that is meant. Its operations fail within seconds while the store is away.

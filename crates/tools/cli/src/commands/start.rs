@@ -49,13 +49,13 @@ fn stand_by(
     stop_with_stdin: bool,
 ) -> Result<(), Failure> {
     /// A standby can end at any point, so a long replay is not waited for.
-    const STOP_PATIENCE: Duration = Duration::from_secs(5);
+    const STOP_TIMEOUT: Duration = Duration::from_secs(5);
     let (stop, is_told) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
     let (stopping, telling) = (Arc::clone(&stop), Arc::clone(&is_told));
     let on_signal = move || {
         telling.store(true, Ordering::Release);
         stopping.notify_one();
-        std::thread::sleep(STOP_PATIENCE);
+        std::thread::sleep(STOP_TIMEOUT);
         std::process::exit(0);
     };
     stop_when_told(on_signal, stop_with_stdin)?;

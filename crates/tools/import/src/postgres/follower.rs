@@ -147,8 +147,8 @@ impl Follower<'_> {
         let (mut ticker, mut confirmed) = (Ticker::start(), Instant::now());
         while self.applier.position() < goal {
             let is_waiting = self.open.is_none() && self.received > self.applier.position();
-            let patience = if is_waiting { BATCH_PAUSE } else { STATUS_INTERVAL };
-            let message = self.stream.receive_within(patience)?;
+            let timeout = if is_waiting { BATCH_PAUSE } else { STATUS_INTERVAL };
+            let message = self.stream.receive_within(timeout)?;
             let is_idle = message.is_none();
             match message {
                 Some(message) if message.kind == b'd' => {

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::Import;
 use super::conninfo::{Conninfo, Side, Tls};
 use crate::failure::{Failure, Result, permanent};
-use crate::limits::{BUFFER_BYTES, SQL_PATIENCE};
+use crate::limits::{BUFFER_BYTES, SQL_TIMEOUT};
 use crate::transport::{self, cannot_connect};
 use crate::url::address;
 
@@ -73,7 +73,7 @@ impl Session {
             let login = Login { user, password, parameters, methods };
             let open = async {
                 let stream = connect(host, *port, &server.tls).await?;
-                SqlConnection::over(stream, login, SQL_PATIENCE).await.map_err(judged)
+                SqlConnection::over(stream, login, SQL_TIMEOUT).await.map_err(judged)
             };
             let opened = runtime.block_on(async { timeout(server.connect_time, open).await });
             let subject = format!("{} at {}", name(side), address(host, *port));

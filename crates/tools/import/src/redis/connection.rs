@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::server::Server;
 use crate::failure::{Failure, Result};
 use crate::limits::{
-    BUFFER_BYTES, CONNECT_TIME, REDIS_PATIENCE, REPLY_DEPTH_MAX, REPLY_LINE_BYTES_MAX,
+    BUFFER_BYTES, CONNECT_TIME, REDIS_TIMEOUT, REPLY_DEPTH_MAX, REPLY_LINE_BYTES_MAX,
     REPLY_TEXT_BYTES_MAX,
 };
 use crate::transport;
@@ -94,7 +94,7 @@ impl Connection {
             stream.write_all(&self.queued).await?;
             stream.flush().await
         };
-        let written = runtime.block_on(async { timeout(REDIS_PATIENCE, write).await? });
+        let written = runtime.block_on(async { timeout(REDIS_TIMEOUT, write).await? });
         self.queued.clear();
         written.map_err(|error| self.broken(&error))
     }
@@ -205,7 +205,7 @@ impl Reply {
 
 impl Read for Socket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.runtime.block_on(async { timeout(REDIS_PATIENCE, self.stream.read(buffer)).await? })
+        self.runtime.block_on(async { timeout(REDIS_TIMEOUT, self.stream.read(buffer)).await? })
     }
 }
 

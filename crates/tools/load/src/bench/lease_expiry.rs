@@ -27,7 +27,7 @@ const GRANTED_PER_SECOND: usize = 1_000;
 const HEAD_START: Duration = Duration::from_secs(9);
 
 /// How long the expiry may take. The report has the number of leases that are left then.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The second phase begins this long before the expiry.
 const LEAD: Duration = Duration::from_secs(5);
@@ -50,7 +50,7 @@ pub(super) async fn run(mut phases: Phases, leases: usize) -> Result<BenchReport
         loop {
             let left = count(&mut client).await?;
             let after = Instant::now().saturating_duration_since(ending);
-            if left == 0 || after > PATIENCE {
+            if left == 0 || after > TIMEOUT {
                 return Ok((left, after));
             }
             tokio::time::sleep(Duration::from_millis(200)).await;

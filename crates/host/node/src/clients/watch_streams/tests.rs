@@ -71,9 +71,9 @@ fn watch_key() -> WatchRequest {
 
 fn block_on<T>(future: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let patience = Duration::from_secs(20);
+    let max_wait = Duration::from_secs(20);
     runtime.expect("runtime").block_on(async {
-        tokio::time::timeout(patience, future).await.expect("within the test's patience")
+        tokio::time::timeout(max_wait, future).await.expect("within the test's timeout")
     })
 }
 

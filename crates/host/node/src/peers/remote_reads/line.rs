@@ -59,7 +59,7 @@ impl RemoteReads {
 
     /// Sends a request for a view. The result waits for the answer.
     pub(super) fn ask(&self, member: NodeId, snapshot: u64, read: Read) -> Awaited {
-        let patience = if read.opens().is_some() { OPENED_WITHIN } else { ANSWERED_WITHIN };
+        let timeout = if read.opens().is_some() { OPENED_WITHIN } else { ANSWERED_WITHIN };
         let (answer, answered) = sync_channel(1);
         let (counts, received) = (Arc::clone(&self.counts), Arc::clone(&self.counts));
         counts.reads.fetch_add(1, Ordering::Relaxed);
@@ -75,7 +75,7 @@ impl RemoteReads {
                 counts.on_front_ends.fetch_add(1, Ordering::Relaxed);
                 tracing::debug!("a front end waits for a node: {}", Backtrace::force_capture());
             }
-            match answered.recv_timeout(patience) {
+            match answered.recv_timeout(timeout) {
                 Ok(Found::Refused(why)) => Err(EngineError(format!("node {member}: {why}"))),
                 Ok(found) => {
                     memory::adopt(found.bytes());

@@ -12,8 +12,8 @@ fn groups_are_dealt_to_a_pool_of_any_size_and_keep_their_state() {
         let service = Service { kinds: vec![keyspace::kind()], ..Service::of_keys(PlainFace) };
         let node = Node::start(&plan.config(0), vec![service]).expect("the node starts");
         let handle = node.handle();
-        for group in block_on(tasks::found_groups(handle, kind, 3, PATIENCE)).expect("founded") {
-            let written = block_on(handle.write(group, put("key", ""), PATIENCE));
+        for group in block_on(tasks::found_groups(handle, kind, 3, TIMEOUT)).expect("founded") {
+            let written = block_on(handle.write(group, put("key", ""), TIMEOUT));
             let Ok(Outcome::Put { revision, .. }) = written else { panic!("{written:?}") };
             assert_eq!(revision, start + 1);
         }

@@ -164,7 +164,7 @@ fn certificates_are_exchanged_while_clients_are_connected() {
         let next = new.issue("next", &LOOPBACK);
         std::fs::copy(&next.certificate, &own.certificate).expect("copied");
         std::fs::copy(&next.key, &own.key).expect("copied");
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while let Err(error) = https_get(address, new.client(None), "/version").await {
             assert!(Instant::now() < until, "{error}");
             tokio::time::sleep(Duration::from_millis(50)).await;

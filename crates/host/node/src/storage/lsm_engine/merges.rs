@@ -34,7 +34,7 @@ pub(super) const REWRITE_FACTOR_MAX: u64 = 10;
 const NARROW_TABLE_BYTES: u64 = 4 << 10;
 
 /// How long a merge that frees space waits for readers of what was deleted a moment ago.
-const READERS_PATIENCE: Duration = Duration::from_secs(2);
+const READERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Longest pause between two merges that free space. Otherwise they rest three times as long as
 /// they have worked.
@@ -312,10 +312,10 @@ impl Shared {
 
     /// What readers still see cannot be freed, and most of them end soon.
     fn wait_for_readers(&self) {
-        let until = Instant::now() + READERS_PATIENCE;
+        let until = Instant::now() + READERS_TIMEOUT;
         let deleted_below = lock(&self.chores).deleted_below;
         while self.oldest_mark() < deleted_below && Instant::now() < until {
-            std::thread::sleep(READERS_PATIENCE / 100);
+            std::thread::sleep(READERS_TIMEOUT / 100);
         }
     }
 

@@ -604,9 +604,9 @@ fn survives_kill_9() {
             .stdout(Stdio::null())
             .spawn()
             .expect("the victim starts");
-        let patience = Instant::now() + Duration::from_secs(60);
+        let timeout = Instant::now() + Duration::from_secs(60);
         while std::fs::read_to_string(&flushed_file).unwrap_or_default() == before {
-            assert!(Instant::now() < patience, "the victim makes no progress");
+            assert!(Instant::now() < timeout, "the victim makes no progress");
             std::thread::sleep(Duration::from_millis(2));
         }
         std::thread::sleep(Duration::from_millis(7 * life));

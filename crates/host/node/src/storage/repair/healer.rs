@@ -20,7 +20,7 @@ use tokio::time::sleep;
 /// so that two damaged members do not go down together again and again.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the others must have been well before a value that none has sent costs the state.
-const VALUES_PATIENCE: Duration = Duration::from_secs(10);
+const VALUES_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often leadership is handed over, at most. It may come back from a damaged member.
 const HAND_OVER_INTERVAL: Duration = Duration::from_secs(5);
 /// A thread that stalls so soon after the start would do so after the next one too.
@@ -144,7 +144,7 @@ impl Healer {
         } else {
             let since = attempts.spared_since.get_or_insert_with(Instant::now);
             let is_first_look = since.elapsed() < ASK_INTERVAL;
-            if worst.kind != FileKind::Values || since.elapsed() >= VALUES_PATIENCE {
+            if worst.kind != FileKind::Values || since.elapsed() >= VALUES_TIMEOUT {
                 return true;
             } else if is_first_look {
                 // The value is probably being fetched just now.

@@ -19,9 +19,9 @@ use std::time::{Duration, Instant};
 use store::{Engine, EngineError, WriteBatch};
 
 /// How long a member waits for the others to spare it, if it cannot start with its state …
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// … and if it can.
-const SHORT_PATIENCE: Duration = Duration::from_secs(2);
+const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between two rounds of questions.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -49,7 +49,7 @@ impl Renewal<'_> {
     pub(crate) fn open<T>(&self, open: impl Fn() -> Result<T, String>) -> Result<T, String> {
         self.prepare_new_state()?;
         if let Some((kind, sentence)) = self.directory.take_damage_mark() {
-            match self.objection(SHORT_PATIENCE)? {
+            match self.objection(SHORT_TIMEOUT)? {
                 None => {
                     self.damage.count(kind);
                     self.discard(&sentence)?;
@@ -62,7 +62,7 @@ impl Renewal<'_> {
         }
         let opened = match open() {
             Err(sentence) if tells_of_damage(&sentence) => {
-                if let Some(why) = self.objection(PATIENCE)? {
+                if let Some(why) = self.objection(TIMEOUT)? {
                     return Err(format!(
                         "{sentence}; this node cannot get a new replica, since {why}: start the \
                          other nodes, or restore a backup"
@@ -80,14 +80,14 @@ impl Renewal<'_> {
     }
 
     /// Asks the other members until they can spare this one. Returns why not, if they cannot.
-    fn objection(&self, patience: Duration) -> Result<Option<String>, String> {
+    fn objection(&self, timeout: Duration) -> Result<Option<String>, String> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| format!("cannot start a runtime: {error}"))?;
         let (members, begun) = (self.directory.known_members(), Instant::now());
         let is_alone = members.iter().all(|member| member.id == self.others.own);
         loop {
             let objection = runtime.block_on(self.others.reports(members.clone())).objection();
-            if objection.is_none() || is_alone || begun.elapsed() >= patience {
+            if objection.is_none() || is_alone || begun.elapsed() >= timeout {
                 runtime.shutdown_background();
                 return Ok(objection);
             }

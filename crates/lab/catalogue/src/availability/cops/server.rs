@@ -107,12 +107,12 @@ impl Server {
 
     /// Sends the queued writes that are new or overdue, oldest first.
     pub(super) fn resend(&mut self, now: Now, out: &mut Out) {
-        let patience = self.setup.timing.timeout / 2;
+        let max_wait = self.setup.timing.timeout / 2;
         for (node, queue) in &mut self.queues {
             let mut writes = Vec::new();
             let window = queue.iter_mut().take(WINDOW_BATCHES * self.setup.timing.batch);
             for (version, due) in window.filter(|(_, due)| **due <= now.monotonic) {
-                *due = now.monotonic + patience;
+                *due = now.monotonic + max_wait;
                 writes.push(self.committed[version].clone());
             }
             for batch in writes.chunks(self.setup.timing.batch) {

@@ -9,7 +9,7 @@ use protocol::{NodeId, Now, Setup};
 
 pub(super) struct FailureDetector {
     me: NodeId,
-    patience: Duration,
+    max_wait: Duration,
     /// When the oldest unanswered request went to each peer.
     asked: BTreeMap<NodeId, Duration>,
 }
@@ -17,7 +17,7 @@ pub(super) struct FailureDetector {
 impl FailureDetector {
     /// A stand-in must answer before the client's own timeout.
     pub(super) fn new(setup: &Setup) -> FailureDetector {
-        FailureDetector { me: setup.me, patience: setup.timing.timeout / 2, asked: BTreeMap::new() }
+        FailureDetector { me: setup.me, max_wait: setup.timing.timeout / 2, asked: BTreeMap::new() }
     }
 
     pub(super) fn asked(&mut self, peer: NodeId, now: Now) {
@@ -31,7 +31,7 @@ impl FailureDetector {
     }
 
     pub(super) fn suspects(&self, peer: NodeId, now: Now) -> bool {
-        self.asked.get(&peer).is_some_and(|since| *since + self.patience <= now.monotonic)
+        self.asked.get(&peer).is_some_and(|since| *since + self.max_wait <= now.monotonic)
     }
 
     pub(super) fn suspected(&self, now: Now) -> Vec<NodeId> {

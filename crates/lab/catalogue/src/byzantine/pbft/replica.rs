@@ -17,7 +17,7 @@ use crate::byzantine::broadcast_after_sync;
 use crate::byzantine::client::Answer;
 use crate::byzantine::ledger::Ledger;
 use crate::byzantine::quorum::{leader, one_correct, quorum, reached_by};
-use crate::byzantine::timers::{Patience, Stall};
+use crate::byzantine::timers::{LeaderTimeout, Stall};
 
 pub(in crate::byzantine) struct Replica {
     setup: Setup,
@@ -36,7 +36,7 @@ pub(in crate::byzantine) struct Replica {
     checkpoints: BTreeMap<Sequence, BTreeMap<NodeId, Signed<Checkpoint>>>,
     ledger: Ledger,
     stall: Stall,
-    patience: Patience,
+    leader_timeout: LeaderTimeout,
 }
 
 #[derive(Default)]
@@ -82,7 +82,7 @@ impl Replica {
             checkpoints: BTreeMap::new(),
             ledger: Ledger::default(),
             stall: Stall::default(),
-            patience: Patience::default(),
+            leader_timeout: LeaderTimeout::default(),
         };
         records.into_iter().for_each(|record| replica.apply(record));
         replica.execute(out);
@@ -388,7 +388,7 @@ impl Replica {
         let joined =
             || self.view_changes.values().filter(|it| it.value().view >= self.view).count();
         if self.is_active() || joined() >= quorum(&self.setup) {
-            self.patience.watch(&self.ledger, Timer::ViewChange, &self.setup, out);
+            self.leader_timeout.watch(&self.ledger, Timer::ViewChange, &self.setup, out);
         }
         if !self.ledger.pending().is_empty() {
             self.stall.watch(&self.ledger, Timer::Stall, &self.setup, out);
@@ -398,7 +398,7 @@ impl Replica {
     fn start_view_change(&mut self, view: ViewNumber, out: &mut Out) {
         assert!(view > self.view, "views only grow");
         self.record(Record::Left { for_view: view }, out);
-        self.patience.give_up(Timer::ViewChange, out);
+        self.leader_timeout.give_up(Timer::ViewChange, out);
         broadcast_after_sync(self.setup.servers(), &self.view_change(out), out);
     }
 

@@ -1,5 +1,5 @@
 //! SWIM's load does not grow with the group, and Lifeguard keeps a slow member from accusing
-//! others. Phi's patience follows the regularity of a member's heartbeats.
+//! others. Phi's timeout follows the regularity of a member's heartbeats.
 
 use std::time::Duration;
 

@@ -125,7 +125,7 @@ fn declaration(index: u8) -> Command {
 }
 
 impl crate::client::Call for Program {
-    fn patience(&self, timeout: u64) -> u64 {
+    fn max_wait(&self, timeout: u64) -> u64 {
         timeout
     }
 

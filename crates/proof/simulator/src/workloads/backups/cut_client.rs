@@ -36,7 +36,7 @@ impl CutClient {
 }
 
 impl Call for TakeCut {
-    fn patience(&self, timeout: u64) -> u64 {
+    fn max_wait(&self, timeout: u64) -> u64 {
         2 * timeout
     }
 

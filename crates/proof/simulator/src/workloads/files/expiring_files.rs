@@ -144,7 +144,7 @@ impl Client for ExpiryWorker {
 }
 
 impl Call for ExpiryCall {
-    fn patience(&self, timeout: u64) -> u64 {
+    fn max_wait(&self, timeout: u64) -> u64 {
         4 * timeout + 5 * SECOND
     }
 

@@ -113,7 +113,7 @@ pub(super) enum Told {
 }
 
 impl Call for FileCall {
-    fn patience(&self, timeout: u64) -> u64 {
+    fn max_wait(&self, timeout: u64) -> u64 {
         4 * timeout + 5 * SECOND
     }
 

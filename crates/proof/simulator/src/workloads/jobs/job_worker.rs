@@ -127,7 +127,7 @@ impl JobWorker {
     }
 
     /// The heartbeat or the answer of its attempt, if one is due.
-    fn report(&mut self, now: Instant, patience: u64) -> Option<Action> {
+    fn report(&mut self, now: Instant, timeout: u64) -> Option<Action> {
         let running = self.running.as_mut()?;
         let (namespace, task_token) = (NAMESPACE.to_owned(), running.token.clone());
         let (calls, more) = (&self.calls, Ask::default());
@@ -150,7 +150,7 @@ impl JobWorker {
                 let end = RespondActivityTaskCanceledRequest { namespace, task_token, ..rest };
                 calls.propose(now, Call::CancelActivity, &end, more)
             }
-            _ if now.0 >= running.heartbeat_at.0 + patience / 3 => {
+            _ if now.0 >= running.heartbeat_at.0 + timeout / 3 => {
                 (self.asked, running.heartbeat_at) = (Asked::Heartbeat, now);
                 let rest = Default::default();
                 let beat = RecordActivityTaskHeartbeatRequest { namespace, task_token, ..rest };
@@ -224,8 +224,8 @@ impl JobWorker {
         if given.kind == GivenKind::Activity as i32 {
             let task = reading::activity_task(reader, given).expect("it is readable");
             let is_slow = site.answers_since_healing.is_none() && self.rng.chance(IS_SLOW);
-            let patience = site.patience_ms * MILLISECOND;
-            let time = if is_slow { self.rng.between(patience, 2 * patience) } else { 0 };
+            let timeout = site.timeout_ms * MILLISECOND;
+            let time = if is_slow { self.rng.between(timeout, 2 * timeout) } else { 0 };
             self.running = task.map(|task| Running {
                 job: task.workflow_execution.unwrap_or_default().workflow_id,
                 token: task.task_token,
@@ -309,7 +309,7 @@ impl Client for JobWorker {
         let site = judges.of::<Site>();
         site.workers.insert(self.calls.number, self.me.clone());
         self.work(now, site);
-        if let Some(action) = self.report(now, site.patience_ms * MILLISECOND) {
+        if let Some(action) = self.report(now, site.timeout_ms * MILLISECOND) {
             return self.calls.request(action);
         }
         let action = match std::mem::replace(&mut self.next, Next::Look) {
@@ -372,7 +372,7 @@ impl Client for JobWorker {
             if self.rng.chance(DIES) {
                 self.die(site);
             } else if self.rng.chance(STANDS_STILL) {
-                self.standstill = self.rng.between(1, 3) * site.patience_ms * MILLISECOND;
+                self.standstill = self.rng.between(1, 3) * site.timeout_ms * MILLISECOND;
             }
         }
         Ok(())

@@ -47,8 +47,8 @@ impl Client for Submitter {
         let action = match &self.job {
             _ if std::mem::take(&mut self.has_asked) => Action::LookAfter,
             Some(id) if !self.is_started => {
-                let patience_ms = site.patience_ms;
-                let outline = Outline { patience_ms, ..site.jobs[id].plan.outline() };
+                let timeout_ms = site.timeout_ms;
+                let outline = Outline { timeout_ms, ..site.jobs[id].plan.outline() };
                 let start = start_request(NAMESPACE, id, &outline);
                 self.has_asked = true;
                 self.calls.propose(now, Call::StartWorkflow, &start, Ask::default())

@@ -273,7 +273,7 @@ struct Calls {
 }
 
 impl Call for Calls {
-    fn patience(&self, timeout: u64) -> u64 {
+    fn max_wait(&self, timeout: u64) -> u64 {
         // It outlasts the pause of a process.
         timeout + 3 * SECOND
     }

@@ -69,7 +69,7 @@ struct Operation {
 }
 
 impl Call for Operation {
-    fn patience(&self, timeout: u64) -> u64 {
+    fn max_wait(&self, timeout: u64) -> u64 {
         timeout + 2 * SECOND
     }
 

@@ -19,7 +19,7 @@ use std::time::Duration;
 const ENDS: &str = "migrations end once faults end";
 
 /// Nanoseconds for all of it. The locks and reservations of dead processes take ten seconds to end.
-const PATIENCE: u64 = 90 * SECOND;
+const TIMEOUT: u64 = 90 * SECOND;
 /// Nanoseconds for the members to converge afterwards.
 const CONVERGENCE: u64 = 20 * SECOND;
 /// Mean nanoseconds between two transactions of a client.
@@ -83,7 +83,7 @@ fn begin(world: &mut World) {
     let slots = world.occupied();
     let migrations = Migration::ALL.into_iter().rev().collect();
     let progress = Progress { migrations, audits: slots.len(), ..Progress::default() };
-    let deadline = world.heap.now().after(PATIENCE);
+    let deadline = world.heap.now().after(TIMEOUT);
     let closing = Closing {
         deadline,
         progress: Arc::new(Mutex::new(progress)),

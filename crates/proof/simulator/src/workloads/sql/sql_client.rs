@@ -26,7 +26,7 @@ use std::sync::Arc;
 use store::Parcel;
 
 /// Nanoseconds for which a client waits. A migration outlasts a stall.
-const PATIENCE: u64 = 21 * SECOND;
+const TIMEOUT: u64 = 21 * SECOND;
 
 /// How often a migration is a copy, beside its share. Only the table's lock protects what it reads.
 const COPIES: Chance = Chance::percent(20);
@@ -135,8 +135,8 @@ impl Client for SqlClient {
 }
 
 impl Call for SqlCall {
-    fn patience(&self, _: u64) -> u64 {
-        PATIENCE
+    fn max_wait(&self, _: u64) -> u64 {
+        TIMEOUT
     }
 
     fn begin(self: Box<Self>, world: &mut World, sent: &Sent) {

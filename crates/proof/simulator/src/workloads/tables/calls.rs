@@ -20,8 +20,8 @@ use table_tasks::{
 use tasks::SharedHost;
 
 /// For how many of a client's timeouts a call may go on, and for how many nanoseconds a move.
-const CALL_PATIENCE: u64 = 4;
-const MOVE_PATIENCE: u64 = 20 * SECOND;
+const CALL_TIMEOUT: u64 = 4;
+const MOVE_TIMEOUT: u64 = 20 * SECOND;
 
 /// How often a process logs most transactions on rows in parts, and their size.
 const IN_PARTS: Chance = Chance::percent(15);
@@ -75,8 +75,8 @@ impl fmt::Debug for View {
 }
 
 impl Call for TableCall {
-    fn patience(&self, timeout: u64) -> u64 {
-        if matches!(self, TableCall::Move(..)) { MOVE_PATIENCE } else { CALL_PATIENCE * timeout }
+    fn max_wait(&self, timeout: u64) -> u64 {
+        if matches!(self, TableCall::Move(..)) { MOVE_TIMEOUT } else { CALL_TIMEOUT * timeout }
     }
 
     fn begin(self: Box<Self>, world: &mut World, sent: &Sent) {

@@ -67,7 +67,7 @@ pub(crate) enum Coordinated {
 
 impl Call for Coordinate {
     /// Members of a consumer group wait for each other.
-    fn patience(&self, timeout: u64) -> u64 {
+    fn max_wait(&self, timeout: u64) -> u64 {
         timeout
             * if matches!(self, Coordinate::Join { .. } | Coordinate::Sync { .. }) { 4 } else { 1 }
     }

@@ -56,7 +56,7 @@ impl OnBehalf {
     }
 
     /// The timeout that the client set, if any.
-    fn patience(&self) -> Option<Duration> {
+    fn max_wait(&self) -> Option<Duration> {
         deadline::asked(&self.metadata)
     }
 
@@ -141,13 +141,13 @@ impl LockQueue {
         lost: fn() -> ProtocolError,
     ) -> Result<Turn, Status> {
         let (answer, answered) = oneshot::channel();
-        let (queue, patience) = (self.clone(), caller.patience());
+        let (queue, max_wait) = (self.clone(), caller.max_wait());
         // The client's deadline limits the whole wait, not its single steps. A step that the log
         // accepts after the deadline must still be noticed, so that its key can be removed.
         let caller = caller.without_deadline();
         tokio::spawn(async move { queue.serve(caller, (line, lease, value), lost, answer).await });
         let told = async { answered.await.unwrap_or_else(|_| Err(refusal::status(STOPPED))) };
-        match patience {
+        match max_wait {
             None => told.await,
             Some(time) => {
                 let told = tokio::time::timeout(time, told).await;

@@ -32,7 +32,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
 /// Longer than any reply takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 const EMPTY: &str = "etcdserver: user name is empty";
 const DENIED: &str = "etcdserver: permission denied";
@@ -209,7 +209,7 @@ fn too_long_names_and_passwords_are_refused_at_once() {
         core.feel(|mood| mood.silent = true);
         let (name, password) = ("n".repeat(1025), "p".repeat(1025));
         for (name, password) in [(name.as_str(), "ann"), ("ann", password.as_str())] {
-            let refused = tokio::time::timeout(PATIENCE, admin.login(name, password)).await;
+            let refused = tokio::time::timeout(TIMEOUT, admin.login(name, password)).await;
             let refused = refused.expect("an answer at once").unwrap_err();
             assert_eq!(refused.code(), Code::InvalidArgument);
             assert!(text(refused).contains("authentication failed"));
@@ -521,7 +521,7 @@ fn an_observer_hears_nothing_more_once_it_may_not_read() {
         admin.auth.role_revoke_permission(shown(&root, revoke)).await.unwrap();
         let proclaim = ProclaimRequest { leader: campaign.leader, value: "secret".into() };
         elections.proclaim(shown(&root, proclaim)).await.unwrap();
-        let ended = tokio::time::timeout(PATIENCE, heard.message()).await.expect("in time");
+        let ended = tokio::time::timeout(TIMEOUT, heard.message()).await.expect("in time");
         assert_eq!(text(ended.unwrap_err()), DENIED);
     });
 }
@@ -614,7 +614,7 @@ impl Watching {
     }
 
     async fn next(&mut self) -> pb::WatchResponse {
-        let next = tokio::time::timeout(PATIENCE, self.responses.message()).await;
+        let next = tokio::time::timeout(TIMEOUT, self.responses.message()).await;
         next.expect("an answer in time").expect("no error").expect("no end")
     }
 }
@@ -710,7 +710,7 @@ async fn raise_level(core: &FakeCore, level: u32) {
     let member = Member { id, directory_id: 1, feature_level: level, ..Member::default() };
     let raise = cluster::Command::RaiseFeatureLevel { level };
     for command in [cluster::Command::RegisterMember(member), raise] {
-        let written = core.handle.write(GroupId::CONSISTENT_CORE, command, PATIENCE);
+        let written = core.handle.write(GroupId::CONSISTENT_CORE, command, TIMEOUT);
         written.await.expect("the core takes note");
     }
 }

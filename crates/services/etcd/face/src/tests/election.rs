@@ -13,7 +13,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 /// Longer than any answer takes, shorter than a test may.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone)]
 struct Client {
@@ -38,7 +38,7 @@ impl Client {
     async fn campaign(&mut self, lease: i64, value: &'static str) -> Result<LeaderKey, Status> {
         let (name, value) = (election().name, Bytes::from(value));
         let request = CampaignRequest { name, lease, value };
-        let won = tokio::time::timeout(PATIENCE, self.elections.campaign(request)).await;
+        let won = tokio::time::timeout(TIMEOUT, self.elections.campaign(request)).await;
         Ok(won.expect("an answer in time")?.into_inner().leader.expect("a leader"))
     }
 
@@ -62,7 +62,7 @@ fn value_of(response: LeaderResponse) -> String {
 }
 
 async fn next(stream: &mut Streaming<LeaderResponse>) -> String {
-    let next = tokio::time::timeout(PATIENCE, stream.message()).await.expect("in time");
+    let next = tokio::time::timeout(TIMEOUT, stream.message()).await.expect("in time");
     value_of(next.expect("no error").expect("no end"))
 }
 

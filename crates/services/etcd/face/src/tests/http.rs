@@ -94,9 +94,9 @@ fn a_member_is_ready_once_the_cluster_lists_it() {
     let core = FakeCore::start();
     let member = Member { id: MEMBER, directory_id: 1, feature_level: 1, ..Member::default() };
     let register = |member: Member| {
-        let (group, patience) = (GroupId::CONSISTENT_CORE, Duration::from_secs(5));
+        let (group, timeout) = (GroupId::CONSISTENT_CORE, Duration::from_secs(5));
         let command = Command::RegisterMember(member);
-        block_on(core.handle.write(group, command, patience)).expect("it registers");
+        block_on(core.handle.write(group, command, timeout)).expect("it registers");
     };
     register(member.clone());
     let (code, body) = get(&core, "/readyz");

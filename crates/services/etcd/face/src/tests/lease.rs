@@ -18,7 +18,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
 /// Longer than any answer takes, shorter than a test may.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn client(core: &FakeCore) -> LeaseClient<Channel> {
     LeaseClient::new(core.channel().await)
@@ -42,7 +42,7 @@ async fn exists(core: &FakeCore, key: &'static str) -> bool {
 /// As the leader of a real core does.
 async fn tick(core: &FakeCore, clock_ms: u64) {
     let command = Command::LeaseTick { clock_ms, revoke_max: 1000 };
-    core.handle.write(GroupId::KEYSPACE, command, PATIENCE).await.unwrap();
+    core.handle.write(GroupId::KEYSPACE, command, TIMEOUT).await.unwrap();
 }
 
 /// A stream of keep-alives.
@@ -67,7 +67,7 @@ impl KeepingAlive {
     }
 
     async fn next(&mut self) -> Result<Option<pb::LeaseKeepAliveResponse>, Status> {
-        tokio::time::timeout(PATIENCE, self.replies.message()).await.expect("an answer in time")
+        tokio::time::timeout(TIMEOUT, self.replies.message()).await.expect("an answer in time")
     }
 
     async fn ttl(&mut self) -> (i64, i64) {
@@ -204,7 +204,7 @@ fn many_leases_are_kept_alive_on_one_stream_and_a_lost_one_has_no_time() {
         stream.ask(8).await;
         assert_eq!(stream.ttl().await, (8, 0));
         drop(stream.requests);
-        let end = tokio::time::timeout(PATIENCE, stream.replies.message()).await.unwrap();
+        let end = tokio::time::timeout(TIMEOUT, stream.replies.message()).await.unwrap();
         assert_eq!(end.unwrap(), None, "a client that asks no more is answered and let go");
     });
 }
@@ -274,7 +274,7 @@ fn renewals_beyond_the_bound_wait_for_a_place() {
         core.feel(|mood| mood.refuse = None);
         drop(asked);
         for _ in 0..RENEWALS_WAITING_MAX {
-            let place = tokio::time::timeout(PATIENCE, renewals.renew(8)).await;
+            let place = tokio::time::timeout(TIMEOUT, renewals.renew(8)).await;
             drop(place.expect("a place in time"));
         }
     });

@@ -16,7 +16,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 /// Longer than any answer takes, shorter than a test may.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A client with its own connection.
 #[derive(Clone)]
@@ -42,7 +42,7 @@ impl Client {
 
     async fn lock(&mut self, lease: i64) -> Result<LockResponse, Status> {
         let request = LockRequest { name: Bytes::from("lock"), lease };
-        let locked = tokio::time::timeout(PATIENCE, self.locks.lock(request)).await;
+        let locked = tokio::time::timeout(TIMEOUT, self.locks.lock(request)).await;
         Ok(locked.expect("an answer in time")?.into_inner())
     }
 
@@ -72,7 +72,7 @@ impl Client {
                 tokio::task::yield_now().await;
             }
         };
-        tokio::time::timeout(PATIENCE, grown).await.expect("in time");
+        tokio::time::timeout(TIMEOUT, grown).await.expect("in time");
     }
 
     async fn count(&mut self) -> i64 {
@@ -108,7 +108,7 @@ fn put_count_fenced(lock: &LockResponse, created: i64, count: i64) -> pb::TxnReq
 /// As the leader of a real core does when time passes.
 async fn tick(core: &FakeCore, clock_ms: u64) {
     let command = Command::LeaseTick { clock_ms, revoke_max: 1000 };
-    core.handle.write(GroupId::KEYSPACE, command, PATIENCE).await.unwrap();
+    core.handle.write(GroupId::KEYSPACE, command, TIMEOUT).await.unwrap();
 }
 
 #[test]

@@ -101,8 +101,8 @@ fn who_joins_as_a_learner_refuses_until_the_table_names_it_a_voter() {
     assert!(core.handle.is_learner(), "there is no table of members yet");
     block_on(async {
         let found = Command::Membership(MembershipCommand::Found { founders: Vec::new() });
-        let (group, patience) = (clocks::GroupId::CONSISTENT_CORE, Duration::from_secs(5));
-        core.handle.write(group, found, patience).await.unwrap();
+        let (group, timeout) = (clocks::GroupId::CONSISTENT_CORE, Duration::from_secs(5));
+        core.handle.write(group, found, timeout).await.unwrap();
     });
     core.node.note_members();
     assert!(!core.handle.is_learner(), "a member that had registered is a voter");

@@ -17,7 +17,7 @@ use tonic::codegen::http::Request;
 use tonic::{Code, Status};
 
 /// How long anything may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn put_of_bytes(bytes: usize) -> pb::PutRequest {
     pb::PutRequest {
@@ -106,7 +106,7 @@ fn garbage_and_half_open_connections_leave_others_alone() {
     }
     let mut garbage = TcpStream::connect(core.address).expect("it listens");
     garbage.write_all(&[0xff; 4096]).expect("it reads");
-    garbage.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    garbage.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
     let mut rest = Vec::new();
     // The client must get an answer, an end or a reset, but not silence.
     match garbage.read_to_end(&mut rest) {
@@ -176,7 +176,7 @@ fn a_call_without_an_answer_keeps_the_node_from_stopping_only_for_its_grace() {
         drop(core);
         let took = begun.elapsed();
         assert!(took >= SHUTDOWN_GRACE / 2, "the call was cut off after {took:?}");
-        assert!(took < PATIENCE, "stopping took {took:?}");
+        assert!(took < TIMEOUT, "stopping took {took:?}");
         assert!(call.await.expect("no panic").is_err());
     });
 }

@@ -17,7 +17,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
 /// Longer than any answer takes, shorter than a test may.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A watch stream of a client, and its KV side.
 struct Watching {
@@ -59,7 +59,7 @@ impl Watching {
     }
 
     async fn result(&mut self) -> Result<Option<pb::WatchResponse>, Status> {
-        let next = tokio::time::timeout(PATIENCE, self.responses.message()).await;
+        let next = tokio::time::timeout(TIMEOUT, self.responses.message()).await;
         next.expect("an answer in time")
     }
 

@@ -26,7 +26,7 @@ use tonic::server::UnaryService;
 use tonic::{Request, Response, Status};
 
 /// How long a login that can do without a majority waits for one.
-const OWN_COPY_PATIENCE: Duration = Duration::from_millis(400);
+const OWN_COPY_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// How a user logs in.
 #[derive(Clone, PartialEq, Eq)]
@@ -57,7 +57,7 @@ impl Source {
     /// How long to wait for a majority.
     fn deadline(self, mut deadline: Deadline) -> Deadline {
         if self == Source::OwnCopy {
-            deadline.timeout = deadline.timeout.min(OWN_COPY_PATIENCE);
+            deadline.timeout = deadline.timeout.min(OWN_COPY_TIMEOUT);
         }
         deadline
     }

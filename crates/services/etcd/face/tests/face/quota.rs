@@ -1,6 +1,6 @@
 //! How an operator handles a full state: compact, defragment, disarm, write.
 
-use crate::running::{PATIENCE, Plan, block_on, write};
+use crate::running::{Plan, TIMEOUT, block_on, write};
 use bytes::Bytes;
 use clocks::GroupId;
 use keyspace::command::{Command, Put};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 const QUOTA_BYTES: u64 = 200 << 10;
 /// A busy disk may hold a sync up for seconds.
-const REQUEST: Duration = PATIENCE;
+const REQUEST: Duration = TIMEOUT;
 
 fn put(node: &Node) -> Result<Outcome, RequestError> {
     let value = Bytes::from(vec![b'v'; 8 << 10]);
@@ -21,7 +21,7 @@ fn put(node: &Node) -> Result<Outcome, RequestError> {
 
 /// Returns the last revision that was taken.
 fn fill(node: &Node) -> i64 {
-    let (until, mut last) = (Instant::now() + PATIENCE, 0);
+    let (until, mut last) = (Instant::now() + TIMEOUT, 0);
     loop {
         match put(node) {
             Ok(Outcome::Put { revision, .. }) => last = revision,

@@ -10,7 +10,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 const REQUEST: Duration = Duration::from_secs(5);
 
 /// A cluster whose directories lie under `root`.
@@ -54,7 +54,7 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
 
 /// Writes through `node`, trying again while the outcome is known to be nothing.
 pub(crate) fn write(node: &Node, key: &str, value: &str) {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     let bytes = |text: &str| Bytes::from(text.to_owned());
     loop {
         let put = Put { key: bytes(key), value: bytes(value), ..Put::default() };
@@ -67,7 +67,7 @@ pub(crate) fn write(node: &Node, key: &str, value: &str) {
 }
 
 pub(crate) fn leader(nodes: &[&Node]) -> NodeId {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let leaders: Vec<_> =
             nodes.iter().map(|node| node.handle().leader(GroupId::KEYSPACE)).collect();

@@ -1,6 +1,6 @@
 //! Traces of real nodes, received by a collector that uses OpenTelemetry's own messages.
 
-use crate::running::{PATIENCE, Plan, block_on, http_get, leader, write};
+use crate::running::{Plan, TIMEOUT, block_on, http_get, leader, write};
 use etcd::wire::pb;
 use node::Node;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
@@ -93,7 +93,7 @@ fn spans_of(
     exported: &mpsc::Receiver<ExportTraceServiceRequest>,
 ) -> Vec<Span> {
     loop {
-        let request = exported.recv_timeout(PATIENCE).expect("the trace is exported");
+        let request = exported.recv_timeout(TIMEOUT).expect("the trace is exported");
         for of_node in request.resource_spans {
             let spans: Vec<_> = of_node.scope_spans.into_iter().flat_map(|it| it.spans).collect();
             let wanted = |span: &&Span| span.trace_id == trace.to_be_bytes();
@@ -157,7 +157,7 @@ fn a_put_is_seen_whole_by_a_collector_whichever_member_it_came_to() {
     write(&nodes[0], "key", "value");
     let mut trace = 0xee << 120;
     for node in &nodes {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         loop {
             trace += 1;
             traced_put(node, trace);
@@ -189,7 +189,7 @@ fn a_collector_that_is_not_there_costs_its_traces_and_nothing_else() {
     write(&node, "key", "value");
     traced_put(&node, 0xee << 120);
     let lost = "quorate_traced_calls_dropped_total{reason=\"collector\"} ";
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let metrics = http_get(node.addresses().admin, "/metrics");
         if metrics.contains(lost) && !metrics.contains(&format!("{lost}0\n")) {

@@ -19,7 +19,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 use store::Caller;
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Server {
     node: Node,
@@ -39,7 +39,7 @@ impl Server {
         let config = config.expect("consistent");
         let node = Node::start(&config, vec![kafka::service()]);
         let node = node.expect("the node starts");
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         let address = loop {
             let core = node.handle().cluster().expect("the engine works");
             let addresses = core.addresses(node.handle().member_id()).expect("the engine works");
@@ -59,7 +59,7 @@ impl Server {
         for command in commands {
             let (caller, command) = (Some(Caller::Cluster), Command::Auth(command));
             let handle = self.node.handle();
-            let written = handle.write_as(caller, clocks::GroupId::KEYSPACE, command, PATIENCE);
+            let written = handle.write_as(caller, clocks::GroupId::KEYSPACE, command, TIMEOUT);
             runtime.block_on(written).expect("it is committed");
         }
     }
@@ -113,7 +113,7 @@ impl Server {
 
     pub(crate) fn connect(&self) -> Client {
         let stream = TcpStream::connect(&self.address).expect("it listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a time limit");
         stream.set_nodelay(true).expect("an option");
         Client { stream, sent: 0, answered: 0 }
     }

@@ -135,7 +135,7 @@ fn a_second_member_takes_its_share_and_a_leaving_one_gives_it_back() {
     let bobs = name_member(&mut bob);
     bob.send(&join(&bobs));
     let rebalances = ResponseError::RebalanceInProgress.code();
-    let give_up = std::time::Instant::now() + crate::client::PATIENCE;
+    let give_up = std::time::Instant::now() + crate::client::TIMEOUT;
     while heartbeat(&mut ann, &anns, alone.generation_id) != rebalances {
         assert!(std::time::Instant::now() < give_up, "Ann is not told");
         std::thread::sleep(std::time::Duration::from_millis(10));

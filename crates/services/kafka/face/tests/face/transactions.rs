@@ -1,8 +1,6 @@
 //! Transactions: records and offsets that count together or not at all.
 
-use crate::client::{
-    Client, PATIENCE, Producer, Server, batch, fetch, name, produce, text, values,
-};
+use crate::client::{Client, Producer, Server, TIMEOUT, batch, fetch, name, produce, text, values};
 use crate::groups::{commit, commit_code, committed, join, name_member};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
@@ -306,7 +304,7 @@ fn a_transaction_that_takes_too_long_is_aborted() {
     let own = begin_with_timeout(&mut client, 100);
     assert_eq!(add_partition(&mut client, own, "orders"), 0);
     assert_eq!(client.produce(produce("orders", batch(own, &["a"]))).error_code, 0);
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while decided(&mut reader, "orders").1 < 2 {
         assert!(Instant::now() < give_up, "it stays open");
         std::thread::sleep(Duration::from_millis(20));

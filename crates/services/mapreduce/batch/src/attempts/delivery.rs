@@ -15,7 +15,7 @@ use mapreduce_sorting::copy_text::bytea_arrays;
 use mapreduce_sorting::pieces::read_piece;
 use tokio::runtime::Handle;
 
-use crate::cluster::{Cluster, patiently};
+use crate::cluster::{Cluster, with_retries};
 use crate::error::permanent;
 use crate::job_store::copy_part;
 
@@ -126,7 +126,8 @@ impl<'a> Delivery<'a> {
         let marker = format!("insert into {MARKERS} values ({key}) on conflict do nothing");
         let transaction = Transaction { marker, output, lines: &lines, count };
         let runtime = self.runtime;
-        let mut commit = || runtime.block_on(patiently(async || self.commit(&transaction).await));
+        let mut commit =
+            || runtime.block_on(with_retries(async || self.commit(&transaction).await));
         match commit() {
             // The rows of a twin that has just committed may violate a constraint, too. The second
             // try finds its marker.

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::Attempt;
 use crate::error::{disconnected, of_cluster};
 use crate::job_store::copy_part;
-use crate::limits::{CLUSTER_PATIENCE, PAUSE};
+use crate::limits::{CLUSTER_TIMEOUT, PAUSE};
 use crate::stored_job::StoredJob;
 
 impl Attempt<'_> {
@@ -65,7 +65,7 @@ impl Attempt<'_> {
                 return Ok(());
             } else if now > arrived {
                 (arrived, grown_at) = (now, Instant::now());
-            } else if grown_at.elapsed() > CLUSTER_PATIENCE {
+            } else if grown_at.elapsed() > CLUSTER_TIMEOUT {
                 return Err(disconnected(format!("{now} of {} records have arrived", lines.0)));
             }
             sleep(PAUSE).await;

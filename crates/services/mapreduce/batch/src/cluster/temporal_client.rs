@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
 use crate::BatchError;
-use crate::limits::{CLUSTER_PATIENCE, PAUSE};
+use crate::limits::{CLUSTER_TIMEOUT, PAUSE};
 
 /// Time limit of a call. A heartbeat must be able to try a second member before it is missed.
 const CALL_TIME: Duration = Duration::from_secs(4);
@@ -85,12 +85,12 @@ impl TemporalClient {
     }
 
     /// Repeats a call that can be repeated, while no member answers it.
-    pub(crate) async fn patiently<C: Call>(&self, call: C) -> Result<C::Answer, Status> {
-        self.within(CLUSTER_PATIENCE, call).await
+    pub(crate) async fn with_retries<C: Call>(&self, call: C) -> Result<C::Answer, Status> {
+        self.within(CLUSTER_TIMEOUT, call).await
     }
 
-    async fn within<C: Call>(&self, patience: Duration, call: C) -> Result<C::Answer, Status> {
-        let give_up = Instant::now() + patience;
+    async fn within<C: Call>(&self, timeout: Duration, call: C) -> Result<C::Answer, Status> {
+        let give_up = Instant::now() + timeout;
         let mut untried = self.addresses.len();
         loop {
             untried = untried.saturating_sub(1);
@@ -120,7 +120,7 @@ impl TemporalClient {
             workflow_execution_retention_period: payload::duration(RETENTION_MS),
             ..Default::default()
         };
-        match self.patiently(registration).await {
+        match self.with_retries(registration).await {
             Err(error) if error.code() == Code::PermissionDenied => {
                 Err(BatchError::Failed(format!(
                     "there is no namespace {namespace}: root can create it with quorate batch init"
@@ -134,7 +134,7 @@ impl TemporalClient {
     /// Whether the cluster serves clients that do not log in.
     pub(crate) async fn is_open(&self) -> Result<bool, Status> {
         assert!(self.is_anonymous, "a user is served in any case");
-        match self.patiently(self.description()).await {
+        match self.with_retries(self.description()).await {
             Err(refused) if refused.code() == Code::Unauthenticated => Ok(false),
             Err(error) if error.code() != Code::NotFound => Err(error),
             _ => Ok(true),

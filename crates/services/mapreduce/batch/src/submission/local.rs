@@ -286,7 +286,7 @@ impl Foreman<'_> {
                 request_id: random_token(),
                 ..Default::default()
             };
-            match client.patiently(signal).await {
+            match client.with_retries(signal).await {
                 // The job has ended.
                 Err(error) if error.code() == Code::NotFound => return Ok(()),
                 result => drop(result?),

@@ -254,7 +254,7 @@ impl Planner<'_> {
         let id = format!("{job}{SURVEY}{}", random_token());
         let mut request = start_request(&client.namespace, &id, &outline);
         request.workflow_execution_timeout = payload::duration(SURVEY_MS);
-        client.patiently(request).await?;
+        client.with_retries(request).await?;
         let mut state = Progress::wait(client, &id).await?.into_state();
         match (state.ending.take(), state.tasks[0].winner.take()) {
             (_, Some(winner)) => Ok(winner.report.files),

@@ -138,7 +138,7 @@ impl Progress {
             GetWorkflowExecutionHistoryRequest { wait_new_event, ..client.history(job) };
         let (mut progress, mut screen) = (None, Screen::new());
         loop {
-            let page = match client.patiently(request.clone()).await {
+            let page = match client.with_retries(request.clone()).await {
                 Err(error) if error.code() == Code::NotFound => return Ok(None),
                 Err(error) if progress.is_some() && wait_new_event && is_transient(&error) => {
                     screen.note(&format!("waiting for the cluster: {}", error.message()));

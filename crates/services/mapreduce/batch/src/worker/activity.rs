@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use mapreduce_jobs::attempt::{AttemptError, Order};
-use mapreduce_jobs::limits::PATIENCE_MS;
+use mapreduce_jobs::limits::TIMEOUT_MS;
 use mapreduce_jobs::location::is_name;
 use mapreduce_jobs::payload;
 use temporal_api::common::v1::Payloads;
@@ -32,7 +32,7 @@ use crate::limits::PAUSE;
 use crate::stored_job::StoredJob;
 use crate::{note, printable};
 
-const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(PATIENCE_MS / 5);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(TIMEOUT_MS / 5);
 /// How long the thread of an attempt that is cancelled may take to end.
 const END_WITHIN: Duration = Duration::from_secs(10);
 
@@ -67,7 +67,7 @@ pub(super) async fn serve(worker: &Arc<Worker>, task: PollActivityTaskQueueRespo
                 namespace,
                 ..rest
             };
-            client.patiently(call).await.is_err()
+            client.with_retries(call).await.is_err()
         }
         Some(Err(error)) => {
             if worker.settings.private.is_none() {
@@ -81,7 +81,7 @@ pub(super) async fn serve(worker: &Arc<Worker>, task: PollActivityTaskQueueRespo
                 namespace,
                 ..rest
             };
-            client.patiently(call).await.is_err()
+            client.with_retries(call).await.is_err()
         }
         None => {
             let rest = Default::default();

@@ -3,7 +3,7 @@
 //! A message that has arrived is taken at once. Timers and subscriptions outlast a wait, so the
 //! usual one sets up nothing.
 
-use super::patience::Patience;
+use super::idle_timeout::IdleTimeout;
 use super::rare_event::RareEvent;
 use super::{Connection, Ended};
 use crate::message_reader::Received;
@@ -48,7 +48,7 @@ impl Connection {
     pub(super) async fn next_message(
         &mut self,
         runner: &mut SessionRunner,
-        patience: Patience,
+        idle_timeout: IdleTimeout,
         alarms: &mut Alarms,
     ) -> Result<Option<Received>, Ended> {
         // Clients may send without a pause.
@@ -58,11 +58,11 @@ impl Connection {
         if self.reader.has_message() {
             return self.receive(self.shared.budget.most).await;
         }
-        if patience.is_idle {
+        if idle_timeout.is_idle {
             runner.drop_view();
         }
         if self.reader.next_kind().is_none() {
-            return self.await_message(runner, patience, alarms).await;
+            return self.await_message(runner, idle_timeout, alarms).await;
         }
         let termination = self.registration.termination.clone();
         tokio::select! {
@@ -76,10 +76,10 @@ impl Connection {
     async fn await_message(
         &mut self,
         runner: &mut SessionRunner,
-        patience: Patience,
+        idle_timeout: IdleTimeout,
         alarms: &mut Alarms,
     ) -> Result<Option<Received>, Ended> {
-        let (mut views, mut over) = (runner.views(), pin!(patience.ends()));
+        let (mut views, mut over) = (runner.views(), pin!(idle_timeout.ends()));
         loop {
             let rest = async {
                 let timer = || RareEvent::new(tokio::time::sleep(SNAPSHOT_LIFE));
@@ -101,7 +101,7 @@ impl Connection {
             }
             alarms.others = self.next_alarm();
             // Otherwise the client gets them at the end of its transaction.
-            if patience.is_idle {
+            if idle_timeout.is_idle {
                 self.put_notifications(runner).await?;
                 self.flush().await?;
             }

@@ -1,6 +1,6 @@
 //! Messages that arrive together get the same answers as those that arrive one by one.
 
-use crate::client::{Client, Message, PATIENCE, Server, kinds};
+use crate::client::{Client, Message, Server, TIMEOUT, kinds};
 use std::time::Instant;
 
 const CANCEL_REQUEST: u32 = 80_877_102;
@@ -121,7 +121,7 @@ fn a_wait_ends_with_a_timeout_a_cancel_or_a_newer_view(
     let mut begin_to_wait = |client: &mut Client| {
         send_with_sync(client, &raise);
         let waiting = "select from pg_stat_activity where wait_event_type = 'Lock'";
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         while observer.query(waiting) == ["SELECT 0"] {
             assert!(Instant::now() < give_up, "the statement does not wait");
         }

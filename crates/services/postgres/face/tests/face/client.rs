@@ -9,7 +9,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 use store::{Caller, TypedCommand};
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Server {
     node: Node,
@@ -50,7 +50,7 @@ impl Server {
         let receivers = Service { kinds, ..Service::named("receivers") };
         let node = Node::start(&config, vec![postgres::service(face), receivers]);
         let node = node.expect("the node starts");
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         let address = loop {
             let core = node.handle().cluster().expect("the engine works");
             let own: NodeId = node.handle().member_id();
@@ -84,7 +84,7 @@ impl Server {
 
     pub(crate) fn write<C: TypedCommand>(&self, group: GroupId, command: C) -> C::Answer {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let written = self.node.handle().write(group, command, PATIENCE);
+        let written = self.node.handle().write(group, command, TIMEOUT);
         runtime.expect("a runtime").block_on(written).expect("it is committed")
     }
 
@@ -95,14 +95,14 @@ impl Server {
         for command in commands {
             let (caller, command) = (Some(Caller::Cluster), Command::Auth(command));
             let handle = self.node.handle();
-            let written = handle.write_as(caller, GroupId::KEYSPACE, command, PATIENCE);
+            let written = handle.write_as(caller, GroupId::KEYSPACE, command, TIMEOUT);
             runtime.block_on(written).expect("it is committed");
         }
     }
 
     pub(crate) fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(&self.address).expect("it listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a time limit");
         stream
     }
 

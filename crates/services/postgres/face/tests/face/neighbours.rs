@@ -1,6 +1,6 @@
 //! One client's statement costs the others neither time nor memory.
 
-use crate::client::{Client, PATIENCE, Server};
+use crate::client::{Client, Server, TIMEOUT};
 use postgres::PostgresFace;
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ const ACTIVE: &str = "select pid from pg_stat_activity \
 /// Sends a statement without waiting for its answer, and returns its session's process id.
 fn begin_endless(client: &mut Client, observer: &mut Client) -> String {
     client.send(&[(b'Q', format!("{ENDLESS}\0").as_bytes())]);
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let active = observer.query(ACTIVE);
         if let [process, _] = &active[..] {
@@ -94,7 +94,7 @@ fn one_user_cannot_take_all_threads_and_waiting_statements_can_be_stopped() {
 
     drop(waiting);
     drop(busy);
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while observer.query(ACTIVE) != ["SELECT 0"] {
         assert!(Instant::now() < give_up, "statements outlive their clients");
         std::thread::sleep(Duration::from_millis(50));
@@ -107,7 +107,7 @@ fn a_statement_ends_with_its_client() {
     let (mut client, mut observer) = (server.log_in(), server.log_in());
     begin_endless(&mut client, &mut observer);
     drop(client);
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while observer.query(ACTIVE) != ["SELECT 0"] {
         assert!(Instant::now() < give_up, "it goes on");
         std::thread::sleep(Duration::from_millis(50));

@@ -1,6 +1,6 @@
 //! What transactions do outside the tables, at a node that delivers it.
 
-use crate::client::{Client, PATIENCE, Server};
+use crate::client::{Client, Server, TIMEOUT};
 use crate::logins::{guard, log_in};
 use bytes::Bytes;
 use clocks::GroupId;
@@ -101,7 +101,7 @@ fn a_committed_transaction_starts_its_workflows_once() {
     assert_eq!(client.query(elsewhere), ["error 42704"]);
     assert_eq!(client.query("select quorate.start('Ship', '', 'orders')"), ["error 54000"]);
     assert_eq!(client.query(start).last().map(String::as_str), Some("SELECT 3000"));
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while workflows(&server) < 3001 && Instant::now() < give_up {
         std::thread::sleep(Duration::from_millis(10));
     }
@@ -110,7 +110,7 @@ fn a_committed_transaction_starts_its_workflows_once() {
 
 /// Waits for a number of records, and for a version and value of the key `last`.
 fn await_effects(server: &Server, partition: PartitionPlace, expected: (u64, i64, &'static str)) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     let (sent, version, text) = expected;
     let expected = (sent, Some((version, Bytes::from_static(text.as_bytes()))));
     let found = || (records(server, partition), value(server, "last"));
@@ -136,7 +136,7 @@ fn users_need_permissions_for_what_they_do_outside() {
 }
 
 fn await_that(what: &str, mut is_so: impl FnMut() -> bool) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while !is_so() {
         assert!(Instant::now() < give_up, "{what}");
         std::thread::sleep(Duration::from_millis(10));

@@ -1,6 +1,6 @@
 //! Tables whose rows are in several groups.
 
-use crate::client::{Client, PATIENCE, Server};
+use crate::client::{Client, Server, TIMEOUT};
 use postgres::{PostgresFace, SpreadLimits};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -103,7 +103,7 @@ fn half_of_a_busy_table_moves_by_itself() {
     client.query("insert into t select i, 0 from generate_series(0, 999) i");
     // So that there is a second group.
     client.query("alter table other move");
-    let (give_up, mut row) = (Instant::now() + PATIENCE, 1);
+    let (give_up, mut row) = (Instant::now() + TIMEOUT, 1);
     while groups(&mut client, "t").len() < 2 {
         assert!(Instant::now() < give_up, "all rows of the table stay in one group");
         for _ in 0..20 {

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use sql_rows::Timestamp;
-use sql_transactions::{LockMode, LockName, Patience, WantedLock};
+use sql_transactions::{LockMode, LockName, WaitPolicy, WantedLock};
 use sql_types::error::{Error, state};
 
 use super::{Context, LazyMap};
@@ -132,7 +132,7 @@ impl Context {
         if !rows.is_empty() {
             self.free_new_locks(|key| rows.contains(key));
         }
-        Err(self.ask_leader(self.request(locks, Patience::Waits)))
+        Err(self.ask_leader(self.request(locks, WaitPolicy::Waits)))
     }
 
     /// A newer view has led the statement to other rows. Their holders may need what it has asked

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_syntax::tree::Query;
-use sql_transactions::{LockName, Patience, RowView, Scope, WantedLock};
+use sql_transactions::{LockName, RowView, Scope, WaitPolicy, WantedLock};
 
 use super::{Context, Isolation, is_interruption};
 use crate::locks::{LockAnswer, LockRequest};
@@ -91,10 +91,10 @@ impl Context {
             Scope::of(&lock.key).is_some() && !matches!(LockName::of(&lock.key), LockName::Rows(_))
         };
         // Which rows are skipped depends on the view.
-        if request.patience == Patience::Skips || !request.locks.iter().all(is_single) {
+        if request.wait_policy == WaitPolicy::Skips || !request.locks.iter().all(is_single) {
             return Err(Need::View.into());
         }
-        Ok(LockRequest { patience: Patience::Refuses, ..request })
+        Ok(LockRequest { wait_policy: WaitPolicy::Refuses, ..request })
     }
 
     /// Must follow all work that may have read a stale view.

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use sql_transactions::{LockName, Patience};
+use sql_transactions::{LockName, WaitPolicy};
 use sql_types::error::state;
 
 use super::{Context, LazyMap};
@@ -89,7 +89,7 @@ impl Context {
 
     /// The same for a request to the leader.
     pub(super) fn check_request_timeout(&mut self, request: &LockRequest) -> Result<()> {
-        if request.patience != Patience::Waits || self.statement.lock_timeouts.has_assumed {
+        if request.wait_policy != WaitPolicy::Waits || self.statement.lock_timeouts.has_assumed {
             return Ok(());
         }
         request.locks.iter().try_for_each(|lock| self.check_lock_timeout(&lock.key))

@@ -56,7 +56,8 @@ impl Context {
         };
         match &mut self.statement.postponed_claims.advisory.request {
             Some(all)
-                if (all.locks[0].mode, all.patience) == (strength.into(), needed.patience) =>
+                if (all.locks[0].mode, all.wait_policy)
+                    == (strength.into(), needed.wait_policy) =>
             {
                 all.locks.extend(needed.locks);
             }

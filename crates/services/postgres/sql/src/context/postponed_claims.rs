@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use sql_transactions::{LockMode, Patience, is_advisory};
+use sql_transactions::{LockMode, WaitPolicy, is_advisory};
 
 use super::postponed_advisory_locks::PostponedAdvisoryLocks;
 use super::{Claim, Context, is_interruption};
@@ -33,7 +33,7 @@ impl Context {
         &mut self,
         keys: &[Bytes],
         mode: LockMode,
-        patience: Patience,
+        wait_policy: WaitPolicy,
         enough: usize,
     ) -> Result<()> {
         if self.locks.are_delegated() {
@@ -46,17 +46,18 @@ impl Context {
             let may_gather = !self.has_room_for(keys.len())
                 && self.statement.assumed.are_allowed
                 && self.has_row_sets();
-            if patience == Patience::Waits && (may_gather || may_assume || self.has_assumed_rows())
+            if wait_policy == WaitPolicy::Waits
+                && (may_gather || may_assume || self.has_assumed_rows())
             {
                 // Each row is assumed or gathered when it is locked.
                 return Ok(());
             }
-        } else if patience == Patience::Waits && self.postpones() {
+        } else if wait_policy == WaitPolicy::Waits && self.postpones() {
             let claims = &mut self.statement.postponed_claims;
             claims.wanted.extend(keys.iter().map(|key| (key.clone(), mode)));
             return Ok(());
         }
-        let claimed = self.claim_all(keys, mode, patience, enough);
+        let claimed = self.claim_all(keys, mode, wait_policy, enough);
         self.statement.postponed_claims.restarts += u32::from(claimed.is_err());
         claimed
     }
@@ -88,7 +89,7 @@ impl Context {
             let mut seen = BTreeSet::new();
             let keys = wanted.iter().filter(|(key, own)| *own == mode && seen.insert(key));
             let keys: Vec<Bytes> = keys.map(|(key, _)| key.clone()).collect();
-            if let Err(fail) = self.claim_all(&keys, mode, Patience::Waits, usize::MAX) {
+            if let Err(fail) = self.claim_all(&keys, mode, WaitPolicy::Waits, usize::MAX) {
                 self.free_unclaimed();
                 return Err(fail);
             }

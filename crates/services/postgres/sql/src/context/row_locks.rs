@@ -8,7 +8,7 @@ mod open_changes;
 mod row_sets;
 
 use bytes::Bytes;
-use sql_transactions::{LockMode, Patience, WantedLock};
+use sql_transactions::{LockMode, WaitPolicy, WantedLock};
 use sql_types::error::{Error, state};
 
 pub(super) use self::row_sets::RowSets;
@@ -121,8 +121,8 @@ impl Context {
             None => {
                 self.raise_lock_failure()?;
                 let locks = vec![WantedLock { key: key.clone(), mode: strength.into() }];
-                let patience = if waits { Patience::Waits } else { Patience::Refuses };
-                return Err(self.ask_leader(self.request(locks, patience)));
+                let wait_policy = if waits { WaitPolicy::Waits } else { WaitPolicy::Refuses };
+                return Err(self.ask_leader(self.request(locks, wait_policy)));
             }
         };
         match attempt {

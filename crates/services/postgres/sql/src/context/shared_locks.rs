@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use sql_rows::Timestamp;
-use sql_transactions::{Check, LockMode, LockName, Patience, Scope, WantedLock, is_advisory};
+use sql_transactions::{Check, LockMode, LockName, Scope, WaitPolicy, WantedLock, is_advisory};
 use sql_types::error::{Error, state};
 
 use super::abandoned_locks::{LockUse, LockUses};
@@ -126,7 +126,7 @@ impl Context {
         &mut self,
         keys: &[Bytes],
         mode: LockMode,
-        patience: Patience,
+        wait_policy: WaitPolicy,
         enough: usize,
     ) -> Result<()> {
         self.raise_lock_failure()?;
@@ -157,7 +157,7 @@ impl Context {
         if unknown.is_empty() {
             return Ok(());
         }
-        if patience == Patience::Skips && has >= enough {
+        if wait_policy == WaitPolicy::Skips && has >= enough {
             // They have come since the statement asked.
             locks.unasked.extend(unknown.iter().cloned());
             locks.refused.extend(unknown);
@@ -172,7 +172,7 @@ impl Context {
         // More each time, or many such rows would take a request each.
         let enough = enough.saturating_sub(has).saturating_add(self.shared_locks.passed);
         let locks = unknown.into_iter().map(|key| WantedLock { key, mode }).collect();
-        Err(self.ask_leader(LockRequest { enough, ..self.request(locks, patience) }))
+        Err(self.ask_leader(LockRequest { enough, ..self.request(locks, wait_policy) }))
     }
 
     /// Whether the statement has to ask the leader before it takes this lock at its node.
@@ -204,8 +204,8 @@ impl Context {
     }
 
     /// For all of these locks.
-    pub(super) fn request(&self, locks: Vec<WantedLock>, patience: Patience) -> LockRequest {
-        LockRequest { patience, enough: usize::MAX, seen: self.seen(), locks }
+    pub(super) fn request(&self, locks: Vec<WantedLock>, wait_policy: WaitPolicy) -> LockRequest {
+        LockRequest { wait_policy, enough: usize::MAX, seen: self.seen(), locks }
     }
 
     /// Has the statement run again with the answer.
@@ -215,7 +215,7 @@ impl Context {
                 Ok(guessed) => request = guessed,
                 Err(fail) => return fail,
             }
-        } else if request.patience == Patience::Waits && self.free_wrong_guesses() {
+        } else if request.wait_policy == WaitPolicy::Waits && self.free_wrong_guesses() {
             // The next run asks for all that it lacks, in its order.
             return Need::Sleep { micros: 0 }.into();
         }
@@ -275,8 +275,8 @@ impl Context {
 
     /// Takes one lock. Returns whether the session has it.
     pub(super) fn claim(&mut self, key: &Bytes, strength: Strength, waits: bool) -> Result<bool> {
-        let patience = if waits { Patience::Waits } else { Patience::Refuses };
-        self.claim_all(std::slice::from_ref(key), strength.into(), patience, 1)?;
+        let wait_policy = if waits { WaitPolicy::Waits } else { WaitPolicy::Refuses };
+        self.claim_all(std::slice::from_ref(key), strength.into(), wait_policy, 1)?;
         Ok(self.claimed(key)? != Claim::Others)
     }
 
@@ -319,10 +319,10 @@ impl Context {
             }
             locks.got.insert(lock.key);
         }
-        match request.patience {
-            Patience::Waits => {}
-            Patience::Refuses => locks.refused.extend(held),
-            Patience::Skips => {
+        match request.wait_policy {
+            WaitPolicy::Waits => {}
+            WaitPolicy::Refuses => locks.refused.extend(held),
+            WaitPolicy::Skips => {
                 let examined = request.locks.into_iter().take(examined).map(|lock| lock.key);
                 locks.refused.extend(examined.filter(|key| !locks.got.contains(key)));
             }
@@ -334,7 +334,7 @@ impl Context {
         if given.has_waited {
             self.renew_view();
         }
-        if !self.shared_locks.may_renew || request.patience == Patience::Skips {
+        if !self.shared_locks.may_renew || request.wait_policy == WaitPolicy::Skips {
             return;
         }
         // The leader sees no change of rows that refer to a row, or that lie in a gap. A statement

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use sql_rows::{Span, Timestamp};
-use sql_transactions::{Check, LockMode, LockName, Patience, ROW_SETS_LEVEL, is_advisory};
+use sql_transactions::{Check, LockMode, LockName, ROW_SETS_LEVEL, WaitPolicy, is_advisory};
 use sql_types::error::{Error, state};
 
 pub(crate) use self::changed_rows::ChangedRows;
@@ -176,8 +176,8 @@ impl Context {
         }
         let wanted = each_once(wanted);
         let keys: Vec<Bytes> = wanted.iter().map(|lock| self.leader_lock(lock.table.oid)).collect();
-        let patience = if waits { Patience::Waits } else { Patience::Refuses };
-        self.claim_all(&keys, LockMode::Exclusive, patience, usize::MAX)?;
+        let wait_policy = if waits { WaitPolicy::Waits } else { WaitPolicy::Refuses };
+        self.claim_all(&keys, LockMode::Exclusive, wait_policy, usize::MAX)?;
         let mut taken = Vec::new();
         for (lock, key) in wanted.iter().zip(keys) {
             if self.claim_of(&key) == Claim::Others {
@@ -205,7 +205,7 @@ impl Context {
             });
             let keys: Vec<Bytes> =
                 keys.take_while(|key| self.claim_of(key) != Claim::Others).collect();
-            self.claim_all(&keys, LockMode::Exclusive, Patience::Refuses, usize::MAX)?;
+            self.claim_all(&keys, LockMode::Exclusive, WaitPolicy::Refuses, usize::MAX)?;
         }
         let mut taken = Vec::new();
         for TableLock { table, mode } in wanted {

@@ -14,7 +14,7 @@ use crate::step::Need;
 
 /// What a program burns before it begins anew for the first time. Each time it takes longer, so
 /// that most work is done once.
-const FIRST_PATIENCE: usize = 1 << 19;
+const FIRST_WORK_LIMIT: usize = 1 << 19;
 const GROWTH: usize = 4;
 /// Statements of a program that are watched at once.
 const WATCHED: usize = 8;
@@ -29,7 +29,7 @@ pub(super) struct Waiting {
     pub(super) has_new_lock: bool,
     /// It has run a DO block or a volatile function, whose statements see newer commits.
     pub(super) runs_volatile_program: bool,
-    patience: usize,
+    work_limit: usize,
     seen: Vec<Reading>,
     watched_in_a_row: usize,
     /// What has to be burned before long arrays are watched again.
@@ -49,7 +49,7 @@ impl Default for Waiting {
         Self {
             has_new_lock: false,
             runs_volatile_program: false,
-            patience: FIRST_PATIENCE,
+            work_limit: FIRST_WORK_LIMIT,
             seen: Vec::new(),
             watched_in_a_row: 0,
             rests_until: 0,
@@ -96,13 +96,13 @@ impl Context {
             self.transaction.view_is_current = false;
         }
         let (waiting, burned) = (&mut self.statement.waiting, self.work.burned());
-        if burned < waiting.patience || waiting.rests(values, burned) {
+        if burned < waiting.work_limit || waiting.rests(values, burned) {
             return Ok(());
         }
         let reading = Reading { statement, values: values.clone(), written: self.written_so_far() };
         if self.statement.waiting.seen.contains(&reading) {
-            self.statement.waiting.patience =
-                self.statement.waiting.patience.saturating_mul(GROWTH);
+            self.statement.waiting.work_limit =
+                self.statement.waiting.work_limit.saturating_mul(GROWTH);
             (self.transaction.view_is_current, self.statement.activity) = (false, None);
             return Err(Need::View.into());
         }

@@ -15,7 +15,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use sql_transactions::{LockMode, LockName, Patience};
+use sql_transactions::{LockMode, LockName, WaitPolicy};
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 
@@ -86,10 +86,10 @@ fn key_of(row: &Row, column: usize) -> Option<Bytes> {
 impl Lock {
     /// Reads some rows, and asks for their locks.
     fn read_ahead(&mut self, context: &mut Context) -> Result<()> {
-        let patience = match self.wait {
-            Waiting::Wait => Patience::Waits,
-            Waiting::Refuse => Patience::Refuses,
-            Waiting::Skip => Patience::Skips,
+        let wait_policy = match self.wait {
+            Waiting::Wait => WaitPolicy::Waits,
+            Waiting::Refuse => WaitPolicy::Refuses,
+            Waiting::Skip => WaitPolicy::Skips,
         };
         while self.ahead.len() < rows_ahead(self.wait, self.wanted)
             && let Some(row) = self.input.next(context)?
@@ -108,14 +108,14 @@ impl Lock {
             };
             let stored = keys.iter().filter(|key| !crate::temporary::is_key(key));
             let names: Vec<Bytes> = stored.flat_map(|key| self.claims(key)).collect();
-            return context.claim_rows(&names, mode, patience, enough);
+            return context.claim_rows(&names, mode, wait_policy, enough);
         }
         let second = match self.mode {
             RowLock::Update => {
-                return context.claim_rows(&keys, LockMode::Exclusive, patience, enough);
+                return context.claim_rows(&keys, LockMode::Exclusive, wait_policy, enough);
             }
             RowLock::KeyShare => {
-                return context.claim_rows(&keys, LockMode::Shared, patience, enough);
+                return context.claim_rows(&keys, LockMode::Shared, wait_policy, enough);
             }
             RowLock::Share => LockMode::Shared,
             RowLock::NoKeyUpdate => LockMode::Exclusive,
@@ -124,13 +124,13 @@ impl Lock {
         // another row takes its place.
         let is_chosen = |key: &&Bytes| is_ours(&second_lock(key), context);
         let chosen: Vec<Bytes> = keys.iter().filter(is_chosen).cloned().collect();
-        context.claim_rows(&chosen, LockMode::Shared, patience, usize::MAX)?;
+        context.claim_rows(&chosen, LockMode::Shared, wait_policy, usize::MAX)?;
         let is_open = |key: &&Bytes| {
-            let is_done = context.has_claimed_alone(key) && patience != Patience::Skips;
+            let is_done = context.has_claimed_alone(key) && wait_policy != WaitPolicy::Skips;
             !is_done && context.claim_of(key) != Claim::Others && !crate::temporary::is_key(key)
         };
         let open: Vec<Bytes> = keys.iter().filter(is_open).map(|key| second_lock(key)).collect();
-        context.claim_rows(&open, second, patience, enough)
+        context.claim_rows(&open, second, wait_policy, enough)
     }
 
     /// The names by which the leader is asked for a row.

@@ -22,7 +22,7 @@ const ROWS_PER_ENTRY: usize = 3;
 /// Larger rows cost more to copy than to look up.
 const ROW_BYTES_MAX: usize = 2 << 10;
 /// Gets before the first trial. A trial that fails costs about four.
-const FIRST_PATIENCE: usize = 64;
+const FIRST_BACKOFF: usize = 64;
 
 /// Belongs to one scan of an index.
 #[derive(Default)]
@@ -32,9 +32,9 @@ pub(super) struct Neighbours {
     left: usize,
     /// Entries of the last scan, if that found all their rows.
     served: usize,
-    /// Gets since the last scan, and how many more than [`FIRST_PATIENCE`] a trial waits for.
+    /// Gets since the last scan, and how many more than [`FIRST_BACKOFF`] a trial waits for.
     gets: usize,
-    patience: usize,
+    backoff: usize,
     /// The largest row so far; `None` before the first one.
     row_bytes: Option<usize>,
 }
@@ -77,7 +77,7 @@ impl Neighbours {
         let wanted = match count_close(places.clone().take(ENTRIES_MAX)) {
             close if close >= least => close,
             _ if self.served > 0 => (2 * self.served).min(ENTRIES_MAX),
-            _ if self.gets > FIRST_PATIENCE + self.patience => least,
+            _ if self.gets > FIRST_BACKOFF + self.backoff => least,
             _ => return Ok(()),
         };
         let places = places.take(wanted);
@@ -88,9 +88,9 @@ impl Neighbours {
         let limit = ROWS_PER_ENTRY * entries + 1;
         self.ahead = context.transaction()?.read_ahead(&span, limit);
         (self.left, self.gets) = (entries, 0);
-        (self.served, self.patience) = match &self.ahead {
+        (self.served, self.backoff) = match &self.ahead {
             Some(ahead) if ahead.rows() < limit => (entries, 0),
-            _ => (0, 2 * self.patience + FIRST_PATIENCE),
+            _ => (0, 2 * self.backoff + FIRST_BACKOFF),
         };
         Ok(())
     }

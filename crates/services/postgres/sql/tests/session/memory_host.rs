@@ -14,7 +14,7 @@ use sql::{
     Session, StatementCost, Step, WorkflowStart, state,
 };
 use sql_rows::{Commit, Read, RowCount, Span, Timestamp, is_piece};
-use sql_transactions::{Bulk, Direction, LockKeeper, Patience, Row, RowView, Unready};
+use sql_transactions::{Bulk, Direction, LockKeeper, Row, RowView, Unready, WaitPolicy};
 
 use self::shared_locks::SharedLocks;
 
@@ -538,7 +538,7 @@ impl Client {
                         matches!(&answer, LockAnswer::Given(given) if given.held.is_some());
                     self.lock_requests += 1;
                     self.session.provide_locks(answer);
-                    if is_held && request.patience == Patience::Waits {
+                    if is_held && request.wait_policy == WaitPolicy::Waits {
                         return None;
                     }
                 }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use clocks::WallTime;
 use sql::{CommitKind, Error, Outcome, Session, state};
 use sql_rows::{Commit, Span, Timestamp};
-use sql_transactions::{LockMode, Patience, RowView, WantedLock};
+use sql_transactions::{LockMode, RowView, WaitPolicy, WantedLock};
 use std::sync::Arc;
 use table_tasks::{
     Announcement, Attempts, Blocked, Blocker, LockEnding, LockWish, Obstacle, Staging,
@@ -304,7 +304,7 @@ impl SessionRunner {
     ) -> Option<LockEnding> {
         let wish = LockWish {
             session: self.number,
-            patience: Patience::Waits,
+            wait_policy: WaitPolicy::Waits,
             enough: usize::MAX,
             seen: Timestamp::default(),
             waits: self.locks.waits(),

@@ -33,10 +33,10 @@ impl SessionRunner {
         &mut self,
         client: &mut impl Client,
         session: &mut Session,
-        LockRequest { patience, enough, seen, locks }: LockRequest,
+        LockRequest { wait_policy, enough, seen, locks }: LockRequest,
     ) {
         let waits = Vec::new();
-        let wish = LockWish { session: self.number, patience, enough, seen, waits, locks };
+        let wish = LockWish { session: self.number, wait_policy, enough, seen, waits, locks };
         let asking = self.host.within(LOCK_CALL, async {
             self.freed_locks().await;
             self.tables.lock(&self.host, &wish).await

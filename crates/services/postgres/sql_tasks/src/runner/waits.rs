@@ -9,7 +9,7 @@ use sql::{
     Error, GivenLocks, Guard, Interrupt, Interrupter, LockAnswer, LockRequest, Session, SqlState,
     Timeout,
 };
-use sql_transactions::{Patience, guard_key};
+use sql_transactions::{WaitPolicy, guard_key};
 use std::pin::pin;
 use std::time::Duration;
 use table_tasks::limits::LOCK_CALL;
@@ -76,9 +76,9 @@ impl SessionRunner {
         session: &mut Session,
         request: LockRequest,
     ) {
-        let LockRequest { patience, enough, seen, locks } = request;
+        let LockRequest { wait_policy, enough, seen, locks } = request;
         let waits = Vec::new();
-        let mut wish = LockWish { session: self.number, patience, enough, seen, waits, locks };
+        let mut wish = LockWish { session: self.number, wait_policy, enough, seen, waits, locks };
         let mut given = GivenLocks::default();
         self.locks.leave_line(self.number);
         // A lock that the leader still counts as the session's could look like a deadlock.
@@ -109,7 +109,7 @@ impl SessionRunner {
             if refusal.is_some() || given.held.is_none() {
                 self.running.waiting_since = None;
             }
-            if refusal.is_some() || patience != Patience::Waits || wish.locks.is_empty() {
+            if refusal.is_some() || wait_policy != WaitPolicy::Waits || wish.locks.is_empty() {
                 break;
             }
             given.has_waited |= given.held.is_some();
@@ -134,7 +134,7 @@ impl SessionRunner {
         session: &mut Session,
         wish: &mut LockWish,
     ) -> Option<LockEnding> {
-        if wish.patience == Patience::Waits {
+        if wish.wait_policy == WaitPolicy::Waits {
             wish.waits = self.locks.waits();
         }
         let limits = self.continued_limits(session).with_time_for_call(self.host.now());

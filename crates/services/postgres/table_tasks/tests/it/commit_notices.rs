@@ -4,7 +4,7 @@ use crate::client::{Client, addition};
 use crate::cluster::Cluster;
 use crate::locks::{is_held, lock, members_of};
 use bytes::Bytes;
-use sql_transactions::{Patience, RowView};
+use sql_transactions::{RowView, WaitPolicy};
 use table_tasks::{Ending, LockEnding, MetObstacle};
 
 const HOLDER: u64 = 1;
@@ -12,8 +12,8 @@ const HOLDER: u64 = 1;
 /// A session of member 1 holds the first two rows. Member 2 uses their table too.
 fn holding() -> (Cluster, Vec<Client>, Vec<Bytes>) {
     let (mut cluster, clients, rows) = members_of(Cluster::of_level(3, 7));
-    lock(&mut cluster, &clients[2], (9, Patience::Refuses), &rows[2..]);
-    lock(&mut cluster, &clients[1], (HOLDER, Patience::Refuses), &rows[..2]);
+    lock(&mut cluster, &clients[2], (9, WaitPolicy::Refuses), &rows[2..]);
+    lock(&mut cluster, &clients[1], (HOLDER, WaitPolicy::Refuses), &rows[..2]);
     (cluster, clients, rows)
 }
 
@@ -50,7 +50,7 @@ fn locks_are_free_with_their_commit_and_the_session_does_not_wait() {
     assert!(matches!(commit(&mut cluster, &clients[1], &rows, |_| {}), Ending::Committed(_)));
     clients[1].tables.unlock(HOLDER, &rows);
     assert!(!clients[1].tables.is_freeing(HOLDER));
-    assert_eq!(lock(&mut cluster, &clients[2], (2, Patience::Refuses), &rows[..2]).0, rows[..2]);
+    assert_eq!(lock(&mut cluster, &clients[2], (2, WaitPolicy::Refuses), &rows[..2]).0, rows[..2]);
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn a_refused_commit_keeps_its_locks() {
     let (mut cluster, clients, rows) = holding();
     let overtake = |cluster: &mut Cluster| _ = cluster.run(clients[2].add(&rows[2..]));
     assert_eq!(commit(&mut cluster, &clients[1], &rows, overtake), Ending::Conflict);
-    assert!(is_held(&lock(&mut cluster, &clients[2], (2, Patience::Refuses), &rows[1..2]).1));
+    assert!(is_held(&lock(&mut cluster, &clients[2], (2, WaitPolicy::Refuses), &rows[1..2]).1));
     clients[1].tables.unlock(HOLDER, &rows);
     assert!(clients[1].tables.is_freeing(HOLDER));
 }
@@ -70,7 +70,7 @@ fn a_view_from_the_index_of_a_grant_has_all_that_was_committed_before() {
     let committed = cluster.run(clients[0].add(&rows[..1]));
     let wish = table_tasks::LockWish {
         session: 9,
-        patience: Patience::Refuses,
+        wait_policy: WaitPolicy::Refuses,
         enough: 1,
         seen: committed,
         waits: Vec::new(),
@@ -86,7 +86,7 @@ fn a_view_from_the_index_of_a_grant_has_all_that_was_committed_before() {
 #[test]
 fn below_level_7_members_send_neither() {
     let (mut cluster, clients, rows) = members_of(Cluster::of_level(3, 6));
-    let (_, ending) = lock(&mut cluster, &clients[1], (HOLDER, Patience::Refuses), &rows);
+    let (_, ending) = lock(&mut cluster, &clients[1], (HOLDER, WaitPolicy::Refuses), &rows);
     assert!(matches!(ending, LockEnding::Given { index: None, .. }), "{ending:?}");
     let (Client { host, tables }, numbers) = (&clients[1], cluster.run(clients[1].read(&rows)));
     assert!(tables.announcement(&**host, HOLDER, &addition(&rows, &numbers), numbers.0).is_none());

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use clocks::Term;
 use sql_rows::Timestamp;
 use sql_transactions::{
-    Grant, LockMode, Patience, Recall, RowView, SessionLock, WantedLock, guard_key,
+    Grant, LockMode, Recall, RowView, SessionLock, WaitPolicy, WantedLock, guard_key,
 };
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -63,12 +63,12 @@ pub(crate) fn members_of(mut cluster: Cluster) -> (Cluster, Vec<Client>, Vec<Byt
 pub(crate) fn lock(
     cluster: &mut Cluster,
     client: &Client,
-    (session, patience): (u64, Patience),
+    (session, wait_policy): (u64, WaitPolicy),
     keys: &[Bytes],
 ) -> (Vec<Bytes>, LockEnding) {
     let seen = cluster.run(client.view()).0.timestamp();
     let (enough, waits) = (1, Vec::new());
-    let wish = LockWish { session, patience, enough, seen, waits, locks: exclusive(keys) };
+    let wish = LockWish { session, wait_policy, enough, seen, waits, locks: exclusive(keys) };
     let ending = cluster.run(client.tables.lock(&client.host, &wish));
     let LockEnding::Given { taken, .. } = &ending else { panic!("there are locks: {ending:?}") };
     (taken.iter().map(|(lock, _)| lock.key.clone()).collect(), ending)
@@ -87,14 +87,14 @@ fn sessions_of_all_members_skip_the_rows_that_others_have() {
     let (mut cluster, clients, rows) = members();
     for (member, client) in clients.iter().enumerate() {
         let session = member as u64 + 1;
-        let (taken, _) = lock(&mut cluster, client, (session, Patience::Skips), &rows);
+        let (taken, _) = lock(&mut cluster, client, (session, WaitPolicy::Skips), &rows);
         assert_eq!(taken, rows[member..=member]);
     }
-    let (taken, _) = lock(&mut cluster, &clients[0], (9, Patience::Skips), &rows);
+    let (taken, _) = lock(&mut cluster, &clients[0], (9, WaitPolicy::Skips), &rows);
     assert!(taken.is_empty());
     clients[1].tables.unlock(2, &rows);
     cluster.pass(SECOND / 10);
-    let (taken, _) = lock(&mut cluster, &clients[0], (9, Patience::Skips), &rows);
+    let (taken, _) = lock(&mut cluster, &clients[0], (9, WaitPolicy::Skips), &rows);
     assert_eq!(taken, rows[1..2]);
 }
 
@@ -105,7 +105,7 @@ fn a_row_that_was_changed_since_it_was_read_is_skipped() {
     cluster.run(clients[2].add(&rows[..2]));
     let wish = LockWish {
         session: 1,
-        patience: Patience::Skips,
+        wait_policy: WaitPolicy::Skips,
         enough: 1,
         seen,
         waits: Vec::new(),
@@ -115,8 +115,12 @@ fn a_row_that_was_changed_since_it_was_read_is_skipped() {
     let LockEnding::Given { taken, examined, .. } = ending else { panic!("{ending:?}") };
     assert_eq!((taken.len(), &taken[0].0.key, examined), (1, &rows[2], 3));
     // The others are free, and a session that waits learns that they have changed.
-    let wish =
-        LockWish { session: 2, patience: Patience::Waits, locks: exclusive(&rows[..2]), ..wish };
+    let wish = LockWish {
+        session: 2,
+        wait_policy: WaitPolicy::Waits,
+        locks: exclusive(&rows[..2]),
+        ..wish
+    };
     let ending = cluster.run(clients[1].tables.lock(&clients[1].host, &wish));
     let LockEnding::Given { taken, held: None, .. } = ending else { panic!("{ending:?}") };
     assert!(taken.iter().all(|(_, changed)| *changed > seen), "{taken:?}");
@@ -125,16 +129,16 @@ fn a_row_that_was_changed_since_it_was_read_is_skipped() {
 #[test]
 fn a_new_leader_learns_which_locks_there_are() {
     let (mut cluster, clients, rows) = members();
-    lock(&mut cluster, &clients[2], (1, Patience::Refuses), &rows[..1]);
-    lock(&mut cluster, &clients[2], (2, Patience::Refuses), &[ADVISORY]);
+    lock(&mut cluster, &clients[2], (1, WaitPolicy::Refuses), &rows[..1]);
+    lock(&mut cluster, &clients[2], (2, WaitPolicy::Refuses), &[ADVISORY]);
     cluster.hand_over(1);
-    let (_, ending) = lock(&mut cluster, &clients[0], (3, Patience::Refuses), &rows[..1]);
+    let (_, ending) = lock(&mut cluster, &clients[0], (3, WaitPolicy::Refuses), &rows[..1]);
     assert!(is_held(&ending));
-    let (_, ending) = lock(&mut cluster, &clients[0], (3, Patience::Refuses), &[ADVISORY]);
+    let (_, ending) = lock(&mut cluster, &clients[0], (3, WaitPolicy::Refuses), &[ADVISORY]);
     assert!(is_held(&ending));
     clients[2].tables.end_locks(1);
     cluster.pass(SECOND / 10);
-    let (taken, _) = lock(&mut cluster, &clients[0], (3, Patience::Refuses), &rows[..1]);
+    let (taken, _) = lock(&mut cluster, &clients[0], (3, WaitPolicy::Refuses), &rows[..1]);
     assert_eq!(taken, rows[..1]);
 }
 
@@ -143,22 +147,22 @@ fn a_silent_member_loses_its_locks_once_its_guard_has_changed() {
     let (mut cluster, clients, _) = members();
     let ended = Arc::new(Ended::default());
     clients[2].tables.set_lock_owners(Arc::clone(&ended) as Arc<dyn LockOwners>);
-    lock(&mut cluster, &clients[2], (1, Patience::Refuses), &[ADVISORY]);
+    lock(&mut cluster, &clients[2], (1, WaitPolicy::Refuses), &[ADVISORY]);
     let (view, _) = cluster.run(clients[2].view());
     assert_eq!(view.get(&guard_key(clients[2].host.member())), Ok(None));
     cluster.cut_off(2, true);
     cluster.pass(3 * SECOND);
-    let (_, ending) = lock(&mut cluster, &clients[0], (2, Patience::Refuses), &[ADVISORY]);
+    let (_, ending) = lock(&mut cluster, &clients[0], (2, WaitPolicy::Refuses), &[ADVISORY]);
     assert!(is_held(&ending), "it may be back soon");
     cluster.pass(10 * SECOND);
-    let (taken, _) = lock(&mut cluster, &clients[0], (2, Patience::Refuses), &[ADVISORY]);
+    let (taken, _) = lock(&mut cluster, &clients[0], (2, WaitPolicy::Refuses), &[ADVISORY]);
     assert_eq!(taken, [ADVISORY]);
     let (view, _) = cluster.run(clients[2].view());
     assert!(view.get(&guard_key(clients[2].host.member())).expect("it is readable").is_some());
     assert!(view.timestamp() > Timestamp::default());
 
     cluster.cut_off(2, false);
-    let (_, ending) = lock(&mut cluster, &clients[2], (1, Patience::Refuses), &[ADVISORY]);
+    let (_, ending) = lock(&mut cluster, &clients[2], (1, WaitPolicy::Refuses), &[ADVISORY]);
     assert!(is_held(&ending));
     assert_eq!(*ended.0.lock().expect("no test panics"), BTreeSet::from([1]));
 }
@@ -167,7 +171,7 @@ fn a_silent_member_loses_its_locks_once_its_guard_has_changed() {
 fn delegate(cluster: &mut Cluster, client: &Client, rows: &[Bytes]) {
     let owners = Arc::new(Ended::default());
     client.tables.set_lock_owners(Arc::clone(&owners) as Arc<dyn LockOwners>);
-    lock(cluster, client, (1, Patience::Waits), &rows[..1]);
+    lock(cluster, client, (1, WaitPolicy::Waits), &rows[..1]);
     client.tables.end_locks(1);
     let given =
         SessionLock { session: 7, key: rows[1].clone(), is_exclusive: true, is_granted: true };
@@ -183,11 +187,11 @@ fn a_delegate_hands_its_locks_over_to_the_leader_or_to_a_new_one() {
             cluster.hand_over(1);
         }
         cluster.pass(10 * SECOND);
-        assert!(is_held(&lock(&mut cluster, &clients[0], (2, Patience::Waits), &rows[1..2]).1));
+        assert!(is_held(&lock(&mut cluster, &clients[0], (2, WaitPolicy::Waits), &rows[1..2]).1));
         clients[2].tables.unlock(7, &rows[1..2]);
         cluster.pass(SECOND / 10);
         assert_eq!(
-            lock(&mut cluster, &clients[0], (2, Patience::Waits), &rows[1..2]).0,
+            lock(&mut cluster, &clients[0], (2, WaitPolicy::Waits), &rows[1..2]).0,
             rows[1..2]
         );
     }
@@ -198,8 +202,8 @@ fn a_silent_delegate_is_given_up_and_hands_over_once_it_is_back() {
     let (mut cluster, clients, rows) = delegates();
     delegate(&mut cluster, &clients[2], &rows);
     cluster.cut_off(2, true);
-    assert_eq!(lock(&mut cluster, &clients[0], (2, Patience::Waits), &rows[2..]).0, rows[2..]);
+    assert_eq!(lock(&mut cluster, &clients[0], (2, WaitPolicy::Waits), &rows[2..]).0, rows[2..]);
     cluster.cut_off(2, false);
     cluster.pass(3 * SECOND);
-    assert!(is_held(&lock(&mut cluster, &clients[0], (2, Patience::Waits), &rows[1..2]).1));
+    assert!(is_held(&lock(&mut cluster, &clients[0], (2, WaitPolicy::Waits), &rows[1..2]).1));
 }

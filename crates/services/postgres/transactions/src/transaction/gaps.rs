@@ -14,7 +14,7 @@ use crate::{Direction, RowView, Unready};
 /// Absent keys before the first seek. Short statements make none.
 const FIRST_MISSES: u32 = 16;
 /// Most absent keys between two seeks in one storage.
-const PATIENCE_MAX: u32 = 4096;
+const BACKOFF_MAX: u32 = 4096;
 
 #[derive(Default)]
 pub(super) struct Gaps {
@@ -28,7 +28,7 @@ struct Gap {
     is_used: bool,
     misses: u32,
     /// Absent keys outside the span after which the next seek is made.
-    patience: u32,
+    backoff: u32,
 }
 
 impl Gaps {
@@ -54,8 +54,8 @@ impl Gaps {
         }
         let value = view.get(key)?;
         gap.misses += u32::from(value.is_none());
-        if gap.misses > gap.patience {
-            let patience = if gap.is_used { 0 } else { (2 * gap.patience + 1).min(PATIENCE_MAX) };
+        if gap.misses > gap.backoff {
+            let backoff = if gap.is_used { 0 } else { (2 * gap.backoff + 1).min(BACKOFF_MAX) };
             let rest = Span { start: key.clone(), end: store::after_prefix(storage) };
             // Rows that cannot be read now may be none that the transaction needs.
             let next = view.scan(&rest, Direction::Ascending, 1).ok();
@@ -63,7 +63,7 @@ impl Gaps {
                 Some((end, _)) => Span { end, ..rest },
                 None => rest,
             });
-            *gap = Gap { span, is_used: false, misses: 0, patience };
+            *gap = Gap { span, is_used: false, misses: 0, backoff };
         }
         Ok(value)
     }

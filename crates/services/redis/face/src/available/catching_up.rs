@@ -16,7 +16,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Available {
     /// Waits until this member has all changes of available databases that the others had before
-    /// the call. Members that do not answer within `patience` are left out. Returns whether that
+    /// the call. Members that do not answer within `max_wait` are left out. Returns whether that
     /// happened in time.
     ///
     /// # Errors
@@ -24,12 +24,12 @@ impl Available {
     pub(super) async fn gather_changes(
         &self,
         node: &NodeHandle,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<bool, StoreFailure> {
         if !self.is_any_declared() {
             return Ok(true);
         }
-        let changes = self.acknowledged(node, patience).await?;
+        let changes = self.acknowledged(node, max_wait).await?;
         let (mut version, mut since) = (0, Instant::now());
         while since.elapsed() < GATHERED_WITHIN {
             if self.merged(node).await?.is_some_and(|has| has.covers(&changes)) {
@@ -77,7 +77,7 @@ impl Available {
     async fn acknowledged(
         &self,
         node: &NodeHandle,
-        patience: Duration,
+        max_wait: Duration,
     ) -> Result<Vector, StoreFailure> {
         let has = self.merged(node).await?.unwrap_or_default();
         let mut asking = JoinSet::new();
@@ -87,7 +87,7 @@ impl Available {
             let question = question.encode();
             let node = node.clone();
             asking.spawn(async move {
-                let answer = timeout(patience, node.ask_member(member, question)).await;
+                let answer = timeout(max_wait, node.ask_member(member, question)).await;
                 match Answer::decode(answer.ok()??).ok()? {
                     Answer::Changes { has, .. } | Answer::Trimmed { has, .. } => Some(has),
                     Answer::State { .. } | Answer::NotReady | Answer::Yes | Answer::No => None,

@@ -109,9 +109,9 @@ impl LeaderlessState for Available {
     fn gather(
         self: Arc<Self>,
         node: NodeHandle,
-        patience: Duration,
+        timeout: Duration,
     ) -> Pending<Result<bool, StoreFailure>> {
-        Box::pin(async move { self.gather_changes(&node, patience).await })
+        Box::pin(async move { self.gather_changes(&node, timeout).await })
     }
 
     fn snapshot(

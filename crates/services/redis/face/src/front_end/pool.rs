@@ -183,7 +183,7 @@ mod tests {
     use std::io::{BufRead, BufReader, Write};
     use std::time::Duration;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     #[test]
     fn a_connection_keeps_its_session_and_a_half_read_request_when_it_moves() {
@@ -198,7 +198,7 @@ mod tests {
         let face = RedisFace::new(Arc::clone(&databases.0));
         let service = Service { faces: vec![Arc::new(face.clone())], ..service_with(databases) };
         let node = Node::start(&config.expect("consistent"), vec![service]).expect("it starts");
-        let (pool, give_up) = (&face.shared.front_ends, Instant::now() + PATIENCE);
+        let (pool, give_up) = (&face.shared.front_ends, Instant::now() + TIMEOUT);
         let address = loop {
             let core = node.handle().cluster().expect("the engine works");
             let addresses = core.addresses(node.handle().member_id()).expect("the engine works");
@@ -209,7 +209,7 @@ mod tests {
             std::thread::sleep(Duration::from_millis(10));
         };
         let stream = std::net::TcpStream::connect(address).expect("it listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("not zero");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("not zero");
         let mut lines = BufReader::new(&stream).lines().map(|line| line.expect("an answer"));
         let send = |text: &str| (&stream).write_all(text.as_bytes()).expect("it is sent");
         let front_ends = [0, 1].map(|place| pool.at(place).expect("it runs"));

@@ -219,7 +219,7 @@ impl RequestReader {
     /// When a request that has begun must have arrived.
     fn deadline(&mut self) -> Option<Instant> {
         let partial = self.partial.as_mut()?;
-        Some(*partial.deadline.get_or_insert_with(|| Instant::now() + patience()))
+        Some(*partial.deadline.get_or_insert_with(|| Instant::now() + timeout()))
     }
 
     /// Ends a request that holds memory and has stopped arriving, while others wait for memory.
@@ -415,7 +415,7 @@ const PART_BYTES: usize = 256 << 10;
 const TOO_SLOW: &str = "the request took too long to arrive";
 
 /// For the largest request.
-fn patience() -> Duration {
+fn timeout() -> Duration {
     STALLED_CLIENT + Duration::from_secs((REQUEST_BYTES_MAX / SLOWEST_CLIENT) as u64)
 }
 
@@ -512,7 +512,7 @@ mod tests {
         }
     }
 
-    /// Requests that wait for each other's memory would all end with their patience.
+    /// Requests that wait for each other's memory would all end with their timeout.
     #[tokio::test]
     async fn large_requests_take_turns() {
         let budget = RequestBudget::new(REQUEST_BYTES_MAX / BUDGET_UNIT_BYTES + 1);

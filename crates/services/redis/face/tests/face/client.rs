@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use store::Caller;
 use tasks::DirectHost;
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Server {
     node: Node,
@@ -56,7 +56,7 @@ impl Server {
         for command in commands {
             let (caller, command) = (Some(Caller::Cluster), Command::Auth(command));
             let handle = self.node.handle();
-            let written = handle.write_as(caller, clocks::GroupId::KEYSPACE, command, PATIENCE);
+            let written = handle.write_as(caller, clocks::GroupId::KEYSPACE, command, TIMEOUT);
             runtime.block_on(written).expect("it is committed");
         }
     }
@@ -66,7 +66,7 @@ impl Server {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let kind = tasks::GroupKind { code: cluster::SLOTS_KIND, since: cluster::SLOTS_LEVEL };
         let handle = self.node.handle().clone();
-        let founding = tasks::found_groups(&handle, kind, wanted, PATIENCE);
+        let founding = tasks::found_groups(&handle, kind, wanted, TIMEOUT);
         let groups = runtime.expect("a runtime").block_on(founding).expect("they are founded");
         groups.into_iter().map(|group| group.0).collect()
     }
@@ -92,12 +92,12 @@ impl Server {
         let (core, fence) = (clocks::GroupId::CONSISTENT_CORE, cluster::WriteFence::Permanent);
         let change =
             cluster::FenceChange { fence, term: handle.term(core), made: node::monotonic_now() };
-        let written = handle.write(core, cluster::Command::Fence(change), PATIENCE);
+        let written = handle.write(core, cluster::Command::Fence(change), TIMEOUT);
         let runtime = runtime.expect("a runtime");
         runtime.block_on(written).expect("it is committed");
         // The fence takes effect after that answer, so a promotion waits for this confirmation too.
-        let check = || handle.request(core, Ask::Cut(Box::new(CutAsk::CheckFenced)), PATIENCE);
-        let give_up = Instant::now() + PATIENCE;
+        let check = || handle.request(core, Ask::Cut(Box::new(CutAsk::CheckFenced)), TIMEOUT);
+        let give_up = Instant::now() + TIMEOUT;
         while let Err(error) = runtime.block_on(check()) {
             assert!(Instant::now() < give_up, "the node does not confirm the fence: {error}");
             std::thread::sleep(Duration::from_millis(10));
@@ -120,7 +120,7 @@ impl Server {
 }
 
 fn address_of(node: &Node, face: &str) -> String {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let core = node.handle().cluster().expect("the engine works");
         let addresses = core.addresses(node.handle().member_id()).expect("the engine works");
@@ -139,7 +139,7 @@ pub(crate) struct Client {
 impl Client {
     fn connect(address: &str) -> Client {
         let stream = TcpStream::connect(address).expect("it listens");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a time limit");
         stream.set_nodelay(true).expect("an option");
         Client { stream: BufReader::new(stream) }
     }

@@ -1,6 +1,6 @@
 //! Reads that take long, and those that need the time.
 
-use crate::client::{Client, PATIENCE, Server, request, typed};
+use crate::client::{Client, Server, TIMEOUT, request, typed};
 use std::time::{Duration, Instant};
 
 /// So many keys take `KEYS` some time.
@@ -38,7 +38,7 @@ fn reads_end_with_their_clients_and_delay_no_login() {
     }
     let begun = Instant::now();
     assert!(client.say("lrange none 0 -1").starts_with("*["));
-    assert!(begun.elapsed() < costs::time_limit(PATIENCE / 2), "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < costs::time_limit(TIMEOUT / 2), "{:?}", begun.elapsed());
     // One that has only said everything still gets an answer.
     let mut done = server.connect();
     done.write(&typed("smembers none"));

@@ -1,7 +1,7 @@
 //! The port of the cluster, on one node with two groups between which slots move. Redirects need
 //! several nodes: see `xtask/clients/slots`.
 
-use crate::client::{Client, PATIENCE, Server, typed};
+use crate::client::{Client, Server, TIMEOUT, typed};
 use crate::logins::guard;
 use keyspace::command::PermissionKind;
 use redis_commands::ranges::{EvaluatedScript, range_of, slot, slots_of};
@@ -14,7 +14,7 @@ struct TwoGroups {
 }
 
 fn until(mut is_so: impl FnMut() -> bool) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while !is_so() {
         assert!(Instant::now() < give_up, "it does not happen");
         std::thread::sleep(Duration::from_millis(5));

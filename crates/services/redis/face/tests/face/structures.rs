@@ -1,7 +1,7 @@
 //! What clients keep: values of all types in both versions of the protocol, large ones, and keys
 //! with a deadline.
 
-use crate::client::{Client, PATIENCE, Server, request, typed};
+use crate::client::{Client, Server, TIMEOUT, request, typed};
 use std::time::{Duration, Instant};
 
 fn fill(client: &mut Client) {
@@ -120,7 +120,7 @@ fn values_hold_any_bytes() {
 fn until_gone(client: &mut Client, key: &str) -> Duration {
     let begun = Instant::now();
     while client.say(&format!("get {key}")) != "$-1" {
-        assert!(begun.elapsed() < PATIENCE, "the key stays");
+        assert!(begun.elapsed() < TIMEOUT, "the key stays");
         std::thread::sleep(Duration::from_millis(5));
     }
     begun.elapsed()

@@ -9,8 +9,8 @@ use crate::events::{Event, SERVER_IDENTITY, duration};
 use crate::exchange::{Answer, Given, GivenKind};
 use crate::failure::Result;
 use crate::limits::{
-    BUFFERED_BYTES, BUFFERED_EVENTS, BYTES_SUGGESTED, HISTORY_BYTES, HISTORY_EVENTS, TASK_PATIENCE,
-    TASK_PATIENCE_MAX,
+    BUFFERED_BYTES, BUFFERED_EVENTS, BYTES_SUGGESTED, EXTRA_TASK_TIME, EXTRA_TASK_TIME_MAX,
+    HISTORY_BYTES, HISTORY_EVENTS,
 };
 use crate::names::{Due, DueAt, Line, Part, parts};
 use crate::namespaces;
@@ -253,7 +253,7 @@ fn schedule_task(
         scheduled_event_id: run.record.next_event_id,
         scheduled_ms: work.now_ms,
         attempt,
-        timeout_ms: run.record.task_timeout_ms + patience_ms(attempt),
+        timeout_ms: run.record.task_timeout_ms + extra_time_ms(attempt),
         queue: run.record.queue.clone(),
         is_speculative,
         ..TaskRecord::default()
@@ -281,11 +281,11 @@ fn schedule_task(
 }
 
 /// How much longer than usual a worker has.
-fn patience_ms(attempt: i32) -> u64 {
+fn extra_time_ms(attempt: i32) -> u64 {
     let doubled =
         u32::try_from(attempt - 3).map(|times| 1_u32.checked_shl(times).unwrap_or(u32::MAX));
-    let patience = doubled.map(|times| TASK_PATIENCE.saturating_mul(times).min(TASK_PATIENCE_MAX));
-    patience.map_or(0, |patience| patience.as_millis() as u64)
+    let extra = doubled.map(|times| EXTRA_TASK_TIME.saturating_mul(times).min(EXTRA_TASK_TIME_MAX));
+    extra.map_or(0, |extra| extra.as_millis() as u64)
 }
 
 pub(crate) fn queue_named(name: &str, normal: &str) -> Option<TaskQueue> {

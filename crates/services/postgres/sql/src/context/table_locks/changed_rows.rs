@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use mutants::Threshold;
 use sql_rows::Span;
-use sql_transactions::{Check, LockMode, Patience};
+use sql_transactions::{Check, LockMode, WaitPolicy};
 use sql_types::error::state;
 
 use crate::context::Context;
@@ -179,7 +179,7 @@ impl Context {
         }
         let tables = self.transaction.table_locks.wanted.keys();
         let keys: Vec<Bytes> = tables.map(|table| self.leader_lock(*table)).collect();
-        match self.claim_all(&keys, LockMode::Exclusive, Patience::Waits, usize::MAX) {
+        match self.claim_all(&keys, LockMode::Exclusive, WaitPolicy::Waits, usize::MAX) {
             // The holder waits for this transaction, so it goes without.
             Err(Fail::Error(error)) if error.code == state::DEADLOCK_DETECTED => {
                 self.transaction.table_locks.wanted.clear();

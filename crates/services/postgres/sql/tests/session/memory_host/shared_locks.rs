@@ -7,7 +7,7 @@ use sql::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Str
 use sql_rows::Timestamp;
 use sql_transactions::{
     FreedLocks, GivenEnd, LockAsk, LockKeeper, LockMode, LockName, LockTable, OpenChanges,
-    Patience, RecentReferences, Scope, Wakes, WantedLock, guard_key,
+    RecentReferences, Scope, WaitPolicy, Wakes, WantedLock, guard_key,
 };
 
 use super::Store;
@@ -52,7 +52,7 @@ impl SharedLocks {
             session,
             turn: keeper.1,
             delegates: self.asks_for_writes,
-            patience: request.patience,
+            wait_policy: request.wait_policy,
             enough: 0,
             seen: request.seen,
             waits: Vec::new(),
@@ -84,7 +84,7 @@ impl SharedLocks {
         };
         let guard = Some(Guard { key: guard_key(Default::default()), value: None });
         let taken = locked.taken.iter().map(taken).collect();
-        let has_waited = held.is_some() && request.patience == Patience::Waits;
+        let has_waited = held.is_some() && request.wait_policy == WaitPolicy::Waits;
         LockAnswer::Given(GivenLocks { taken, examined: locked.examined, held, has_waited, guard })
     }
 }

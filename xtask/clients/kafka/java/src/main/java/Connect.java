@@ -18,10 +18,10 @@ import java.util.stream.LongStream;
 public final class Connect {
     private static final String CHECK = "a distributed Kafka Connect worker runs a source and a sink";
     private static final long COUNT = 500;
-    private static final long PATIENCE_MS = 180_000;
+    private static final long WAIT_MS = 180_000;
 
     private final HttpClient http = HttpClient.newHttpClient();
-    private final long end = System.currentTimeMillis() + PATIENCE_MS;
+    private final long end = System.currentTimeMillis() + WAIT_MS;
     private final String rest;
     private final String name;
     private final Path directory;

@@ -29,7 +29,7 @@ public final class WordCount {
     private static final String CHECK = "Kafka Streams counts words exactly once over a restart";
     private static final List<String> WORDS = List.of("one", "two", "three", "four", "five");
     private static final int LINES = 2000;
-    private static final long PATIENCE_MS = 120_000;
+    private static final long WAIT_MS = 120_000;
 
     private final String endpoints;
     private final String name;
@@ -113,7 +113,7 @@ public final class WordCount {
         settings.put("auto.offset.reset", "earliest");
         settings.put("isolation.level", "read_committed");
         Map<String, Long> counts = new TreeMap<>();
-        long end = System.currentTimeMillis() + PATIENCE_MS;
+        long end = System.currentTimeMillis() + WAIT_MS;
         try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new LongDeserializer())) {
             consumer.subscribe(List.of(name + "-counts"));
             while (counts.size() < WORDS.size() || counts.values().stream().anyMatch(known -> known < count)) {

@@ -10,17 +10,17 @@ const SESSION: Reason = (SqlState("57P05"), "terminating connection due to idle-
 const TRANSACTION: Reason =
     (SqlState("25P03"), "terminating connection due to idle-in-transaction timeout");
 
-pub(super) struct Patience {
+pub(super) struct IdleTimeout {
     /// No transaction is open.
     pub(super) is_idle: bool,
     at_most: Option<Duration>,
 }
 
-impl Patience {
-    pub(super) fn of(session: &Session) -> Patience {
+impl IdleTimeout {
+    pub(super) fn of(session: &Session) -> IdleTimeout {
         let is_idle = session.transaction_status() == TransactionStatus::Idle;
         let timeout = if is_idle { Timeout::IdleSession } else { Timeout::IdleInTransaction };
-        Patience { is_idle, at_most: session.timeout(timeout) }
+        IdleTimeout { is_idle, at_most: session.timeout(timeout) }
     }
 
     /// Returns when it ends.
