@@ -2,7 +2,7 @@
 groups:
   - name: quorate-disks
     rules:
-      # The member repairs itself, but a disk that has damaged one file will damage more. The counter begins anew when
+      # The member repairs itself, but a disk that has damaged one file will damage more. The counter is reset when
       # the node starts, also for a repair, so a start with a value above 0 counts too.
       - alert: QuorateDamageFound
         expr: |
@@ -25,7 +25,7 @@ groups:
           summary: "{{ $labels.instance }} has corruption that is not repaired: its log says why"
           runbook: docs/operate/troubleshooting.md
 
-      # A scrub begins after 30 days, and reads a terabyte in a day and a half. A restart makes it begin anew.
+      # A scrub begins after 30 days, and reads a terabyte in a day and a half. A restart resets it.
       - alert: QuorateScrubOverdue
         expr: time() - quorate_scrub_timestamp_seconds > 40 * 86400
         for: 1h

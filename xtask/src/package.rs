@@ -47,7 +47,7 @@ pub(crate) fn run(context: &Context) -> ExitCode {
     }
 }
 
-/// Builds everything anew.
+/// Builds everything again.
 pub(crate) fn make(context: &Context) -> Result<Packages, String> {
     ensure_installed("strip", "binutils")?;
     ensure_installed("dpkg-deb", "dpkg")?;

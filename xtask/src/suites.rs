@@ -113,7 +113,7 @@ impl Context {
     }
 
     /// Cargo, as if it were called from a shell. Build scripts that look at the variables by which
-    /// it describes us (ring's) would otherwise build everything anew.
+    /// it describes us (ring's) would otherwise build everything again.
     pub(crate) fn cargo(&self, arguments: &[&str]) -> Command {
         let mut command = self.command(Path::new("cargo"));
         command.args(arguments).current_dir(&self.root);

@@ -21,7 +21,7 @@ ISOLATED = "HAS_OWN_NETWORK"
 
 
 def isolate() -> None:
-    """Starts this program anew in a network without other hosts, unless it is there."""
+    """Restarts this program in a network without other hosts, unless it is there."""
     if ISOLATED not in os.environ:
         os.execvpe("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv],
                    {**os.environ, ISOLATED: "1"})

@@ -23,7 +23,7 @@ Stage = Callable[[Production], None]
 
 
 def due_stages() -> tuple[Stage, ...]:
-    """A finished rehearsal begins anew."""
+    """A finished rehearsal restarts."""
     passed = sum(stage["passed"] for stage in recorded("stages")) % len(STAGES)
     if not passed:
         if remembered("share"):

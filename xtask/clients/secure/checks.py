@@ -135,7 +135,7 @@ class Checks:
         equal(self.keys(fourth).get("color"), b"blue")
 
     def write_until(self, is_done: threading.Event, number: int) -> int:
-        """Connects anew for each write. Returns their number."""
+        """Connects again for each write. Returns their number."""
         host = self.hosts[number]
         for count in itertools.count(1):
             with self.sql(host) as session, self.keys(host) as keys:

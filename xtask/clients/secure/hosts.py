@@ -27,7 +27,7 @@ def ip(*words: object, inside: list[str] | None = None) -> None:
 
 
 def isolate() -> None:
-    """Starts this program anew in its own network, unless it is there."""
+    """Restarts this program in its own network, unless it is there."""
     if ISOLATED not in os.environ:
         kept = {name: os.environ[name] for name in ("PATH", "PYTHONPATH", "TRACE") if name in os.environ}
         os.execvpe("unshare", ["unshare", "--net", sys.executable, *sys.argv],

@@ -135,7 +135,7 @@ def large(start: Start) -> None:
 
 
 def million(start: Start) -> None:
-    """A million keys are spread anew without an error, and without a wait above a second."""
+    """A million keys are spread again without an error, and without a wait above a second."""
     with start(3) as cluster:
         fill(cluster.client(), 1_000_000 // SCALE)
         counter = Counter(cluster, [f"count:{key}" for key in range(1000)])

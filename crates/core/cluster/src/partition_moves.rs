@@ -34,7 +34,7 @@ pub enum MoveCommand {
     Switch { partition: u64, copy: u64, epochs_before: i32 },
     /// Ends the move. The old place can be deleted, or the new one if it did not take over.
     End { partition: u64, copy: u64 },
-    /// Ends the move, and begins it anew with another copy.
+    /// Ends the move, and restarts it with another copy.
     Renew { partition: u64, copy: u64 },
     /// Like `Begin`, for the balancer. It does nothing if the partition moves already, or if an
     /// operator has placed it.

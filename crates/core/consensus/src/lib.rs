@@ -74,7 +74,6 @@ extern crate mutants;
 extern crate std;
 
 mod append_entries;
-mod begin_anew;
 mod config;
 mod effect;
 mod election;
@@ -100,11 +99,11 @@ mod snapshot_transfer;
 mod status;
 mod term_table;
 mod timers;
+mod unsafe_recovery;
 
 // The interface has their types.
 pub use {bytes, clocks};
 
-pub use begin_anew::TERMS_SKIPPED;
 pub use config::{Config, LeaseMode, MAX_MEMBERS};
 pub use effect::{Effect, HardState, Persist, PersistToken, ReadToken};
 pub use entry::{Entry, Payload};
@@ -115,6 +114,7 @@ pub use message::{Body, Message};
 pub use raft::{Committed, MembershipChange, Raft, SnapshotRead};
 pub use recovery::{Applied, Recovered, Recovery};
 pub use status::{PeerProgress, ProgressState};
+pub use unsafe_recovery::TERMS_SKIPPED;
 
 /// The current role of a member in its group (Raft, section 5.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

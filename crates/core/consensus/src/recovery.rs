@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_begins_anew_after_state_that_is_ahead_of_it() {
+    fn the_log_restarts_after_state_that_is_ahead_of_it() {
         let recovered = replay().finish(applied(5, 2)).expect("state ahead is no error");
         assert_eq!(recovered.log_start(), LogPosition::new(Term(2), 5));
         assert_eq!(recovered.hard_state.membership, Membership::of_voters([NodeId(7)]));
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_begins_anew_if_damage_took_the_entries_before_its_start() {
+    fn the_log_restarts_if_damage_took_the_entries_before_its_start() {
         let mut recovery = replay();
         let membership = Membership::of_voters([NodeId(1)]);
         let log_start = LogPosition::new(Term(2), 5);
@@ -319,7 +319,7 @@ mod tests {
 
     /// Raft, figure 8: an uncommitted entry may have a later term than a committed one.
     #[test]
-    fn the_log_begins_anew_if_damage_took_the_record_that_replaced_a_later_term() {
+    fn the_log_restarts_if_damage_took_the_record_that_replaced_a_later_term() {
         let mut recovery = replay();
         let membership = Membership::of_voters([NodeId(1)]);
         // A snapshot through 2@1 replaced 2@2 and 3@2.
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_begins_anew_if_damage_took_the_record_that_replaced_its_end() {
+    fn the_log_restarts_if_damage_took_the_record_that_replaced_its_end() {
         // A snapshot up to 2@3 replaced the log. Only the hard state is left of it, and the old
         // entry 3@2.
         let log_start = LogPosition::new(Term(3), 2);
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_begins_anew_after_state_that_contradicts_it() {
+    fn the_log_restarts_after_state_that_contradicts_it() {
         // Entry 3 was replaced by one of term 4, which was applied; the replacement was not
         // durable here, nor was term 4.
         let recovered = replay().finish(applied(3, 4)).expect("the state is committed");

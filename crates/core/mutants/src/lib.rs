@@ -255,7 +255,7 @@ pub enum Bug {
     LastPassSkipped,
     /// A range of slots that has moved goes by the clock of its new group.
     RangeClockDropped,
-    /// The stamps of a range of slots begin anew in its new group.
+    /// The stamps of a range of slots restart in its new group.
     StampsRestart,
     /// A range arrives in its new group without its count of bytes.
     MovedBytesForgotten,

@@ -191,7 +191,7 @@ pub enum LogEffect {
     /// Readers of a group without a copy here have to see at least this index from now on.
     ReadFrom { group: GroupId, index: LogIndex },
     /// The group went on with an older copy: readers need not see what they had to see before.
-    ReadAnew { group: GroupId },
+    Reread { group: GroupId },
     /// The set of peers changed, or their addresses did.
     Peers {
         /// The peers to be connected to, and no others.

@@ -122,7 +122,7 @@ impl GroupLog {
     }
 
     /// Begins with an empty log, after this node has given up its copy.
-    pub(crate) fn begin_anew(&mut self, raft: Raft) {
+    pub(crate) fn restart(&mut self, raft: Raft) {
         self.raft = raft;
         (self.applied, self.unapplied, self.reading_committed) = (0, 0, None);
         self.flushed.clear();

@@ -64,8 +64,8 @@ impl CoreConfig {
 
     /// The term in which a group begins whose state came without a log.
     pub(crate) fn first_term_after(&self, applied: LogPosition) -> Term {
-        let begins_anew = planted(Bug::RestoredTermsRepeated);
-        if applied.index == 0 || self.first_inherited_term == Term::ZERO || begins_anew {
+        let restarts = planted(Bug::RestoredTermsRepeated);
+        if applied.index == 0 || self.first_inherited_term == Term::ZERO || restarts {
             return Term::ZERO;
         }
         // Also if the clock that the setting came from is wrong.

@@ -47,7 +47,7 @@ pub enum Ask {
     },
     /// Make this node the only voter of the request's group, which has lost its majority. What
     /// this node lacks is lost, so no survivor may have a more current log.
-    BeginAnew,
+    UnsafeRecovery,
     /// A step of a backup.
     Cut(Box<CutAsk>),
 }
@@ -88,13 +88,13 @@ pub enum Reply {
     /// This node no longer leads the groups in question. If the request named a new leader, that
     /// member leads now.
     LeadershipTransferred,
-    /// The answer to [`Ask::BeginAnew`].
+    /// The answer to [`Ask::UnsafeRecovery`].
     Revival(GroupRevival),
     /// The answer to [`Ask::Cut`].
     Cut(Box<CutReply>),
 }
 
-/// Whether a group begins anew with the copy of this node, or why not.
+/// Whether unsafe recovery continues a group with the copy of this node, or why not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GroupRevival {
     Begun {

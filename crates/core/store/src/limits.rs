@@ -50,7 +50,7 @@ pub(crate) const DECIDED_BYTES: usize = 16 << 20;
 pub(crate) const CHANGED_SUBJECTS_MAX: usize = 1 << 16;
 
 /// One of so many deleted keys becomes a mark (`gaps`). To pass twice as many tombstones takes
-/// about as long as to begin a scan anew.
+/// about as long as to restart a scan.
 pub(crate) const MARK_RATE: u64 = 32;
 /// Bytes of all marks, of all gaps, and of the keys of the last puts.
 pub(crate) const MARK_BYTES: usize = 4 << 20;

@@ -345,7 +345,7 @@ impl NodeHandle {
         group: GroupId,
         timeout: Duration,
     ) -> Result<GroupRevival, RequestError> {
-        match self.ask(None, group, Ask::BeginAnew, 0, timeout).await? {
+        match self.ask(None, group, Ask::UnsafeRecovery, 0, timeout).await? {
             Reply::Revival(revival) => Ok(revival),
             _ => unreachable!("it is answered as one"),
         }

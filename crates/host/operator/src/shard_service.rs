@@ -275,7 +275,7 @@ fn repair_request(asked: RepairServicesRequest) -> RepairRequest {
     }
 }
 
-/// Why a group cannot begin anew with the copy of this member.
+/// Why unsafe recovery cannot continue a group with the copy of this member.
 fn no_revival(group: u32, revival: GroupRevival) -> Status {
     let refuse = |why: String| Status::failed_precondition(why);
     match revival {

@@ -62,7 +62,7 @@ export class Page {
     return `#/${path}${query && "?"}${query}`;
   }
 
-  /** Opens this page anew. @param {Parameters} parameters */
+  /** Opens this page again. @param {Parameters} parameters */
   go(parameters) {
     location.hash = this.link(parameters);
   }
@@ -194,7 +194,7 @@ async function route() {
     page.root.removeAttribute("aria-busy");
     if (page !== current) return;
     await module.open(page);
-    // A control that has opened its page anew keeps the focus.
+    // A control that has opened its page again keeps the focus.
     if (isSame && document.activeElement === main) controls()[place]?.focus();
   } catch (error) {
     fill(page.notices, notice("bad", sentence(/** @type {Error} */ (error).message)));

@@ -70,7 +70,7 @@ impl Logins {
         body: Body,
     ) -> Result<Response, Refusal> {
         let Credentials { name, password } = credentials(body).await?;
-        // First, so that the token is void if authentication is turned on anew meanwhile.
+        // First, so that the token is void if authentication is turned on again meanwhile.
         let accounts = node.accounts();
         if !accounts.is_enabled() {
             return Err(Refusal::Invalid("authentication is off, so no login is needed".into()));

@@ -50,7 +50,7 @@ impl<P: Protocol> Effects<P> {
         self.outbox.effects.push(Effect::Reply { request, reply });
     }
 
-    /// Starts a timer that fires once. If it is running, it starts anew.
+    /// Starts a timer that fires once. If it is running, it restarts.
     pub fn set_timer(&mut self, timer: P::Timer, after: Duration) {
         self.outbox.effects.push(Effect::SetTimer { timer: Datum::new(timer), after });
     }

@@ -131,8 +131,14 @@ impl Leases {
         self.decided = now.max(self.decided);
     }
 
-    /// Another leader took over.
+    /// The former name of [`Self::leader_changed`].
+    #[doc(hidden)]
     pub fn led_anew(&mut self) {
+        self.leader_changed();
+    }
+
+    /// Another leader took over.
+    pub fn leader_changed(&mut self) {
         self.leaders += 1;
     }
 
@@ -395,7 +401,7 @@ mod tests {
         let mut leases = granted();
         busy(&mut leases, 4, 50);
         leases.check(90).unwrap();
-        leases.led_anew();
+        leases.leader_changed();
         busy(&mut leases, 90, 173);
         leases.check(173).unwrap();
         busy(&mut leases, 173, 174);

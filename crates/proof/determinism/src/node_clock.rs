@@ -1,7 +1,7 @@
 //! The two clocks of one simulated machine.
 //!
 //! Monotonic: a rate error that may change and stays within the profile's bound, no steps while
-//! the machine is up, runs on while the process is paused; starts anew when the machine does.
+//! the machine is up, runs on while the process is paused; restarts when the machine does.
 //! Wall: any offset, steps at any time.
 
 use crate::event_heap::{Instant, MILLISECOND};

@@ -229,7 +229,7 @@ marks! {
     RottenReadStopped,
     /// A member started on a log that was found to be corrupt, and marked itself.
     StartedDamaged,
-    /// A member that had lost part of its log had learnt it anew.
+    /// A member that had lost part of its log had learnt it again.
     DamageHealed,
 
     /// Heard: a pre-vote.

@@ -182,7 +182,7 @@ fn arrange(
     // A node that `quorate start` created on its own does not belong to `dev`.
     let is_ours = |one: &&Found| one.number.is_some() || one.recorded.is_some();
     if { found.iter().filter(is_ours) }.all(|member| member.standing == Standing::Unused) {
-        return found_anew(found, nodes.unwrap_or(NODES), offset.unwrap_or(0));
+        return found_again(found, nodes.unwrap_or(NODES), offset.unwrap_or(0));
     }
     let (members, left_out) = sort_out(found, directory);
     let offset = offset_of(&members, directory, offset)?;
@@ -216,7 +216,7 @@ fn arrange(
 }
 
 /// The layout of a new cluster, if no member ever ran.
-fn found_anew(found: &[Found], nodes: usize, offset: u16) -> Result<Layout, String> {
+fn found_again(found: &[Found], nodes: usize, offset: u16) -> Result<Layout, String> {
     let places = port_plan::plan(nodes, offset)?.into_iter().zip(1..);
     let members = places.map(|(addresses, number)| {
         let name = format!("n{number}");

@@ -1,7 +1,7 @@
 //! `cargo xtask deep all`: every step of every deep suite, over as many sittings as it takes.
 //!
 //! A step that has passed is noted with its commit and does not run again, so after a repair only
-//! what has failed does. Deleting the record begins anew.
+//! what has failed does. Delete the record to start over.
 
 use crate::suites::shell::output;
 use crate::suites::tally::Tally;
@@ -87,7 +87,7 @@ fn run_open_steps(root: &Path, outside: &Outside, tally: &mut Tally) -> Result<(
         }
     }
     DEEP.iter().for_each(|(name, suite)| println!("{}", passed.summary(name, &suite.step_names())));
-    println!("To begin anew, delete {}", record.display());
+    println!("To start over, delete {}", record.display());
     Ok(())
 }
 

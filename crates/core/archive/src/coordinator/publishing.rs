@@ -75,7 +75,7 @@ impl Coordinator<'_> {
                 && let Some(why) = self.discontinuity(&first, &head, cut, &mut next_check).await
             {
                 tracing::warn!("archive: {why}, so all groups get new bases");
-                return self.begin_anew(&head, cut).await;
+                return self.restart(&head, cut).await;
             }
             let since = self.host.now();
             if since.since(checked) >= self.limits.upload_time {
@@ -132,7 +132,7 @@ impl Coordinator<'_> {
     }
 
     /// Earlier cuts stay, and all streams go on here.
-    async fn begin_anew(&self, head: &Head, queued: &QueuedCut) {
+    async fn restart(&self, head: &Head, queued: &QueuedCut) {
         let mut draft = self.draft_after(head, self.host.now());
         let empty = Stream { epoch: draft.manifest.number, ..Stream::default() };
         let of_group = |(group, at): (&u32, &GroupAtCut)| {

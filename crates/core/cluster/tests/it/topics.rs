@@ -127,7 +127,7 @@ fn clients_find_a_partition_in_its_old_group_until_the_new_one_has_it() {
     let [known] = moves(&core)[..] else { panic!("one move") };
     let (partition, copy) = (known.from.id, known.to.id);
 
-    shift(&mut core, MoveCommand::Renew { partition, copy }).expect("begun anew");
+    shift(&mut core, MoveCommand::Renew { partition, copy }).expect("restarted");
     assert_eq!(abandoned(&core), [copy]);
     // What is late from the first attempt does not end the second one.
     let switch = |copy| MoveCommand::Switch { partition, copy, epochs_before: 1005 };

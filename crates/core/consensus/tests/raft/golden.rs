@@ -16,7 +16,7 @@
 //!   `copy` delivers them and leaves a copy on the way; `last` takes the latest first
 //! - `stall 1` keeps 1's writes from completing until `sync 1 [count=1]` or `unstall 1`
 //! - `crash 1`, `restart 1`, `connect 1 2`, `disconnect 1 2` (1 notices), `rot 1 after=3`
-//! - `begin_anew 1` makes 1 the only voter, without asking the others
+//! - `unsafe_recovery 1` makes 1 the only voter, without asking the others
 //! - `set_back 1 after=3` ends 1's log there without a sign of damage
 //! - `flush_state 1`, `compact 1 [through=3]` (else all that is flushed), `answer 1` reads and
 //!   writes of logs and snapshots that wait (kept back after `slow 1`)
@@ -586,8 +586,8 @@ impl Story {
                 member.host.raft.compact_log(through);
                 self.drain(node);
             }
-            "begin_anew" => {
-                if !member.host.raft.begin_anew(now) {
+            "unsafe_recovery" => {
+                if !member.host.raft.unsafe_recovery(now) {
                     return Err("it has a leader, or is being replaced".into());
                 }
                 self.drain(node);

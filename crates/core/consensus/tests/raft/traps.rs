@@ -421,7 +421,7 @@ fn a_snapshot_is_not_installed_over_newer_state() {
 }
 
 #[test]
-fn a_snapshot_that_the_leader_begins_anew_is_begun_anew() {
+fn a_snapshot_that_the_leader_restarts_is_restarted() {
     let mut lone = Lone::of(3);
     let members = Membership::of_voters((1..=3).map(NodeId));
     let at = position(9, 1);

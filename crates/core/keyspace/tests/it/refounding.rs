@@ -95,7 +95,7 @@ fn a_request_of_the_old_cluster_has_no_session_in_the_new_one() {
     let mut member = restored(&filled(), Refounding::default());
     let late = member.enter(Command::Put(put("a", "late")));
     assert_eq!(late, Err(KeyspaceError::SessionExpired));
-    member.enter(FrameCommand::OpenSession).expect("its numbers begin anew");
+    member.enter(FrameCommand::OpenSession).expect("its numbers restart");
     assert_eq!(member.put("a", "new"), 6);
 }
 
@@ -111,7 +111,7 @@ fn a_bumped_revision_is_never_seen_twice_and_the_compacted_one_does_not_go_back(
     assert_eq!(member.all_at(0).map(|pairs| pairs.len()), Ok(3));
     let compacted = revision + 1000;
     assert_eq!(member.all_at(revision), Err(KeyspaceError::Compacted { compacted }));
-    member.enter(FrameCommand::OpenSession).expect("its numbers begin anew");
+    member.enter(FrameCommand::OpenSession).expect("its numbers restart");
     assert_eq!(member.put("d", "new"), revision + 1001);
     member.sweep();
     assert_eq!(member.all_at(0).map(|pairs| pairs.len()), Ok(4));

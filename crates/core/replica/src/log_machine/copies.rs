@@ -175,7 +175,7 @@ impl LogMachine {
         let seed = seed_of(group, self.seed ^ now.0.rotate_left(17) ^ self.logged_bytes);
         let config = raft_config(&self.config, group);
         let raft = Raft::recover(config, Recovered::first_start(state), now, seed);
-        self.log(group).begin_anew(raft);
+        self.log(group).restart(raft);
         self.share_memory();
         let (peers, absent) = (self.peers.clone(), self.absent.clone());
         let raft = &mut self.log(group).raft;
@@ -319,10 +319,10 @@ impl LogMachine {
         let log = self.log(group);
         let term = log.raft.term();
         // The revived replica may have missed some terms.
-        let has_begun_anew = term.0 >= log.copy.seen_in.0 + TERMS_SKIPPED / 2;
-        if log.copy.seen > 0 && has_begun_anew && log.raft.leader().is_some() {
+        let has_restarted = term.0 >= log.copy.seen_in.0 + TERMS_SKIPPED / 2;
+        if log.copy.seen > 0 && has_restarted && log.raft.leader().is_some() {
             (log.copy.seen, log.copy.seen_in) = (0, term);
-            self.effects.push_back(LogEffect::ReadAnew { group });
+            self.effects.push_back(LogEffect::Reread { group });
         }
     }
 

@@ -1,5 +1,6 @@
 //! Groups that have permanently lost their majority. An operator removes the lost members from the
-//! cluster, and then has the group begin anew at the survivor with the most current log.
+//! cluster, and then runs an unsafe recovery of the group at the survivor with the most current
+//! log.
 
 use super::LogMachine;
 use crate::group_log::of_leader;
@@ -8,7 +9,12 @@ use clocks::{GroupId, Monotonic};
 
 impl LogMachine {
     /// Makes this node the only voter of a group that has lost its majority.
-    pub(super) fn on_begin_anew(&mut self, request: RequestId, group: GroupId, now: Monotonic) {
+    pub(super) fn on_unsafe_recovery(
+        &mut self,
+        request: RequestId,
+        group: GroupId,
+        now: Monotonic,
+    ) {
         let revival = self.revive(group, now);
         self.reply(request, Ok(Reply::Revival(revival)));
     }
@@ -39,7 +45,7 @@ impl LogMachine {
         let fence = log.kind.revival_fence(self.feature_level).map(of_leader);
         let is_fenced = fence.is_some();
         let log = self.log(group);
-        if !log.raft.begin_anew_with(now, fence) {
+        if !log.raft.unsafe_recovery_with(now, fence) {
             return GroupRevival::Busy;
         }
         // A non-voting copy may have heard of entries that are lost now.

@@ -28,7 +28,7 @@ impl LogMachine {
             Ask::TransferLeadership { to } => {
                 self.on_transfer_leadership(id, group, deadline, to, now);
             }
-            Ask::BeginAnew => self.on_begin_anew(id, group, now),
+            Ask::UnsafeRecovery => self.on_unsafe_recovery(id, group, now),
             Ask::Cut(ask) => self.on_cut_request(id, group, *ask, deadline, now, disk),
             Ask::ReadBarrier => {
                 let read = WaitingRead { reader: Reader::Request(id), deadline };

@@ -327,7 +327,7 @@ impl Cluster {
                 | LogEffect::Peers { .. }
                 | LogEffect::ReadAt { .. }
                 | LogEffect::ReadFrom { .. }
-                | LogEffect::ReadAnew { .. } => {}
+                | LogEffect::Reread { .. } => {}
                 LogEffect::Fatal(why) => fatal = Some(why),
                 LogEffect::Removed(why) => {
                     self.removed.insert(id);

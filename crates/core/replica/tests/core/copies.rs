@@ -139,7 +139,7 @@ fn a_member_that_is_short_of_space_gets_no_further_copy() {
 /// Two of the three copies are lost for good, and so are the writes that only they had.
 #[test]
 #[ignore = "slow"]
-fn a_group_begins_anew_with_its_last_copy() {
+fn a_group_restarts_with_its_last_copy() {
     let mut cluster = founded();
     let holders: Vec<NodeId> = holders(&cluster).into_iter().collect();
     let (left, lost) = (holders[0], &holders[1..]);
@@ -149,26 +149,26 @@ fn a_group_begins_anew_with_its_last_copy() {
         let request = cluster.ask_group(left, GROUP, Ask::Write(command.into()));
         cluster.wait_for(left, request)
     };
-    let begin_anew = |cluster: &mut Cluster, at: NodeId| {
-        let request = cluster.ask_group(at, GROUP, Ask::BeginAnew);
+    let recover = |cluster: &mut Cluster, at: NodeId| {
+        let request = cluster.ask_group(at, GROUP, Ask::UnsafeRecovery);
         match cluster.wait_for(at, request) {
             Ok(Reply::Revival(revival)) => revival,
             other => panic!("{other:?}"),
         }
     };
     put(&mut cluster, "kept").expect("it has a majority");
-    assert_eq!(begin_anew(&mut cluster, left), GroupRevival::Led);
+    assert_eq!(recover(&mut cluster, left), GroupRevival::Led);
     let gone: Vec<_> = lost.iter().map(|id| cluster.stop(*id)).collect();
     cluster.run(40_000);
-    assert!(matches!(begin_anew(&mut cluster, left), GroupRevival::HasVoter(_)));
+    assert!(matches!(recover(&mut cluster, left), GroupRevival::HasVoter(_)));
     for id in lost {
         // The group cannot adopt the change, so it takes effect without an answer.
         let removed = cluster.change(left, MembershipCommand::Remove { id: *id });
         assert_eq!(removed, Err(RequestError::TimedOut));
     }
     let without = cluster.nodes.keys().copied().find(|id| *id != left).expect("two others");
-    assert_eq!(begin_anew(&mut cluster, without), GroupRevival::NoCopy);
-    assert!(matches!(begin_anew(&mut cluster, left), GroupRevival::Begun { .. }));
+    assert_eq!(recover(&mut cluster, without), GroupRevival::NoCopy);
+    assert!(matches!(recover(&mut cluster, left), GroupRevival::Begun { .. }));
     cluster.run(40_000);
     put(&mut cluster, "new").expect("it is led again");
     assert_eq!(self::holders(&cluster).len(), 3, "the others have taken copies");
@@ -206,7 +206,7 @@ fn all_read_again_after_a_group_went_on_with_an_older_copy() {
         let removed = cluster.change(left, MembershipCommand::Remove { id });
         assert_eq!(removed, Err(RequestError::TimedOut));
     }
-    let request = cluster.ask_group(left, GROUP, Ask::BeginAnew);
+    let request = cluster.ask_group(left, GROUP, Ask::UnsafeRecovery);
     let revived = cluster.wait_for(left, request);
     assert!(matches!(revived, Ok(Reply::Revival(GroupRevival::Begun { .. }))), "{revived:?}");
     cluster.run(60_000);

@@ -185,7 +185,7 @@ fn a_copy_from_before_a_revival_is_replaced() {
         let removed = cluster.change(left, MembershipCommand::Remove { id });
         assert_eq!(removed, Err(RequestError::TimedOut));
     }
-    let request = cluster.ask_group(left, GROUP, Ask::BeginAnew);
+    let request = cluster.ask_group(left, GROUP, Ask::UnsafeRecovery);
     let revived = cluster.wait_for(left, request);
     assert!(matches!(revived, Ok(Reply::Revival(GroupRevival::Begun { .. }))), "{revived:?}");
     cluster.run(SOON);

@@ -68,7 +68,7 @@ impl Floods {
         }
     }
 
-    /// Returns the summaries, and begins anew.
+    /// Returns the summaries, and resets them.
     pub(super) fn end_window(&mut self) -> Vec<(Event, u64)> {
         let Floods { logins, refusals, .. } = std::mem::replace(self, Floods::new());
         let tallies = logins.sources.into_values().chain(refusals.sources.into_values());

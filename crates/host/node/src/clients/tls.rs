@@ -6,7 +6,7 @@
 //! - `certificate_names`: the names and hosts that a certificate is valid for
 //! - `self_signed`: certificates for trying out
 //!
-//! Every connection is verified anew. Sessions are never resumed, so that a certificate that
+//! Each connection is verified separately. Sessions are never resumed, so that a certificate that
 //! expired, was revoked, or has lost its CA's trust opens no further connection. Open connections
 //! stay open. Not here: permissions of users (`store`), the list of members.
 

@@ -191,7 +191,7 @@ impl Subject {
             Ask::ReadBarrier
             | Ask::Status
             | Ask::TransferLeadership { .. }
-            | Ask::BeginAnew
+            | Ask::UnsafeRecovery
             | Ask::Cut(_) => None,
         }
     }

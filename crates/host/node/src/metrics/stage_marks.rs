@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_new_leader_replaced_is_timed_anew() {
+    fn what_a_new_leader_replaced_is_timed_again() {
         let ring = MarkRing::new(8);
         ring.mark(5, Monotonic(50));
         ring.mark(3, Monotonic(60));

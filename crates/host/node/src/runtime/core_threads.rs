@@ -363,7 +363,7 @@ impl LogTask {
                 progress.waiters.wake_all();
             }
             LogEffect::ReadFrom { group, index } => self.shared.copies.read_from(group, index),
-            LogEffect::ReadAnew { group } => self.shared.copies.read_anew(group),
+            LogEffect::Reread { group } => self.shared.copies.reread(group),
             LogEffect::Peers { mut members, settled } => {
                 if self.shared.meters.damage.is_copying.load(Ordering::Acquire) {
                     // The copy goes through memberships of the past, which may lack the leader.

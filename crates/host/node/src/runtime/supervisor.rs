@@ -20,7 +20,7 @@ pub(crate) const NODE: &str = "node";
 
 const BACKOFF_FIRST: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// After a run of this length, the backoff begins anew.
+/// After a run of this length, the backoff restarts.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
 /// How often a task looks for an injected panic, if faults are enabled.
 const FAULT_INTERVAL: Duration = Duration::from_millis(200);
@@ -142,7 +142,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     #[test]
-    fn the_backoff_doubles_up_to_its_limit_and_begins_anew_after_a_stable_run() {
+    fn the_backoff_doubles_up_to_its_limit_and_restarts_after_a_stable_run() {
         let next = |last: &Duration| Some(next_backoff(*last, Duration::ZERO));
         let backoffs = std::iter::successors(Some(Duration::ZERO), next).skip(1).take(9);
         let backoffs: Vec<_> = backoffs.map(|backoff| backoff.as_millis()).collect();

@@ -54,7 +54,7 @@ pub(super) struct Validator {
     stall: Stall,
 }
 
-/// The variables of algorithm 1 that each height begins anew.
+/// The variables of algorithm 1 that each height resets.
 #[derive(Default)]
 struct Height {
     has_begun: bool,

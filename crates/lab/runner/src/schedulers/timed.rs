@@ -231,7 +231,7 @@ impl<'w> Timed<'w> {
         }
     }
 
-    /// `None`: the timer was cancelled or set anew, or its process has ended.
+    /// `None`: the timer was cancelled or set again, or its process has ended.
     fn timer_due(&self, node: NodeId, name: &str, serial: u64) -> Option<Instant> {
         let machine = self.world.machine(node)?;
         let timer = machine.timers.get(name).filter(|timer| timer.serial == serial)?;

@@ -1,5 +1,5 @@
 //! A producer of transactions: each has a batch in two partitions, and commits, aborts on purpose,
-//! or is left behind by a producer that starts anew.
+//! or is left behind by a producer that restarts.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -61,7 +61,7 @@ pub(crate) async fn produce(stage: Rc<TopicStage>, number: u64) {
     };
     while !producer.stage.is_finished() {
         let next = Instant::now() + INTERVAL;
-        producer.begin_anew_if_refused().await;
+        producer.restart_if_refused().await;
         tokio::time::sleep_until(next).await;
     }
     // Nothing may stay open, or consumers of committed records wait for it.
@@ -90,7 +90,7 @@ struct TransactionProducer {
 }
 
 impl TransactionProducer {
-    async fn begin_anew_if_refused(&mut self) {
+    async fn restart_if_refused(&mut self) {
         match self.transact().await {
             Ok(()) => self.refused = 0,
             Err(Failure::Refused(ResponseError::OutOfOrderSequenceNumber)) => {

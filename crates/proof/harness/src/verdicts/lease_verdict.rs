@@ -47,7 +47,7 @@ enum Moment<'a> {
     /// A write was acknowledged, so there is a leader.
     Decided,
     /// The leader changed.
-    LedAnew,
+    LeaderChanged,
     Held(&'a LeaseEvent),
     Deleted(&'a Deletion),
 }
@@ -86,7 +86,7 @@ fn moments<'a>(evidence: &'a Evidence, sightings: &[Sighting]) -> Vec<(u64, Mome
     for sighting in sightings {
         let View::Following { term, .. } = sighting.view else { continue };
         let changes = term.saturating_sub(*newest.get_or_insert(term)).min(TERMS_MAX);
-        moments.extend((0..changes).map(|_| (sighting.at, Moment::LedAnew)));
+        moments.extend((0..changes).map(|_| (sighting.at, Moment::LeaderChanged)));
         newest = newest.max(Some(term));
     }
     moments.sort_by_key(|(at, _)| *at);
@@ -120,7 +120,7 @@ impl Judge {
     fn take(&mut self, moment: &Moment<'_>, now: u64) -> Result<(), Violation> {
         match moment {
             Moment::Decided => self.leases.decided(now),
-            Moment::LedAnew => self.leases.led_anew(),
+            Moment::LeaderChanged => self.leases.leader_changed(),
             Moment::Held(event) => return self.held(event),
             Moment::Deleted(Deletion { revision, keys, .. }) => {
                 self.leases.decided(now);

@@ -107,7 +107,7 @@ impl World {
         let node = self.nodes[slot].id.0;
         let status = self.process(slot).log.status();
         if !status.damaged.is_empty() {
-            // It says so itself, and vouches for nothing until it has learnt everything anew.
+            // It says so itself, and vouches for nothing until it has learnt everything again.
             self.promises.acknowledgements.forget(node);
         }
         for found in status.groups {

@@ -128,7 +128,7 @@ impl RemoteCopies {
         *seen = index.max(*seen);
     }
 
-    pub(crate) fn read_anew(&mut self, group: GroupId) {
+    pub(crate) fn reread(&mut self, group: GroupId) {
         self.seen.remove(&group);
     }
 

@@ -265,7 +265,7 @@ impl World {
             LogEffect::ReadFrom { group, index } => {
                 self.process(slot).copies.read_from(group, index);
             }
-            LogEffect::ReadAnew { group } => self.process(slot).copies.read_anew(group),
+            LogEffect::Reread { group } => self.process(slot).copies.reread(group),
             LogEffect::Peers { .. } => {}
             LogEffect::Fatal(sentence) => self.on_fatal(slot, &sentence),
             LogEffect::Removed(sentence) => self.on_removed(slot, &sentence),

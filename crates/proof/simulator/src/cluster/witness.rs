@@ -47,7 +47,7 @@ impl Witness {
         *self = Witness { elections: self.elections, level: self.level, ..Witness::default() };
     }
 
-    /// A process starts anew.
+    /// A process restarts.
     pub(crate) fn restarted(&mut self, slot: Slot) {
         self.handed.retain(|(other, _), _| *other != slot);
         self.installed.retain(|(other, _), _| *other != slot);

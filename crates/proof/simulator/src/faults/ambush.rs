@@ -23,7 +23,7 @@ pub(crate) enum Step {
     /// Entries were acknowledged.
     Acknowledged,
     /// Entries were acknowledged, for the first time in a term.
-    AcknowledgedAnew,
+    AcknowledgedAgain,
     /// An election was won.
     Elected,
     /// A leader handed over the first entry that it knows to be committed.
@@ -85,7 +85,7 @@ impl Footprints {
                     Body::AppendOk { .. } => {
                         let before = self.acknowledged.insert(message.group, message.term);
                         let again = before == Some(message.term);
-                        Some(if again { Step::Acknowledged } else { Step::AcknowledgedAnew })
+                        Some(if again { Step::Acknowledged } else { Step::AcknowledgedAgain })
                     }
                     _ => None,
                 }
@@ -116,7 +116,7 @@ pub(crate) fn of_applier(effect: &ApplierEffect) -> Option<Step> {
 
 /// Whether the step is one that is waited for.
 fn is_at(waited: Step, step: Step) -> bool {
-    waited == step || (waited, step) == (Step::Acknowledged, Step::AcknowledgedAnew)
+    waited == step || (waited, step) == (Step::Acknowledged, Step::AcknowledgedAgain)
 }
 
 fn draw(rng: &mut Rng, profile: &AmbushProfile) -> Ambush {

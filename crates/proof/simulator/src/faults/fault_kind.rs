@@ -26,7 +26,7 @@ pub enum FaultKind {
     ClockRate,
     /// A wall clock steps by up to hours.
     WallStep,
-    /// A connection breaks and is made anew.
+    /// A connection breaks and is made again.
     ConnectionReset,
     /// The next operation of a disk fails for good: the node must stop by itself.
     DiskError,

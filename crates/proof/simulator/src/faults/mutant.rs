@@ -38,7 +38,7 @@ pub enum Mutant {
     GateIgnored,
     /// A new leader counts the lease clock from its own clock, not from what was logged.
     LeaseClockFromOwn,
-    /// A new leader begins the lease clock anew.
+    /// A new leader restarts the lease clock.
     LeaseClockFromZero,
     /// Renewing a lease that is gone grants it again.
     RenewalRevives,

@@ -81,7 +81,7 @@ fn overtaken_writes(swarm: &mut Swarm) {
     swarm.disk.mean_stall = 300 * MILLISECOND;
     swarm.sizes.log_writes_in_flight = 4;
     swarm.sizes.append_entries = 4;
-    swarm.ambushes.steps = vec![Step::AcknowledgedAnew];
+    swarm.ambushes.steps = vec![Step::AcknowledgedAgain];
     swarm.ambushes.blows = CRASHES.to_vec();
     often(swarm, &[(FaultKind::Ambush, 100), (FaultKind::Partition, 800)]);
 }

@@ -93,7 +93,7 @@ impl Workload for Available {
             drawn.remove(&Feature::OLDER_DISKS);
         }
         // So do editors that close a saved document. And a member would give the numbers of changes
-        // anew that no disk has any more, which the judge keeps.
+        // again that no disk has any more, which the judge keeps.
         if drawn.contains(&Feature::OLDER_DISKS) {
             drawn.remove(&Feature::DOCUMENTS);
             drawn.remove(&Feature::RESUMPTION);

@@ -180,7 +180,7 @@ impl Workload for Keys {
 
     fn on_elected(&self, world: &mut World, group: GroupId, _: Term) {
         if let Some(leases) = world.judges.of::<KeyJudge>().leases.get_mut(&group) {
-            leases.led_anew();
+            leases.leader_changed();
         }
     }
 

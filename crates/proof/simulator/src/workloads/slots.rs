@@ -32,7 +32,7 @@ use structures::Reader;
 impl Feature {
     /// Clients use the slots of Redis Cluster, and an operator moves them.
     pub const SLOTS: Feature = Feature::new(30, "Slots", 10).busy();
-    /// Members are drained and take their share again, so that the controller plans anew.
+    /// Members are drained and take their share again, so that the controller plans again.
     pub const SLOT_DRAINS: Feature = Feature::new(31, "SlotDrains", 40);
     /// Further movers stall between their steps, as deposed leaders do.
     pub const STALLED_MOVERS: Feature = Feature::new(32, "StalledMovers", 50);

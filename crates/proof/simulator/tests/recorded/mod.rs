@@ -44,7 +44,7 @@ macro_rules! recorded {
                 Mutant::GateIgnored, 0, "nothing is written before all understand it";
             fn a_lease_clock_that_goes_on_by_the_leader_s_own_is_caught() =
                 Mutant::LeaseClockFromOwn, 0, LEASES;
-            fn a_lease_clock_that_every_leader_begins_anew_is_caught() =
+            fn a_lease_clock_that_every_leader_restarts_is_caught() =
                 Mutant::LeaseClockFromZero, 3, LEASES;
             fn a_renewal_that_revives_a_lease_is_caught() = Mutant::RenewalRevives, 0, LEASES;
             fn a_lock_without_a_fence_is_caught() =

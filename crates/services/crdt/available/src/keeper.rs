@@ -298,7 +298,7 @@ impl<H: Host> Keeper<H> {
         if !is_of_use {
             let title = self.host.title_of(member);
             tracing::warn!("what node {title} has sent does not follow what is known: ask again");
-            self.exchange.begin_anew(member);
+            self.exchange.restart(member);
         }
         Ok(is_of_use)
     }

@@ -51,7 +51,7 @@ impl<H: Host> Keeper<H> {
 
     /// Has a quorum catch up if the members have changed.
     pub(crate) fn settle_members(&mut self) {
-        self.views.calls.ask_anew();
+        self.views.calls.ask_again();
         let current = (self.electorate.changed_at, self.electorate.number());
         if planted(Bug::Unsettled) {
             return self.host.settled(current.0, &self.electorate.voters);

@@ -181,8 +181,8 @@ impl Exchange {
         }
     }
 
-    /// An answer could not be used: its member is read anew.
-    pub fn begin_anew(&mut self, member: NodeId) {
+    /// An answer could not be used: its member is read again.
+    pub fn restart(&mut self, member: NodeId) {
         if let Some(other) = self.others.get_mut(&member) {
             *other = Other { heard: other.heard, ..Other::default() };
         }

@@ -73,7 +73,7 @@ pub struct QuorumCalls<T> {
     /// Calls whose results a quorum must have before the client may see them.
     settling: Vec<(Vector, QuorumCall<T>)>,
     /// Whether calls that settle need new answers, too.
-    asks_anew: bool,
+    asks_again: bool,
 }
 
 impl<T> Default for QuorumCalls<T> {
@@ -85,13 +85,13 @@ impl<T> Default for QuorumCalls<T> {
             round: 0,
             asking: Vec::new(),
             settling: Vec::new(),
-            asks_anew: false,
+            asks_again: false,
         }
     }
 }
 
 impl<T> QuorumCalls<T> {
-    /// Follows a new list of members. Open calls ask anew.
+    /// Follows a new list of members. Open calls ask again.
     pub fn set_voters(
         &mut self,
         own: NodeId,
@@ -102,7 +102,7 @@ impl<T> QuorumCalls<T> {
         (self.cluster, self.region) = (Voters::new(cluster, own), Voters::new(region, own));
         self.all = Voters::new(all, own);
         self.asking.iter_mut().for_each(|(round, _)| *round = 0);
-        self.asks_anew = true;
+        self.asks_again = true;
     }
 
     fn voters(&self, scope: Scope) -> &Voters {
@@ -126,8 +126,8 @@ impl<T> QuorumCalls<T> {
     }
 
     /// Has the next round ask for calls that settle, since messages may be lost.
-    pub fn ask_anew(&mut self) {
-        self.asks_anew = true;
+    pub fn ask_again(&mut self) {
+        self.asks_again = true;
     }
 
     /// Begins a round for the calls that have none. Returns its number and the members to ask.
@@ -142,7 +142,7 @@ impl<T> QuorumCalls<T> {
             *round = self.round + 1;
             scopes.insert(call.scope);
         }
-        if std::mem::take(&mut self.asks_anew) {
+        if std::mem::take(&mut self.asks_again) {
             let settling = self.settling.iter();
             scopes.extend(settling.map(|(_, call)| call.scope));
         }

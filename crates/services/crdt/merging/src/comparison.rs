@@ -161,7 +161,7 @@ pub(crate) fn read_memory(
 
 impl Merger {
     /// Begins to compare the own records after a name with those of another member. Returns false
-    /// if the comparison has to begin anew.
+    /// if the comparison has to restart.
     pub(crate) fn compare(
         &mut self,
         member: NodeId,
@@ -175,7 +175,7 @@ impl Merger {
             if planted(Bug::KeepMemory) {
                 (memory.ahead, memory.decided) = Default::default();
             }
-            // What an open comparison has decided may be forgotten, and decided anew.
+            // What an open comparison has decided may be forgotten, and decided again.
             let open = self.comparisons.values().map(Comparison::last_number);
             let last = self.decided.keys().copied().chain(open).max();
             let number = last.map_or(1, |last| last + 1);

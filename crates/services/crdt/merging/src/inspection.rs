@@ -176,7 +176,7 @@ pub fn inventory(snapshot: &dyn EngineSnapshot) -> Checked<Inventory> {
     })
 }
 
-/// Derives the heads of keys, their counts and the order of sorted sets anew, and compares them
+/// Derives the heads of keys, their counts and the order of sorted sets again, and compares them
 /// with the stored ones.
 ///
 /// # Errors

@@ -292,7 +292,7 @@ impl Merger {
     }
 
     /// Takes what another member has answered. Returns false if it is of no use, so that the other
-    /// member has to be read anew.
+    /// member has to be read again.
     ///
     /// # Errors
     /// If the engine fails.

@@ -59,7 +59,7 @@ pub struct Beat {
 pub struct Heard {
     pub member: String,
     pub epoch: i32,
-    /// What the member may use, if that has changed or it has said everything anew.
+    /// What the member may use, if that has changed or it has said everything again.
     pub partitions: Option<Partitions>,
 }
 
@@ -525,7 +525,7 @@ impl Group {
         if range > uniform { Assignor::Range } else { Assignor::Uniform }
     }
 
-    /// Shares out the partitions anew.
+    /// Shares out the partitions again.
     fn begin_epoch(&mut self) {
         self.has_changed = true;
         self.epoch = self.epoch.checked_add(1).unwrap_or(1);

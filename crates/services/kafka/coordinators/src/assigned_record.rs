@@ -29,7 +29,7 @@ const WANTS_RANGE: u8 = 16;
 const WANTS_UNIFORM: u8 = 32;
 const FLAGS: u8 = 63;
 
-/// `None`: it is too large. Then the members of the group join the next coordinator anew.
+/// `None`: it is too large. Then the members of the group join the next coordinator again.
 pub(crate) fn encode(group: &Group) -> Option<Bytes> {
     let mut out = BytesMut::new();
     out.put_u8(VERSION);

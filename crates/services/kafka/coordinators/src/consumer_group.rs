@@ -86,7 +86,7 @@ pub struct Joined {
     /// For the leader: all members with their data.
     pub members: Vec<(MemberName, Bytes)>,
     /// The leader is a static member that has restarted. It leads on, but does not share out the
-    /// partitions anew (KIP-814).
+    /// partitions again (KIP-814).
     pub skips_assignment: bool,
 }
 
@@ -354,7 +354,7 @@ impl ConsumerGroup {
         *known = Member { assignment, syncing, ..member(join, ticket, now) };
         let repeats = match self.phase {
             Phase::Syncing => is_same,
-            // A leader that joins again wants to share out the partitions anew.
+            // A leader that joins again wants to share out the partitions again.
             Phase::Stable => is_same && self.leader != id,
             Phase::Empty | Phase::Joining => false,
         };
@@ -392,7 +392,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// All members have to join anew.
+    /// All members have to join again.
     pub(crate) fn begin_joining(&mut self, now: Monotonic, out: &mut VecDeque<Effect>) {
         let longest = self.members.values().map(|member| member.rebalance_timeout).max();
         let longest = longest.unwrap_or_default();
@@ -539,7 +539,7 @@ impl ConsumerGroup {
     }
 
     /// The group's record would be too large, so no coordinator after this one would know the
-    /// partitions of the members. They are told so, and join anew.
+    /// partitions of the members. They are told so, and join again.
     pub(crate) fn on_too_large(&mut self, now: Monotonic, out: &mut VecDeque<Effect>) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();

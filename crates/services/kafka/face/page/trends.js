@@ -27,7 +27,7 @@ export class Trends {
   #series = new Map();
   #counters;
 
-  /** @param {string[]} counters Fields that only grow. If one falls, its series begins anew. */
+  /** @param {string[]} counters Fields that only grow. If one falls, its series restarts. */
   constructor(counters) {
     this.#counters = counters;
   }

@@ -1,4 +1,4 @@
-// The page Topics takes rates from counters. A counter that begins anew gives no negative rate.
+// The page Topics takes rates from counters. A counter that restarts gives no negative rate.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

@@ -27,7 +27,7 @@ pub struct Refounding {
 }
 
 impl TopicMachine {
-    pub(crate) fn begin_anew(&mut self, batch: &mut Batch, how: &Refounding) {
+    pub(crate) fn restart(&mut self, batch: &mut Batch, how: &Refounding) {
         let more = SKIPPED_PRODUCERS + (how.cluster % SKIPPED_BY_CLUSTER) as i64;
         let more = if planted(Bug::RestoredIdsRepeated) { 0 } else { more };
         let skipped = self.producer_ids.assigned.saturating_add(more);

@@ -715,7 +715,7 @@ impl Machine for TopicMachine {
 
     fn refound(&mut self, batch: &mut Batch, how: &Parcel) -> Result<(), StoreFailure> {
         let how = how.open::<Refounding>().expect("the caller knows the kind of the group");
-        self.begin_anew(batch, how);
+        self.restart(batch, how);
         Ok(())
     }
 }

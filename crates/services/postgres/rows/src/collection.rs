@@ -72,7 +72,7 @@ pub(crate) fn read_changes(
     if record.is_empty() { Ok((at, changes)) } else { Err(DecodeError("changes are too long")) }
 }
 
-/// How far this member has come. It begins anew after a restart.
+/// How far this member has come. A restart resets it.
 #[derive(Debug)]
 pub(crate) struct Collection {
     /// Whether there may be something that the last round did not see.

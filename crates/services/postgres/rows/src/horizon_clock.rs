@@ -3,7 +3,7 @@
 //!
 //! The state has no clock. The leader remembers which commit was the last one at regular moments.
 //! Once such a moment is old enough, it proposes that commit as the new horizon. A new leader
-//! begins to measure anew, so versions are kept longer after a change of leader, never shorter.
+//! begins to measure again, so versions are kept longer after a change of leader, never shorter.
 //! While disk space is short, the retention time is short, too.
 
 use crate::command::Command;

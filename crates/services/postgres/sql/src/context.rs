@@ -253,7 +253,7 @@ impl Context {
         (self.transaction.view_is_current, self.transaction.catalog_is_current) = known;
     }
 
-    /// The statement has its effects, and does not begin anew any more.
+    /// The statement has its effects, and does not restart any more.
     pub(crate) fn end_attempts(&mut self, uses_view: bool) {
         self.transaction.table_locks.is_view_used |= uses_view && self.has_view();
         self.forget_guess();
@@ -443,8 +443,8 @@ impl Context {
         Ok(())
     }
 
-    /// See [`Transaction::keep_earlier`]. Without a transaction, the first write begins the
-    /// statement anew.
+    /// See [`Transaction::keep_earlier`]. Without a transaction, the first write restarts the
+    /// statement.
     pub(crate) fn keep_earlier(&mut self) {
         if let Some(transaction) = &mut self.transaction.rows {
             transaction.keep_earlier();

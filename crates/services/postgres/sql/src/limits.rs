@@ -46,7 +46,7 @@ pub const COMBINED_QUERIES: usize = 500;
 /// Numbers that a COPY takes from a sequence at once, at most.
 pub const SEQUENCE_BLOCK: u32 = 10_000;
 
-/// The same for other statements, which begin anew after each block.
+/// The same for other statements, which restart after each block.
 pub const RESTARTED_SEQUENCE_BLOCK: u32 = 4_000_000;
 
 /// Sequences whose values a statement asks for one by one. Then it asks for all of its database.
@@ -115,7 +115,7 @@ pub const PROGRAM_DEPTH: usize = 100;
 /// Rows that a transaction locks one by one. A statement that changes more reserves their spans.
 pub const LOCKED_ROWS: usize = 10_000;
 
-/// How often a statement begins anew for a table lock. It takes further ones all at once.
+/// How often a statement restarts for a table lock. It takes further ones all at once.
 pub const TABLE_LOCK_RESTARTS: u32 = 8;
 
 /// The same for locks of rows, and advisory locks.
@@ -151,7 +151,7 @@ pub const JOIN_STARTS: usize = 12;
 /// Nodes that the planner plans before it stops to compare plans of whole subqueries.
 pub const PLANNING_STEPS: usize = 5000;
 
-/// Rows that any run may read without having its statement planned anew.
+/// Rows that any run may read without having its statement planned again.
 pub const UNWATCHED_READS: u64 = 1000;
 
 /// Rounds in which foreign keys or deferred triggers may change further rows.

@@ -27,7 +27,7 @@
 //! | `lookups`                 | how joins and correlated subqueries find their rows      |
 //! | `columns_in_use`          | which columns are decoded, and whether an index has them |
 //! | `subqueries`              | plans within expressions                                 |
-//! | `kept_plan`               | when a statement is planned anew                         |
+//! | `kept_plan`               | when a statement is planned again                         |
 
 mod access_paths;
 mod aggregates;

@@ -2,7 +2,7 @@
 //! their own.
 //!
 //! A program runs within the statement that calls it. So it is never left half-way: what it has to
-//! wait for unwinds the whole statement, which then begins anew. Only the end of a transaction
+//! wait for unwinds the whole statement, which then restarts. Only the end of a transaction
 //! divides it (`procedure`). Not here: how a call finds its function (`bind::program_call`), and
 //! when triggers fire (`write::triggers`).
 

@@ -335,7 +335,7 @@ impl Session {
     }
 
     /// Rows that the session was about to write when others changed one of them, so that it has to
-    /// begin anew. Tells each time once.
+    /// restart. Tells each time once.
     pub fn take_overtaken(&mut self) -> Vec<Bytes> {
         self.context.take_overtaken()
     }

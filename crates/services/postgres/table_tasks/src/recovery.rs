@@ -92,7 +92,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
         let mut lines: BTreeMap<Line, Vec<Chore>> = BTreeMap::new();
         for (trace, chore) in found {
             let sightings_max = match chore {
-                // Its mover may only be slow, and another one would begin anew.
+                // Its mover may only be slow, and another one would restart.
                 Chore::Move(..) => MOVE_SIGHTINGS,
                 Chore::Discard(..) => COPY_SIGHTINGS,
                 _ => 2,
@@ -190,7 +190,7 @@ async fn work(host: &dyn Host, chore: Chore) -> Result<(), String> {
 }
 
 /// Removes the copy of an abandoned move. If its mover is there after all, it is refused from now
-/// on, and begins anew.
+/// on, and restarts.
 async fn discard(host: &dyn Host, group: GroupId, span: Span) -> Result<(), String> {
     let send = async |command| {
         let answer = host.write(group, Command::Shard(command)).await;

@@ -19,7 +19,7 @@ use tasks::join::{UnderWay, first_of};
 use tasks::{Host, SharedHost};
 use workflows::sql_starts::{Round, Started};
 
-/// Why a relay begins anew.
+/// Why a relay restarts.
 #[derive(Debug)]
 pub(crate) struct Interrupted(pub(crate) String);
 

@@ -34,7 +34,7 @@ use tasks::{Host, SharedHost};
 pub struct Staging {
     bulk: Bulk,
     progress: Arc<Progress>,
-    /// It keeps its age when it begins anew, so that it comes first in the end.
+    /// It keeps its age when it restarts, so that it comes first in the end.
     began: u64,
     /// The commit comes after this.
     last_read: Timestamp,
@@ -53,7 +53,7 @@ pub enum Unstaged {
 /// Why an attempt to stage has ended.
 enum Setback {
     Unstaged(Unstaged),
-    /// Begin anew after this.
+    /// Restart after this.
     Wait(Obstacle),
     /// Rows have moved, or others took the transaction for dead.
     Again,

@@ -13,7 +13,7 @@ pub enum Unready {
     /// Another transaction or a move of rows has to end first. The host knows which, and the
     /// statement runs again then.
     Unsettled,
-    /// The rows' group was out of reach when the view was made. The transaction has to begin anew.
+    /// The rows' group was out of reach when the view was made. The transaction has to restart.
     Missed,
     /// The rows are at another member, and this thread may not wait for it. The statement runs
     /// again on one that may.

@@ -222,7 +222,7 @@ impl AvailableProgram {
             if let Some(mut open) = self.open.take() {
                 if Threshold::RemovedElements.crossed_if(!open.go_on(merger, &mut most)?) {
                     // Others may write to an expired key before all of it is removed, and their
-                    // elements stay. So the call is decided anew.
+                    // elements stay. So the call is decided again.
                     self.open = Some(open).filter(|open| open.effect.expired.is_empty());
                     self.last = merger.end().or(self.last);
                     return Ok(None);

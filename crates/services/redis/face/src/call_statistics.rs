@@ -1,6 +1,6 @@
 //! Call Statistics: calls, times and errors of each command on this node, for INFO and LATENCY.
 //!
-//! The node's metrics have the same numbers since its start. CONFIG RESETSTAT begins anew here, and
+//! The node's metrics have the same numbers since its start. CONFIG RESETSTAT resets them here, and
 //! leaves the metrics alone, because those must only grow.
 
 use crate::limits::ERROR_CODES_MAX;
@@ -151,7 +151,7 @@ mod tests {
     const MILLISECOND: Duration = Duration::from_millis(1);
 
     #[test]
-    fn the_statistics_begin_anew_and_the_metrics_go_on() {
+    fn the_statistics_restart_and_the_metrics_go_on() {
         let statistics = CallStatistics::new("redis", &["get", "set"]);
         statistics.add("get", MILLISECOND, Some(&Answer::OK));
         statistics.add("get", MILLISECOND, Some(&Answer::Error("ERR no".to_owned())));

@@ -74,7 +74,7 @@ pub(crate) enum Port {
 }
 
 impl Shared {
-    /// A background task that begins anew after each panic.
+    /// A background task that restarts after each panic.
     pub(crate) fn supervised<F: Future<Output = ()> + Send + 'static>(
         self: &Arc<Shared>,
         node: &NodeHandle,

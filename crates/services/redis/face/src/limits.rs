@@ -110,7 +110,7 @@ pub(crate) const SLOWEST_CLIENT: usize = 256 << 10;
 pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// Reads that take long and run at once. Each front end has more threads than that.
 pub(crate) const LONG_READS: usize = 16;
-/// Fuel of a read on its client's thread. One that needs more begins anew on another thread.
+/// Fuel of a read on its client's thread. One that needs more restarts on another thread.
 pub(crate) const QUICK_READ_FUEL: usize = 2 << 20;
 /// Keys of a WATCH that are looked up at once.
 pub(crate) const WATCHED_AT_ONCE: usize = 100;

@@ -147,8 +147,8 @@ pub struct Given {
     /// The question.
     #[prost(uint64, tag = "7")]
     pub query: u64,
-    /// When the worker got it. A cluster that begins anew, from a backup or from nothing, gives the
-    /// same numbers again, and workers may still answer what they got before.
+    /// When the worker got it. A cluster that is founded again, from a backup or from nothing,
+    /// gives the same numbers again, and workers may still answer what they got before.
     #[prost(uint64, tag = "8")]
     pub started_ms: u64,
 }

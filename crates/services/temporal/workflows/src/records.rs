@@ -395,7 +395,7 @@ pub(crate) struct ActivityRecord {
     /// An operator has paused it: no further attempt begins.
     #[prost(message, optional, tag = "23")]
     pub(crate) pause: Option<PauseRecord>,
-    /// An operator wants it to begin anew. The next attempt has all the time again …
+    /// An operator wants it to restart. The next attempt has all the time again …
     #[prost(bool, tag = "24")]
     pub(crate) is_reset: bool,
     /// … and knows nothing of the heartbeats before.

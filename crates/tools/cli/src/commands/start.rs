@@ -97,7 +97,7 @@ pub(super) fn serve(node: Node, config: &NodeConfig, stop_with_stdin: bool) -> R
     ended.map_err(|sentence| failure(config, sentence))
 }
 
-/// Runs this program anew in the same process, so that a service manager notices nothing. Returns
+/// Runs this program again in the same process, so that a service manager notices nothing. Returns
 /// only if that fails.
 fn start_again() -> std::io::Error {
     let mut arguments = std::env::args_os();

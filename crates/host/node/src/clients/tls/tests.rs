@@ -304,7 +304,7 @@ fn a_self_signed_certificate_is_made_once_and_kept_from_others() {
     std::fs::write(place.join("ends"), soon.as_secs().to_string()).expect("written");
     let open = std::fs::Permissions::from_mode(0o644);
     std::fs::set_permissions(place.join("key.pem"), open).expect("set");
-    let made = TlsPort { own: made.own, ..make_self_signed(port, &place).expect("made anew") };
+    let made = TlsPort { own: made.own, ..make_self_signed(port, &place).expect("made again") };
     assert_ne!(std::fs::read(place.join("cert.pem")).expect("a certificate"), first);
     assert_eq!(crate::storage::private_files::mode_of(&place.join("key.pem")), 0o600);
     // Members with such certificates accept each other.

@@ -106,8 +106,8 @@ impl RemoteCopies {
         self.seen(group).told.fetch_max(index, Ordering::AcqRel);
     }
 
-    /// See `LogEffect::ReadAnew`.
-    pub(crate) fn read_anew(&self, group: GroupId) {
+    /// See `LogEffect::Reread`.
+    pub(crate) fn reread(&self, group: GroupId) {
         let seen = self.seen(group);
         seen.told.store(0, Ordering::Release);
         seen.opened.store(0, Ordering::Release);

@@ -156,7 +156,7 @@ impl Storage {
         is_settled
     }
 
-    /// Takes in changes of membership. Ranges may have moved, so all trees are built anew.
+    /// Takes in changes of membership. Ranges may have moved, so all trees are built again.
     pub(super) fn learn(&mut self, mut changes: History, out: &mut Effects<impl Store>) {
         if changes.is_subset(&self.history) {
             return;

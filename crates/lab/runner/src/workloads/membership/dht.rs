@@ -50,7 +50,7 @@ impl Generator for Dht {
         self.stored.pop().map(|key| Operation::Read { key })
     }
 
-    /// Long enough for routing tables to be mended, and then for values to be stored anew.
+    /// Long enough for routing tables to be mended, and then for values to be stored again.
     fn close(&self) -> Close {
         Close { quiet_timeouts: 20, ..Close::default() }
     }

@@ -142,7 +142,7 @@ impl AvailableJudge {
                 Some(known) => self.check_merge(known, &contents.entries[place + 1..], batch)?,
                 None => {
                     require(!self.written.has(entry.first), "a number names one change", || {
-                        format!("member {} gives {:?} anew", batch.member, entry.first)
+                        format!("member {} gives {:?} again", batch.member, entry.first)
                     })?;
                     let next = self.written.of(entry.first.origin) + 1;
                     self.changes.has_gaps |= entry.first.number > next;

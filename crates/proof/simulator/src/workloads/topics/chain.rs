@@ -142,7 +142,7 @@ impl ChainInstance {
         }
     }
 
-    fn begin_anew(&mut self) {
+    fn restart(&mut self) {
         (self.stage, self.is_fenced) = (Stage::TakeOver, true);
     }
 
@@ -153,7 +153,7 @@ impl ChainInstance {
             Err(TransactionError::StillEnding | TransactionError::NotCoordinator) => return,
             Err(_) => {
                 judges.marks.reach(Mark::ProducerFenced);
-                return self.begin_anew();
+                return self.restart();
             }
         };
         self.stage = match self.stage {
@@ -242,7 +242,7 @@ impl ChainInstance {
                 Err(Violation { invariant: "a producer can repeat its oldest batch", detail })
             }
             Err(_) => {
-                self.begin_anew();
+                self.restart();
                 Ok(())
             }
         }

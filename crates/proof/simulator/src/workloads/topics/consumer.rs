@@ -1,5 +1,5 @@
 //! Consumers of one partition without a group: each reads committed records in order, and now and
-//! then begins anew or has old records deleted.
+//! then restarts or has old records deleted.
 
 use crate::client::{Action, Client, Request, Response, Span};
 use crate::cluster::judges::Judges;
@@ -11,8 +11,8 @@ use crate::workloads::topics::{TopicJudge, log_violation};
 use determinism::{Chance, Instant, MILLISECOND, Rng};
 use topics::Command;
 
-/// How often a consumer begins anew, with another partition.
-const ANEW: Chance = Chance::percent(3);
+/// How often a consumer restarts, with another partition.
+const RESTART: Chance = Chance::percent(3);
 /// How often old records are deleted.
 const TRIM: Chance = Chance::percent(1);
 /// Bytes that a consumer takes at once, at most.
@@ -25,7 +25,7 @@ pub(crate) struct Consumer {
     metadata: TopicMetadata,
     /// Which partition, of all.
     partition: u64,
-    /// Consumers that begin anew have another session.
+    /// Consumers that restart have another session.
     sessions: u64,
     position: u64,
 }
@@ -37,7 +37,7 @@ impl Consumer {
         Consumer { number, rng, metadata, partition: number % PARTITIONS, sessions: 0, position: 0 }
     }
 
-    fn begin_anew(&mut self) {
+    fn restart(&mut self) {
         self.sessions += 1;
         self.position = 0;
     }
@@ -48,9 +48,9 @@ impl Client for Consumer {
         if let Some(request) = self.metadata.request() {
             return request;
         }
-        if self.rng.chance(ANEW) {
+        if self.rng.chance(RESTART) {
             self.partition = self.rng.below(PARTITIONS);
-            self.begin_anew();
+            self.restart();
         }
         let place = self.metadata.place(self.partition);
         let action = if self.position > 0 && self.rng.chance(TRIM) {
@@ -101,7 +101,7 @@ impl Client for Consumer {
 
     /// The partition may end before its position now.
     fn on_restored(&mut self) {
-        self.begin_anew();
+        self.restart();
     }
 
     fn pause(&mut self, _: Instant) -> u64 {

@@ -98,7 +98,7 @@ impl GroupMember {
         Coordinate::Join { group: NAME.to_owned(), join }
     }
 
-    fn begin_anew(&mut self, keeps_id: bool) {
+    fn restart(&mut self, keeps_id: bool) {
         self.stage = Stage::Join;
         self.positions.clear();
         if !keeps_id {
@@ -112,7 +112,7 @@ impl GroupMember {
         let at = self.metadata.coordinating();
         if self.rng.chance(LEAVES) {
             let leave = Coordinate::Leave { group, member };
-            self.begin_anew(false);
+            self.restart(false);
             return (at, Action::call(leave));
         }
         let heartbeat =
@@ -184,10 +184,10 @@ impl GroupMember {
 
     fn on_refused(&mut self, error: &GroupError) {
         match error {
-            GroupError::RebalanceInProgress => self.begin_anew(true),
+            GroupError::RebalanceInProgress => self.restart(true),
             GroupError::MemberIdRequired(id) => self.id.clone_from(id),
             GroupError::NotCoordinator => {}
-            _ => self.begin_anew(false),
+            _ => self.restart(false),
         }
     }
 }
@@ -199,7 +199,7 @@ impl Client for GroupMember {
         }
         self.asking = Asking::Nothing;
         if self.rng.chance(STOPS) {
-            self.begin_anew(false);
+            self.restart(false);
         }
         let at = self.metadata.coordinating();
         let (group, action) = match self.stage.clone() {

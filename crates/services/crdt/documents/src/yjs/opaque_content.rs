@@ -1,6 +1,6 @@
 //! Carries the content of updates through `yrs` as opaque bytes.
 //!
-//! `yrs` parses values and writes them anew. That shuffles the keys of objects, turns a `BigInt`
+//! `yrs` parses values and writes them again. That shuffles the keys of objects, turns a `BigInt`
 //! into a number, drops the options of subdocuments, and misreads XML hooks and JSON lists. So
 //! [`wrap`] rewrites an update before `yrs` reads it, and [`unwrap`] restores what `yrs` writes.
 //! Both walk version 1 of Yjs' encoding once, and keep the ids and lengths of all blocks.

@@ -210,7 +210,7 @@ impl Machines {
             }
             (None, Ask::TransferLeadership { .. }) => Ok(Reply::LeadershipTransferred),
             (None, Ask::Cut(_)) => Err(RequestError::NotLeader),
-            (None, Ask::BeginAnew) => Ok(Reply::Revival(GroupRevival::Unknown)),
+            (None, Ask::UnsafeRecovery) => Ok(Reply::Revival(GroupRevival::Unknown)),
         };
         let left = deadline.since(node::monotonic_now());
         std::thread::sleep(mood.slow.min(left));

@@ -298,6 +298,6 @@ fn a_group_that_only_lost_members_had_is_dropped_on_demand() {
     assert!(sentence.contains("--drop-missing-groups"), "{sentence}");
     let config = scratch.config("force-new-cluster = true\ndrop-missing-groups = true");
     let node = Node::start(&config, services()).expect("it starts");
-    assert_eq!(append(&node, -1, -1), 0, "its partitions begin anew");
+    assert_eq!(append(&node, -1, -1), 0, "its partitions restart");
     node.stop().expect("it stops");
 }

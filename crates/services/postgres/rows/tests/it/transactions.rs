@@ -194,7 +194,7 @@ fn a_row_whose_key_is_too_long_for_the_engine_is_refused_and_not_found() {
     assert_eq!(reader.scan(&behind, Direction::Descending, 9, now), Ok(vec![]));
 }
 
-/// Trap: such a transaction is sent anew with all its parts. The old ones would stay until the
+/// Trap: such a transaction is sent again with all its parts. The old ones would stay until the
 /// horizon has passed them.
 #[test]
 fn a_refused_transaction_leaves_no_parts_behind() {

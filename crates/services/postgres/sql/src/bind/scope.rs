@@ -53,7 +53,7 @@ pub(crate) struct CommonTableName {
     pub(crate) columns: Vec<OutputColumn>,
     /// How many queries lie around the WITH.
     pub(crate) depth: usize,
-    /// It is computed anew for each row of those, or for each step of a recursion around it.
+    /// It is computed again for each row of those, or for each step of a recursion around it.
     pub(crate) varies: bool,
 }
 

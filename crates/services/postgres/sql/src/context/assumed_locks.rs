@@ -1,7 +1,7 @@
 //! Assumed locks: those of rows that are not delegated to this node, and that a statement asks the
 //! leader for all at once.
 //!
-//! Each request begins the statement anew. So from the first such lock on, the run goes on as if it
+//! Each request restarts the statement. So from the first such lock on, the run goes on as if it
 //! had each lock, only to learn which ones it needs. It takes none at its node meanwhile, so that
 //! locks are still taken in the statement's order.
 //!
@@ -97,8 +97,8 @@ impl Context {
         Ok(true)
     }
 
-    /// Comes before much work that a wait would waste. Asks now, unless the statement has begun
-    /// anew too often.
+    /// Comes before much work that a wait would waste. Asks now, unless the statement has restarted
+    /// too often.
     pub(super) fn claim_assumed_rows_early(&mut self) -> Result<()> {
         if !self.has_assumed_rows() || self.statement.postponed_claims.restarts >= ROW_LOCK_RESTARTS
         {

@@ -210,7 +210,7 @@ impl Context {
         DependencyMark { reads, references: references.len(), rechecks: rechecks.len() }
     }
 
-    /// The statement begins anew, perhaps with a newer view. The client has learnt nothing from
+    /// The statement restarts, perhaps with a newer view. The client has learnt nothing from
     /// this run, and what the statement waits for may be a change of what it has read.
     pub(crate) fn forget_dependencies_since(&mut self, mark: &DependencyMark) {
         if self.may_renew_view()

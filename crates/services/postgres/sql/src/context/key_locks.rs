@@ -16,7 +16,7 @@ use crate::step::Need;
 use crate::temporary;
 use crate::write::witness_key;
 
-/// How often a statement begins anew because its view is older than its key locks.
+/// How often a statement restarts because its view is older than its key locks.
 const RENEWALS: u32 = 8;
 
 /// What the running statement's view may lack, because it was taken before a lock.

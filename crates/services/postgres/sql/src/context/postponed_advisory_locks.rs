@@ -1,6 +1,6 @@
 //! Postponed advisory locks: those that a statement asks the leader for all at once.
 //!
-//! As with rows (`postponed_claims`), a statement that has begun anew a few times goes on as if it
+//! As with rows (`postponed_claims`), a statement that has restarted a few times goes on as if it
 //! had each further lock. It asks for them in their order when it ends, waits, or is about to have
 //! a lasting effect. It keeps those that it frees until its end, or each run would ask again.
 //!

@@ -1,6 +1,6 @@
 //! Postponed claims: row locks that a statement asks the leader for at its end, all at once.
 //!
-//! Each request to the leader begins the statement anew, so a function that locks n rows one by one
+//! Each request to the leader restarts the statement, so a function that locks n rows one by one
 //! would run n times. After a few restarts the statement goes on with the locks of its node alone.
 //!
 //! Invariant: such a run has no effect unless the leader's locks turn out to be unneeded. The next
@@ -20,7 +20,7 @@ use crate::temporary::is_key;
 /// Of one statement.
 #[derive(Default)]
 pub(super) struct PostponedClaims {
-    /// How often it has begun anew to ask for rows or advisory locks.
+    /// How often it has restarted to ask for rows or advisory locks.
     pub(super) restarts: u32,
     /// In the order in which the run came to them.
     wanted: Vec<(Bytes, LockMode)>,
@@ -62,7 +62,7 @@ impl Context {
         claimed
     }
 
-    /// Whether the statement has begun anew so often that it asks for further locks at its end.
+    /// Whether the statement has restarted so often that it asks for further locks at its end.
     pub(super) fn postpones(&self) -> bool {
         self.can_unwind() && self.statement.postponed_claims.restarts >= ROW_LOCK_RESTARTS
     }

@@ -1,4 +1,4 @@
-//! Row locks: a statement locks a row before it writes it, and begins anew if the row has changed.
+//! Row locks: a statement locks a row before it writes it, and restarts if the row has changed.
 //!
 //! A session holds each of its locks in the table of its node. It has the leader's consent first,
 //! unless the lock is delegated to the node (`assumed_locks`, `shared_locks`).
@@ -39,7 +39,7 @@ impl Context {
         self.lock_row(key, strength.into(), Purpose::Select { waits })
     }
 
-    /// Keeps away those who lock a row exclusively. At READ COMMITTED the statement begins anew if
+    /// Keeps away those who lock a row exclusively. At READ COMMITTED the statement restarts if
     /// the row has changed; otherwise the caller's checks at commit decide.
     pub(crate) fn share_row(&mut self, key: &Bytes) -> Result<()> {
         match self.transaction.isolation {
@@ -144,7 +144,7 @@ impl Context {
         Ok(self.locks.is_written_after(key, seen))
     }
 
-    /// Has the statement begin anew, because a row that it locks was changed since it was read.
+    /// Has the statement restart, because a row that it locks was changed since it was read.
     pub(super) fn overtaken(&mut self, key: &Bytes) -> Fail {
         self.statement.overtaken.push(key.clone());
         if self.transaction.isolation == Isolation::ReadCommitted {

@@ -47,7 +47,7 @@ pub(super) struct SharedLocks {
     has_waited: bool,
     /// Counts the statements.
     statement: u64,
-    /// The running statement can still begin anew.
+    /// The running statement can still restart.
     can_unwind: bool,
     /// Locks that were taken within savepoints, the innermost last. Some are free again.
     nested: Vec<(usize, Bytes)>,
@@ -228,7 +228,7 @@ impl Context {
         Need::ClusterLocks(Box::new(request)).into()
     }
 
-    /// What became of a lock that was asked for. Begins the statement anew if the row was changed
+    /// What became of a lock that was asked for. Restarts the statement if the row was changed
     /// since it was read.
     pub(crate) fn claimed(&mut self, key: &Bytes) -> Result<Claim> {
         if self.shared_locks.refused.contains(key) {
@@ -393,7 +393,7 @@ impl Context {
             .insert(key, Held { depth: 0, statement: 0, strength: None, used, free_at: None });
     }
 
-    /// Whether a wait has the running statement begin anew as a whole. A COPY goes on, and so does
+    /// Whether a wait has the running statement restart as a whole. A COPY goes on, and so does
     /// a query whose first rows were sent.
     pub(crate) fn can_unwind(&self) -> bool {
         self.shared_locks.can_unwind

@@ -85,7 +85,7 @@ pub(super) struct TableLocks {
     used: BTreeSet<u32>,
     /// Relations that no other transaction sees.
     pub(super) created: LazySet<u32>,
-    /// How often the running statement has begun anew for a reservation.
+    /// How often the running statement has restarted for a reservation.
     restarts: u32,
     /// How often it has freed some tables to wait for another one.
     yields: u32,
@@ -231,7 +231,7 @@ impl Context {
         Ok(taken)
     }
 
-    /// Notes the grants. If one is new, the host reserves its rows, and the statement begins anew.
+    /// Notes the grants. If one is new, the host reserves its rows, and the statement restarts.
     fn reserve_rows(&mut self, granted: &[TableLock]) -> Result<()> {
         let (locks, mut is_new) = (&mut self.transaction.table_locks, false);
         for TableLock { table, mode } in granted {

@@ -1,6 +1,6 @@
 //! Waiting: programs that wait for what others commit.
 //!
-//! A statement reads one view, and gets a newer one only by beginning anew. That is right for a
+//! A statement reads one view, and gets a newer one only by restarting. That is right for a
 //! program that could do nothing else: it would have begun later.
 
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::{Context, Isolation};
 use crate::outcome::Result;
 use crate::step::Need;
 
-/// What a program burns before it begins anew for the first time. Each time it takes longer, so
+/// What a program burns before it restarts for the first time. Each time it takes longer, so
 /// that most work is done once.
 const FIRST_WORK_LIMIT: usize = 1 << 19;
 const GROWTH: usize = 4;

@@ -336,7 +336,7 @@ pub(super) fn fill_column(
             let mut stored = Vec::new();
             encode(&value, &mut stored);
             table.relation.columns[position].missing = Some(stored);
-            // Another change of the statement may write all rows anew.
+            // Another change of the statement may write all rows again.
             table.work.values.push((position, Expr::Constant(value)));
         }
     }
@@ -508,7 +508,7 @@ pub(super) fn alter_column(
     let relation = &mut table.relation;
     match change {
         ColumnChange::SetNotNull => {
-            // Whatever else the statement adds or writes anew is proved by itself.
+            // Whatever else the statement adds or writes again is proved by itself.
             table.work.validate |= !proofs::has_no_nulls(context, relation, position)?;
             relation.columns[position].not_null = true;
         }

@@ -1,4 +1,4 @@
-//! REINDEX: which indexes it means, and how one transaction builds them anew.
+//! REINDEX: which indexes it means, and how one transaction builds them again.
 //!
 //! A primary key has no entries, so only its collated copy is built. Not here: REINDEX in several
 //! transactions (`index_build`).

@@ -24,7 +24,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function(RESET_STATEMENTS, &[OID, OID], VOID, |c, a, _| reset_statements(c, a)).volatile(),
     function(RESET_STATEMENTS, &[OID, OID, INT8], VOID, |c, a, _| reset_statements(c, a))
         .volatile(),
-    // Each statement reads the counts anew, and each transaction hands in its own as it ends.
+    // Each statement reads the counts again, and each transaction hands in its own as it ends.
     function("pg_stat_clear_snapshot", &[], VOID, |_, _, _| Ok(Datum::text(""))).volatile(),
     function("pg_stat_force_next_flush", &[], VOID, |_, _, _| Ok(Datum::text(""))).volatile(),
 ];

@@ -1,7 +1,7 @@
 //! Kept plans: a statement is planned for the values of its first run, and again when that is due.
 //!
-//! - A run that reads ten times its estimate has the next one planned anew. That covers tables that
-//!   have grown, and values that are more common than the first ones.
+//! - A run that reads ten times its estimate has the next one planned again. That covers tables
+//!   that have grown, and values that are more common than the first ones.
 //! - A dear plan that rests on the values of a run is not used again. Planning costs little beside
 //!   it, and the next values may be rare.
 //! - A plan that has left out a branch of a condition serves only runs that rule it out too.

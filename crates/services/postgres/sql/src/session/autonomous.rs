@@ -96,7 +96,7 @@ impl AutonomousTransaction {
         Self::new(change)
     }
 
-    /// Each read begins the statement anew. So one that reads several sequences gets all others.
+    /// Each read restarts the statement. So one that reads several sequences gets all others.
     pub(super) fn read_sequence(context: &Context, oid: u32) -> Option<Self> {
         let (catalog, known) = (&context.known_catalog, &context.sequences);
         let start = |one: &Arc<Relation>| {

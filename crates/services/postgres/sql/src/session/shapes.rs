@@ -71,8 +71,8 @@ impl Session {
     }
 
     /// Gives the statement its literals as parameters. One that cannot be planned this way is
-    /// parsed as the client wrote it, now and later. Each run reads them anew: a migration may have
-    /// changed their types meanwhile.
+    /// parsed as the client wrote it, now and later. Each run reads them again: a migration may
+    /// have changed their types meanwhile.
     pub(super) fn bind_literals(&mut self, portal: &mut Portal) -> Result<()> {
         let Some(shaped) = &portal.shaped else { return Ok(()) };
         let types = match portal.statement.command.is_planned() {

@@ -319,7 +319,7 @@ fn lock_table_obeys_nowait_and_ends_with_a_failed_transaction() {
 
 #[test]
 #[ignore = "slow"]
-fn a_program_that_changes_many_tables_begins_anew_only_a_few_times() {
+fn a_program_that_changes_many_tables_restarts_only_a_few_times() {
     let each = |statement: &str| {
         format!(
             "do $$ begin for i in 1..60 loop execute format('{statement}', i); end loop; end $$"

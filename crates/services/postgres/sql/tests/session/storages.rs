@@ -13,7 +13,7 @@ fn rows_of_what_is_dropped_are_deleted() {
         ("alter table t drop column id", "ALTER TABLE", 0),
         ("drop table t cascade", "DROP TABLE", 6),
     ];
-    // All rows are written anew without the primary key, and so the number stays the same.
+    // All rows are written again without the primary key, and so the number stays the same.
     for (drop, answer, gone) in drops {
         let mut client = MemoryHost::default().connect();
         let create = "create table t (id int primary key, a int, b int unique)";

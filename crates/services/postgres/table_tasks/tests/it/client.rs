@@ -1,4 +1,4 @@
-//! Clients, as sessions of SQL behave: they read, commit, and begin anew where they are told to.
+//! Clients, as sessions of SQL behave: they read, commit, and restart where they are told to.
 //!
 //! Each row holds a number, and transactions add to several rows at once. So rows that are always
 //! changed together are equal at every moment.
@@ -56,7 +56,7 @@ impl Client {
         (self.tables.read(&self.host, &met).await.expect("the tables can be read"), met)
     }
 
-    /// Waits for what a view has met. `None`: its transaction has to begin anew.
+    /// Waits for what a view has met. `None`: its transaction has to restart.
     async fn after(&self, unready: Unready, met: &MetObstacle) -> Option<()> {
         match unready {
             Unready::Unsettled => {
@@ -70,7 +70,7 @@ impl Client {
         }
     }
 
-    /// `None`: the transaction has to begin anew.
+    /// `None`: the transaction has to restart.
     pub(crate) async fn read_in(
         &self,
         (view, met): &(SnapshotView, MetObstacle),

@@ -131,7 +131,7 @@ fn only_transactions_that_need_the_rows_of_a_silent_group_wait_for_it() {
 }
 
 #[test]
-fn a_transaction_that_began_without_a_group_begins_anew_if_it_needs_it() {
+fn a_transaction_that_began_without_a_group_restarts_if_it_needs_it() {
     let (mut cluster, rows) = three_groups();
     let client = Client::of(&cluster, 1);
     cluster.run(client.read(&rows));

@@ -138,7 +138,7 @@ impl Events {
     }
 }
 
-/// Publishes what a command has done, and begins anew.
+/// Publishes what a command has done, and clears the list.
 pub(crate) fn tell_all(state: &mut State<'_>, events: &Events, call: &[Bytes]) -> Result<()> {
     let touched = std::mem::take(&mut state.touched);
     if let Some(changed) = &mut state.changed {

@@ -1,6 +1,6 @@
 //! FUNCTION and FCALL: libraries whose functions clients call by their names.
 //!
-//! A call runs the whole library first, so its variables begin anew each time.
+//! A call runs the whole library first, so its variables are reset each time.
 
 use super::digest::hexadecimal_digest;
 use super::interpreter::Registered;

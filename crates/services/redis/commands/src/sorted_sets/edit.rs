@@ -119,7 +119,7 @@ impl Edit {
         if left == 0 {
             self.set.length = 0;
         } else if let Some(others) = self.few_others(state, found, left)? {
-            self.begin_anew(state, &others)?;
+            self.restart(state, &others)?;
         } else {
             found.iter().for_each(|(member, score)| self.remove(state, member, *score));
         }
@@ -140,7 +140,7 @@ impl Edit {
         if left <= CUT_AT_ONCE
             && let Some(others) = self.few_around(state, &names, left)?
         {
-            self.begin_anew(state, &others)?;
+            self.restart(state, &others)?;
             return Ok(count);
         }
         let counts = Counts::of(state, &self.set);
@@ -188,7 +188,7 @@ impl Edit {
     }
 
     /// Goes on in a new structure with these members.
-    fn begin_anew(&mut self, state: &mut State<'_>, members: &[Scored]) -> Result<()> {
+    fn restart(&mut self, state: &mut State<'_>, members: &[Scored]) -> Result<()> {
         let number = state.new_number(NEXT_STRUCTURE)?;
         *self = Edit::of(Structure::new(self.set.kind, number));
         members.iter().try_for_each(|(member, score)| self.replace(state, member, None, *score))
@@ -233,6 +233,6 @@ impl Edit {
             }
             members.push(scored(state, &name)?);
         }
-        self.begin_anew(state, &members)
+        self.restart(state, &members)
     }
 }

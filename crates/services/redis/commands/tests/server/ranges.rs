@@ -281,7 +281,7 @@ const READS: &[&str] = &[
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// A move goes on, or begins anew, between any two commands.
+    /// A move goes on, or restarts, between any two commands.
     #[test]
     #[ignore = "slow"]
     fn a_range_that_keeps_moving_answers_as_a_database_does(

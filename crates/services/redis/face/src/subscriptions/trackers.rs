@@ -1,6 +1,6 @@
 //! Trackers: which clients of this node keep copies of which keys.
 //!
-//! A client is told once that a key has changed, and again after it has read the key anew.
+//! A client is told once that a key has changed, and again only after it has next read the key.
 
 use crate::limits::TRACKED_BYTES_MAX;
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! What operators do to open activities: pause them, have them begin anew, change their limits.
+//! What operators do to open activities: pause them, have them restart, change their limits.
 //!
 //! An attempt that a worker has goes on. The worker hears of it with its next heartbeat.
 
@@ -146,7 +146,7 @@ pub(crate) fn unpause(
     Ok(())
 }
 
-/// Activities begin anew, with all their attempts and time.
+/// Activities restart, with all their attempts and time.
 pub(crate) fn reset(
     work: &mut Work<'_>,
     namespace: u32,

@@ -15,7 +15,7 @@ use std::time::Duration;
 use store::{StoreFailure, after_prefix};
 use structures::Reader;
 
-/// Beyond so many flows, those without attempts in flight or an open breaker begin anew.
+/// Beyond so many flows, those without attempts in flight or an open breaker are reset.
 const FLOWS_MAX: usize = 10_000;
 
 /// A namespace and one of its queues.

@@ -2,7 +2,7 @@
 //! retry budget. They protect the service behind the activities from all workflows together.
 //!
 //! Tasks that may not be given out wait in their queue, within their own time limits. A new leader
-//! knows which attempts are in flight (`limit_memory`), and counts all else anew.
+//! knows which attempts are in flight (`limit_memory`), and counts all else from zero.
 
 use crate::exchange::QueueLimits;
 use clocks::Monotonic;

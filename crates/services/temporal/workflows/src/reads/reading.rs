@@ -115,7 +115,7 @@ pub struct Place {
     /// Whether events of a task's attempts are shown that history does not keep.
     #[prost(bool, tag = "4")]
     pub is_worker: bool,
-    /// When the run was created. A cluster that begins anew gives the same numbers again.
+    /// When the run was created. A cluster that is founded again gives the same numbers again.
     #[prost(uint64, tag = "5")]
     pub created_ms: u64,
 }

@@ -311,7 +311,7 @@ pub(crate) fn begin(
     create(work, namespace, number, beginning).map(|run| Begun::New(Box::new(run)))
 }
 
-/// Why a closed workflow cannot be started anew.
+/// Why a closed workflow cannot be started again.
 fn objection(reuse: Reuse, status: i32) -> Option<&'static str> {
     match reuse {
         Reuse::RejectDuplicate => Some("reject duplicate workflow Id."),

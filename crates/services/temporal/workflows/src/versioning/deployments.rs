@@ -414,7 +414,7 @@ fn lines(
     Ok(lines)
 }
 
-/// Takes a task out of a line if it belongs into another one, and offers it anew.
+/// Takes a task out of a line if it belongs into another one, and offers it again.
 fn redirect(
     work: &mut Work<'_>,
     namespace: u32,

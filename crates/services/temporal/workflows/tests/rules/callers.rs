@@ -340,7 +340,7 @@ fn a_repeated_signal_is_no_mistake_after_the_end_that_it_caused() {
     assert_eq!(server.ask(Call::Signal, &signal("a", "2"), Ask::default()).code, 5);
 }
 
-/// Workers ask anew only now and then while they wait.
+/// Workers ask again only now and then while they wait.
 #[test]
 fn a_worker_that_waits_for_long_still_gets_the_tasks_of_its_runs() {
     let mut server = Server::new();

@@ -89,7 +89,7 @@ fn a_workflow_that_is_reset_goes_on_from_there() {
 
     let task = server.poll().0.expect("it goes on");
     assert_eq!(task.previous_started_event_id, 3);
-    assert_eq!(server.poll_activity().expect("it begins anew").activity_id, "2");
+    assert_eq!(server.poll_activity().expect("it restarts").activity_id, "2");
     server.complete(&task, Vec::new());
     server.pass(61);
     assert!(server.history("a", &new.run_id).contains(&"timer_fired".to_owned()));
@@ -184,13 +184,13 @@ fn an_activity_that_is_reset_has_all_its_attempts_again() {
     let mut server = Server::new();
     let first = begin_activity(&mut server);
     fail(&mut server, &first);
-    let anew = ResetActivityRequest {
+    let again = ResetActivityRequest {
         namespace: "default".to_owned(),
         execution: named("a"),
         activity: Some(reset_activity_request::Activity::Type("Pay".to_owned())),
         ..Default::default()
     };
-    server.done::<ResetActivityResponse>(Call::ResetActivity, &anew);
+    server.done::<ResetActivityResponse>(Call::ResetActivity, &again);
     let first = server.poll_activity().expect("it does not wait for its next attempt");
     assert_eq!(first.attempt, 1);
     let options = UpdateActivityOptionsRequest {
@@ -213,13 +213,13 @@ fn an_activity_that_is_reset_has_all_its_attempts_again() {
 fn the_attempt_that_runs_when_its_activity_is_reset_counts_as_the_first() {
     let mut server = Server::new();
     let first = begin_activity(&mut server);
-    let anew = ResetActivityRequest {
+    let again = ResetActivityRequest {
         namespace: "default".to_owned(),
         execution: named("a"),
         activity: Some(reset_activity_request::Activity::Id("1".to_owned())),
         ..Default::default()
     };
-    server.done::<ResetActivityResponse>(Call::ResetActivity, &anew);
+    server.done::<ResetActivityResponse>(Call::ResetActivity, &again);
     fail(&mut server, &first);
     server.pass(1);
     assert_eq!(server.poll_activity().expect("it is tried again").attempt, 2);

@@ -1,5 +1,5 @@
-//! A cluster that begins anew, from a backup or from nothing, gives the same numbers again. Workers
-//! and callers of the one before may still be there.
+//! A cluster that is founded again, from a backup or from nothing, gives the same numbers again.
+//! Workers and callers of the one before may still be there.
 
 use crate::callers::named;
 use crate::server::Server;

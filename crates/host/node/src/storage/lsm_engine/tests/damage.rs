@@ -233,7 +233,7 @@ fn every_flipped_byte_in_the_list_of_tables_is_found() {
     }
     flip(&list, 0);
     assert!(engine.scrub(&mut |_| true));
-    assert_eq!((log.findings(), log.repairs()), (1, 1), "an open engine writes it anew");
+    assert_eq!((log.findings(), log.repairs()), (1, 1), "an open engine writes it again");
     drop(engine);
     assert_eq!(everything(&*open(directory.path()).snapshot()), sound);
     std::fs::remove_file(current).expect("lost");

@@ -46,7 +46,7 @@ impl Context {
         let Some(listed) = listed.filter(|_| !varies) else { return self.note_unlocked_key() };
         self.note_listed_key()?;
         let is_complete = self.transaction.row_sets.gather(key, RowLock::NoKeyUpdate);
-        // A request to the leader has the statement begin anew, which must not wait for its end.
+        // A request to the leader has the statement restart, which must not wait for its end.
         if (is_complete && !self.lacks_claim(key, LockMode::Exclusive)) || listed + 1 == LISTED_MAX
         {
             self.lock_gathered_early()?;

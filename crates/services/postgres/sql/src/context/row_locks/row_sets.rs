@@ -2,7 +2,7 @@
 //!
 //! Beyond `LOCKED_ROWS` locks, a statement *gathers* its rows and goes on as if it had them. It
 //! takes one lock for each table and mode, which lists them. Only too many for a list become a
-//! range. If a row may have changed before that lock, the statement begins anew with a newer view.
+//! range. If a row may have changed before that lock, the statement restarts with a newer view.
 //!
 //! Invariant: no run ends well with gathered rows, unless the transaction has reached a limit.
 //! The commit checks each row in any case.
@@ -242,7 +242,7 @@ impl Context {
         {
             return Ok(false);
         }
-        // A request to the leader would have the statement begin anew for each list.
+        // A request to the leader would have the statement restart for each list.
         if self.transaction.row_sets.gather(row, mode)
             && !self.lacks_claim(row, strength(mode).into())
         {
@@ -289,7 +289,7 @@ impl Context {
         self.lock_gathered_early()
     }
 
-    /// Comes before much work that a wait would waste. A program that has begun anew too often
+    /// Comes before much work that a wait would waste. A program that has restarted too often
     /// takes all further sets at its end.
     pub(in crate::context) fn lock_gathered_early(&mut self) -> Result<()> {
         let is_late = self.transaction.row_sets.statement.restarts >= ROW_LOCK_RESTARTS;

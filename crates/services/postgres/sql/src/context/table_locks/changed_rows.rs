@@ -3,7 +3,7 @@
 //! Up to `LOCKED_ROWS` rows are locked one by one, and more as a set (`row_locks::row_sets`).
 //!
 //! Below feature level 7, the statement instead takes the leader's lock of their table, has the
-//! span from the first row to the last reserved, and begins anew. Commits that meet the span then
+//! span from the first row to the last reserved, and restarts. Commits that meet the span then
 //! wait for that lock. Nothing depends on the reservation: the commit checks each row, and would be
 //! refused again and again without it.
 
@@ -139,7 +139,7 @@ impl Context {
         self.lock_table_ahead(key, rows.mode.into())
     }
 
-    /// Has the statement begin anew if it gets a reservation. Returns the keys if they are few.
+    /// Has the statement restart if it gets a reservation. Returns the keys if they are few.
     fn reserve_if_many(&mut self, mut rows: ChangedRows) -> Result<Vec<Bytes>> {
         if !Threshold::ReservedRows.is_exceeded(rows.count, LOCKED_ROWS) {
             return Ok(rows.keys);
@@ -157,7 +157,7 @@ impl Context {
             let is_own =
                 locks.created.contains(&table.oid) || locks.granted.contains_key(&table.oid);
             if !is_own && !table.is_temporary() {
-                // A program that changes a table piece by piece would begin anew for each piece.
+                // A program that changes a table piece by piece would restart for each piece.
                 let is_again = restarts > 1 && locks.reserved.contains_key(&table.oid);
                 locks
                     .wanted

@@ -138,7 +138,7 @@ fn ask_for_copy(context: &mut Context, feed: &Changefeed, partitions: Option<u32
     Ok(())
 }
 
-/// Has all rows sent again. A later snapshot that is under way begins anew.
+/// Has all rows sent again. A later snapshot that is under way restarts.
 pub(in crate::ddl) fn snapshot(context: &mut Context, name: &Ident) -> Result<()> {
     require_level(context, FEED_OPTIONS_LEVEL, "ALTER CHANGEFEED")?;
     let (catalog, name) = (context.catalog()?, folded(name));
@@ -414,6 +414,6 @@ fn needed_by(feed: &Changefeed, table: &Relation, what: &str) -> Fail {
     let (table, feed) = (&table.name, &feed.name);
     let message =
         format!("cannot change {what} of table \"{table}\": changefeed \"{feed}\" sends it");
-    let hint = "Drop the changefeed, and create it anew afterwards. INTO continues its topic.";
+    let hint = "Drop the changefeed, and create it again afterwards. INTO continues its topic.";
     Error::new(state::NOT_IN_PREREQUISITE_STATE, message).hint(hint).into()
 }

@@ -83,7 +83,7 @@ impl World {
     fn new(seed: usize) -> Self {
         let (mut host, mut generator) = (MemoryHost::default(), Generator::new(seed as u64));
         let mut rival = host.connect();
-        // A read that waits begins its query anew, which must find the same order.
+        // A read that waits restarts its query, which must find the same order.
         host.holds_rows = generator.one_in(10);
         let history = generator.schema();
         for statement in &history {
