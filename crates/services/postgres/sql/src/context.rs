@@ -553,7 +553,7 @@ impl Context {
     }
 
     /// The run has left no trace, and the next one draws the same numbers.
-    pub(crate) fn repeat_random(&mut self, mark: &RandomMark) {
+    pub(crate) fn replay_random(&mut self, mark: &RandomMark) {
         // The first number of a session fixes those that follow.
         self.random_state = if mark.state == 0 { self.first_random_state } else { mark.state };
         self.secrets.go_back_to(&mark.secrets);

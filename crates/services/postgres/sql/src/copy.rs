@@ -343,7 +343,7 @@ impl CopyIn {
                 if let Some(notices) = notices {
                     context.notices = notices;
                 } else {
-                    context.repeat_random(&random);
+                    context.replay_random(&random);
                     context.forget_dependencies_since(&dependencies);
                 }
                 return Err(self.located(fail));
@@ -454,7 +454,7 @@ impl CopyIn {
         });
         if let Err(fail) = ended {
             if matches!(fail, Fail::Pause(_)) {
-                context.repeat_random(&random);
+                context.replay_random(&random);
                 context.forget_dependencies_since(&dependencies);
             }
             context.roll_back_to(&savepoint);

@@ -52,7 +52,7 @@ pub const RESTARTED_SEQUENCE_BLOCK: u32 = 4_000_000;
 /// Sequences whose values a statement asks for one by one. Then it asks for all of its database.
 pub const SINGLE_SEQUENCE_READS: usize = 3;
 
-/// How often a statement is repeated by itself because other transactions came first.
+/// How often a statement is retried by itself because other transactions came first.
 pub const STATEMENT_ATTEMPTS: u32 = 100;
 
 /// Rows that a session hands out before its host may do something else.

@@ -1,6 +1,6 @@
 //! Named Statements: what a client has prepared. A rollback does not change them.
 //!
-//! After a conflict, the host repeats a transaction's requests, its *history*, except for Close and
+//! After a conflict, the host retries a transaction's requests, its *history*, except for Close and
 //! named Parse messages. Invariant: it may only if each name then means the same statement again.
 
 use std::collections::BTreeMap;

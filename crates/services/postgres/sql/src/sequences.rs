@@ -4,7 +4,7 @@
 //! row (`session::autonomous`). So a rollback takes no number back, and no session waits for
 //! another's commit.
 //!
-//! A transaction that is repeated gets the same numbers again, unless the sequence was set back
+//! A transaction that is retried gets the same numbers again, unless the sequence was set back
 //! meanwhile and will give them to others. So the row has an *epoch*, which changes then.
 //!
 //! Numbers that are drawn under a lock must follow the order of that lock. A statement takes them
@@ -35,7 +35,7 @@ pub(crate) struct Sequences {
     /// Numbers that the running statement had used before it had to wait. It gets them again.
     again: BTreeMap<u32, NumberList>,
     /// Numbers of a transaction that runs again.
-    repeated: BTreeMap<u32, NumberList>,
+    replayed: BTreeMap<u32, NumberList>,
     /// In which epoch of each sequence the session took its last numbers.
     epochs: BTreeMap<u32, i64>,
     /// The last numbers that it took, as far as they follow each other.
@@ -101,7 +101,7 @@ impl Sequences {
     pub(crate) fn next(&mut self, oid: u32) -> Option<i64> {
         let first = |numbers: &mut BTreeMap<u32, NumberList>| numbers.get_mut(&oid)?.pop_front();
         let number = first(&mut self.again)
-            .or_else(|| first(&mut self.repeated))
+            .or_else(|| first(&mut self.replayed))
             .or_else(|| self.taken.get_mut(&oid)?.pop_front())?;
         self.used.entry(oid).or_default().push(number);
         self.note(oid, number);
@@ -196,14 +196,14 @@ impl Sequences {
     /// The sequence is in this epoch. Numbers of another one are not used again.
     pub(crate) fn note_epoch(&mut self, oid: u32, epoch: i64) {
         if self.epochs.insert(oid, epoch).is_some_and(|before| before != epoch) {
-            self.repeated.remove(&oid);
+            self.replayed.remove(&oid);
             self.spent.remove(&oid);
         }
     }
 
     /// Whether numbers are left that the transaction had before it was repeated.
-    pub(crate) fn repeats(&self, oid: u32) -> bool {
-        self.repeated.get(&oid).is_some_and(|numbers| numbers.len() > 0)
+    pub(crate) fn is_replaying(&self, oid: u32) -> bool {
+        self.replayed.get(&oid).is_some_and(|numbers| numbers.len() > 0)
     }
 
     /// The running statement inserts so many rows, and may need a number for each.
@@ -341,12 +341,12 @@ impl Sequences {
         self.current = self.current_before_transaction.clone();
         self.current_before_statement = self.current.clone();
         for (oid, mut numbers) in std::mem::take(&mut self.spent) {
-            self.repeated.entry(oid).or_default().prepend(&mut numbers);
+            self.replayed.entry(oid).or_default().prepend(&mut numbers);
         }
     }
 
     pub(crate) fn end_transaction(&mut self) {
-        self.repeated.clear();
+        self.replayed.clear();
         self.spend_used();
         self.own.clear();
     }

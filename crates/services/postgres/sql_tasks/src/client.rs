@@ -35,7 +35,7 @@ impl Right {
 }
 
 /// The connection of one session. It collects the answer to each request, and holds it back as long
-/// as it can: an answer that was not sent can be replaced by that of a repeated transaction.
+/// as it can: an answer that was not sent can be replaced by that of a retried transaction.
 ///
 /// `now` is when the request came, in microseconds since 1970. `ends_at` is when its statement
 /// takes too long.

@@ -58,7 +58,7 @@ pub struct SessionRunner {
     /// When the session has sent a notification.
     notified: Option<Timestamp>,
     /// The client has got the answers before, and gets nothing now.
-    is_repeating: bool,
+    is_retrying: bool,
     running: Running,
 }
 
@@ -105,7 +105,7 @@ impl SessionRunner {
             view: None,
             earlier_views: Vec::new(),
             notified: None,
-            is_repeating: false,
+            is_retrying: false,
             running: Running::default(),
         }
     }
@@ -168,13 +168,13 @@ impl SessionRunner {
         {
             repetitions += 1;
             client.discard_answer();
-            let (after, is_same) = Box::pin(self.repeat_history(client, session)).await?;
+            let (after, is_same) = Box::pin(self.replay_history(client, session)).await?;
             session = after;
             if !is_same {
                 break;
             }
-            let repeated = Box::pin(self.run(client, session, request.clone(), now));
-            Answered { session, result } = repeated.await?;
+            let retried = Box::pin(self.run(client, session, request.clone(), now));
+            Answered { session, result } = retried.await?;
         }
         if repetitions > 0 {
             session.end_repetition(result.is_ok());
@@ -235,7 +235,7 @@ impl SessionRunner {
 
     /// Runs the open transaction again from its beginning, up to the request that has failed.
     /// Returns whether the client would have got the same answers.
-    async fn repeat_history<C: Client>(
+    async fn replay_history<C: Client>(
         &mut self,
         client: &mut C,
         mut session: Box<Session>,
@@ -243,13 +243,13 @@ impl SessionRunner {
         let Some(asked) = self.history.whole().map(<[Asked]>::to_vec) else {
             return Ok((session, false));
         };
-        self.is_repeating = true;
+        self.is_retrying = true;
         session.prepare_repetition();
         let mut is_same = true;
         for Asked { request, now, answer } in asked {
-            let repeated = self.run(client, session, request, now).await?;
-            session = repeated.session;
-            is_same = answer == client.hash_answer(repeated.result.err().as_deref());
+            let retried = self.run(client, session, request, now).await?;
+            session = retried.session;
+            is_same = answer == client.hash_answer(retried.result.err().as_deref());
             client.discard_answer();
             if !is_same {
                 let undo = Request::Query { text: "rollback".to_owned() };
@@ -258,7 +258,7 @@ impl SessionRunner {
                 break;
             }
         }
-        self.is_repeating = false;
+        self.is_retrying = false;
         Ok((session, is_same))
     }
 
@@ -448,7 +448,7 @@ impl SessionRunner {
     /// Sends what there is of a long answer.
     async fn pass_on<C: Client>(&mut self, client: &mut C) -> Result<(), C::Ended> {
         client.hash_answer(None);
-        if self.is_repeating {
+        if self.is_retrying {
             client.discard_answer();
             return Ok(());
         }

@@ -1,6 +1,6 @@
 //! Answers one request of a client, in the messages of the protocol.
 //!
-//! An answer waits in the output until it is whole or long, so that a repeated transaction can
+//! An answer waits in the output until it is whole or long, so that a retried transaction can
 //! replace it. Not here: what the session needs meanwhile, and the repetition (`sql_tasks`).
 
 use super::turns::Pool;

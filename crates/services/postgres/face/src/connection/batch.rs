@@ -1,7 +1,7 @@
 //! Batch: the messages of one statement become one request, if they have arrived together.
 //!
 //! These are the Parse of the unnamed statement, Bind, Describe, Execute and Sync. A named Parse
-//! stays apart, since a repeated transaction must not run it again. Invariant: the Sync stays in
+//! stays apart, since a retried transaction must not run it again. Invariant: the Sync stays in
 //! the reader, where an error skips to it and a COPY ignores it.
 
 use crate::message_reader::MessageReader;

@@ -119,7 +119,7 @@ pub(crate) fn put_parameters(out: &mut BytesMut, types: &[u32]) {
 }
 
 /// Hashes messages as far as clients depend on them. Which table a column is from does not count: a
-/// table that a transaction creates has another number when the transaction is repeated.
+/// table that a transaction creates has another number when the transaction is retried.
 pub(crate) fn hash(mut messages: &[u8], hasher: &mut impl Hasher) {
     while let [kind, a, b, c, d, ..] = *messages {
         let length = 1 + u32::from_be_bytes([a, b, c, d]) as usize;

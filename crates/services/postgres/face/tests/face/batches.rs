@@ -47,7 +47,7 @@ fn batches_are_answered_as_single_messages_are() {
     assert_eq!(kinds(&ask(&mut client, &statements)), "111Z");
     errors_end_a_batch_at_any_message(&mut client);
     a_copy_ignores_the_first_sync(&mut client);
-    a_conflict_is_repeated_unseen(&mut client, &mut other);
+    a_conflict_is_retried_unseen(&mut client, &mut other);
     a_wait_ends_with_a_timeout_a_cancel_or_a_newer_view(&server, &mut client, &mut other);
 
     let mut malformed = execute("get", Some(b'1'));
@@ -100,7 +100,7 @@ fn a_copy_ignores_the_first_sync(client: &mut Client) {
     assert_eq!(client.query("select max(a) from t"), ["5", "SELECT 1"]);
 }
 
-fn a_conflict_is_repeated_unseen(client: &mut Client, other: &mut Client) {
+fn a_conflict_is_retried_unseen(client: &mut Client, other: &mut Client) {
     for (change, added, end) in [("n = 1", b'2', "COMMIT"), ("a = 6", b'3', "40001")] {
         ask(client, &unnamed("begin isolation level serializable"));
         ask(client, &execute("get", Some(b'5')));

@@ -1,4 +1,4 @@
-//! A transaction is repeated only if its prepared statements and cursors still mean the same.
+//! A transaction is retried only if its prepared statements and cursors still mean the same.
 
 use crate::batches::{ask, execute, has_text, parse, unnamed};
 use crate::client::{Client, Message, Server, kinds};
@@ -30,7 +30,7 @@ fn commit_after_conflict(client: &mut Client, other: &mut Client) -> Vec<String>
 }
 
 #[test]
-fn what_outlives_a_rollback_is_not_repeated_with_another_meaning() {
+fn what_outlives_a_rollback_is_not_retried_with_another_meaning() {
     let server = Server::start();
     let (client, other) = (&mut server.log_in(), &mut server.log_in());
     client.query("create table t (id int primary key, money int default 0)");

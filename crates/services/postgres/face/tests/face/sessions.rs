@@ -51,7 +51,7 @@ fn writers_of_one_row_wait_and_a_circle_of_them_is_broken() {
 }
 
 #[test]
-fn a_transaction_that_met_another_is_repeated_if_the_client_cannot_tell() {
+fn a_transaction_that_met_another_is_retried_if_the_client_cannot_tell() {
     let server = Server::start();
     let (mut one, mut other) = (server.log_in(), server.log_in());
     one.query("create table t (a int primary key, b int); insert into t values (1, 0), (2, 0)");
@@ -75,7 +75,7 @@ fn a_transaction_that_met_another_is_repeated_if_the_client_cannot_tell() {
 }
 
 #[test]
-fn a_repeated_transaction_gets_the_same_numbers_of_a_sequence() {
+fn a_retried_transaction_gets_the_same_numbers_of_a_sequence() {
     let server = Server::start();
     let (mut one, mut other) = (server.log_in(), server.log_in());
     one.query("create table t (a int primary key, b int); insert into t values (1, 0), (2, 0)");
@@ -91,7 +91,7 @@ fn a_repeated_transaction_gets_the_same_numbers_of_a_sequence() {
 }
 
 #[test]
-fn a_repeated_transaction_begins_with_the_same_current_numbers() {
+fn a_retried_transaction_begins_with_the_same_current_numbers() {
     let server = Server::start();
     let (mut one, mut other) = (server.log_in(), server.log_in());
     one.query("create table t (a int primary key, b int); insert into t values (1, 0)");
@@ -106,7 +106,7 @@ fn a_repeated_transaction_begins_with_the_same_current_numbers() {
 }
 
 #[test]
-fn a_transaction_is_repeated_with_the_error_that_a_savepoint_has_undone() {
+fn a_transaction_is_retried_with_the_error_that_a_savepoint_has_undone() {
     let server = Server::start();
     let (mut one, mut other) = (server.log_in(), server.log_in());
     one.query("create table t (a int primary key, b int); insert into t values (1, 0), (2, 0)");
@@ -122,7 +122,7 @@ fn a_transaction_is_repeated_with_the_error_that_a_savepoint_has_undone() {
 }
 
 #[test]
-fn a_repeated_transaction_takes_and_frees_its_advisory_locks_once() {
+fn a_retried_transaction_takes_and_frees_its_advisory_locks_once() {
     let server = Server::start();
     let (mut one, mut other) = (server.log_in(), server.log_in());
     one.query("create table t (a int primary key, b int); insert into t values (1, 0), (2, 0)");

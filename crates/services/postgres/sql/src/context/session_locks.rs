@@ -67,21 +67,21 @@ impl Context {
     }
 
     /// The transaction has failed, and is about to run again.
-    pub(crate) fn repeat_session_locks(&mut self) {
+    pub(crate) fn replay_session_locks(&mut self) {
         let locks = &mut self.session_locks;
         locks.return_to(locks.at_transaction.clone());
     }
 
     /// As above. The client has been told of the locks, so they stay if the transaction cannot be
-    /// repeated.
+    /// retried.
     pub(crate) fn begin_repetition(&mut self) {
         let held = self.session_locks.held.clone();
         self.session_locks.told.get_or_insert(held);
-        self.repeat_session_locks();
+        self.replay_session_locks();
     }
 
     /// Whether the host runs a transaction again, whose answers the client has already.
-    pub(crate) fn is_repeating(&self) -> bool {
+    pub(crate) fn is_retrying(&self) -> bool {
         self.session_locks.told.is_some()
     }
 

@@ -241,7 +241,7 @@ fn targets(
     context: &mut Context,
 ) -> Result<Queue<Target>> {
     let mut rows = open_node(source, context)?;
-    let may_repeat = !matches!(source.unmeasured(), Node::Scan(_));
+    let may_retry = !matches!(source.unmeasured(), Node::Scan(_));
     let (mut targets, mut seen) = (Queue::default(), KeySet::default());
     let mut changed = ChangedRows::new(mode, context);
     while let Some(row) = rows.next(context)? {
@@ -252,7 +252,7 @@ fn targets(
         if !key.is_empty() {
             // Of several parts of a statement, the first one writes a row.
             if context.is_written_now(&key)?
-                || (may_repeat && !context.add_new_key(&mut seen, &key)?)
+                || (may_retry && !context.add_new_key(&mut seen, &key)?)
             {
                 continue;
             }

@@ -97,12 +97,12 @@ pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
         context.sequences.note(oid, state.last);
         return Ok(state.last);
     }
-    if context.sequences.repeats(oid) {
+    if context.sequences.is_replaying(oid) {
         let row = row_in_view(context, oid, &sequence, Check::Never)?;
         context.sequences.note_epoch(oid, row.epoch);
     }
-    // The client of a repeated transaction may know its numbers.
-    if !context.is_repeating() && context.sequences.is_next_doubtful(oid) {
+    // The client of a retried transaction may know its numbers.
+    if !context.is_retrying() && context.sequences.is_next_doubtful(oid) {
         let reached = newest_state(context, &relation, &sequence)?;
         context.sequences.settle_doubt(oid, reached, sequence.increment);
     }

@@ -91,7 +91,7 @@ impl ChosenPlan {
             }
         }
         Ok(self.choice == context.settings.plan_choice
-            && (!self.is_outdated.load(Ordering::Relaxed) || context.is_repeating()))
+            && (!self.is_outdated.load(Ordering::Relaxed) || context.is_retrying()))
     }
 }
 

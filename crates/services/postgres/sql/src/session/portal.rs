@@ -247,7 +247,7 @@ impl Session {
         }
         self.context.notices.clear();
         self.context.placeholders = self.placeholders_before.clone();
-        self.context.repeat_session_locks();
+        self.context.replay_session_locks();
         Ok(())
     }
 
@@ -346,7 +346,7 @@ impl Session {
                         self.context.notices.truncate(notices);
                         self.context.placeholders = placeholders;
                         self.context.tally.forget_attempt();
-                        self.context.repeat_random(&random);
+                        self.context.replay_random(&random);
                     }
                     self.context.forget_dependencies_since(&dependencies);
                 }

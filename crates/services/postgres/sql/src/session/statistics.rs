@@ -119,7 +119,7 @@ impl Session {
     /// A transaction that has met a conflict may run again unseen. It counts as rolled back only
     /// once [`Self::count_request`] learns that the client was told.
     pub(super) fn count_rollback(&mut self, outcome: Option<&Outcome>) {
-        if outcome == Some(&Outcome::Conflict) || self.context.is_repeating() {
+        if outcome == Some(&Outcome::Conflict) || self.context.is_retrying() {
             return self.context.tally.forget_transaction();
         }
         self.context.tally.counts.rollbacks += 1;

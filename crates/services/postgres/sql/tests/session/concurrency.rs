@@ -180,7 +180,7 @@ fn a_new_reference_does_not_mind_changes_of_other_columns() {
 }
 
 #[test]
-fn a_statement_alone_is_repeated_after_a_conflict() {
+fn a_statement_alone_is_retried_after_a_conflict() {
     let (mut first, mut second) = two_clients();
     run(&mut first, "create table log(n serial, x int)", "CREATE TABLE");
     run(&mut first, "begin isolation level serializable", "BEGIN");
@@ -240,7 +240,7 @@ fn a_copy_that_waits_writes_each_row_once() {
 }
 
 #[test]
-fn a_copy_is_not_repeated_after_a_conflict() {
+fn a_copy_is_not_retried_after_a_conflict() {
     let (mut first, mut second) = two_nodes();
     second.rival = Some(Box::new(move || run(&mut first, "truncate t", "TRUNCATE TABLE")));
     // The client has sent its rows, and is not asked for them again.
@@ -295,7 +295,7 @@ fn later_statements_get_greater_numbers() {
 }
 
 #[test]
-fn a_statement_that_is_repeated_takes_its_advisory_lock_once() {
+fn a_statement_that_is_retried_takes_its_advisory_lock_once() {
     let (mut first, mut second) = two_clients();
     run(&mut first, "create table log(x int)", "CREATE TABLE");
     run(&mut second, "set default_transaction_isolation = serializable", "SET");
@@ -311,7 +311,7 @@ fn a_statement_that_is_repeated_takes_its_advisory_lock_once() {
 }
 
 #[test]
-fn setval_is_not_repeated_when_its_outcome_is_unknown() {
+fn setval_is_not_retried_when_its_outcome_is_unknown() {
     let (mut first, mut second) = two_clients();
     run(&mut first, "create sequence s", "CREATE SEQUENCE");
     first.loses_outcomes = true;

@@ -385,7 +385,7 @@ fn a_sequence_gives_no_number_while_it_is_altered() {
 }
 
 #[test]
-fn a_repeated_writer_keeps_its_numbers_unless_the_sequence_was_set_back() {
+fn a_retried_writer_keeps_its_numbers_unless_the_sequence_was_set_back() {
     let changes = [
         ("alter table s add y int", 2, 3),
         ("lock table s; select setval('s_id_seq', 10); notify done", 2, 11),
@@ -405,7 +405,7 @@ fn a_repeated_writer_keeps_its_numbers_unless_the_sequence_was_set_back() {
 }
 
 #[test]
-fn a_repeated_writer_drops_a_number_from_before_a_restart_that_it_has_met() {
+fn a_retried_writer_drops_a_number_from_before_a_restart_that_it_has_met() {
     let schema = "create table s (id serial, x int); select setval('s_id_seq', 2)";
     let (mut migration, mut writer) = clients(Nodes::Two, schema);
     let insert = "insert into s (x) values (0)";

@@ -23,7 +23,7 @@ fn with_table(host: &mut MemoryHost) -> Client {
 }
 
 #[test]
-fn a_wait_repeats_only_the_open_transaction() {
+fn a_wait_retries_only_the_open_transaction() {
     let mut host = MemoryHost::default();
     let (mut batches, mut other) = (with_table(&mut host), host.connect());
     setup(&mut other, &["begin", "update t set n = 100 where id = 3"]);
@@ -36,7 +36,7 @@ fn a_wait_repeats_only_the_open_transaction() {
 }
 
 #[test]
-fn a_conflict_repeats_only_the_transaction_that_has_lost() {
+fn a_conflict_retries_only_the_transaction_that_has_lost() {
     for lost in 0..4 {
         let mut host = MemoryHost::default();
         let (mut batches, mut other) = (with_table(&mut host), host.another_node().connect());

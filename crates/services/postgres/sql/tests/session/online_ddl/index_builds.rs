@@ -171,7 +171,7 @@ fn no_batch_is_staged() {
 }
 
 #[test]
-fn a_build_waits_for_open_writers_of_its_node_and_has_those_of_others_repeated() {
+fn a_build_waits_for_open_writers_of_its_node_and_has_those_of_others_retried() {
     let mut host = MemoryHost::with_shared_locks();
     let mut builder = client(&mut host, TABLE);
     let (mut near, mut far) = (host.connect(), host.another_node().connect());

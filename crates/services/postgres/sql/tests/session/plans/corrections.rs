@@ -94,7 +94,7 @@ fn lookups_go_on_by_index_if_their_map_does_not_fit() {
 }
 
 #[test]
-fn a_repeated_transaction_keeps_its_plans() {
+fn a_retried_transaction_keeps_its_plans() {
     let mut client = MemoryHost::default().connect();
     client.measure(&format!("{TABLES}; {ROWS}"));
     client.measure("prepare q as select id, author from posts where tag >= $1");
