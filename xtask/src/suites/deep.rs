@@ -43,7 +43,7 @@ pub(super) const FILE_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_
 pub(super) const SQL_SEEDS: &[Step] = &[
     ("build", build),
     ("slow-relay", simulation_steps::slow_relay),
-    ("overtaken-migration", simulation_steps::overtaken_migration),
+    ("superseded-migration", simulation_steps::superseded_migration),
     ("spilled-check", simulation_steps::spilled_check),
     ("seeds", simulation_steps::sql),
 ];

@@ -95,11 +95,11 @@ pub(super) fn slow_relay(context: &Context, tally: &mut Tally) {
 }
 
 /// In this seed, a paused migration loses its locks, and a rival replaces its table.
-pub(super) fn overtaken_migration(context: &Context, tally: &mut Tally) {
+pub(super) fn superseded_migration(context: &Context, tally: &mut Tally) {
     let features = "Sql,Changefeeds,SqlShards,RivalMigrations,StalledMigrations";
     let mut run = Command::new(context.binary());
     run.args(["sim", "--seed", "2217975354", "--features", features]);
-    tally.check("an overtaken migration gets a serialization failure", || run_to_end(&mut run));
+    tally.check("a superseded migration gets a serialization failure", || run_to_end(&mut run));
 }
 
 /// In this seed, reads spill in the middle of a check, and a commit at READ COMMITTED follows.

@@ -671,7 +671,7 @@ impl Applier {
     fn after_install(&mut self, group: GroupId) -> Result<(), StoreFailure> {
         let state = self.group(group);
         let machine = &state.machine;
-        let overtaken: Vec<_> = state
+        let superseded: Vec<_> = state
             .expected
             .iter()
             .filter(|((session, sequence), expected)| {
@@ -685,12 +685,12 @@ impl Applier {
             .collect();
         let (index, rules) = (machine.applied().index, machine.feature_level());
         state.last_request = index;
-        for (key, _) in &overtaken {
+        for (key, _) in &superseded {
             state.expected.remove(key);
         }
         let (news, told) = state.machine.news_after_snapshot();
-        let answered = overtaken.iter().map(|&((_, sequence), _)| sequence).collect();
-        for request in overtaken.into_iter().filter_map(|(_, request)| request) {
+        let answered = superseded.iter().map(|&((_, sequence), _)| sequence).collect();
+        for request in superseded.into_iter().filter_map(|(_, request)| request) {
             self.reply(request, Err(RequestError::OutcomeUnknown));
         }
         let is_core = group == GroupId::CONSISTENT_CORE;

@@ -312,8 +312,8 @@ impl StateMachine {
         applied.for_leader = self.machine.news_for_leader();
         // The live state is now newer than the unfinished snapshot, so that is dropped.
         let reached = self.applied.index;
-        let overtaken = self.staging.take_if(|staging| staging.position().index <= reached);
-        if overtaken.is_some() {
+        let superseded = self.staging.take_if(|staging| staging.position().index <= reached);
+        if superseded.is_some() {
             self.garbage = Some(Bytes::new());
         }
         Ok(applied)

@@ -331,7 +331,7 @@ marks! {
     /// Ended: its time was over.
     TimedOut,
     /// Ended: a snapshot overtook the outcome.
-    OutcomeOvertaken,
+    OutcomeSuperseded,
     /// Refused: only a leader hands over.
     NotLeaderToHandOver,
     /// Refused: the revision is compacted.

@@ -93,7 +93,7 @@ impl Coordinator<'_> {
     }
 
     /// Whether another writer has created the next manifest.
-    pub(super) async fn is_overtaken(&self, head: &Head) -> bool {
+    pub(super) async fn is_superseded(&self, head: &Head) -> bool {
         let next = self.archiver.archive().header(&MANIFESTS.name(head.manifest.number + 1));
         matches!(self.host.within(CALL_TIMEOUT, next).await, Some(Ok(Some(_))))
     }

@@ -147,7 +147,7 @@ impl Coordinator<'_> {
         self.create(head, &draft).await;
     }
 
-    /// Waits for cuts, and drops those that another coordinator has overtaken before `first` was
+    /// Waits for cuts, and drops those that another coordinator has superseded before `first` was
     /// read. The batch is empty while no cut can be taken. `None`: `head` has a successor.
     async fn next_batch(&self, first: &Head, head: &Head) -> Option<Batch> {
         let mut looked = head.since;
@@ -172,7 +172,7 @@ impl Coordinator<'_> {
             let is_late = self.host.within(timeout, self.has_cuts.notified()).await.is_none();
             if is_late && self.host.now().since(looked) >= PROMOTION_INTERVAL {
                 looked = self.host.now();
-                if self.is_overtaken(head).await {
+                if self.is_superseded(head).await {
                     return None;
                 }
             }

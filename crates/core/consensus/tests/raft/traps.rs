@@ -492,7 +492,7 @@ fn a_follower_that_lost_its_log_is_not_probed_for_ever() {
 }
 
 #[test]
-fn a_refusal_that_was_overtaken_costs_no_snapshot() {
+fn a_late_refusal_costs_no_snapshot() {
     let mut lone = Lone::leader(3);
     lone.propose("a");
     lone.sync();

@@ -149,8 +149,8 @@ impl State {
 fn data_in(message: &PeerMessage) -> Option<(GroupId, usize)> {
     match message {
         PeerMessage::Consensus(message) => match &message.body {
-            // Also without entries: a follower rejects an append that has overtaken others, and
-            // the leader then sends them all again.
+            // Also without entries: a follower rejects an append that arrives before earlier ones,
+            // and the leader then sends them all again.
             Body::Append { entries, .. } => {
                 Some((message.group, entries.iter().map(consensus::Entry::weight).sum()))
             }

@@ -88,7 +88,7 @@ mod tests {
         let took = trips.answered(PEER, &reply(2), at(25));
         assert_eq!(took, Some(Duration::from_millis(5)));
         assert_eq!(trips.answered(PEER, &reply(2), at(26)), None, "a repetition");
-        assert_eq!(trips.answered(PEER, &reply(1), at(26)), None, "overtaken");
+        assert_eq!(trips.answered(PEER, &reply(1), at(26)), None, "out of order");
         assert_eq!(trips.answered(NodeId(3), &reply(3), at(26)), None, "a stranger");
         assert_eq!(trips.answered(PEER, &reply(3), at(31)), Some(Duration::from_millis(1)));
     }

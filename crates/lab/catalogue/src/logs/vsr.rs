@@ -76,7 +76,7 @@ enum Status {
     },
     /// Normal, as a backup.
     Backup {
-        /// Requests that have overtaken earlier ones, by op-number.
+        /// Requests that have arrived before earlier ones, by op-number.
         early: BTreeMap<Position, Request>,
     },
     ViewChange {

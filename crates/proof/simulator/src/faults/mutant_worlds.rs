@@ -26,7 +26,7 @@ pub(crate) fn shape_for(bug: Bug, swarm: &mut Swarm) {
             often(swarm, &[(FaultKind::Ambush, 150), (FaultKind::Tangle, 800)]);
         }
         Bug::OlderTermCounts => older_terms(swarm),
-        Bug::StaleWriteCounts => overtaken_writes(swarm),
+        Bug::StaleWriteCounts => superseded_writes(swarm),
         Bug::LeaseFromReply => coups(swarm, Plot::LateAnswers),
         Bug::LeaseTooLong => {
             long_leases(swarm, &[(FaultKind::Partition, 1_000)]);
@@ -71,7 +71,7 @@ fn older_terms(swarm: &mut Swarm) {
 
 /// Disks stall, so that what a leader had written is still on its way when the next replaces it;
 /// many writes are under way at once, and the power fails when the first of them is acknowledged.
-fn overtaken_writes(swarm: &mut Swarm) {
+fn superseded_writes(swarm: &mut Swarm) {
     elections(swarm);
     swarm.nodes = 5;
     swarm.timing.lease = 0;

@@ -76,7 +76,7 @@ pub(crate) fn of_ending(result: &Result<Reply, RequestError>) -> Option<Mark> {
             RequestError::Fenced => Mark::WriteFenced,
             RequestError::NotCapable => Mark::NotCapable,
             RequestError::TimedOut | RequestError::Behind => Mark::TimedOut,
-            RequestError::OutcomeUnknown => Mark::OutcomeOvertaken,
+            RequestError::OutcomeUnknown => Mark::OutcomeSuperseded,
             RequestError::NotLeader => Mark::NotLeaderToHandOver,
             // The host answers these when it stops, when a request names an unknown member, and for
             // commands larger than any here.

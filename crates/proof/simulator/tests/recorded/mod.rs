@@ -78,7 +78,7 @@ macro_rules! recorded {
             fn a_snapshot_without_leases_is_caught() =
                 Mutant::Core(Bug::LeasesNotInSnapshot), 0, AGREE;
             fn forgotten_duplicates_are_caught() = Mutant::Core(Bug::DuplicatesForgotten), 0, ONCE;
-            fn a_write_that_was_overtaken_and_counts_is_caught() =
+            fn a_write_that_was_superseded_and_counts_is_caught() =
                 Mutant::Core(Bug::StaleWriteCounts), 4, KEPT;
             fn damage_that_is_not_marked_is_caught() = Mutant::Core(Bug::DamageUnmarked), 0, KEPT;
             fn a_lease_counted_from_the_reply_is_caught() =

@@ -83,7 +83,7 @@ fn an_old_build_put_there_twice_is_refused_twice() {
 }
 
 /// A member whose network reorders caught up by snapshots only: its leader cut the log beyond what
-/// it held whenever it was probed, took a refusal that its acknowledgement had overtaken for a log
+/// it held whenever it was probed, took a refusal that came after its acknowledgement for a log
 /// that was lost, and entries read for an earlier probe for a sign that the log had been cut.
 #[test]
 #[ignore = "slow"]

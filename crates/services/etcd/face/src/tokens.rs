@@ -144,7 +144,7 @@ impl Tokens {
     /// # Errors
     /// The token is unknown, expired, or older than a change of its user.
     pub(super) fn verify(&self, accounts: &Accounts, token: &str) -> Result<Caller, ProtocolError> {
-        let (caller, overtaken) = match self {
+        let (caller, superseded) = match self {
             Tokens::Simple(tokens) => (tokens.verify(accounts.secret(), token), INVALID_AUTH_TOKEN),
             // As in etcd.
             Tokens::Jwt(tokens) => (tokens.verify(token), AUTH_OLD_REVISION),
@@ -152,7 +152,7 @@ impl Tokens {
         let caller = caller.ok_or(INVALID_AUTH_TOKEN)?;
         match accounts.standing(Some(&caller)) {
             Ok(_) => Ok(caller),
-            Err(AuthError::OldRevision) => Err(overtaken),
+            Err(AuthError::OldRevision) => Err(superseded),
             // This member may be behind and not know the accounts yet. The call is checked again
             // where they are known.
             Err(_) if is_ahead(&caller, accounts) || matches!(self, Tokens::Jwt(_)) => Ok(caller),

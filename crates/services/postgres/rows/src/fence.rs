@@ -76,7 +76,7 @@ impl RepairState {
 }
 
 impl RowMachine {
-    /// Answers `Changed` to a coordinator that another one has overtaken.
+    /// Answers `Changed` to a coordinator that another one has superseded.
     pub(crate) fn repair(
         &mut self,
         batch: &mut Batch,

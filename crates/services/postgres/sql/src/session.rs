@@ -336,8 +336,8 @@ impl Session {
 
     /// Rows that the session was about to write when others changed one of them, so that it has to
     /// restart. Tells each time once.
-    pub fn take_overtaken(&mut self) -> Vec<Bytes> {
-        self.context.take_overtaken()
+    pub fn take_write_conflicts(&mut self) -> Vec<Bytes> {
+        self.context.take_write_conflicts()
     }
 
     /// What the last [`Need::Commit`] commits.

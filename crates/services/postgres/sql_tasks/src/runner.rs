@@ -353,9 +353,9 @@ impl SessionRunner {
             let (after, turn) = apart.await?;
             session = after;
             if let Some(turn) = turn {
-                let overtaken = session.take_overtaken();
-                if !overtaken.is_empty() {
-                    self.commits.attempts.on_overtaken(&overtaken);
+                let write_conflicts = session.take_write_conflicts();
+                if !write_conflicts.is_empty() {
+                    self.commits.attempts.on_write_conflicts(&write_conflicts);
                 }
                 return Ok((session, turn));
             }
@@ -364,7 +364,7 @@ impl SessionRunner {
             let (after, turn) = remote.await?;
             session = after;
             if let Some(turn) = turn {
-                session.take_overtaken();
+                session.take_write_conflicts();
                 return Ok((session, turn));
             }
         }
@@ -374,7 +374,7 @@ impl SessionRunner {
             without_waiting(|| client.take_turn(&mut session, now));
         session.end_turn();
         // A short statement soon finds a moment between two changes.
-        session.take_overtaken();
+        session.take_write_conflicts();
         Ok((session, turn))
     }
 

@@ -93,7 +93,7 @@ impl Attempts {
     }
 
     /// An attempt was about to write these rows when it learnt that others had changed some.
-    pub fn on_overtaken(&self, rows: &[Bytes]) {
+    pub fn on_write_conflicts(&self, rows: &[Bytes]) {
         let since = Timestamp::default();
         let reads: Vec<Read> =
             rows.iter().map(|key| Read { span: Span::key(key), since }).collect();

@@ -63,7 +63,7 @@ pub enum RepairError {
     Unanswered(GroupId, RequestError),
     Unreadable(StoreFailure),
     /// Another coordinator was faster.
-    Overtaken,
+    Superseded,
     /// See [`TornTransactions::Ask`]. The tables stay closed.
     NeedsChoice(Box<Forecast>),
     /// One sentence.
@@ -75,7 +75,7 @@ impl std::fmt::Display for RepairError {
         match self {
             RepairError::Unanswered(group, error) => write!(f, "group {}: {error}", group.0),
             RepairError::Unreadable(failure) => write!(f, "{failure}"),
-            RepairError::Overtaken => f.write_str("another repair is under way"),
+            RepairError::Superseded => f.write_str("another repair is under way"),
             RepairError::NeedsChoice(_) => {
                 f.write_str("it would discard commits of healthy groups")
             }
@@ -132,7 +132,7 @@ impl Repair<'_> {
     /// # Errors
     /// See [`RepairError`].
     pub async fn run(&self) -> Repaired<Option<Findings>> {
-        let mut last = RepairError::Overtaken;
+        let mut last = RepairError::Superseded;
         for _ in 0..ROUNDS_MAX {
             let round = match self.progress().await {
                 Ok(progress) if progress.fences.is_empty() => {
@@ -145,7 +145,7 @@ impl Repair<'_> {
                 Ok(()) => {}
                 // Revived groups get new replicas just now, and reads change their member.
                 Err(
-                    error @ (RepairError::Overtaken
+                    error @ (RepairError::Superseded
                     | RepairError::Unreadable(_)
                     | RepairError::Unanswered(_, RequestError::OutcomeUnknown)),
                 ) => {
@@ -192,7 +192,7 @@ impl Repair<'_> {
             move |engine: &_| comparison::plan(&open(engine, &groups)?, &options, earlier);
         let plan = self.read(compare).await?;
         if plan.fences.len() < progress.groups.len() {
-            return Err(RepairError::Overtaken);
+            return Err(RepairError::Superseded);
         }
         if self.options.torn == TornTransactions::Ask && !was_begun {
             let forecast = self.forecast_of(&self.host.engine(), progress, &plan).await?;
@@ -247,7 +247,7 @@ impl Repair<'_> {
     async fn send(&self, group: GroupId, command: RepairCommand) -> Repaired<()> {
         match self.host.write(group, Command::Repair(command)).await {
             Ok(Outcome::Done) => Ok(()),
-            Ok(_) => Err(RepairError::Overtaken),
+            Ok(_) => Err(RepairError::Superseded),
             Err(error) => Err(RepairError::Unanswered(group, error)),
         }
     }

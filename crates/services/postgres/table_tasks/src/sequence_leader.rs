@@ -52,7 +52,7 @@ struct Slot {
 enum Written {
     At(Timestamp),
     /// Another commit came first.
-    Overtaken,
+    Conflict,
     /// It was refused, or its outcome is unknown.
     Failed,
 }
@@ -340,7 +340,7 @@ impl Writing {
     async fn run(mut self, first: GroupId, commit: Commit) {
         self.written = match self.host.write(first, Command::Commit(commit)).await {
             Ok(Outcome::Committed(at)) => Written::At(at),
-            Ok(Outcome::Changed) => Written::Overtaken,
+            Ok(Outcome::Changed) => Written::Conflict,
             Ok(_) | Err(_) => Written::Failed,
         };
     }

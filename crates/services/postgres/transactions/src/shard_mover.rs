@@ -28,7 +28,7 @@ const LOOKS_MAX: u32 = 8;
 /// not know that for ever.
 const CHUNKS_PER_LOOK: usize = 64;
 const NOT_UPGRADED: &str = "rows move once all nodes run this version";
-const OVERTAKEN: &str = "another mover was faster";
+const SUPERSEDED: &str = "another mover was faster";
 const TAKEN: &str = "the rows are moving already, or there are too many shards";
 
 /// What a mover needs next.
@@ -98,7 +98,7 @@ pub struct ShardMover {
     /// Whether the old group has let the rows go.
     has_departed: bool,
     /// Whether another mover has begun since then.
-    is_overtaken: bool,
+    is_superseded: bool,
     /// What the readers had applied at the last look.
     seen: [LogIndex; 3],
     /// The copy holds everything that was committed until then, except for `changed`.
@@ -129,7 +129,7 @@ impl ShardMover {
             then: None,
             only_joins: false,
             has_departed: false,
-            is_overtaken: false,
+            is_superseded: false,
             seen: [0; 3],
             copied: Timestamp::default(),
             count: ShardCount::default(),
@@ -208,7 +208,7 @@ impl ShardMover {
                 Stage::Depart => self.depart(old, new)?,
                 Stage::Departed => {
                     let Some(since) = old.shards()?.departure(&self.span, self.to) else {
-                        return Ok(Action::Failed(OVERTAKEN));
+                        return Ok(Action::Failed(SUPERSEDED));
                     };
                     (self.stage, self.has_departed) = (Stage::Drain { since }, true);
                     None
@@ -307,7 +307,7 @@ impl ShardMover {
         let Some(since) = old.shards()?.departure(&self.span, self.to) else {
             if self.has_departed {
                 // Another mover has brought them, and they may have gone on.
-                return Ok(Some(Action::Failed(OVERTAKEN)));
+                return Ok(Some(Action::Failed(SUPERSEDED)));
             }
             self.stage = Stage::Expect;
             return Ok((!is_upgraded).then_some(Action::Failed(NOT_UPGRADED)));
@@ -319,11 +319,11 @@ impl ShardMover {
             self.stage = Stage::Leave { since };
             return Ok(None);
         }
-        if self.is_overtaken && shards.expects_exactly(&self.span) {
+        if self.is_superseded && shards.expects_exactly(&self.span) {
             // The other mover brings exactly these rows.
             return Ok(Some(Action::Failed(TAKEN)));
         }
-        self.is_overtaken = false;
+        self.is_superseded = false;
         if is_upgraded {
             self.stage = Stage::Expect;
             return Ok(None);
@@ -519,7 +519,7 @@ impl ShardMover {
             // Another mover has begun meanwhile. It fails if these are not exactly its rows, and
             // transactions wait for them.
             _ if self.has_departed => {
-                self.is_overtaken = true;
+                self.is_superseded = true;
                 self.begin_again();
             }
             _ => self.failure = Some(TAKEN),

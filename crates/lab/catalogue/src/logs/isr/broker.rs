@@ -244,7 +244,7 @@ impl Broker {
             return out.send(from, Message::Diverging { leader_epoch, after: end, leader_end });
         }
         if broker_epoch == follower.broker_epoch && end.offset < follower.offset {
-            // A later fetch has overtaken this one. Only a new process can have lost records.
+            // A later fetch has arrived before this one. Only a new process can have lost records.
             return;
         }
         (follower.broker_epoch, follower.offset) = (broker_epoch, end.offset);

@@ -45,7 +45,7 @@ pub(crate) struct ProducerClient {
     asking: Option<Batch>,
     /// The place of the first batch that began after the cluster was replaced, until it is
     /// answered. So long, batches go in their order: a restored partition lets the first batch that
-    /// it lacks skip numbers, and would refuse those that this one has overtaken.
+    /// it lacks skip numbers, and would refuse those that arrive after this one.
     in_order_until: Option<u64>,
 }
 

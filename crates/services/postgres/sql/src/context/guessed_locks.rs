@@ -104,7 +104,7 @@ impl Context {
         }
         self.renew_unused_view();
         self.statement.guess = Guess::None;
-        self.statement.overtaken.clear();
+        self.statement.write_conflicts.clear();
         match &result {
             Err(Fail::Pause(Pause::Host(Need::ClusterLocks(_)))) => {
                 self.statement.guess = Guess::Asking;

@@ -75,7 +75,7 @@ impl Context {
         }
         let renews = !was_held && self.transaction.isolation == Isolation::ReadCommitted;
         if let Some(witness) = witness_key(table, row).filter(|_| renews)
-            && self.is_overtaken(&witness)?
+            && self.has_write_conflict(&witness)?
         {
             self.renew_view();
             return Err(Need::View.into());
@@ -96,7 +96,8 @@ impl Context {
 
     /// For a key that a lock of the transaction protects by now.
     pub(crate) fn look_again_if_changed(&mut self, key: &Bytes) -> Result<()> {
-        self.shared_locks.staleness.matters |= !temporary::is_key(key) && self.is_overtaken(key)?;
+        self.shared_locks.staleness.matters |=
+            !temporary::is_key(key) && self.has_write_conflict(key)?;
         Ok(())
     }
 

@@ -121,13 +121,13 @@ impl Context {
     /// Notes what the leader's answer says about other transactions.
     pub(crate) fn note_rivals(&mut self, given: &GivenLocks) {
         self.statement.lock_timeouts.awaited.clone_from(&given.held);
-        let is_overtaken =
+        let has_write_conflict =
             given.taken.iter().any(|(lock, written)| match LockName::of(&lock.key) {
                 LockName::Row(_) | LockName::KeysOf(_) => *written > self.seen(),
                 LockName::Advisory(_) => self.postpones() && self.lacks_view(),
                 _ => false,
             });
-        if given.has_waited || is_overtaken {
+        if given.has_waited || has_write_conflict {
             self.note_wait();
         }
     }

@@ -55,8 +55,8 @@ impl Context {
         }
         for key in keys {
             if let Err(fail) = self.lock_row(key, mode, Purpose::Write) {
-                if !self.statement.overtaken.is_empty() {
-                    self.statement.overtaken = keys.to_vec();
+                if !self.statement.write_conflicts.is_empty() {
+                    self.statement.write_conflicts = keys.to_vec();
                 }
                 return Err(fail);
             }
@@ -96,8 +96,8 @@ impl Context {
         }
         // This node may not have applied the change that the leader has seen.
         self.claimed(key)?;
-        if self.is_overtaken(key)? {
-            return Err(self.overtaken(key));
+        if self.has_write_conflict(key)? {
+            return Err(self.write_conflict(key));
         }
         Ok(true)
     }
@@ -137,7 +137,7 @@ impl Context {
     }
 
     /// Whether the row with this key was written since the transaction got its view.
-    pub(super) fn is_overtaken(&mut self, key: &Bytes) -> Result<bool> {
+    pub(super) fn has_write_conflict(&mut self, key: &Bytes) -> Result<bool> {
         let transaction = self.transaction()?;
         transaction.check_thread(key)?;
         let seen = transaction.timestamp();
@@ -145,8 +145,8 @@ impl Context {
     }
 
     /// Has the statement restart, because a row that it locks was changed since it was read.
-    pub(super) fn overtaken(&mut self, key: &Bytes) -> Fail {
-        self.statement.overtaken.push(key.clone());
+    pub(super) fn write_conflict(&mut self, key: &Bytes) -> Fail {
+        self.statement.write_conflicts.push(key.clone());
         if self.transaction.isolation == Isolation::ReadCommitted {
             self.transaction.view_is_current = false;
             return Need::View.into();
@@ -156,8 +156,8 @@ impl Context {
     }
 
     /// Tells once what kept a statement from writing, so that the host can keep others away.
-    pub(crate) fn take_overtaken(&mut self) -> Vec<Bytes> {
-        std::mem::take(&mut self.statement.overtaken)
+    pub(crate) fn take_write_conflicts(&mut self) -> Vec<Bytes> {
+        std::mem::take(&mut self.statement.write_conflicts)
     }
 
     /// Beyond that, sets, reservations and the check at commit keep others away.

@@ -237,7 +237,7 @@ impl Context {
         let Some(taken) = self.shared_locks.taken.get(key) else { return Ok(Claim::Unknown) };
         let written = taken.written;
         if written > Timestamp::default() && self.transaction()?.timestamp() < written {
-            return Err(self.overtaken(key));
+            return Err(self.write_conflict(key));
         }
         Ok(Claim::Ours)
     }

@@ -38,7 +38,7 @@ pub(crate) struct StatementState {
     /// What its transaction had written and read before it.
     pub(super) began_at: (Savepoint, ReadMark),
     /// Rows that it was about to write when others changed one of them.
-    pub(super) overtaken: Vec<Bytes>,
+    pub(super) write_conflicts: Vec<Bytes>,
     /// The run has ended its transaction, so nothing may restart it. The next run of a failed
     /// COMMIT would find no transaction, and succeed.
     pub(super) has_ended_transaction: bool,

@@ -354,7 +354,10 @@ impl Context {
         self.transaction.table_locks.used.insert(table);
         // A holder has committed since the statement got its view.
         let descriptor = descriptor_key(self.known_catalog.database, table);
-        if usage == TableUse::Write && self.is_overtaken(&descriptor)? && self.renew_unused_view() {
+        if usage == TableUse::Write
+            && self.has_write_conflict(&descriptor)?
+            && self.renew_unused_view()
+        {
             return Err(Need::View.into());
         }
         Ok(true)

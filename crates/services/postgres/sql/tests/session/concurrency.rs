@@ -194,13 +194,13 @@ fn a_statement_alone_is_retried_after_a_conflict() {
 
 /// So that the host can keep others away from all of them.
 #[test]
-fn a_statement_that_was_overtaken_tells_all_rows_that_it_writes() {
+fn a_statement_with_a_write_conflict_tells_all_rows_that_it_writes() {
     let (mut first, _) = two_clients();
     run(&mut first, "update t set x = x + 1", "UPDATE 2");
-    assert_eq!(first.overtaken(), 0);
-    first.overtakings = 3;
+    assert_eq!(first.write_conflicts(), 0);
+    first.write_conflicts = 3;
     run(&mut first, "update t set x = x + 1", "UPDATE 2");
-    assert_eq!((first.overtakings, first.overtaken()), (0, 2));
+    assert_eq!((first.write_conflicts, first.write_conflicts()), (0, 2));
     run(&mut first, "select min(x) from t", "min\n2");
 }
 

@@ -276,7 +276,7 @@ pub(crate) struct Client {
     /// `statement_timeout` passes while a commit is on its way.
     pub(crate) commits_late: bool,
     /// So many times, others change all rows just after it has got a view.
-    pub(crate) overtakings: u32,
+    pub(crate) write_conflicts: u32,
     /// The host does not learn what became of a commit.
     pub(crate) loses_outcomes: bool,
     /// A commit that is refused stays prepared, as in a group that has not heard the decision.
@@ -459,7 +459,7 @@ impl MemoryHost {
             number: self.sessions,
             now: 1_700_000_000_000_000,
             commits_late: false,
-            overtakings: 0,
+            write_conflicts: 0,
             loses_outcomes: false,
             stays_prepared: false,
             rival: None,
@@ -560,8 +560,8 @@ impl Client {
         self.last_view = Timestamp(self.store.lock().unwrap().clock);
         self.session.provide_view(Arc::new(View { store, at: self.last_view, obstacles }));
         self.after_view.take().into_iter().for_each(|others| others());
-        if self.overtakings > 0 {
-            self.overtakings -= 1;
+        if self.write_conflicts > 0 {
+            self.write_conflicts -= 1;
             self.store.lock().unwrap().touch_all();
         }
     }
@@ -599,8 +599,8 @@ impl Client {
     }
 
     /// Number of rows that the session wanted to write when others had changed some of them.
-    pub(crate) fn overtaken(&mut self) -> usize {
-        self.session.take_overtaken().len()
+    pub(crate) fn write_conflicts(&mut self) -> usize {
+        self.session.take_write_conflicts().len()
     }
 
     /// `statement_timeout` passes while the next statement runs.

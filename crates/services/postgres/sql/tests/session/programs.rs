@@ -82,7 +82,7 @@ fn a_statement_that_others_overtake_runs_its_triggers_once() {
             "create trigger note after insert on t for each row execute function note()",
         ],
     );
-    client.overtakings = 2;
+    client.write_conflicts = 2;
     assert_eq!(client.query("insert into t values (1), (2)", ""), "INSERT 0 2\n");
     assert_eq!(client.query("select id from log order by id", ""), "id\n1\n2\n");
 }

@@ -92,7 +92,7 @@ impl Repair<'_> {
         for group in plan.fences.keys().rev() {
             let step = RepairStep::Open { clock, groups: plan.groups.clone() };
             match self.step(plan, *group, step).await {
-                Ok(()) | Err(RepairError::Overtaken) => {}
+                Ok(()) | Err(RepairError::Superseded) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -168,7 +168,7 @@ impl Repair<'_> {
         // A group with a later horizon owns no rows, but may have to keep a dropped storage.
         let horizon = self.read(move |engine| Ok(Reader::open(engine, group)?.horizon())).await?;
         if horizon >= plan.at {
-            return Err(RepairError::Overtaken);
+            return Err(RepairError::Superseded);
         }
         let mut rollback = Rollback::new(until.max(horizon), plan.at);
         let has_rows = plan.until.is_some();

@@ -79,7 +79,7 @@ fn a_statement_that_is_refused_again_and_again_ends_by_reserving_its_rows() {
 
 /// As sessions do that lock their rows before they write them.
 #[test]
-fn a_statement_that_is_overtaken_before_each_commit_reserves_its_rows_too() {
+fn a_statement_that_has_a_write_conflict_before_each_commit_reserves_its_rows_too() {
     let (mut cluster, rows) = three_groups();
     let rows = rows[..2].to_vec();
     begin_hurrying(&mut cluster, 1, &rows);
@@ -93,7 +93,7 @@ fn a_statement_that_is_overtaken_before_each_commit_reserves_its_rows_too() {
             let changed =
                 |row: &Bytes| client.tables.is_written_after(&*client.host, row, numbers.0);
             if rows.iter().any(changed) {
-                attempts.on_overtaken(&rows);
+                attempts.on_write_conflicts(&rows);
                 continue;
             }
             let commit = addition(&rows, &numbers);
@@ -213,7 +213,7 @@ fn a_statement_that_meets_no_other_reserves_nothing() {
 async fn reserving(client: &Client, row: &Bytes) -> Attempts {
     let attempts = Attempts::new(client.host.random());
     client.read(std::slice::from_ref(row)).await;
-    (0..2).for_each(|_| attempts.on_overtaken(std::slice::from_ref(row)));
+    (0..2).for_each(|_| attempts.on_write_conflicts(std::slice::from_ref(row)));
     client.tables.reserve(&client.host, &attempts).await;
     attempts
 }

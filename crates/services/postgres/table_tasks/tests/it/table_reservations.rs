@@ -58,7 +58,7 @@ fn a_statement_gives_its_own_rows_back_but_no_locked_table() {
     let (mut cluster, rows) = three_groups();
     let client = Client::of(&cluster, 0);
     let attempts = lock(&mut cluster, &client, vec![table_of(&rows[0])]);
-    (0..2).for_each(|_| attempts.on_overtaken(&rows));
+    (0..2).for_each(|_| attempts.on_write_conflicts(&rows));
     cluster.run(client.tables.reserve(&client.host, &attempts));
     assert_eq!(rows.clone().map(|row| is_reserved(&mut cluster, &row)), [true; 3]);
     cluster.run(client.tables.give_back(&client.host, &attempts));

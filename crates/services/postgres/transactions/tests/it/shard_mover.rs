@@ -354,16 +354,17 @@ fn what_has_left_arrives_during_an_upgrade_with_all_its_changes() {
 fn rows_that_have_left_arrive_although_another_mover_begins() {
     let mut groups = Groups::new();
     groups.write("t001", Some("kept"));
-    let mut is_overtaken = false;
+    let mut is_superseded = false;
     groups.run(1, |groups, step| {
-        if matches!(step, ShardCommand::Own { .. }) && !std::mem::replace(&mut is_overtaken, true) {
+        if matches!(step, ShardCommand::Own { .. }) && !std::mem::replace(&mut is_superseded, true)
+        {
             let span = Span { start: key("t"), end: key("u") };
             let expect = Command::Shard(ShardCommand::Expect { span, id: 9 });
             assert_eq!(groups.enter(GROUPS[1], &expect), Outcome::Done);
         }
         true
     });
-    assert!(is_overtaken);
+    assert!(is_superseded);
     assert_eq!(groups.rows(GROUPS[1]), [(key("t001"), Bytes::from("kept"))]);
 }
 

@@ -155,14 +155,14 @@ impl World {
             Outcome::Done | Outcome::Prepared(_) | Outcome::Held(_) => Ok(Some(one)),
             Outcome::Staged(_) if one.entries.is_empty() => Ok(Some(one)),
             refused => {
-                let is_changed = refused != Outcome::Changed || self.is_overtaken(&one);
+                let is_changed = refused != Outcome::Changed || self.is_superseded(&one);
                 ensure(is_changed, "a transaction is refused for no change")?;
                 self.discard(one.number).map(|()| None)
             }
         }
     }
 
-    fn is_overtaken(&self, one: &Transaction) -> bool {
+    fn is_superseded(&self, one: &Transaction) -> bool {
         one.reads.iter().any(|read| {
             let later = self.committed.iter().filter(|(at, _)| *at > read.since);
             later.flat_map(|(_, other)| &other.writes).any(|write| read.span.contains(&write.key))

@@ -39,6 +39,6 @@ impl Context {
         if self.transaction.isolation == Isolation::ReadCommitted {
             return self.look_again_if_changed(row);
         }
-        if self.is_overtaken(row)? { Err(self.overtaken(row)) } else { Ok(()) }
+        if self.has_write_conflict(row)? { Err(self.write_conflict(row)) } else { Ok(()) }
     }
 }

@@ -348,8 +348,8 @@ impl Context {
     fn refuse_changed(&mut self, row: &Bytes, mode: RowLock) -> Result<()> {
         let matters =
             mode != RowLock::KeyShare || self.transaction.isolation == Isolation::ReadCommitted;
-        if matters && self.is_overtaken(row)? {
-            return Err(self.overtaken(row));
+        if matters && self.has_write_conflict(row)? {
+            return Err(self.write_conflict(row));
         }
         self.shared_locks.staleness.lacks_children |= mode == RowLock::Update
             && self.locks.is_referred_after(&LockName::KeysOf(row).key(), self.seen());

@@ -118,7 +118,7 @@ fn a_copy_beyond_its_locks_reports_a_duplicate_at_commit() {
 }
 
 #[test]
-fn an_insert_that_a_copy_has_overtaken_reports_the_duplicate_at_commit() {
+fn an_insert_that_a_copy_has_preceded_reports_the_duplicate_at_commit() {
     let [[mut batch, mut other], _] = clusters("create table t (id int primary key)");
     let rows: String = (0..10_002).map(|id| format!("{id}\n")).collect();
     works(&mut other, "begin; insert into t values (10001)");
