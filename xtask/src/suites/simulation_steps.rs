@@ -94,7 +94,7 @@ pub(super) fn slow_relay(context: &Context, tally: &mut Tally) {
     tally.check("a changefeed is awaited while its records arrive", || run_to_end(&mut run));
 }
 
-/// In this seed, a paused migration loses its locks, and a rival replaces its table.
+/// In this seed, a paused migration loses its locks, and a competitor replaces its table.
 pub(super) fn superseded_migration(context: &Context, tally: &mut Tally) {
     let features = "Sql,Changefeeds,SqlShards,RivalMigrations,StalledMigrations";
     let mut run = Command::new(context.binary());

@@ -221,7 +221,7 @@ pub enum Bug {
     CommitNotRechecked,
     /// A statement over many rows locks none of them.
     RowSetsNotLocked,
-    /// A duplicate key does not wait for the open deletion of its rival.
+    /// A duplicate key does not wait for the open deletion of the conflicting row.
     OpenChangeIgnored,
     /// A writer of a row that a changefeed has not copied does not rely on the feed's mark.
     FeedMarkUnchecked,

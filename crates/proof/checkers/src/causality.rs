@@ -92,14 +92,17 @@ impl Causality {
             sources.push(source);
         }
         for (Found { key, value }, source) in snapshot.iter().zip(sources) {
-            let rivals = self.places.get(key).into_iter().flat_map(BTreeMap::values).copied();
-            for rival in rivals.filter(|it| past.contains(*it) && Some(*it) != source) {
+            let conflicting_writes =
+                self.places.get(key).into_iter().flat_map(BTreeMap::values).copied();
+            for conflicting in
+                conflicting_writes.filter(|it| past.contains(*it) && Some(*it) != source)
+            {
                 match source {
-                    Some(source) if !self.writes[rival].past.contains(source) => {
-                        self.writes[source].earlier.insert(rival);
+                    Some(source) if !self.writes[conflicting].past.contains(source) => {
+                        self.writes[source].earlier.insert(conflicting);
                     }
                     _ => {
-                        let Write { client: writer, value: newer, .. } = &self.writes[rival];
+                        let Write { client: writer, value: newer, .. } = &self.writes[conflicting];
                         let sentence = format!(
                             "c{client} read {key} = {}, although c{writer}'s later write \
                              {key} = {newer} is in its causal past",

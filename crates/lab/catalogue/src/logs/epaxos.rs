@@ -61,7 +61,7 @@ struct Open {
     /// Whether it has stood still since the last `Resend`.
     is_overdue: bool,
     /// See [`Epaxos::on_waiting`].
-    refutes_rivals: bool,
+    refutes_conflicts: bool,
     /// If this replica coordinates it.
     round: Option<Round>,
 }
@@ -121,14 +121,15 @@ pub(super) enum Message {
         ballot: Ballot,
         proposal: Proposal,
     },
-    /// `is_refuted`: one of the rivals is committed.
+    /// `is_refuted`: one of the conflicting commands is committed.
     ValidateOk {
         id: InstanceId,
         ballot: Ballot,
-        rivals: Vec<InstanceId>,
+        #[serde(rename = "rivals")]
+        conflicts: Vec<InstanceId>,
         is_refuted: bool,
     },
-    /// The recovery of `id` waits for its rivals.
+    /// The recovery of `id` waits for its conflicting commands.
     Waiting {
         id: InstanceId,
         supporters: usize,
@@ -254,8 +255,8 @@ impl Epaxos {
             Message::Validate { id, ballot, proposal } => {
                 self.on_validate(from, &id, ballot, &proposal, out);
             }
-            Message::ValidateOk { id, ballot, rivals, is_refuted } => {
-                self.on_validate_ok(from, &id, ballot, &rivals, is_refuted, out);
+            Message::ValidateOk { id, ballot, conflicts, is_refuted } => {
+                self.on_validate_ok(from, &id, ballot, &conflicts, is_refuted, out);
             }
             Message::Waiting { id, supporters } => self.on_waiting(&id, supporters),
         }

@@ -39,7 +39,7 @@ impl Feature {
     /// A process stands still during a migration, until it has lost its locks and reservations.
     pub const STALLED_MIGRATIONS: Feature = Feature::new(51, "StalledMigrations", 30);
     /// A second client migrates the same tables.
-    pub const RIVAL_MIGRATIONS: Feature = Feature::new(52, "RivalMigrations", 60);
+    pub const CONCURRENT_MIGRATIONS: Feature = Feature::new(52, "RivalMigrations", 60);
     /// Changefeeds are created for a table that is being written.
     pub const CHANGEFEEDS: Feature = Feature::new(53, "Changefeeds", 50).late();
     /// Clients draw numbers from a sequence.
@@ -54,7 +54,7 @@ const RETENTION: Duration = Duration::from_secs(30);
 const ROLES: [(Feature, Role, usize); 9] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
-    (Feature::RIVAL_MIGRATIONS, Role::Migrator, 1),
+    (Feature::CONCURRENT_MIGRATIONS, Role::Migrator, 1),
     (Feature::SQL, Role::Auditor, 1),
     (Feature::SQL_SHARDS, Role::Mover, 1),
     (Feature::CHANGEFEEDS, Role::FeedWriter, 3),
@@ -71,7 +71,7 @@ impl Workload for Sql {
             Feature::SQL,
             Feature::SQL_SHARDS,
             Feature::STALLED_MIGRATIONS,
-            Feature::RIVAL_MIGRATIONS,
+            Feature::CONCURRENT_MIGRATIONS,
             Feature::CHANGEFEEDS,
             Feature::SEQUENCES,
             Feature::PROBES,

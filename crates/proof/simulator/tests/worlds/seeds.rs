@@ -155,7 +155,7 @@ fn hot_rows_that_move_lose_no_update() {
 #[test]
 #[ignore = "slow"]
 fn migrations_lose_no_write() {
-    let features = Some([Feature::SQL, Feature::SQL_SHARDS, Feature::RIVAL_MIGRATIONS].into());
+    let features = Some([Feature::SQL, Feature::SQL_SHARDS, Feature::CONCURRENT_MIGRATIONS].into());
     let plan = Plan { safety: 15 * SECOND, liveness: 10 * SECOND, settle: 30 * SECOND };
     let options = Options { features, plan, ..Options::default() };
     let report = run_seed(0, &options);

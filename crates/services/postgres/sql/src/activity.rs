@@ -71,13 +71,14 @@ impl ClusterActivity {
     pub fn blockers(&self, session: u64) -> Vec<i32> {
         let mut blockers = BTreeSet::new();
         for wanted in self.locks.iter().filter(|lock| lock.session == session && !lock.is_granted) {
-            let rivals = self.locks.iter().filter(|lock| {
+            let competitors = self.locks.iter().filter(|lock| {
                 lock.key == wanted.key
                     && lock.session != session
                     && (lock.is_exclusive || wanted.is_exclusive)
             });
-            let is_held = rivals.clone().any(|lock| lock.is_granted);
-            let ahead = rivals.filter(|lock| lock.is_granted || (!is_held && !wanted.is_exclusive));
+            let is_held = competitors.clone().any(|lock| lock.is_granted);
+            let ahead =
+                competitors.filter(|lock| lock.is_granted || (!is_held && !wanted.is_exclusive));
             blockers.extend(ahead.map(|lock| lock.session));
             if blockers.is_empty() {
                 blockers.extend(self.waiting_sets(wanted));

@@ -466,7 +466,7 @@ impl Session {
             return self.context.note_guessed_locks(answer);
         }
         if let LockAnswer::Given(given) = &answer {
-            self.context.note_rivals(given);
+            self.context.note_competitors(given);
         }
         self.context.note_locks(answer);
     }

@@ -24,7 +24,7 @@ pub(super) struct Validation {
     /// Those of them that have yet to answer `Validate`.
     unanswered: BTreeSet<NodeId>,
     /// The commands that neither depend on this one nor are among its dependencies.
-    rivals: BTreeSet<InstanceId>,
+    conflicts: BTreeSet<InstanceId>,
 }
 
 impl Epaxos {
@@ -68,7 +68,7 @@ impl Epaxos {
         let (quorum, tolerated) = (self.quorum(), self.fast_path_failures());
         let answers = match self.stage(id, ballot) {
             Some(Stage::Recovering(answers)) => answers,
-            // A late answer can end the wait for rivals.
+            // A late answer can end the wait for conflicting commands.
             Some(Stage::Validating(_)) => {
                 if let Some(proposal) = settled(id, &BTreeMap::from([(from, known)])) {
                     self.start_accept(id, ballot, proposal, out);
@@ -97,14 +97,14 @@ impl Epaxos {
             quorum: answers.keys().copied().collect(),
             supporters: supporters.len(),
             unanswered: answers.keys().copied().collect(),
-            rivals: BTreeSet::new(),
+            conflicts: BTreeSet::new(),
         };
         self.on_validate(self.setup.me, id, ballot, &proposal, out);
         self.start_round(id, ballot, Stage::Validating(validation), validate, out);
     }
 
-    /// The replica reports the rivals that it knows. Each command that it pre-accepts from now on
-    /// depends on this one, so no new rival can arise.
+    /// The replica reports the conflicting commands that it knows. Each command that it pre-accepts
+    /// from now on depends on this one, so no new conflicting command can arise.
     pub(super) fn on_validate(
         &mut self,
         from: NodeId,
@@ -117,16 +117,17 @@ impl Epaxos {
             return;
         }
         self.update(id, out, |instance| instance.initial = Some(proposal.clone()));
-        let mut rivals = self.keys[&id.key].commands.without(&proposal.dependencies, &id.key);
-        rivals.retain(|other| {
+        let mut conflicts = self.keys[&id.key].commands.without(&proposal.dependencies, &id.key);
+        conflicts.retain(|other| {
             let instance = self.instance(other);
             let known = instance.committed().or(instance.initial.as_ref());
             other != id && known.is_some_and(|command| command.ignores(id))
         });
-        let is_refuted = rivals.iter().any(|rival| self.instance(rival).committed().is_some());
+        let is_refuted =
+            conflicts.iter().any(|conflict| self.instance(conflict).committed().is_some());
         out.send_after_sync(
             from,
-            Message::ValidateOk { id: id.clone(), ballot, rivals, is_refuted },
+            Message::ValidateOk { id: id.clone(), ballot, conflicts, is_refuted },
         );
     }
 
@@ -135,7 +136,7 @@ impl Epaxos {
         from: NodeId,
         id: &InstanceId,
         ballot: Ballot,
-        rivals: &[InstanceId],
+        conflicts: &[InstanceId],
         is_refuted: bool,
         out: &mut Out,
     ) {
@@ -144,34 +145,34 @@ impl Epaxos {
         if !validation.unanswered.remove(&from) {
             return;
         }
-        validation.rivals.extend(rivals.iter().cloned());
+        validation.conflicts.extend(conflicts.iter().cloned());
         // With so few supporters, the fast quorum had every replica outside this quorum. The owner
-        // of a rival cannot have been in it: it would have linked the two commands.
+        // of a conflicting command cannot have been in it: it would have linked the two commands.
         let needs_all_others = validation.supporters + tolerated == validation.quorum.len();
-        let has_owner_outside = rivals.iter().any(|it| !validation.quorum.contains(&it.owner));
+        let has_owner_outside = conflicts.iter().any(|it| !validation.quorum.contains(&it.owner));
         if is_refuted || (needs_all_others && has_owner_outside) {
             return self.start_accept(id, ballot, Proposal::no_op(), out);
         }
-        if validation.unanswered.is_empty() && !validation.rivals.is_empty() {
+        if validation.unanswered.is_empty() && !validation.conflicts.is_empty() {
             let waiting = Message::Waiting { id: id.clone(), supporters: validation.supporters };
             out.broadcast(self.setup.servers(), waiting);
         }
-        for rival in rivals {
-            self.watch(rival, out);
+        for conflict in conflicts {
+            self.watch(conflict, out);
         }
     }
 
     /// Two recoveries must not wait for each other. A command with this many supporters, and its
-    /// owner, meet every fast quorum, so none of its rivals has taken the fast path.
+    /// owner, meet every fast quorum, so none of its conflicting commands has taken the fast path.
     pub(super) fn on_waiting(&mut self, id: &InstanceId, supporters: usize) {
         if supporters + self.fast_path_failures() > self.quorum()
             && let Some(open) = self.open.get_mut(id)
         {
-            open.refutes_rivals = true;
+            open.refutes_conflicts = true;
         }
     }
 
-    /// Ends each validation whose rivals have been decided one way or the other.
+    /// Ends each validation whose conflicting commands have been decided one way or the other.
     pub(super) fn conclude_validations(&mut self, out: &mut Out) {
         let concluded = self.open.iter().filter_map(|(id, open)| {
             let round = open.round.as_ref()?;
@@ -185,9 +186,10 @@ impl Epaxos {
 
     fn conclusion(&self, id: &InstanceId, validation: &Validation) -> Option<Proposal> {
         let mut is_safe = validation.unanswered.is_empty();
-        for rival in &validation.rivals {
-            let committed = self.instance(rival).committed();
-            let has_more_support = self.open.get(rival).is_some_and(|open| open.refutes_rivals);
+        for conflict in &validation.conflicts {
+            let committed = self.instance(conflict).committed();
+            let has_more_support =
+                self.open.get(conflict).is_some_and(|open| open.refutes_conflicts);
             if has_more_support || committed.is_some_and(|command| command.ignores(id)) {
                 return Some(Proposal::no_op());
             }

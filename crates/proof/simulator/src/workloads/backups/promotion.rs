@@ -1,5 +1,5 @@
 //! Promotion: a standby follows the archive of a rehearsal, and is promoted while the old cluster
-//! still runs. A rival standby of one node tries the same.
+//! still runs. A competing standby of one node tries the same.
 //!
 //! The rehearsal checks the seal and the write fence. The judged run then loses its cluster at the
 //! instant of the last cut, and continues on the standby's disks (`point_in_time`).
@@ -40,7 +40,7 @@ struct Rehearsal<'a> {
     rng: Rng,
     store: Arc<FlakyStore>,
     archive: &'a Archive,
-    /// The rival comes last.
+    /// The competitor comes last.
     nodes: Vec<StandbyNode<'a>>,
     /// The event after which a planned promotion was requested.
     requested: Option<u64>,
@@ -53,7 +53,7 @@ pub(super) fn promote_standby(world: &mut World, seed: Seed, options: &Options) 
     let store = Arc::new(FlakyStore { objects: objects(&mut rehearsed), faults });
     let archive = &Archive::new(store.clone(), profile(world).keys.clone(), world.cluster);
     let (members, leaderless) = (&NewCluster::ids(world.swarm.nodes), ArchivedCopy::of_standby());
-    let rival = StandbySettings {
+    let competitor = StandbySettings {
         archive,
         cluster: STANDBY,
         members: &[NodeId(1)].into(),
@@ -63,9 +63,11 @@ pub(super) fn promote_standby(world: &mut World, seed: Seed, options: &Options) 
         store_limits: StoreLimits { feature_level: LEVEL, ..world.nodes[0].config.store },
     };
     let mut rng = seed.stream("standby", 0);
-    let all = members.iter().map(|&member| StandbySettings { members, member, ..rival });
-    let nodes =
-        all.chain([rival]).map(|it| StandbyNode::start(it, MemEngine::new(), &mut rng)).collect();
+    let all = members.iter().map(|&member| StandbySettings { members, member, ..competitor });
+    let nodes = all
+        .chain([competitor])
+        .map(|it| StandbyNode::start(it, MemEngine::new(), &mut rng))
+        .collect();
     let mut rehearsal =
         Rehearsal { world: rehearsed, rng, store, archive, nodes, requested: None, restarts: 0 };
     let checked = rehearsal.run(world, seed);
@@ -146,8 +148,8 @@ impl Rehearsal<'_> {
 
     /// Both operators repeat their command until they have an answer.
     fn seal(&mut self) -> Result<Manifest, Violation> {
-        let rival = self.nodes.last().expect("it is there").process.id();
-        let answers = [STANDBY, rival].map(|standby| {
+        let competitor = self.nodes.last().expect("it is there").process.id();
+        let answers = [STANDBY, competitor].map(|standby| {
             loop {
                 match at_once(self.archive.promote(standby, standby.into())) {
                     Err(Error::Unavailable(_)) => {}
@@ -168,9 +170,9 @@ impl Rehearsal<'_> {
     /// `None` if the judges cannot continue at the last cut.
     fn promote(&mut self, is_planned: bool) -> Result<Option<Choice>, Violation> {
         self.store.faults.lock().expect("one thread").0 = Chance(0);
-        let step = last_step(&mut self.nodes.pop().expect("the rival"))?;
+        let step = last_step(&mut self.nodes.pop().expect("the competitor"))?;
         if !matches!(step, Step::Superseded(STANDBY)) {
-            violation(ONE_WINNER, format!("the rival has found {step:?}"))?;
+            violation(ONE_WINNER, format!("the competitor has found {step:?}"))?;
         }
         let (members, point) = (self.nodes.len(), last_cut(&mut self.nodes[0])?);
         let (mut engines, mut copies, mut placed) = (Vec::new(), Vec::new(), Vec::new());

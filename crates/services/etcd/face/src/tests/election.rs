@@ -85,8 +85,8 @@ fn one_leads_proclaims_and_resigns_and_the_next_follows() {
         assert_eq!(again.rev, first.rev);
         assert_eq!(client.leader().await.unwrap(), "ada still");
 
-        let mut rival = client.clone();
-        let second = tokio::spawn(async move { rival.campaign(2, "bob").await });
+        let mut competitor = client.clone();
+        let second = tokio::spawn(async move { competitor.campaign(2, "bob").await });
         client.resign(first.clone()).await;
         let second = second.await.unwrap().unwrap();
         assert!(second.rev > first.rev, "the fencing token grows");
@@ -104,8 +104,8 @@ fn a_candidate_whose_lease_is_revoked_does_not_win() {
     block_on(async {
         let mut client = Client::connect(&core).await;
         client.campaign(1, "ada").await.unwrap();
-        let mut rival = client.clone();
-        let waiting = tokio::spawn(async move { rival.campaign(2, "bob").await });
+        let mut competitor = client.clone();
+        let waiting = tokio::spawn(async move { competitor.campaign(2, "bob").await });
         while !waiting.is_finished() {
             // Only once it is in the queue. Before that, its lease does not exist.
             let _ = client.leases.lease_revoke(pb::LeaseRevokeRequest { id: 2 }).await;

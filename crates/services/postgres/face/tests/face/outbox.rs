@@ -185,12 +185,12 @@ fn a_record_for_a_deleted_topic_is_retried_with_its_headers_and_partition() {
     assert_eq!(handle(&mut client, "retry", &id), "error 42704");
     let partitions = create_partitions(&server, "orders", 8, 3);
     // Of two transactions that retry it, one commits.
-    let mut rival = server.log_in();
-    rival.query("begin");
-    assert_eq!(handle(&mut rival, "retry", &id), "t");
+    let mut competitor = server.log_in();
+    competitor.query("begin");
+    assert_eq!(handle(&mut competitor, "retry", &id), "t");
     let all = "quorate.retry_dead_letter(id)";
     assert_eq!(dead_letters(&mut client, all), ["t", "t"]);
-    assert_eq!(rival.query("commit"), ["error 40001"]);
+    assert_eq!(competitor.query("commit"), ["error 40001"]);
     assert_eq!(handle(&mut client, "retry", &id), "f");
     let counts = || Vec::from_iter(partitions.iter().map(|place| records(&server, *place)));
     await_that("both arrive", || counts() == [1, 0, 1]);

@@ -132,7 +132,7 @@ impl Context {
         let LockAnswer::Given(mut given) = answer else { return };
         let is_whole = given.held.take().is_none();
         let names = given.taken.iter().flat_map(|(lock, _)| lock.names()).collect();
-        self.note_rivals(&given);
+        self.note_competitors(&given);
         self.note_locks(LockAnswer::Given(given));
         self.statement.guess = Guess::Granted(names);
         if !is_whole {

@@ -119,7 +119,7 @@ impl Context {
     }
 
     /// Notes what the leader's answer says about other transactions.
-    pub(crate) fn note_rivals(&mut self, given: &GivenLocks) {
+    pub(crate) fn note_competitors(&mut self, given: &GivenLocks) {
         self.statement.lock_timeouts.awaited.clone_from(&given.held);
         let has_write_conflict =
             given.taken.iter().any(|(lock, written)| match LockName::of(&lock.key) {

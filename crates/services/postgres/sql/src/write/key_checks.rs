@@ -218,7 +218,9 @@ impl KeyCheck {
             };
         };
         let own = key.member(table, &place, Check::Never, context)?;
-        let Some(other) = self.rival(table, &own.values, check, context)? else { return Ok(()) };
+        let Some(other) = self.conflicting_row(table, &own.values, check, context)? else {
+            return Ok(());
+        };
         if self.locks_gap && check == Check::AtCommit {
             context.await_change(&other.key)?;
         }
@@ -227,7 +229,7 @@ impl KeyCheck {
     }
 
     /// Another row of the group that conflicts with these keys.
-    fn rival(
+    fn conflicting_row(
         &self,
         table: &Relation,
         values: &[Datum],
@@ -331,7 +333,9 @@ impl TableWriter {
                 && let Some(check) = checked.check_of(row, &[], context)?
             {
                 let values = checked.writer.values(row, context)?;
-                if let Some(other) = check.rival(&self.table, &values, Check::AtCommit, context)? {
+                if let Some(other) =
+                    check.conflicting_row(&self.table, &values, Check::AtCommit, context)?
+                {
                     context.transaction()?.depend_on_row(&other.key);
                     return Ok(Some((other.key, other.row)));
                 }

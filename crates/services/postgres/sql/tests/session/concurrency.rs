@@ -242,7 +242,7 @@ fn a_copy_that_waits_writes_each_row_once() {
 #[test]
 fn a_copy_is_not_retried_after_a_conflict() {
     let (mut first, mut second) = two_nodes();
-    second.rival = Some(Box::new(move || run(&mut first, "truncate t", "TRUNCATE TABLE")));
+    second.competitor = Some(Box::new(move || run(&mut first, "truncate t", "TRUNCATE TABLE")));
     // The client has sent its rows, and is not asked for them again.
     fails(&second.query("copy t from stdin", "3\t0\n4\t0\n"), "40001");
 }
@@ -299,7 +299,7 @@ fn a_statement_that_is_retried_takes_its_advisory_lock_once() {
     let (mut first, mut second) = two_clients();
     run(&mut first, "create table log(x int)", "CREATE TABLE");
     run(&mut second, "set default_transaction_isolation = serializable", "SET");
-    second.rival =
+    second.competitor =
         Some(Box::new(move || run(&mut first, "insert into t values (3, 0)", "INSERT 0 1")));
     let insert =
         "insert into log select (select count(*) from t) where pg_advisory_lock(5) is not null";

@@ -282,9 +282,9 @@ pub(crate) struct Client {
     /// A commit that is refused stays prepared, as in a group that has not heard the decision.
     pub(crate) stays_prepared: bool,
     /// What others do just before its next commit.
-    pub(crate) rival: Option<Box<dyn FnOnce() + Send>>,
+    pub(crate) competitor: Option<Box<dyn FnOnce() + Send>>,
     /// So many of its commits come before that.
-    pub(crate) rival_delay: usize,
+    pub(crate) competitor_delay: usize,
     /// What others do just after it has got its next view.
     pub(crate) after_view: Option<Box<dyn FnOnce() + Send>>,
     /// How often it has asked for one.
@@ -462,8 +462,8 @@ impl MemoryHost {
             write_conflicts: 0,
             loses_outcomes: false,
             stays_prepared: false,
-            rival: None,
-            rival_delay: 0,
+            competitor: None,
+            competitor_delay: 0,
             after_view: None,
             reservations: 0,
             lock_requests: 0,
@@ -567,10 +567,10 @@ impl Client {
     }
 
     fn commit(&mut self, commit: Commit) {
-        if self.rival_delay > 0 {
-            self.rival_delay -= 1;
-        } else if let Some(rival) = self.rival.take() {
-            rival();
+        if self.competitor_delay > 0 {
+            self.competitor_delay -= 1;
+        } else if let Some(competitor) = self.competitor.take() {
+            competitor();
         }
         let commit = with_bulk(commit, self.take_staged());
         let writes = commit.writes.iter().filter(|_| self.stays_prepared);

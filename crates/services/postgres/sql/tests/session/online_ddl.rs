@@ -95,7 +95,7 @@ fn jobs_of_a_restore_commit_at_once() {
         let load = format!("begin; truncate table only {table}; copy {table} from stdin");
         assert!(job.query(&load, "1\n").ends_with("COPY 1\n"));
     }
-    first.rival = Some(Box::new(move || run(&mut second, "commit", "COMMIT")));
+    first.competitor = Some(Box::new(move || run(&mut second, "commit", "COMMIT")));
     run(&mut first, "commit", "COMMIT");
     run(&mut first, "select count(*) from a, b", "count\n1");
 }

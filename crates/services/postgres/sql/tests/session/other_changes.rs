@@ -102,15 +102,15 @@ fn what_a_savepoint_brings_back_counts_as_changed() {
 }
 
 #[test]
-fn a_migration_that_lost_its_locks_to_a_rival_fails_with_a_serialization_failure() {
+fn a_migration_that_lost_its_locks_to_a_competitor_fails_with_a_serialization_failure() {
     let copy = "begin; create table new_a (id int); alter table a rename to old_a";
     let swap = "alter table new_a rename to a; drop table old_a; commit";
     let mut host = MemoryHost::with_shared_locks();
-    let (mut migration, mut rival) = (host.connect(), host.another_node().connect());
+    let (mut migration, mut competitor) = (host.connect(), host.another_node().connect());
     works(&mut migration, SCHEMA);
     works(&mut migration, copy);
     host.lose_locks();
-    works(&mut rival, &format!("{copy}; {swap}"));
+    works(&mut competitor, &format!("{copy}; {swap}"));
     // A rollback reloads the catalog, which then has the tables of both.
     works(&mut migration, "savepoint s; insert into b values (1); rollback to s");
     fails(&migration.query(swap, ""), "40001");

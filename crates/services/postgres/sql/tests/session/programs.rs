@@ -63,7 +63,7 @@ fn a_duplicate_from_another_node_is_caught() {
              end $$",
         ],
     );
-    here.rival = Some(Box::new(move || setup(&mut there, &["insert into t values (1, 'a')"])));
+    here.competitor = Some(Box::new(move || setup(&mut there, &["insert into t values (1, 'a')"])));
     assert_eq!(here.query("select add(1, 'b')", ""), "add\nchanged\n");
     assert_eq!(here.query("select name from t where id = 1", ""), "name\nab\n");
 }

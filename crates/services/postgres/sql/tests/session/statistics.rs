@@ -59,7 +59,7 @@ fn a_statement_that_runs_again_after_a_conflict_counts_once() {
     let mut host = MemoryHost::default();
     let (mut client, mut other) = (host.connect(), host.another_node().connect());
     rows(&mut client, "create table t (id int primary key, v int); insert into t values (1, 0)");
-    client.rival = Some(Box::new(move || drop(other.query("update t set v = v + 1", ""))));
+    client.competitor = Some(Box::new(move || drop(other.query("update t set v = v + 1", ""))));
     assert_eq!(rows(&mut client, "update t set v = v + 1 returning v"), "2 UPDATE 1");
     assert_eq!(of_tables(&mut client, "n_tup_upd"), "t|1");
     let ends = "select xact_rollback from pg_stat_database where datname = current_database()";

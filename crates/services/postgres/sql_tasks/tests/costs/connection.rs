@@ -38,7 +38,7 @@ struct NoOtherSessions;
 fn without_waiting<T>(future: impl Future<Output = T>) -> T {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(result) => result,
-        Poll::Pending => panic!("a client without rivals never waits"),
+        Poll::Pending => panic!("a client without competitors never waits"),
     }
 }
 

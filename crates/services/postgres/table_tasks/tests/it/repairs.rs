@@ -146,12 +146,12 @@ impl World {
             let (client, events) = (self.client(), self.below(200));
             self.cluster.run_for(events, repair(client, torn));
         }
-        let (rival, client) = (self.client(), self.client());
-        let rival = self.cluster.begin(repair(rival, torn));
+        let (competitor, client) = (self.client(), self.client());
+        let competitor = self.cluster.begin(repair(competitor, torn));
         let lead = Duration::from_millis(self.below(30) as u64);
         self.cluster.pass(lead);
         self.cluster.run(repair(client, torn));
-        let findings = self.cluster.run(rival).expect("a group was revived");
+        let findings = self.cluster.run(competitor).expect("a group was revived");
         // Each entry is followed by a step of the collection.
         for group in GROUPS.repeat(4) {
             self.cluster.enter(group, Command::Forget(Vec::new()));

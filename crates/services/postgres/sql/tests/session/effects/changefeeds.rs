@@ -169,7 +169,7 @@ fn a_step_that_loses_against_a_writer_runs_again() {
         feed.step();
         let [mut copier, mut writer] = [(); 2].map(|()| feed.host.connect());
         let update = "update t set v = v || 'b' where id = 20";
-        copier.rival = Some(Box::new(move || works(&mut writer, update)));
+        copier.competitor = Some(Box::new(move || works(&mut writer, update)));
         feed.step_with(copier);
         assert_eq!(feed.operations(), format!("{change}r10 r20 r30 r40 r50 r60"));
         works(&mut feed.client, "alter changefeed f snapshot");

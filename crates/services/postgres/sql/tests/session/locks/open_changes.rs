@@ -27,7 +27,7 @@ const DUPLICATES: [&str; 4] = [
 ];
 
 #[test]
-fn a_duplicate_waits_for_the_deletion_of_its_rival() {
+fn a_duplicate_waits_for_the_deletion_of_the_conflicting_row() {
     for [mut first, mut second] in clusters(TAGS) {
         for statement in SKIPS.into_iter().chain(DUPLICATES) {
             works(&mut first, &format!("begin; {DELETE}"));

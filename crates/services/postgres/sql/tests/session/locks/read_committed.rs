@@ -130,10 +130,11 @@ fn a_commit_that_is_sent_again_depends_on_its_new_search() {
     works(&mut first, &format!("begin; {DELETE}"));
     works(&mut second, "insert into notes values (8, 2)");
     host.lose_locks();
-    first.rival = Some(Box::new(move || works(&mut second, "insert into notes values (9, 1)")));
-    first.rival_delay = 1;
+    first.competitor =
+        Some(Box::new(move || works(&mut second, "insert into notes values (9, 1)")));
+    first.competitor_delay = 1;
     fails(&first.query("commit", ""), "40001");
-    assert!(first.rival.is_none());
+    assert!(first.competitor.is_none());
 }
 
 #[test]

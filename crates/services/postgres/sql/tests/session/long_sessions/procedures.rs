@@ -40,9 +40,9 @@ fn a_conflict_retries_only_the_transaction_that_has_lost() {
     for lost in 0..4 {
         let mut host = MemoryHost::default();
         let (mut batches, mut other) = (with_table(&mut host), host.another_node().connect());
-        let rival = move || setup(&mut other, &["update t set n = n + 100"]);
-        batches.rival = Some(Box::new(rival));
-        batches.rival_delay = lost;
+        let competitor = move || setup(&mut other, &["update t set n = n + 100"]);
+        batches.competitor = Some(Box::new(competitor));
+        batches.competitor_delay = lost;
         assert_eq!(batches.query(BATCHES, ""), TOLD);
         assert_eq!(rows(&mut batches, "select n from t order by id"), "101 103 106 106");
     }

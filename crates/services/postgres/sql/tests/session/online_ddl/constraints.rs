@@ -14,7 +14,7 @@ const SCHEMA: &str = "
     insert into plots values (1, '[1,2)', '[1,2)'), (2, '[1,2)', '[8,9)')";
 
 /// Two writes that must not both commit, and the error of the second.
-const RIVALS: [(&str, &str, &str); 3] = [
+const COMPETITORS: [(&str, &str, &str); 3] = [
     ("insert into keys values (1)", "insert into keys values (1)", "23505"),
     ("insert into spans values ('[1,5)')", "insert into spans values ('[4,6)')", "23P01"),
     (
@@ -25,8 +25,8 @@ const RIVALS: [(&str, &str, &str); 3] = [
 ];
 
 #[test]
-fn a_rival_at_the_same_node_waits_and_gets_the_error_of_the_constraint() {
-    for (one, other, code) in RIVALS {
+fn a_competitor_at_the_same_node_waits_and_gets_the_error_of_the_constraint() {
+    for (one, other, code) in COMPETITORS {
         let (mut first, mut second) = clients(Nodes::One, SCHEMA);
         works(&mut first, &format!("begin; {one}"));
         waits(&mut second, other);
@@ -36,8 +36,9 @@ fn a_rival_at_the_same_node_waits_and_gets_the_error_of_the_constraint() {
 }
 
 #[test]
-fn a_rival_at_another_node_cannot_commit() {
-    for (one, other) in RIVALS.into_iter().flat_map(|(one, other, _)| [(one, other), (other, one)])
+fn a_competitor_at_another_node_cannot_commit() {
+    for (one, other) in
+        COMPETITORS.into_iter().flat_map(|(one, other, _)| [(one, other), (other, one)])
     {
         let (mut first, mut second) = clients(Nodes::Two, SCHEMA);
         works(&mut first, &format!("begin; {one}"));
@@ -55,7 +56,7 @@ fn a_deferred_key_meets_the_rows_that_were_committed_meanwhile() {
         fails(&first.query("commit", ""), "23505");
     }
     let (mut first, mut second) = clients(Nodes::Two, SCHEMA);
-    first.rival = Some(Box::new(move || works(&mut second, "insert into late values (2)")));
+    first.competitor = Some(Box::new(move || works(&mut second, "insert into late values (2)")));
     fails(&first.query("insert into late values (2)", ""), "23505");
 }
 

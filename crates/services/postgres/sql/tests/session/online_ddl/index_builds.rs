@@ -39,11 +39,11 @@ fn create(index: &str, name: &str) -> String {
 fn build_beside(before: &str, build: &str, commit: usize, other: &str) -> (Client, String) {
     let mut host = MemoryHost::default();
     let mut builder = client(&mut host, before);
-    let (mut rival, other) = (host.another_node().connect(), other.to_owned());
-    builder.rival = Some(Box::new(move || works(&mut rival, &other)));
-    builder.rival_delay = commit;
+    let (mut competitor, other) = (host.another_node().connect(), other.to_owned());
+    builder.competitor = Some(Box::new(move || works(&mut competitor, &other)));
+    builder.competitor_delay = commit;
     let answer = builder.query(build, "");
-    assert!(builder.rival.is_none(), "{build} has no commit {commit}");
+    assert!(builder.competitor.is_none(), "{build} has no commit {commit}");
     (builder, answer)
 }
 
@@ -140,12 +140,12 @@ fn a_refused_batch_is_halved_and_the_next_ones_grow() {
     let _shrunk = small_batches();
     let mut host = MemoryHost::default();
     let mut builder = client(&mut host, TABLE);
-    let mut rival = host.connect();
-    builder.rival = Some(Box::new(move || {
+    let mut competitor = host.connect();
+    builder.competitor = Some(Box::new(move || {
         // The batch holds no lock that a writer needs.
-        works(&mut rival, "update t set y = 1 where id = 4");
+        works(&mut competitor, "update t set y = 1 where id = 4");
     }));
-    builder.rival_delay = 2;
+    builder.competitor_delay = 2;
     let before = host.clock();
     works(&mut builder, &create(INDEXES[1], "concurrently i"));
     // The writer's commit, and batches of 2, 4, 4 and 2 rows.

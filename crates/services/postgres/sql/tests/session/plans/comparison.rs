@@ -74,7 +74,7 @@ struct World {
     seed: usize,
     generator: Generator,
     reader: Client,
-    rival: Client,
+    competitor: Client,
     /// What has changed the tables so far.
     history: Vec<String>,
 }
@@ -82,19 +82,19 @@ struct World {
 impl World {
     fn new(seed: usize) -> Self {
         let (mut host, mut generator) = (MemoryHost::default(), Generator::new(seed as u64));
-        let mut rival = host.connect();
+        let mut competitor = host.connect();
         // A read that waits restarts its query, which must find the same order.
         host.holds_rows = generator.one_in(10);
         let history = generator.schema();
         for statement in &history {
-            rival.measure(statement);
+            competitor.measure(statement);
         }
-        rival.measure("create table commits (n int)");
+        competitor.measure("create table commits (n int)");
         let mut reader = host.connect();
-        for client in [&mut reader, &mut rival] {
+        for client in [&mut reader, &mut competitor] {
             client.measure(&format!("set timezone = '{ZONE}'"));
         }
-        Self { seed, generator, reader, rival, history }
+        Self { seed, generator, reader, competitor, history }
     }
 
     fn check(&mut self, counts: &mut Counts) -> Result<(), String> {
@@ -173,9 +173,9 @@ impl World {
         let before = Rows::of(&self.reader.measure(&text).0, query);
         let last = before.keys.last().and_then(|keys| keys.first());
         let write = self.generator.write_beside(query, last.map(String::as_str));
-        self.rival.measure(&write);
+        self.competitor.measure(&write);
         self.history.push(write);
-        let is_changed = before != Rows::of(&self.rival.measure(&text).0, query);
+        let is_changed = before != Rows::of(&self.competitor.measure(&text).0, query);
         self.reader.measure("insert into commits values (1)");
         let is_refused = self.reader.query("commit", "").contains("40001");
         if is_changed && !is_refused {
@@ -186,7 +186,7 @@ impl World {
         // Deletions would empty the tables.
         if self.history.last().is_some_and(|write| write.starts_with("delete")) {
             let refill = self.generator.refill(Some(query));
-            self.rival.measure(&refill);
+            self.competitor.measure(&refill);
             self.history.push(refill);
         }
         Ok(())
