@@ -183,7 +183,7 @@ fn check_scheme(members: &[Member], wanted: &Admission) -> Result<(), String> {
     }
 }
 
-/// Determines the next step. Reports all obstacles in the list of members before a member is
+/// Determines the next step. Reports all blockers in the list of members before a member is
 /// removed.
 fn next_step(
     members: &[Member],

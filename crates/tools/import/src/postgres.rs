@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! check ─▶ load the schema ─▶ publication and slot ─▶ copy each table ─▶ follow ─▶ finish
-//! obstacles   schema             publication            table_copy        follower   cutover
+//! blockers   schema             publication            table_copy        follower   cutover
 //! roles       trial                   ▲                                      │       comparison
 //!                                     └────── a table has changed (drift) ───┘       checksums
 //! ```
@@ -12,6 +12,7 @@
 //! outcome and a second importer apply nothing twice. The slot hears only of stored positions.
 
 mod applier;
+mod blockers;
 mod catalog;
 mod checksums;
 mod comparison;
@@ -23,7 +24,6 @@ mod equivalence;
 mod follower;
 mod function_bodies;
 mod materialized_views;
-mod obstacles;
 mod parallel;
 mod pgoutput;
 mod publication;
@@ -88,7 +88,7 @@ impl Import {
     /// Lists everything that would stop the import, and changes nothing.
     ///
     /// # Errors
-    /// There are obstacles, or a server cannot be asked.
+    /// There are blockers, or a server cannot be asked.
     pub fn check(&self, skipped: &[String]) -> Result<()> {
         let mut sessions = self.connect()?;
         if let Some(state) = sessions.state()? {
@@ -187,7 +187,7 @@ impl Import {
     /// Loads the schema, unless anything stands in the way.
     fn begin(&self, sessions: &mut Sessions, named: &[String], wanted: Outcome) -> Result<()> {
         let skipped: BTreeSet<String> = skips::expand(sessions, named)?;
-        let mut found = obstacles::find(self, sessions, &skipped)?;
+        let mut found = blockers::find(self, sessions, &skipped)?;
         match skips::dump(self, &mut sessions.old, &skipped) {
             Ok(dump) => {
                 found.extend(skips::unknown(&mut sessions.old, &dump, named, &skipped)?);

@@ -135,25 +135,25 @@ impl Import {
 
     /// Fails if anything stands in the way, and then loads the functions.
     fn admit(&self, survey: &Survey, collisions: &Listed) -> Result<()> {
-        let mut obstacles = if self.choices.skips_unsupported { 0 } else { survey.unsupported };
-        if obstacles > 0 {
+        let mut blockers = if self.choices.skips_unsupported { 0 } else { survey.unsupported };
+        if blockers > 0 {
             object("--skip-unsupported leaves out what Quorate cannot store");
         }
         collisions.first.iter().for_each(object);
         if collisions.count > 0 {
             object("import such sources one by one, each into its own database: redis://NEW/1");
-            obstacles += collisions.count;
+            blockers += collisions.count;
         }
         for database in survey.databases.iter().filter(|_| !self.choices.replaces) {
             let keys = retrying(|_| Target::open(&self.new)?.count_keys(*database))?;
             if keys > 0 {
                 let keys = counted(keys, "key");
                 object(format!("database {database} has {keys} at Quorate: use --replace"));
-                obstacles += 1;
+                blockers += 1;
             }
         }
-        if obstacles > 0 {
-            return permanent(format!("{}; nothing was written", counted(obstacles, "obstacle")));
+        if blockers > 0 {
+            return permanent(format!("{}; nothing was written", counted(blockers, "obstacle")));
         }
         for code in survey.libraries.iter().filter(|_| !self.choices.only_checks) {
             retrying(|_| Target::open(&self.new)?.load_library(code))?;

@@ -147,22 +147,22 @@ impl Submitted {
             self.ticket.discard(&self.job)?;
             return Err(failure);
         }
-        let warning = would_double(&written, obstacle(planner, &self.ticket));
+        let warning = would_double(&written, blocker(planner, &self.ticket));
         Err(BatchError::Failed(format!("{failure}\n{warning}")))
     }
 }
 
-fn would_double(outputs: &[String], obstacle: &Path) -> String {
+fn would_double(outputs: &[String], blocker: &Path) -> String {
     format!(
         "lines may have arrived at {}, and a new job would write them again: to start one, remove \
          {}",
         outputs.join(" and "),
-        obstacle.display()
+        blocker.display()
     )
 }
 
 /// What a user removes to give a job up.
-fn obstacle<'a>(planner: &Planner<'a>, ticket: &'a Ticket) -> &'a Path {
+fn blocker<'a>(planner: &Planner<'a>, ticket: &'a Ticket) -> &'a Path {
     match planner.venue {
         Venue::Local => planner.own,
         Venue::Cluster(_) => ticket.path(),
@@ -242,12 +242,12 @@ async fn resume(
     (ticket, entry): (&Ticket, &Entry),
     cluster_now: Option<&str>,
 ) -> Result<Earlier, BatchError> {
-    let (Entry { job, cluster, appended, phase }, obstacle) = (entry, obstacle(planner, ticket));
+    let (Entry { job, cluster, appended, phase }, blocker) = (entry, blocker(planner, ticket));
     if let Some(began) = cluster.as_deref().filter(|began| Some(*began) != cluster_now) {
         return Err(BatchError::Refused(format!(
             "job {job} was interrupted, and belongs to the cluster {began}: finish it there, or \
              remove {}",
-            obstacle.display()
+            blocker.display()
         )));
     }
     let Some(progress) = Progress::read(client, job).await? else {
@@ -260,7 +260,7 @@ async fn resume(
             true if appended.is_empty() => Ok(Earlier::Over),
             true => Err(BatchError::Refused(format!(
                 "job {job} has ended, and the cluster no longer knows how\n{}",
-                would_double(appended, obstacle)
+                would_double(appended, blocker)
             ))),
         };
     };

@@ -21,7 +21,7 @@ use sql_tasks::OwnSession;
 use sql_transactions::RowView;
 use std::sync::{Arc, PoisonError};
 use store::ToApply;
-use table_tasks::{Findings, MetObstacle, Repair, RepairError, RepairOptions, TornTransactions};
+use table_tasks::{Findings, LastWaitReason, Repair, RepairError, RepairOptions, TornTransactions};
 use tasks::SharedHost;
 
 /// How often a read or a statement is tried that meets other transactions.
@@ -104,7 +104,7 @@ async fn read<T: Send + 'static>(
     shared: &Shared,
     read: impl Fn(&Arc<dyn RowView>) -> Result<T, Unread> + Clone + Send + 'static,
 ) -> Result<T, String> {
-    let met = MetObstacle::default();
+    let met = LastWaitReason::default();
     let view: Arc<dyn RowView> = Arc::new(shared.tables.read(host, &met).await?);
     for _ in 0..ATTEMPTS {
         let (view, read) = (Arc::clone(&view), read.clone());
@@ -113,9 +113,9 @@ async fn read<T: Send + 'static>(
             Err(Unread::Failed(error)) => return Err(error.message.clone()),
             Err(Unread::Unsettled) => {}
         }
-        let obstacle = met.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(obstacle) = obstacle {
-            shared.tables.settle(&**host, obstacle).await?;
+        let wait_reason = met.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(wait_reason) = wait_reason {
+            shared.tables.settle(&**host, wait_reason).await?;
         }
     }
     Err("the tables cannot be read now".to_owned())

@@ -28,7 +28,7 @@ use sql_rows::Timestamp;
 use sql_transactions::RowView;
 use std::sync::{Arc, PoisonError, Weak};
 use table_tasks::limits::SNAPSHOT_LIFE;
-use table_tasks::{FirstGroup, MetObstacle, SnapshotUse, SnapshotView, Tables, without_waiting};
+use table_tasks::{FirstGroup, LastWaitReason, SnapshotUse, SnapshotView, Tables, without_waiting};
 use tasks::SharedHost;
 use tasks::join::first_of;
 pub use waits::passed;
@@ -48,7 +48,7 @@ pub struct SessionRunner {
     number: u64,
     history: History,
     commits: Commits,
-    obstacle: MetObstacle,
+    wait_reason: LastWaitReason,
     /// The rows that the open transaction reads.
     view: Option<Arc<SnapshotView>>,
     /// Those of its earlier statements, in which cursors may read on.
@@ -101,7 +101,7 @@ impl SessionRunner {
             locks,
             number,
             history: History::default(),
-            obstacle: MetObstacle::default(),
+            wait_reason: LastWaitReason::default(),
             view: None,
             earlier_views: Vec::new(),
             notified: None,
@@ -474,12 +474,14 @@ impl SessionRunner {
         self.tables.reserve(&self.host, &attempts).await;
         // The view has to follow a reservation, too.
         let granted = match self.running.read_index.take().filter(|_| !attempts.are_used()) {
-            Some(index) => Box::pin(self.tables.read_from(&self.host, index, &self.obstacle)).await,
+            Some(index) => {
+                Box::pin(self.tables.read_from(&self.host, index, &self.wait_reason)).await
+            }
             None => None,
         };
         let rows = match granted {
             Some(view) => Ok(view),
-            None => self.tables.read(&self.host, &self.obstacle).await,
+            None => self.tables.read(&self.host, &self.wait_reason).await,
         };
         match (client.check_right(Right::Read), rows) {
             (Ok(()), Ok(view)) => {
@@ -502,7 +504,7 @@ impl SessionRunner {
     ) {
         // Another run would read the same rows, and lose again.
         self.history.spoil();
-        let view = self.tables.read_at(&self.host, at, &self.obstacle).await;
+        let view = self.tables.read_at(&self.host, at, &self.wait_reason).await;
         let view = view.map_err(|why| Error::new(state::IO_ERROR, why));
         let view = client.check_right(Right::Read).and(view).map(|view| view.map(Arc::new));
         if let Ok(Some(view)) = &view {
@@ -519,9 +521,9 @@ impl SessionRunner {
 
     /// Ends what the last read has met.
     async fn settle(&self) -> Result<(), String> {
-        let met = self.obstacle.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let met = self.wait_reason.lock().unwrap_or_else(PoisonError::into_inner).take();
         match met {
-            Some(obstacle) => self.tables.settle(&*self.host, obstacle).await,
+            Some(wait_reason) => self.tables.settle(&*self.host, wait_reason).await,
             None => Ok(()),
         }
     }

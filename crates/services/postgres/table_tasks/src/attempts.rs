@@ -7,7 +7,7 @@
 
 use crate::commit::ask;
 use crate::limits::{RESERVED_MAX, RESERVING_TIMEOUT, SIGN_INTERVAL, SIGN_TIMEOUT};
-use crate::settlement::Obstacle;
+use crate::settlement::WaitReason;
 use crate::waiting::look;
 use crate::{Tables, lock};
 use bytes::Bytes;
@@ -114,10 +114,12 @@ impl Tables {
         while lock(&attempts.reserved).rows.begin_attempt() {
             lock(&attempts.reserved).until.get_or_insert(host.now().after(RESERVED_MAX));
             // Boxed: each statement makes this function's future, and few come here.
-            let Some(obstacle) = Box::pin(self.send_wanted(host, attempts)).await else { return };
+            let Some(wait_reason) = Box::pin(self.send_wanted(host, attempts)).await else {
+                return;
+            };
             Box::pin(self.give_back(host, attempts)).await;
             let give_up = *give_up.get_or_insert(host.now().after(RESERVING_TIMEOUT));
-            if !Box::pin(self.pass(&**host, obstacle, give_up)).await {
+            if !Box::pin(self.pass(&**host, wait_reason, give_up)).await {
                 // A table may be locked. Then the commit waits, where a deadlock is found.
                 return lock(&attempts.reserved).rows.forget_refusals();
             }
@@ -125,7 +127,7 @@ impl Tables {
     }
 
     /// Waits for what keeps rows from being reserved. Returns whether it is gone in time.
-    pub(crate) async fn pass(&self, host: &dyn Host, met: Obstacle, give_up: Monotonic) -> bool {
+    pub(crate) async fn pass(&self, host: &dyn Host, met: WaitReason, give_up: Monotonic) -> bool {
         let settled = host.within(give_up.since(host.now()), self.settle(host, met)).await;
         matches!(settled, Some(Ok(())))
             && self.look_again(host).await.is_ok()
@@ -137,7 +139,7 @@ impl Tables {
         self: &Arc<Tables>,
         host: &SharedHost,
         attempts: &Attempts,
-    ) -> Option<Obstacle> {
+    ) -> Option<WaitReason> {
         let routes = self.routes()?;
         let ReservationRequests { commands, moving } =
             lock(&attempts.reserved).rows.requests(&routes);
@@ -147,12 +149,12 @@ impl Tables {
         for outcome in answers.into_iter().filter_map(|(_, answer)| answer.ok()) {
             match outcome {
                 Outcome::Reserved(other) if is_full(&**host, attempts, other).await => {}
-                Outcome::Reserved(other) => return Some(Obstacle::Reserved(other)),
-                Outcome::Elsewhere => return Some(Obstacle::Moving(routes.groups()[0])),
+                Outcome::Reserved(other) => return Some(WaitReason::Reserved(other)),
+                Outcome::Elsewhere => return Some(WaitReason::Moving(routes.groups()[0])),
                 _ => {}
             }
         }
-        moving.map(Obstacle::Moving)
+        moving.map(WaitReason::Moving)
     }
 
     /// Ends the reservations of a statement that is about to wait for others, since they may wait

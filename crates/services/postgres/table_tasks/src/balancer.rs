@@ -5,7 +5,7 @@
 //! in `sql_transactions`, relief. Not here: moves by size (`size_balancer`), which go first.
 
 use crate::limits::SPREAD_INTERVAL;
-use crate::settlement::MetObstacle;
+use crate::settlement::LastWaitReason;
 use crate::shard_moves::older_members;
 use crate::size_balancer::SizeBalancer;
 use crate::{Tables, found_groups};
@@ -161,7 +161,7 @@ impl Balancer {
 
     /// The families that can move whole, and the last changes in a group.
     async fn habits(&self, group: GroupId) -> Result<(Vec<Family>, Vec<Changed>), String> {
-        let view = self.tables.read(&self.host, &MetObstacle::default()).await?;
+        let view = self.tables.read(&self.host, &LastWaitReason::default()).await?;
         let families = self.families;
         read(&*self.host, move |engine| {
             let mut families = families(Arc::new(view)).unwrap_or_default();
@@ -173,7 +173,7 @@ impl Balancer {
 
     /// All families. `None` if they cannot be read now.
     pub(crate) async fn families(&self) -> Result<Option<Vec<Family>>, String> {
-        let view = self.tables.read(&self.host, &MetObstacle::default()).await?;
+        let view = self.tables.read(&self.host, &LastWaitReason::default()).await?;
         let families = self.families;
         read(&*self.host, move |_| Ok(families(Arc::new(view)))).await
     }

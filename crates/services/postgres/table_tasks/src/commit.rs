@@ -8,7 +8,7 @@ use crate::attempts::Attempts;
 use crate::limits::{
     CLUSTER_TIMEOUT, FORGET_INTERVAL, PARTS_UNDER_WAY, TELLING_MAX, TRANSACTION_BYTES_MAX,
 };
-use crate::settlement::Obstacle;
+use crate::settlement::WaitReason;
 use crate::{Tables, lock};
 use clocks::{GroupId, Monotonic};
 use mutants::{Bug, planted};
@@ -86,7 +86,7 @@ enum Unfinished {
     /// For good.
     Ending(Ending),
     /// Try again after this.
-    Wait(Obstacle),
+    Wait(WaitReason),
     /// The rows are elsewhere now.
     Moved,
     /// Others have taken it for dead.
@@ -175,7 +175,7 @@ impl Tables {
                 }
                 _ => match routes.split_staged(content().clone(), stages) {
                     Ok(parts) => self.in_groups(host, attempts, parts).await,
-                    Err(group) => Err(Unfinished::Wait(Obstacle::Moving(group))),
+                    Err(group) => Err(Unfinished::Wait(WaitReason::Moving(group))),
                 },
             };
             let waited = match attempt {
@@ -188,8 +188,9 @@ impl Tables {
                     return Ok(Ending::Conflict);
                 }
                 Err(Unfinished::Ending(ending)) => return Ok(ending),
-                Err(Unfinished::Wait(obstacle)) => {
-                    match self.wait_for(host, attempts, obstacle, if_blocked, &mut give_up).await {
+                Err(Unfinished::Wait(wait_reason)) => {
+                    match self.wait_for(host, attempts, wait_reason, if_blocked, &mut give_up).await
+                    {
                         Ok(waited) => waited,
                         Err(by) => return blocked(by),
                     }
@@ -208,17 +209,17 @@ impl Tables {
         }
     }
 
-    /// Waits for an obstacle, unless the caller wants to do that itself.
+    /// Waits for what a commit has met, unless the caller wants to do that itself.
     async fn wait_for(
         &self,
         host: &SharedHost,
         attempts: &Attempts,
-        obstacle: Obstacle,
+        wait_reason: WaitReason,
         if_blocked: IfBlocked,
         give_up: &mut Monotonic,
     ) -> Result<Result<(), String>, Blocker> {
-        match obstacle {
-            Obstacle::Reserved(other) => {
+        match wait_reason {
+            WaitReason::Reserved(other) => {
                 self.give_back(host, attempts).await;
                 match if_blocked {
                     IfBlocked::Wait | IfBlocked::WaitForReservations => {
@@ -229,7 +230,7 @@ impl Tables {
                     IfBlocked::WaitBriefly | IfBlocked::Return => Err(Blocker::Reservation(other)),
                 }
             }
-            Obstacle::Staged(other) => {
+            WaitReason::Staged(other) => {
                 self.give_back(host, attempts).await;
                 if if_blocked != IfBlocked::Wait {
                     return Err(Blocker::Stage(other));
@@ -238,7 +239,7 @@ impl Tables {
                 *give_up = host.now().after(CLUSTER_TIMEOUT);
                 Ok(waited)
             }
-            obstacle => Ok(self.settle(&**host, obstacle).await),
+            wait_reason => Ok(self.settle(&**host, wait_reason).await),
         }
     }
 
@@ -296,7 +297,7 @@ impl Tables {
         match commit.verdict() {
             Some(Verdict::Committed(timestamp)) => Ok(timestamp),
             Some(Verdict::Behind(group, holder)) => {
-                Err(Unfinished::Wait(Obstacle::Held(group, holder)))
+                Err(Unfinished::Wait(WaitReason::Held(group, holder)))
             }
             Some(Verdict::Refused(outcome)) => Err(unfinished(outcome)),
             Some(Verdict::Lost) => Err(failed(lost, Step::Parts)),
@@ -354,7 +355,7 @@ async fn in_one_group(
     }
     match answer {
         Ok(Outcome::Committed(timestamp)) => Ok(timestamp),
-        Ok(Outcome::Held(holder)) => Err(Unfinished::Wait(Obstacle::Held(group, holder))),
+        Ok(Outcome::Held(holder)) => Err(Unfinished::Wait(WaitReason::Held(group, holder))),
         Ok(outcome) => Err(unfinished(outcome)),
         Err(error) => Err(failed(error, Step::Commit)),
     }
@@ -414,8 +415,8 @@ fn unfinished(outcome: Outcome) -> Unfinished {
     match outcome {
         Outcome::Elsewhere => Unfinished::Moved,
         Outcome::Aborted => Unfinished::Aborted,
-        Outcome::Reserved(other) => Unfinished::Wait(Obstacle::Reserved(other)),
-        Outcome::Staged(other) => Unfinished::Wait(Obstacle::Staged(other)),
+        Outcome::Reserved(other) => Unfinished::Wait(WaitReason::Reserved(other)),
+        Outcome::Staged(other) => Unfinished::Wait(WaitReason::Staged(other)),
         outcome => Unfinished::Ending(refusal(outcome)),
     }
 }

@@ -6,7 +6,7 @@
 //! several groups, the leader would have to ask the others, which takes as long as the barrier.
 
 use crate::limits::{CLUSTER_TIMEOUT, READ_INDEX_LEVEL};
-use crate::{MetObstacle, SnapshotView, Tables, lock};
+use crate::{LastWaitReason, SnapshotView, Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex};
 use sql_rows::{PackedRows, ReadError, Reader, RowCount, ShardTable, Span, Timestamp};
@@ -71,7 +71,7 @@ impl Tables {
         self: &Arc<Tables>,
         host: &SharedHost,
         index: LogIndex,
-        obstacle: &MetObstacle,
+        wait_reason: &LastWaitReason,
     ) -> Option<SnapshotView> {
         let only_group = || self.first_group(&**host).filter(|it| it.reader.groups().is_empty());
         let group = only_group()?.group;
@@ -84,18 +84,18 @@ impl Tables {
             };
             Box::pin(first_of(applied, barrier)).await.then_some(())?;
         }
-        self.view_of_only_group(host, (group, only_group()?.reader), obstacle)
+        self.view_of_only_group(host, (group, only_group()?.reader), wait_reason)
     }
 
     fn view_of_only_group(
         self: &Arc<Tables>,
         host: &SharedHost,
         first: (GroupId, Arc<Reader>),
-        obstacle: &MetObstacle,
+        wait_reason: &LastWaitReason,
     ) -> Option<SnapshotView> {
         let (missing, newest) = (BTreeSet::new(), |group| self.newest.own_or_new(&**host, group));
         let snapshots = self.open_others(first, &*host.engine(), &missing, newest).ok()?;
-        SnapshotView::new(host, self, (snapshots, missing), obstacle).ok()
+        SnapshotView::new(host, self, (snapshots, missing), wait_reason).ok()
     }
 }
 

@@ -54,7 +54,7 @@ pub use outbox::{Notification, PendingCopy, last_rounds};
 pub use repair::{
     Findings, Forecast, Repair, RepairError, RepairOptions, TornTransactions, UnusedStorages,
 };
-pub use settlement::{MetObstacle, Obstacle};
+pub use settlement::{LastWaitReason, WaitReason};
 pub use shard_moves::NotMoved;
 pub use snapshot_view::SnapshotView;
 pub use staging::{Staging, Unstaged};
@@ -218,21 +218,21 @@ impl Tables {
     pub async fn read(
         self: &Arc<Tables>,
         host: &SharedHost,
-        obstacle: &MetObstacle,
+        wait_reason: &LastWaitReason,
     ) -> Result<SnapshotView, String> {
         if self.has_remote(&*host.engine())
-            && let Some(view) = Box::pin(self.read_by_heads(host, obstacle)).await?
+            && let Some(view) = Box::pin(self.read_by_heads(host, wait_reason)).await?
         {
             return Ok(view);
         }
-        self.read_opened(host, obstacle).await
+        self.read_opened(host, wait_reason).await
     }
 
     /// The same with all groups open.
     async fn read_opened(
         self: &Arc<Tables>,
         host: &SharedHost,
-        obstacle: &MetObstacle,
+        wait_reason: &LastWaitReason,
     ) -> Result<SnapshotView, String> {
         let CaughtUp { missing, first } = self.catch_up(&**host).await?;
         let open = async || {
@@ -255,7 +255,7 @@ impl Tables {
                 snapshots = open().await?;
             }
         }
-        let view = SnapshotView::new(host, self, (snapshots, missing), obstacle);
+        let view = SnapshotView::new(host, self, (snapshots, missing), wait_reason);
         view.map_err(|error| error.to_string())
     }
 
@@ -268,9 +268,9 @@ impl Tables {
         self: &Arc<Tables>,
         host: &SharedHost,
         at: Timestamp,
-        obstacle: &MetObstacle,
+        wait_reason: &LastWaitReason,
     ) -> Result<Option<SnapshotView>, String> {
-        let view = self.read_opened(host, obstacle).await?;
+        let view = self.read_opened(host, wait_reason).await?;
         view.back_to(at).map_err(|error| error.to_string())
     }
 

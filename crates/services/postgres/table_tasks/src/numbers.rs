@@ -1,7 +1,7 @@
 //! Numbers that no other node of the cluster gets, such as those that process ids begin with.
 
 use crate::without_waiting;
-use crate::{Attempts, Ending, MetObstacle, Tables};
+use crate::{Attempts, Ending, LastWaitReason, Tables};
 use bytes::Bytes;
 use sql_rows::{Commit, Read, Span, Write};
 use sql_transactions::{RowView, Unready};
@@ -18,9 +18,9 @@ impl Tables {
     /// # Errors
     /// One sentence: why there is none now.
     pub async fn next_number(self: &Arc<Tables>, host: &SharedHost) -> Result<u64, String> {
-        let (obstacle, attempts) = (MetObstacle::default(), Attempts::new(host.random()));
+        let (wait_reason, attempts) = (LastWaitReason::default(), Attempts::new(host.random()));
         loop {
-            let view = Arc::new(self.read(host, &obstacle).await?);
+            let view = Arc::new(self.read(host, &wait_reason).await?);
             let mut last = without_waiting(|| view.get(&LAST_NUMBER)).0;
             if last == Err(Unready::Remote) {
                 let view = Arc::clone(&view);
@@ -30,9 +30,9 @@ impl Tables {
                 Ok(last) => last,
                 Err(Unready::Failed(why)) => return Err(why),
                 Err(_) => {
-                    let met = super::lock(&obstacle).take();
-                    if let Some(obstacle) = met {
-                        self.settle(&**host, obstacle).await?;
+                    let met = super::lock(&wait_reason).take();
+                    if let Some(wait_reason) = met {
+                        self.settle(&**host, wait_reason).await?;
                     }
                     continue;
                 }

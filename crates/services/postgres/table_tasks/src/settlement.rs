@@ -15,7 +15,7 @@ use tasks::Host;
 
 /// What a read or a commit has met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum WaitReason {
     /// The group could still commit at this timestamp.
     Behind(GroupId, Timestamp),
     /// This transaction may have written the rows.
@@ -33,25 +33,25 @@ pub enum Obstacle {
 }
 
 /// What the last read of a session has met.
-pub type MetObstacle = Arc<Mutex<Option<Obstacle>>>;
+pub type LastWaitReason = Arc<Mutex<Option<WaitReason>>>;
 
 impl Tables {
     /// Returns once the read can be tried again.
     ///
     /// # Errors
     /// One sentence: why waiting does not help.
-    pub async fn settle(&self, host: &dyn Host, obstacle: Obstacle) -> Result<(), String> {
-        match obstacle {
-            Obstacle::Behind(group, at) => self.advance(host, group, at).await,
-            Obstacle::Held(group, holder) => self.outlast(host, group, holder).await,
-            Obstacle::Reserved(reservation) => self.outwait(host, reservation).await,
-            Obstacle::Staged(stage) => self.outwait_stage(host, stage).await,
-            Obstacle::Moving(group) => {
+    pub async fn settle(&self, host: &dyn Host, wait_reason: WaitReason) -> Result<(), String> {
+        match wait_reason {
+            WaitReason::Behind(group, at) => self.advance(host, group, at).await,
+            WaitReason::Held(group, holder) => self.outlast(host, group, holder).await,
+            WaitReason::Reserved(reservation) => self.outwait(host, reservation).await,
+            WaitReason::Staged(stage) => self.outwait_stage(host, stage).await,
+            WaitReason::Moving(group) => {
                 host.pause(SHARD_INTERVAL).await;
                 host.barrier(group).await.map_err(|error| unread(&error))
             }
-            Obstacle::Silent(group) => self.await_answer(host, group).await,
-            Obstacle::OutOfReach => {
+            WaitReason::Silent(group) => self.await_answer(host, group).await,
+            WaitReason::OutOfReach => {
                 let opened = self.open_soon(host, &BTreeSet::new()).await;
                 opened.map(drop).map_err(|error| error.to_string())
             }

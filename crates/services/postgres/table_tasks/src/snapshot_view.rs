@@ -14,7 +14,7 @@
 mod prefetch;
 
 use crate::limits::{COUNTED_ROWS, SNAPSHOT_LIFE};
-use crate::settlement::{MetObstacle, Obstacle};
+use crate::settlement::{LastWaitReason, WaitReason};
 use crate::snapshots::{Moment, Snapshots};
 use crate::{Tables, lock};
 use bytes::Bytes;
@@ -43,7 +43,7 @@ pub struct SnapshotView {
     doubtful: Mutex<BTreeSet<GroupId>>,
     /// The snapshots that are in use, and since when.
     open: Mutex<Option<(Monotonic, Arc<Snapshots>)>>,
-    obstacle: MetObstacle,
+    wait_reason: LastWaitReason,
     /// How many rows it has given, until there are [`COUNTED_ROWS`].
     rows_read: AtomicUsize,
     /// Some group has no copy here.
@@ -59,10 +59,10 @@ impl SnapshotView {
         host: &SharedHost,
         tables: &Arc<Tables>,
         (snapshots, missing): (Snapshots, BTreeSet<GroupId>),
-        obstacle: &MetObstacle,
+        wait_reason: &LastWaitReason,
     ) -> Result<SnapshotView, StoreFailure> {
         let moment = Moment::newest(snapshots.clocks())?;
-        Ok(SnapshotView::at(host, tables, moment, (snapshots, missing), obstacle))
+        Ok(SnapshotView::at(host, tables, moment, (snapshots, missing), wait_reason))
     }
 
     pub(crate) fn at(
@@ -70,7 +70,7 @@ impl SnapshotView {
         tables: &Arc<Tables>,
         moment: Moment,
         (snapshots, missing): (Snapshots, BTreeSet<GroupId>),
-        obstacle: &MetObstacle,
+        wait_reason: &LastWaitReason,
     ) -> SnapshotView {
         let has_remote = snapshots.groups().any(|group| snapshots.is_remote(&**host, group));
         SnapshotView {
@@ -80,7 +80,7 @@ impl SnapshotView {
             missing,
             doubtful: Mutex::default(),
             open: Mutex::new(Some((host.now(), Arc::new(snapshots)))),
-            obstacle: Arc::clone(obstacle),
+            wait_reason: Arc::clone(wait_reason),
             rows_read: AtomicUsize::new(0),
             has_remote: AtomicBool::new(has_remote),
             needs_routes: AtomicBool::new(false),
@@ -147,7 +147,7 @@ impl SnapshotView {
             }
             Err(_) if self.tables.has_remote(&*engine) => {
                 drop(open);
-                Err(self.met(Obstacle::OutOfReach))
+                Err(self.met(WaitReason::OutOfReach))
             }
             Err(failure) => Err(Unready::Failed(failure.to_string())),
         }
@@ -170,11 +170,11 @@ impl SnapshotView {
             None => snapshots.opened(group),
             Some(Ok(reader)) => reader,
             Some(Err(_)) if snapshots.is_remote(&*self.host, group) => {
-                return Err(self.met(Obstacle::OutOfReach));
+                return Err(self.met(WaitReason::OutOfReach));
             }
             Some(Err(failure)) => return Err(Unready::Failed(failure.to_string())),
         };
-        reader.ok_or_else(|| self.met(Obstacle::Moving(group)))
+        reader.ok_or_else(|| self.met(WaitReason::Moving(group)))
     }
 
     /// Reads from the group that has the rows. `rows` is what a remote group is asked for first.
@@ -188,14 +188,14 @@ impl SnapshotView {
         let (Route::In(group) | Route::MovingTo(group)) = route;
         if self.missing.contains(&group) {
             return Err(match self.tables.is_silent(group) {
-                true => self.met(Obstacle::Silent(group)),
+                true => self.met(WaitReason::Silent(group)),
                 false => Unready::Missed,
             });
         }
         if route != Route::In(group) {
-            return Err(self.met(Obstacle::Moving(group)));
+            return Err(self.met(WaitReason::Moving(group)));
         }
-        let behind = Obstacle::Behind(group, self.moment.timestamp);
+        let behind = WaitReason::Behind(group, self.moment.timestamp);
         if rows.is_some_and(|rows| self.lags(snapshots, group, rows.first_key())) {
             return Err(self.met(behind));
         }
@@ -204,7 +204,7 @@ impl SnapshotView {
         if reader.fence().is_some() {
             return Err(Unready::Failed(crate::repair::CLOSED.to_owned()));
         }
-        let obstacle = match read(reader) {
+        let wait_reason = match read(reader) {
             Ok(_) if self.is_outdated(group, reader) => return Err(Unready::Missed),
             Ok(found) => return Ok(found),
             Err(ReadError::TooOld) => return Err(Unready::TooOld),
@@ -214,10 +214,10 @@ impl SnapshotView {
                 if self.missing.contains(&holder.decided_in) {
                     lock(&self.doubtful).insert(group);
                 }
-                Obstacle::Held(group, holder)
+                WaitReason::Held(group, holder)
             }
         };
-        Err(self.met(obstacle))
+        Err(self.met(wait_reason))
     }
 
     /// Whether the group may have learnt since of a commit that the view lacks.
@@ -227,21 +227,21 @@ impl SnapshotView {
 
     /// The member that was read from is gone, and another one has the rows, too. By now that can be
     /// this one. Damage in its own files fails the statement.
-    fn lost(&self, group: GroupId, failure: &StoreFailure) -> Result<Obstacle, Unready> {
+    fn lost(&self, group: GroupId, failure: &StoreFailure) -> Result<WaitReason, Unready> {
         match failure {
             StoreFailure::Engine(error) if error.0.starts_with(DAMAGED) => {
                 Err(Unready::Failed(failure.to_string()))
             }
-            StoreFailure::Engine(_) => Ok(Obstacle::Moving(group)),
-            _ if !self.host.engine().holds(group) => Ok(Obstacle::Moving(group)),
+            StoreFailure::Engine(_) => Ok(WaitReason::Moving(group)),
+            _ if !self.host.engine().holds(group) => Ok(WaitReason::Moving(group)),
             failure => Err(Unready::Failed(failure.to_string())),
         }
     }
 
     /// The next attempt needs newer snapshots. Remote groups that have no part in it stay open.
-    fn met(&self, obstacle: Obstacle) -> Unready {
-        match obstacle {
-            Obstacle::Behind(group, _) | Obstacle::Held(group, _)
+    fn met(&self, wait_reason: WaitReason) -> Unready {
+        match wait_reason {
+            WaitReason::Behind(group, _) | WaitReason::Held(group, _)
                 if self.has_remote.load(Relaxed) =>
             {
                 let mut closed = self.wish_advances();
@@ -255,7 +255,7 @@ impl SnapshotView {
                 self.rest();
             }
         }
-        *lock(&self.obstacle) = Some(obstacle);
+        *lock(&self.wait_reason) = Some(wait_reason);
         Unready::Unsettled
     }
 }

@@ -8,7 +8,7 @@
 use crate::attempts::Attempts;
 use crate::commit::{Blocker, Ending, IfBlocked, Refused, refusal, refused};
 use crate::limits::{CROWDED_INTERVAL, STAGE_RESENDS, STAGED_WAIT};
-use crate::settlement::Obstacle;
+use crate::settlement::WaitReason;
 use crate::stage_care::{OpenStages, Pace};
 use crate::{Tables, is_notification};
 use bytes::Bytes;
@@ -54,7 +54,7 @@ pub enum Unstaged {
 enum Setback {
     Unstaged(Unstaged),
     /// Restart after this.
-    Wait(Obstacle),
+    Wait(WaitReason),
     /// Rows have moved, or others took the transaction for dead.
     Again,
 }
@@ -135,8 +135,8 @@ impl Tables {
                     }
                     return Err(unstaged);
                 }
-                Err(Setback::Wait(obstacle)) => {
-                    self.settle(&**host, obstacle).await.map_err(ended)?
+                Err(Setback::Wait(wait_reason)) => {
+                    self.settle(&**host, wait_reason).await.map_err(ended)?
                 }
                 Err(Setback::Again) => {}
             }
@@ -190,7 +190,7 @@ impl Tables {
             match route {
                 Route::In(group) => spans.entry(group).or_default().push(span),
                 Route::MovingTo(_) if staging.keys_within(&span).next().is_none() => {}
-                Route::MovingTo(group) => return Err(Setback::Wait(Obstacle::Moving(group))),
+                Route::MovingTo(group) => return Err(Setback::Wait(WaitReason::Moving(group))),
             }
         }
         let stages = OpenStages::begin(self, host);
@@ -253,10 +253,10 @@ impl Tables {
         let mut resends = 0;
         loop {
             let sent = host.write_within::<Command>(None, group, command.clone(), CLUSTER_TIMEOUT);
-            let obstacle = match sent.await {
+            let wait_reason = match sent.await {
                 Ok(Outcome::Done) => return Ok(()),
-                Ok(Outcome::Held(holder)) => Obstacle::Held(group, holder),
-                Ok(Outcome::Staged(other)) if is_younger(&other) => Obstacle::Staged(other),
+                Ok(Outcome::Held(holder)) => WaitReason::Held(group, holder),
+                Ok(Outcome::Staged(other)) if is_younger(&other) => WaitReason::Staged(other),
                 Ok(Outcome::Staged(other)) => return blocked(Blocker::Stage(other)),
                 Ok(Outcome::Reserved(other)) => match self.ends_soon(host, other).await {
                     true => continue,
@@ -282,7 +282,7 @@ impl Tables {
                 }
                 Err(error) => return Err(Ending::Refused(Refused::By(error)).into()),
             };
-            self.settle(host, obstacle).await.map_err(refused)?;
+            self.settle(host, wait_reason).await.map_err(refused)?;
         }
     }
 

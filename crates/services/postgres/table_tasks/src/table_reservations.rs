@@ -34,7 +34,7 @@ impl Tables {
         let give_up = host.now().after(CLUSTER_TIMEOUT);
         loop {
             let before = lock(&attempts.reserved).rows.set_tables(spans.clone());
-            let Some(obstacle) = self.send_wanted(host, attempts).await else { break };
+            let Some(wait_reason) = self.send_wanted(host, attempts).await else { break };
             {
                 // A group renews nothing as long as it refuses a part.
                 let mut reserved = lock(&attempts.reserved);
@@ -42,7 +42,7 @@ impl Tables {
                 reserved.give_back();
             }
             self.send_less(host, attempts).await;
-            if !self.pass(&**host, obstacle, give_up).await {
+            if !self.pass(&**host, wait_reason, give_up).await {
                 return;
             }
         }

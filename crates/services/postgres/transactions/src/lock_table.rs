@@ -41,19 +41,19 @@ struct Wanted {
     /// Lower for those that have waited longer.
     ticket: u64,
     /// As of its last request.
-    obstacles: Obstacles,
+    blockers: Blockers,
 }
 
 /// What stands in the way of a lock under other names.
 #[derive(Debug, Default)]
-struct Obstacles {
+struct Blockers {
     /// One lock of each holder.
     held: BTreeMap<u64, Bytes>,
     /// Owners that wait for a set and come first, with their tickets.
     ahead: Vec<(u64, u64)>,
 }
 
-impl Obstacles {
+impl Blockers {
     fn is_empty(&self) -> bool {
         self.held.is_empty() && self.ahead.is_empty()
     }
@@ -117,9 +117,9 @@ impl LockTable {
 
     /// `waits` says that the owner will ask again if the lock is held.
     pub fn lock(&mut self, owner: u64, key: &Bytes, exclusive: bool, waits: bool) -> Attempt {
-        let (ticket, obstacles) = (self.ticket(owner, key), self.obstacles(owner, key, exclusive));
+        let (ticket, blockers) = (self.ticket(owner, key), self.blockers(owner, key, exclusive));
         let was_next = self.stop_waiting(owner).is_some_and(|wanted| wanted == *key);
-        let is_clear = obstacles.is_empty();
+        let is_clear = blockers.is_empty();
         if is_clear && self.is_open(owner, key, exclusive) {
             self.insert(owner, key, exclusive);
             return Attempt::Taken;
@@ -129,11 +129,11 @@ impl LockTable {
         }
         let is_named = is_clear || !self.is_compatible(owner, key, exclusive);
         let holders = self.other_holders(key, owner).filter(|_| is_named);
-        if self.wait_for(holders.chain(obstacles.held.keys().copied()), owner, Waits::ForHolders) {
+        if self.wait_for(holders.chain(blockers.held.keys().copied()), owner, Waits::ForHolders) {
             return Attempt::Deadlock;
         }
         self.tickets += 1;
-        self.waiting.insert(owner, Wanted { key: key.clone(), exclusive, ticket, obstacles });
+        self.waiting.insert(owner, Wanted { key: key.clone(), exclusive, ticket, blockers });
         if is_set(key) {
             self.wanting_sets.insert(owner);
         } else if exclusive && is_clear {
@@ -171,7 +171,7 @@ impl LockTable {
 
     /// Whether the owner would get the lock now.
     pub(crate) fn can_take(&self, owner: u64, key: &Bytes, exclusive: bool) -> bool {
-        self.is_open(owner, key, exclusive) && self.obstacles(owner, key, exclusive).is_empty()
+        self.is_open(owner, key, exclusive) && self.blockers(owner, key, exclusive).is_empty()
     }
 
     /// The same, apart from locks with other names.
@@ -187,8 +187,8 @@ impl LockTable {
         known.map_or(self.tickets, |wanted| wanted.ticket)
     }
 
-    fn obstacles(&self, owner: u64, key: &Bytes, exclusive: bool) -> Obstacles {
-        let mut found = Obstacles::default();
+    fn blockers(&self, owner: u64, key: &Bytes, exclusive: bool) -> Blockers {
+        let mut found = Blockers::default();
         let has_sets = !self.sets.is_empty() || !self.wanting_sets.is_empty() || is_set(key);
         if !has_sets || self.has(owner, key, exclusive) {
             return found;
@@ -234,7 +234,7 @@ impl LockTable {
     /// does not name them.
     #[must_use]
     pub fn freed_from_sets(&self) -> Vec<Bytes> {
-        let delayed = self.waiting.iter().filter(|(_, wanted)| !wanted.obstacles.is_empty());
+        let delayed = self.waiting.iter().filter(|(_, wanted)| !wanted.blockers.is_empty());
         let freed = delayed.filter(|(owner, wanted)| !self.is_closed_to(**owner, &wanted.key));
         freed.map(|(_, wanted)| wanted.key.clone()).collect()
     }
@@ -301,10 +301,10 @@ impl LockTable {
         owners.filter(move |holder| *holder != owner)
     }
 
-    /// The owners of a waiter's obstacles that are still there.
+    /// The owners of a waiter's blockers that are still there.
     fn obstructing(&self, owner: u64, waits: Waits) -> impl Iterator<Item = u64> {
         self.waiting.get(&owner).into_iter().flat_map(move |wanted| {
-            let Obstacles { held, ahead } = &wanted.obstacles;
+            let Blockers { held, ahead } = &wanted.blockers;
             let held =
                 held.iter().filter(move |(other, key)| self.has(**other, key, !wanted.exclusive));
             let ahead = ahead.iter().filter(move |(other, ticket)| {
@@ -318,7 +318,7 @@ impl LockTable {
     /// Whom an owner waits for in this table.
     fn awaited(&self, owner: u64, waits: Waits) -> impl Iterator<Item = u64> {
         let named = self.waiting.get(&owner).filter(|wanted| {
-            wanted.obstacles.is_empty() || !self.is_compatible(owner, &wanted.key, wanted.exclusive)
+            wanted.blockers.is_empty() || !self.is_compatible(owner, &wanted.key, wanted.exclusive)
         });
         let holders = named.into_iter().flat_map(move |one| self.other_holders(&one.key, owner));
         holders.chain(self.obstructing(owner, waits))

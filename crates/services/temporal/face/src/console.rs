@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use workflows::QueueFlow;
 use workflows::census::QueueCensus;
 use workflows::finished_runs::{self, STATUSES};
-use workflows::operator_reading::{Obstacle, OpenWorkflow, namespace_names};
+use workflows::operator_reading::{OpenWorkflow, StuckReason, namespace_names};
 
 const LIVE: Answered = Answered::Here(Duration::from_secs(2));
 
@@ -178,10 +178,10 @@ fn namespace(name: &str, counted: &Counted) -> Value {
 }
 
 fn stuck(namespace: &str, workflow: &OpenWorkflow) -> Value {
-    let obstacle = workflow.obstacle.map(|obstacle| match obstacle {
-        Obstacle::Failures => "failing",
-        Obstacle::NoWorker => "no worker",
-        Obstacle::OpenBreaker => "breaker open",
+    let stuck_reason = workflow.stuck_reason.map(|stuck_reason| match stuck_reason {
+        StuckReason::Failures => "failing",
+        StuckReason::NoWorker => "no worker",
+        StuckReason::OpenBreaker => "breaker open",
     });
     json!({
         "namespace": namespace,
@@ -191,7 +191,7 @@ fn stuck(namespace: &str, workflow: &OpenWorkflow) -> Value {
         "queue": workflow.task_queue,
         "started_ms": workflow.started_ms,
         "waits_for": workflow.waits_for,
-        "obstacle": obstacle,
+        "obstacle": stuck_reason,
         "needs": needs(namespace),
     })
 }

@@ -12,8 +12,7 @@ use super::pgoutput::Lsn;
 use super::session::{Reconnecting, Session, literal};
 use super::state::{Phase, State};
 use super::{
-    Checksums, Import, Sessions, checksums, materialized_views, obstacles, publication, roles,
-    skips,
+    Checksums, Import, Sessions, blockers, checksums, materialized_views, publication, roles, skips,
 };
 use crate::failure::{Failure, Result, permanent, retrying};
 use crate::limits::{DRIFT_REST_MIN, POLL_INTERVAL};
@@ -55,7 +54,7 @@ pub(super) fn abort(import: &Import) -> Result<()> {
 
 /// Without the new database it is unknown which slot belongs to this import.
 fn advise_of_slots(import: &Import) {
-    let slots = Session::open(&import.old).and_then(|mut old| obstacles::slots(&mut old));
+    let slots = Session::open(&import.old).and_then(|mut old| blockers::slots(&mut old));
     for name in slots.unwrap_or_default() {
         warn(format!(
             "if no import needs the slot {name}, run at the old database: \
@@ -123,7 +122,7 @@ fn complete(import: &Import, checksums: Checksums, accepted: &BTreeSet<String>) 
             _ => permanent("another command has ended the import"),
         }
     })?;
-    retrying(|_| obstacles::warn_of_stems(&mut Session::open(&import.old)?, &state.skipped))
+    retrying(|_| blockers::warn_of_stems(&mut Session::open(&import.old)?, &state.skipped))
 }
 
 /// Fails unless the schemas and the roles are equal, but for the `accepted` objects.

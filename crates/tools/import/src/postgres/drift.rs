@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::catalog::{self, Name, Table};
 use super::session::{Session, parsed};
 use super::state::State;
-use super::{Sessions, obstacles};
+use super::{Sessions, blockers};
 use crate::failure::{Failure, Result};
 
 /// Each ALTER of a column writes its row here again, also one that only rewrites the values.
@@ -77,20 +77,20 @@ impl Drift {
 
     /// Sets the uncopied tables apart that must not be published, or whose rows may not fit.
     fn hold_back(&mut self, old: &mut Session, new: &mut Session) -> Result<()> {
-        let obstacles = obstacles::of_tables(old, &self.state.skipped)?;
+        let blockers = blockers::of_tables(old, &self.state.skipped)?;
         let mut labels: BTreeSet<[String; 3]> = old.rows(LABELS)?.into_iter().collect();
         if !labels.is_empty() {
             new.rows(LABELS)?.iter().for_each(|label| _ = labels.remove(label));
         }
         for (Table { name, .. }, standing) in &mut self.tables {
-            let obstacle = obstacles.iter().find(|(of, _)| of == name).map(|(_, why)| *why);
+            let blocker = blockers.iter().find(|(of, _)| of == name).map(|(_, why)| *why);
             let label =
                 labels.iter().find(|[schema, of, _]| (schema, of) == (&name.schema, &name.name));
             let lack = |[_, _, label]: &[String; 3]| {
                 format!("its enum lacks the label {label:?} at Quorate")
             };
             if let Standing::Uncopied(_) = standing
-                && let Some(why) = obstacle.map(str::to_owned).or(label.map(lack))
+                && let Some(why) = blocker.map(str::to_owned).or(label.map(lack))
             {
                 *standing = Standing::Apart(why);
             }

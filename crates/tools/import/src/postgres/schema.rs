@@ -34,7 +34,7 @@ pub(super) struct Loaded<'a> {
     warnings: Vec<String>,
 }
 
-/// Returns the obstacles.
+/// Returns the blockers.
 pub(super) fn load(
     import: &Import,
     sessions: &mut Sessions,
@@ -58,9 +58,9 @@ pub(super) fn load(
     }
     let skipped = &(skipped | &loaded.refusals.left_out);
     trial::run(import, sessions, &mut loaded, skipped)?;
-    let (Sessions { old, new }, obstacles) = (sessions, loaded.refusals.sentences(skipped));
-    if !obstacles.is_empty() || outcome == Outcome::RollBack {
-        return new.execute("rollback").map(|_| obstacles);
+    let (Sessions { old, new }, blockers) = (sessions, loaded.refusals.sentences(skipped));
+    if !blockers.is_empty() || outcome == Outcome::RollBack {
+        return new.execute("rollback").map(|_| blockers);
     }
     new.execute("rollback to trial; release trial")?;
     State::create(new, &catalog::identity(old)?, skipped)?;
@@ -70,7 +70,7 @@ pub(super) fn load(
     new.execute("commit")?;
     role_warnings.iter().for_each(warn);
     say(format!("loaded the schema: {}", counted(loaded.created.len() as u64, "object")));
-    Ok(obstacles)
+    Ok(blockers)
 }
 
 /// Begins a transaction with the settings of a dump.

@@ -51,7 +51,7 @@ pub(super) fn expand(sessions: &mut Sessions, named: &[String]) -> Result<BTreeS
     }
 }
 
-/// The old schema. A table that the user cannot read is either skipped or an obstacle.
+/// The old schema. A table that the user cannot read is either skipped or a blocker.
 pub(super) fn dump(import: &Import, old: &mut Session, skipped: &BTreeSet<String>) -> Result<Dump> {
     let schemas = skipped.iter().filter_map(|title| title.strip_prefix(WHOLE_SCHEMA));
     let mut unreadable = |kind: char| {

@@ -19,7 +19,7 @@ pub(super) fn run(
 ) -> Result<()> {
     let Sessions { old, new } = sessions;
     if new.attempt(|new| new.execute(&import.writer_settings()).map(drop))?.is_some() {
-        // `obstacles` has said that the user is no superuser.
+        // `blockers` has said that the user is no superuser.
         return Ok(());
     }
     let created: BTreeSet<&str> = loaded.created.iter().map(|it| it.title.as_str()).collect();

@@ -14,8 +14,8 @@ use std::fmt;
 use std::sync::Arc;
 use store::Parcel;
 use table_tasks::{
-    Attempts, Blocker, Ending, Family, MetObstacle, NotMoved, Obstacle, Refused, SnapshotView,
-    Staging, Tables, Unstaged,
+    Attempts, Blocker, Ending, Family, LastWaitReason, NotMoved, Refused, SnapshotView, Staging,
+    Tables, Unstaged, WaitReason,
 };
 use tasks::SharedHost;
 
@@ -31,11 +31,11 @@ const PART_BYTES: usize = 60;
 #[derive(Clone, Debug)]
 pub(crate) enum TableCall {
     /// A view of the rows, which says there what its reads have met.
-    Read(MetObstacle, Attempted),
+    Read(LastWaitReason, Attempted),
     Commit(Commit, Attempted),
     /// A large transaction, and the rest of it.
     Stage(Bulk, Commit, Attempted),
-    Settle(Obstacle),
+    Settle(WaitReason),
     Move(Vec<Span>, Option<u32>),
 }
 
@@ -92,9 +92,9 @@ impl Call for TableCall {
 impl TableCall {
     async fn run(self, host: &SharedHost, tables: &Arc<Tables>) -> Called {
         match self {
-            TableCall::Read(obstacle, Attempted(attempts)) => {
+            TableCall::Read(wait_reason, Attempted(attempts)) => {
                 tables.reserve(host, &attempts).await;
-                let view = tables.read(host, &obstacle).await;
+                let view = tables.read(host, &wait_reason).await;
                 Called::Read(view.map(|view| View(Arc::new(view))))
             }
             TableCall::Commit(commit, Attempted(attempts)) => {
@@ -104,7 +104,9 @@ impl TableCall {
                 let staging = Staging::new(&**host, bulk, Arc::default());
                 Called::Committed(commit_staged((host, tables), &attempts, staging, &rest).await)
             }
-            TableCall::Settle(obstacle) => Called::Settled(tables.settle(&**host, obstacle).await),
+            TableCall::Settle(wait_reason) => {
+                Called::Settled(tables.settle(&**host, wait_reason).await)
+            }
             TableCall::Move(spans, to) => {
                 Called::Moved(tables.move_rows(&**host, &spans, to).await)
             }
@@ -125,13 +127,13 @@ async fn commit_staged(
             Err(Unstaged::Ended(ending)) => Ok(ending),
             Err(Unstaged::Blocked(blocker)) => Err(blocker),
         };
-        let obstacle = match sent {
+        let wait_reason = match sent {
             Ok(ending) => return ending,
-            Err(Blocker::Reservation(reservation)) => Obstacle::Reserved(reservation),
-            Err(Blocker::Stage(stage)) => Obstacle::Staged(stage),
+            Err(Blocker::Reservation(reservation)) => WaitReason::Reserved(reservation),
+            Err(Blocker::Stage(stage)) => WaitReason::Staged(stage),
             Err(Blocker::LostStage) => continue,
         };
-        if let Err(why) = tables.settle(&**host, obstacle).await {
+        if let Err(why) = tables.settle(&**host, wait_reason).await {
             return Ending::Refused(Refused::Because(why));
         }
     }

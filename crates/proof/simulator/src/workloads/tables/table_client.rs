@@ -19,7 +19,7 @@ use sql_transactions::spill::TempSpace;
 use sql_transactions::{Check, RowView, Transaction, Unready};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
-use table_tasks::{Ending, MetObstacle, Obstacle};
+use table_tasks::{Ending, LastWaitReason, WaitReason};
 
 /// How long members keep replaced versions. Short, so that some transactions are too old.
 pub(crate) const RETENTION: Duration = Duration::from_secs(6);
@@ -97,7 +97,7 @@ pub(crate) struct TableClient {
     /// When it was begun. `None` if there is none, committed or not.
     begin: Option<Instant>,
     /// What its reads have met.
-    obstacle: MetObstacle,
+    wait_reason: LastWaitReason,
     /// What it asks for instead of its next statement.
     asking: Option<TableCall>,
     attempts: Attempted,
@@ -117,7 +117,7 @@ impl TableClient {
             transaction: None,
             isolation: Isolation::Serializable,
             begin: None,
-            obstacle: MetObstacle::default(),
+            wait_reason: LastWaitReason::default(),
             asking: None,
             repeats: false,
             known: Timestamp(0),
@@ -187,10 +187,10 @@ impl TableClient {
             Err(Stop::Unsettled) => {
                 transaction.roll_back_to(savepoint);
                 self.transaction = Some(transaction);
-                let met = self.obstacle.lock().unwrap_or_else(PoisonError::into_inner).take();
-                let obstacle = met.expect("the view says what it has met");
-                judges.marks.reach_some(mark_of(obstacle));
-                (self.asking, self.repeats) = (Some(TableCall::Settle(obstacle)), true);
+                let met = self.wait_reason.lock().unwrap_or_else(PoisonError::into_inner).take();
+                let wait_reason = met.expect("the view says what it has met");
+                judges.marks.reach_some(mark_of(wait_reason));
+                (self.asking, self.repeats) = (Some(TableCall::Settle(wait_reason)), true);
             }
             Err(Stop::Violation(violation)) => return Err(violation),
         }
@@ -233,13 +233,13 @@ impl TableClient {
     }
 }
 
-fn mark_of(obstacle: Obstacle) -> Option<Mark> {
-    match obstacle {
-        Obstacle::Behind(..) => Some(Mark::GroupBehind),
-        Obstacle::Held(..) => Some(Mark::RowsHeld),
-        Obstacle::Moving(_) => Some(Mark::RowsMoving),
-        Obstacle::Silent(_) => Some(Mark::GroupSilent),
-        Obstacle::OutOfReach | Obstacle::Reserved(_) | Obstacle::Staged(_) => None,
+fn mark_of(wait_reason: WaitReason) -> Option<Mark> {
+    match wait_reason {
+        WaitReason::Behind(..) => Some(Mark::GroupBehind),
+        WaitReason::Held(..) => Some(Mark::RowsHeld),
+        WaitReason::Moving(_) => Some(Mark::RowsMoving),
+        WaitReason::Silent(_) => Some(Mark::GroupSilent),
+        WaitReason::OutOfReach | WaitReason::Reserved(_) | WaitReason::Staged(_) => None,
     }
 }
 
@@ -248,7 +248,7 @@ impl Client for TableClient {
         let action = match self.asking.take() {
             Some(call) => Action::call(call),
             None if self.wants_news() => {
-                Action::call(TableCall::Read(Arc::clone(&self.obstacle), self.attempts.clone()))
+                Action::call(TableCall::Read(Arc::clone(&self.wait_reason), self.attempts.clone()))
             }
             None => Action::Look,
         };

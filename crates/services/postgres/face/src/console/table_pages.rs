@@ -13,7 +13,7 @@ use sql::{Error, state};
 use std::cmp::Reverse;
 use std::sync::{Arc, PoisonError};
 use store::Caller;
-use table_tasks::{MetObstacle, SnapshotView, Tables};
+use table_tasks::{LastWaitReason, SnapshotView, Tables};
 use tasks::SharedHost;
 
 /// Rows that are fetched at once.
@@ -145,8 +145,8 @@ impl TablePages {
             return Ok(None);
         }
         let (host, read): (SharedHost, _) = (Arc::new(self.node.clone()), Arc::new(read));
-        let obstacle = MetObstacle::default();
-        let view = Arc::new(self.tables.read(&host, &obstacle).await.map_err(unavailable)?);
+        let wait_reason = LastWaitReason::default();
+        let view = Arc::new(self.tables.read(&host, &wait_reason).await.map_err(unavailable)?);
         for _ in 0..ATTEMPTS_MAX {
             let (read, view) = (Arc::clone(&read), Arc::clone(&view));
             let mut account = Account::new(Arc::clone(self.node.memory()), READ_MEMORY_BYTES);
@@ -161,7 +161,7 @@ impl TablePages {
                 Err(Unread::Failed(error)) => return Err(refusal(&error)),
                 Err(Unread::Unsettled) => {}
             }
-            let met = obstacle.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let met = wait_reason.lock().unwrap_or_else(PoisonError::into_inner).take();
             if let Some(met) = met {
                 self.tables.settle(&*host, met).await.map_err(unavailable)?;
             }

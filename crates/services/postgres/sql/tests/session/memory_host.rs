@@ -101,7 +101,7 @@ impl Store {
 
 /// Reads that have to wait once before they succeed, as if another transaction held the rows.
 #[derive(Default)]
-struct Obstacles {
+struct Blockers {
     are_there: bool,
     met: Option<Reading>,
     settled: BTreeSet<Reading>,
@@ -113,18 +113,18 @@ type Reading = (Timestamp, Bytes, Bytes);
 struct View {
     store: Arc<Mutex<Store>>,
     at: Timestamp,
-    obstacles: Arc<Mutex<Obstacles>>,
+    blockers: Arc<Mutex<Blockers>>,
 }
 
 impl View {
     fn wait(&self, start: &[u8], end: &[u8]) -> Result<(), Unready> {
-        let mut obstacles = self.obstacles.lock().unwrap();
+        let mut blockers = self.blockers.lock().unwrap();
         let bytes = Bytes::copy_from_slice;
         let reading = (self.at, bytes(start), bytes(end));
-        if !obstacles.are_there || obstacles.settled.contains(&reading) {
+        if !blockers.are_there || blockers.settled.contains(&reading) {
             return Ok(());
         }
-        obstacles.met = Some(reading);
+        blockers.met = Some(reading);
         Err(Unready::Unsettled)
     }
 
@@ -155,7 +155,7 @@ impl RowView for View {
         let mut store = self.store.lock().unwrap();
         if store.prepared.contains(key) {
             store.prepared.clear();
-            self.obstacles.lock().unwrap().met = Some(Reading::default());
+            self.blockers.lock().unwrap().met = Some(Reading::default());
             return Err(Unready::Unsettled);
         }
         store.reads.gets += usize::from(is_of_table(key));
@@ -305,7 +305,7 @@ pub(crate) struct Client {
     staged: Option<Bulk>,
     is_late: bool,
     gives_way_after: Option<usize>,
-    obstacles: Arc<Mutex<Obstacles>>,
+    blockers: Arc<Mutex<Blockers>>,
 }
 
 impl MemoryHost {
@@ -476,9 +476,9 @@ impl MemoryHost {
             staged: None,
             is_late: false,
             gives_way_after: self.gives_way_after,
-            obstacles: Arc::default(),
+            blockers: Arc::default(),
         };
-        client.obstacles.lock().unwrap().are_there = self.holds_rows;
+        client.blockers.lock().unwrap().are_there = self.holds_rows;
         let steps = client.request(Request::Connect);
         let Some(Step::Failed(error)) = steps.last() else { return Ok(client) };
         let mut shown = String::new();
@@ -500,17 +500,17 @@ impl Client {
                 Step::Need(Need::View) => self.provide_view(),
                 Step::Need(Need::Snapshot(at)) => {
                     let is_reached = at.0 <= self.store.lock().unwrap().clock;
-                    let (store, obstacles) = (self.store.clone(), self.obstacles.clone());
-                    let view: Arc<dyn RowView> = Arc::new(View { store, at, obstacles });
+                    let (store, blockers) = (self.store.clone(), self.blockers.clone());
+                    let view: Arc<dyn RowView> = Arc::new(View { store, at, blockers });
                     self.session.provide_snapshot(Ok(is_reached.then_some(view)));
                 }
                 Step::Need(Need::Statistics(request)) => {
                     self.session.provide_statistics(*request, sql::OtherNodes::default());
                 }
                 Step::Need(Need::Settle) => {
-                    let mut obstacles = self.obstacles.lock().unwrap();
-                    let met = obstacles.met.take().expect("a read has met something");
-                    obstacles.settled.insert(met);
+                    let mut blockers = self.blockers.lock().unwrap();
+                    let met = blockers.met.take().expect("a read has met something");
+                    blockers.settled.insert(met);
                 }
                 Step::Need(Need::Commit(commit)) => self.commit(*commit),
                 Step::Need(Need::Stage(bulk)) => {
@@ -552,13 +552,13 @@ impl Client {
     }
 
     fn provide_view(&mut self) {
-        let (store, obstacles) = (self.store.clone(), self.obstacles.clone());
+        let (store, blockers) = (self.store.clone(), self.blockers.clone());
         if self.guesses && self.session.may_guess_locks() {
-            let view = View { store, at: self.last_view, obstacles };
+            let view = View { store, at: self.last_view, blockers };
             return self.session.provide_stale_view(Arc::new(view));
         }
         self.last_view = Timestamp(self.store.lock().unwrap().clock);
-        self.session.provide_view(Arc::new(View { store, at: self.last_view, obstacles }));
+        self.session.provide_view(Arc::new(View { store, at: self.last_view, blockers }));
         self.after_view.take().into_iter().for_each(|others| others());
         if self.write_conflicts > 0 {
             self.write_conflicts -= 1;

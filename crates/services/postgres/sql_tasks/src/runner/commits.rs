@@ -17,7 +17,7 @@ use sql_rows::{Commit, Span, Timestamp};
 use sql_transactions::{LockMode, RowView, WaitPolicy, WantedLock};
 use std::sync::Arc;
 use table_tasks::{
-    Announcement, Attempts, Blocked, Blocker, LockEnding, LockWish, Obstacle, Staging,
+    Announcement, Attempts, Blocked, Blocker, LockEnding, LockWish, Staging, WaitReason,
     is_notification,
 };
 use tasks::SharedHost;
@@ -227,7 +227,7 @@ impl SessionRunner {
                 Err(blocked) => *blocked,
             };
             if let Blocker::Stage(stage) = by {
-                match Box::pin(self.outwait(client, session, Obstacle::Staged(stage))).await {
+                match Box::pin(self.outwait(client, session, WaitReason::Staged(stage))).await {
                     Ok(()) => continue,
                     Err(refused) => return refused,
                 }

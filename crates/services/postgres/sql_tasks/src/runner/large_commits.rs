@@ -12,7 +12,7 @@ use crate::table_answers;
 use sql::{Error, Outcome, Session, state};
 use sql_rows::Commit;
 use sql_transactions::Bulk;
-use table_tasks::{Blocker, Ending, Obstacle, Refused, Staging, Unstaged};
+use table_tasks::{Blocker, Ending, Refused, Staging, Unstaged, WaitReason};
 use tasks::limits::CLUSTER_TIMEOUT;
 
 impl SessionRunner {
@@ -94,7 +94,7 @@ impl SessionRunner {
         setbacks: &mut u32,
     ) -> Result<(), Outcome> {
         if let Blocker::Stage(stage) = blocker {
-            return self.outwait(client, session, Obstacle::Staged(stage)).await;
+            return self.outwait(client, session, WaitReason::Staged(stage)).await;
         }
         *setbacks += 1;
         if *setbacks > DEADLOCK_LOOKS {
@@ -106,7 +106,7 @@ impl SessionRunner {
         match self.share_tables(client, session, locks).await {
             // What is still reserved belongs to a statement, or to a node that is gone.
             Ok(()) => {
-                let gone = self.outwait(client, session, Obstacle::Reserved(reservation));
+                let gone = self.outwait(client, session, WaitReason::Reserved(reservation));
                 host.within(CLUSTER_TIMEOUT, gone).await.unwrap_or(Ok(()))
             }
             Err(NotShared::Interrupted(error)) => Err(Outcome::Refused(error)),
@@ -122,10 +122,10 @@ impl SessionRunner {
         &self,
         client: &mut impl Client,
         session: &mut Session,
-        obstacle: Obstacle,
+        wait_reason: WaitReason,
     ) -> Result<(), Outcome> {
         let limits = Limits::of(session, self.host.now());
-        match self.wait(client, limits, self.tables.settle(&*self.host, obstacle)).await {
+        match self.wait(client, limits, self.tables.settle(&*self.host, wait_reason)).await {
             Some(Ok(())) => Ok(()),
             Some(Err(why)) => Err(table_answers::outcome(Ending::Refused(Refused::Because(why)))),
             None => Err(self.interrupted(session)),

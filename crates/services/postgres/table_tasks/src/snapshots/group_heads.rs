@@ -10,7 +10,7 @@
 use crate::latch::Latch;
 use crate::limits::{CLUSTER_TIMEOUT, HEAD_CALL, HEADS_LEVEL};
 use crate::snapshots::{Clocks, LateGroup, Moment, Snapshots};
-use crate::{MetObstacle, SnapshotView, Tables, lock, unread};
+use crate::{LastWaitReason, SnapshotView, Tables, lock, unread};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, LogIndex};
 use mutants::{Bug, planted};
@@ -144,7 +144,7 @@ impl Tables {
     pub(crate) async fn read_by_heads(
         self: &Arc<Tables>,
         host: &SharedHost,
-        obstacle: &MetObstacle,
+        wait_reason: &LastWaitReason,
     ) -> Result<Option<SnapshotView>, String> {
         let Some(known) = self.routes.known() else { return Ok(None) };
         let (engine, groups) = (host.engine(), known.routes.groups());
@@ -181,7 +181,7 @@ impl Tables {
         }
         let moment = Moment::newest(heads.iter()).map_err(|failure| failure.to_string())?;
         let snapshots = Snapshots { readers, late, routes: Arc::clone(&known.routes) };
-        Ok(Some(SnapshotView::at(host, self, moment, (snapshots, [].into()), obstacle)))
+        Ok(Some(SnapshotView::at(host, self, moment, (snapshots, [].into()), wait_reason)))
     }
 
     async fn own_head(

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use sql_rows::{Commit, Read, Span, Timestamp, Write};
 use sql_transactions::{RowView, Unready};
 use std::sync::{Arc, PoisonError};
-use table_tasks::{Attempts, Ending, MetObstacle, Obstacle, SnapshotView, Tables};
+use table_tasks::{Attempts, Ending, LastWaitReason, SnapshotView, Tables, WaitReason};
 use tasks::SharedHost;
 
 use crate::cluster::Cluster;
@@ -51,18 +51,18 @@ impl Client {
         Client { host: cluster.host(member), tables: Arc::default() }
     }
 
-    pub(crate) async fn view(&self) -> (SnapshotView, MetObstacle) {
-        let met = MetObstacle::default();
+    pub(crate) async fn view(&self) -> (SnapshotView, LastWaitReason) {
+        let met = LastWaitReason::default();
         (self.tables.read(&self.host, &met).await.expect("the tables can be read"), met)
     }
 
     /// Waits for what a view has met. `None`: its transaction has to restart.
-    async fn after(&self, unready: Unready, met: &MetObstacle) -> Option<()> {
+    async fn after(&self, unready: Unready, met: &LastWaitReason) -> Option<()> {
         match unready {
             Unready::Unsettled => {
-                let obstacle = met.lock().unwrap_or_else(PoisonError::into_inner).take();
-                let obstacle: Obstacle = obstacle.expect("the view has told");
-                self.tables.settle(&*self.host, obstacle).await.expect("it can be settled");
+                let wait_reason = met.lock().unwrap_or_else(PoisonError::into_inner).take();
+                let wait_reason: WaitReason = wait_reason.expect("the view has told");
+                self.tables.settle(&*self.host, wait_reason).await.expect("it can be settled");
                 Some(())
             }
             Unready::Missed => None,
@@ -73,7 +73,7 @@ impl Client {
     /// `None`: the transaction has to restart.
     pub(crate) async fn read_in(
         &self,
-        (view, met): &(SnapshotView, MetObstacle),
+        (view, met): &(SnapshotView, LastWaitReason),
         rows: &[Bytes],
     ) -> Option<Numbers> {
         let mut numbers = Vec::new();

@@ -5,7 +5,7 @@ use crate::cluster::Cluster;
 use crate::locks::{is_held, lock, members_of};
 use bytes::Bytes;
 use sql_transactions::{RowView, WaitPolicy};
-use table_tasks::{Ending, LockEnding, MetObstacle};
+use table_tasks::{Ending, LastWaitReason, LockEnding};
 
 const HOLDER: u64 = 1;
 
@@ -79,7 +79,7 @@ fn a_view_from_the_index_of_a_grant_has_all_that_was_committed_before() {
     let ending = cluster.run(tables.lock(host, &wish));
     let LockEnding::Given { index: Some(index), .. } = ending else { panic!("{ending:?}") };
     cluster.silence(crate::cluster::FIRST);
-    let view = cluster.run(tables.read_from(host, index, &MetObstacle::default()));
+    let view = cluster.run(tables.read_from(host, index, &LastWaitReason::default()));
     assert_eq!(view.map(|view| view.timestamp()), Some(committed));
 }
 

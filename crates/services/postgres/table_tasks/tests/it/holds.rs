@@ -6,7 +6,7 @@ use clocks::GroupId;
 use sql_rows::limits::STAGES_LEVEL;
 use sql_rows::{Command, Timestamp};
 use std::sync::Arc;
-use table_tasks::{HoldLimits, MetObstacle, SnapshotUse, Tables};
+use table_tasks::{HoldLimits, LastWaitReason, SnapshotUse, Tables};
 
 const GROUPS: [GroupId; 3] = [FIRST, GroupId(FIRST.0 + 1), GroupId(FIRST.0 + 2)];
 
@@ -114,7 +114,7 @@ fn a_named_snapshot_is_read_at_another_member_unless_it_is_too_old_or_in_the_fut
     let [exporter, importer] = [0, 1].map(|member| Client::of(&cluster, member));
     let before = cluster.run(exporter.read(&rows));
     let changed = cluster.run(exporter.add(&rows));
-    let met = MetObstacle::default();
+    let met = LastWaitReason::default();
     let read_at = |cluster: &mut Cluster, at| {
         cluster.run(importer.tables.read_at(&importer.host, at, &met)).expect("the groups answer")
     };

@@ -8,7 +8,7 @@ use clocks::GroupId;
 use sql_rows::Timestamp;
 use sql_transactions::{RowView, Unready};
 use std::time::Duration;
-use table_tasks::{Obstacle, leader_tasks};
+use table_tasks::{WaitReason, leader_tasks};
 
 const SOON: Duration = Duration::from_millis(50);
 
@@ -78,7 +78,7 @@ fn a_read_goes_on_at_another_member_when_the_first_one_is_lost() {
     // No view reads from one snapshot for long.
     cluster.pass(2 * SECOND);
     assert_eq!(view.0.get(&rows[1]), Err(Unready::Unsettled));
-    assert_eq!(*view.1.lock().expect("no test panics"), Some(Obstacle::OutOfReach));
+    assert_eq!(*view.1.lock().expect("no test panics"), Some(WaitReason::OutOfReach));
     let (reader, read) = (client.clone(), rows.clone());
     let reading = cluster.begin(async move { reader.read_in(&view, &read).await });
     cluster.pass(SECOND);

@@ -17,7 +17,7 @@ use sql_transactions::RowView;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use table_tasks::{
-    Ending, Findings, MetObstacle, Repair, RepairError, RepairOptions, TornTransactions,
+    Ending, Findings, LastWaitReason, Repair, RepairError, RepairOptions, TornTransactions,
 };
 use tasks::Pending;
 
@@ -269,7 +269,7 @@ fn a_group_without_rows_loses_nothing() {
 fn a_rollback_reports_what_it_discards() {
     let mut world = after_losing(&[20, 30]);
     let client = world.client();
-    let closed = world.cluster.run(client.tables.read(&client.host, &MetObstacle::default()));
+    let closed = world.cluster.run(client.tables.read(&client.host, &LastWaitReason::default()));
     assert!(closed.is_err_and(|why| why.contains("quorate revive")));
     let findings = world.repair(TornTransactions::RollBack);
     assert_eq!(findings.discarded_commits, 2);

@@ -10,7 +10,7 @@ use sql_rows::{Command, Commit, Intent, StageCommand, StageEntry, Staged, Staged
 use sql_transactions::Bulk;
 use std::sync::Arc;
 use table_tasks::{
-    Attempts, Blocker, Ending, Obstacle, SnapshotUse, Staging, Unstaged, leader_tasks,
+    Attempts, Blocker, Ending, SnapshotUse, Staging, Unstaged, WaitReason, leader_tasks,
 };
 
 const ROWS: u32 = 3;
@@ -53,7 +53,7 @@ pub(crate) async fn commit(client: &Client, mut staging: Staging) -> Ending {
             Err(Unstaged::Blocked(blocker)) => blocker,
         };
         if let Blocker::Stage(stage) = blocker {
-            tables.settle(&**host, Obstacle::Staged(stage)).await.expect("the groups answer");
+            tables.settle(&**host, WaitReason::Staged(stage)).await.expect("the groups answer");
         }
     }
 }

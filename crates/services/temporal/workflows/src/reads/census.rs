@@ -7,7 +7,7 @@
 use crate::exchange::QueueLimits;
 use crate::limits::{CENSUS_QUEUES, CENSUS_STEP_RUNS, CENSUS_STUCK_NAMED};
 use crate::reads::operator_reading::{
-    self, Obstacle, OpenBreakers, OpenRuns, OpenWorkflow, QueueLength,
+    self, OpenBreakers, OpenRuns, OpenWorkflow, QueueLength, StuckReason,
 };
 use crate::reads::paging::has_read_much;
 use crate::reads::reading::ReadError;
@@ -121,7 +121,7 @@ impl CensusTaker {
     fn count(&mut self, workflow: OpenWorkflow) {
         self.census.open += 1;
         self.queue(&workflow.queue);
-        let has_no_worker = u64::from(workflow.obstacle == Some(Obstacle::NoWorker));
+        let has_no_worker = u64::from(workflow.stuck_reason == Some(StuckReason::NoWorker));
         match self.queue(&workflow.task_queue) {
             Some(queue) => queue.without_worker += has_no_worker,
             None => self.census.others_without_worker += has_no_worker,

@@ -40,19 +40,19 @@ pub struct OpenWorkflow {
     /// The queue of the task that it waits for, or else its own.
     pub task_queue: String,
     /// `None`: it is not stuck.
-    pub obstacle: Option<Obstacle>,
+    pub stuck_reason: Option<StuckReason>,
 }
 
 impl OpenWorkflow {
     #[must_use]
     pub fn is_stuck(&self) -> bool {
-        self.obstacle.is_some()
+        self.stuck_reason.is_some()
     }
 }
 
 /// Why a workflow is stuck.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum StuckReason {
     /// Its workflow task or an activity fails again and again.
     Failures,
     NoWorker,
@@ -138,12 +138,12 @@ struct Wait {
     text: String,
     /// The queue of the task.
     queue: Option<String>,
-    obstacle: Option<Obstacle>,
+    stuck_reason: Option<StuckReason>,
 }
 
 impl Wait {
     fn ordinary(text: String) -> Wait {
-        Wait { text, queue: None, obstacle: None }
+        Wait { text, queue: None, stuck_reason: None }
     }
 }
 
@@ -171,7 +171,7 @@ impl<'a> OpenRuns<'a> {
             return Ok(None);
         };
         let record = RunRecord::decode(record).map_err(|_| self.reader.corrupt("a run"))?;
-        let Wait { mut text, queue, obstacle } = self.wait(run, &record, open_breakers)?;
+        let Wait { mut text, queue, stuck_reason } = self.wait(run, &record, open_breakers)?;
         text.truncate(text.floor_char_boundary(TEXT_BYTES));
         // A census keeps it.
         text.shrink_to_fit();
@@ -183,7 +183,7 @@ impl<'a> OpenRuns<'a> {
             queue: record.queue,
             started_ms: record.created_ms,
             waits_for: text,
-            obstacle,
+            stuck_reason,
         }))
     }
 
@@ -194,16 +194,20 @@ impl<'a> OpenRuns<'a> {
     fn wait(&self, run: u64, record: &RunRecord, open_breakers: &OpenBreakers) -> Result<Wait> {
         let reader = self.reader;
         if let Some(task) = &record.task {
-            let (text, obstacle) = if task.attempt >= STUCK_ATTEMPTS {
+            let (text, stuck_reason) = if task.attempt >= STUCK_ATTEMPTS {
                 let failed = task.attempt - 1;
-                (format!("its workflow task has failed {failed} times"), Some(Obstacle::Failures))
+                (
+                    format!("its workflow task has failed {failed} times"),
+                    Some(StuckReason::Failures),
+                )
             } else if task.is_started() {
                 (format!("worker {}", task.identity), None)
             } else {
-                let obstacle = self.is_long_ago(task.scheduled_ms).then_some(Obstacle::NoWorker);
-                (format!("a worker for queue {}", task.queue), obstacle)
+                let stuck_reason =
+                    self.is_long_ago(task.scheduled_ms).then_some(StuckReason::NoWorker);
+                (format!("a worker for queue {}", task.queue), stuck_reason)
             };
-            return Ok(Wait { text, queue: None, obstacle });
+            return Ok(Wait { text, queue: None, stuck_reason });
         }
         let prefix = parts(self.namespace, run, Part::Activity);
         let mut waiting = None;
@@ -211,7 +215,7 @@ impl<'a> OpenRuns<'a> {
             let activity = ActivityRecord::decode(pair?.1);
             let activity = activity.map_err(|_| reader.corrupt("an activity"))?;
             let wait = self.wait_for_activity(activity, open_breakers);
-            if wait.obstacle.is_some() {
+            if wait.stuck_reason.is_some() {
                 return Ok(wait);
             }
             waiting.get_or_insert(wait);
@@ -239,20 +243,20 @@ impl<'a> OpenRuns<'a> {
         let (name, queue) = (&activity.activity_type, &activity.queue);
         let is_queued = activity.started_ms == 0 && activity.retried_ms == 0;
         let is_open = open_breakers.get(queue).is_some_and(|types| types.contains(name));
-        let (text, obstacle) = if is_queued && is_open {
+        let (text, stuck_reason) = if is_queued && is_open {
             let text = format!("the open breaker of queue {queue} for activity {name}");
-            (text, Some(Obstacle::OpenBreaker))
+            (text, Some(StuckReason::OpenBreaker))
         } else if activity.attempt >= STUCK_ATTEMPTS {
             let why = activity.last_failure.map(|failure| failure.message).unwrap_or_default();
             let failed = activity.attempt - 1;
             let text = format!("activity {name}, which has failed {failed} times: {why}");
-            (text, Some(Obstacle::Failures))
+            (text, Some(StuckReason::Failures))
         } else if is_queued && self.is_long_ago(activity.scheduled_ms) {
-            (format!("a worker for activity {name} of queue {queue}"), Some(Obstacle::NoWorker))
+            (format!("a worker for activity {name} of queue {queue}"), Some(StuckReason::NoWorker))
         } else {
             (format!("activity {name}"), None)
         };
-        Wait { text, queue: Some(activity.queue), obstacle }
+        Wait { text, queue: Some(activity.queue), stuck_reason }
     }
 }
 

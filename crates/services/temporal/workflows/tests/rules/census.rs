@@ -9,7 +9,7 @@ use temporal_api::workflowservice::v1::*;
 use workflows::Call;
 use workflows::census::{Census, CensusTaker};
 use workflows::limits::{CENSUS_QUEUES, CENSUS_STEP_RUNS, CENSUS_STUCK_NAMED};
-use workflows::operator_reading::{Obstacle, OpenBreakers, open_workflows};
+use workflows::operator_reading::{OpenBreakers, StuckReason, open_workflows};
 
 /// A whole census so many seconds after the last decision, and the most runs that a step counted.
 fn census(server: &Server, later: u64) -> (Census, u64) {
@@ -80,5 +80,5 @@ fn an_activity_is_stuck_after_four_failures() {
     }
     let stuck = census(&server, 0).0.stuck_workflows;
     assert_eq!(stuck[0].waits_for, "activity Pay, which has failed 4 times: no card");
-    assert_eq!(stuck[0].obstacle, Some(Obstacle::Failures));
+    assert_eq!(stuck[0].stuck_reason, Some(StuckReason::Failures));
 }

@@ -34,7 +34,7 @@ impl MemoryHost {
     /// The missing and the orphaned pieces of all tables, as the integrity check counts them.
     pub(crate) fn piece_faults(&self) -> (u64, u64) {
         let (store, at) = (self.locks.store.clone(), Timestamp(self.clock()));
-        let view: Arc<dyn RowView> = Arc::new(View { store, at, obstacles: Arc::default() });
+        let view: Arc<dyn RowView> = Arc::new(View { store, at, blockers: Arc::default() });
         let mut faults = (0, 0);
         for table in sql::stored_tables::table_integrity(&view).unwrap() {
             let mut check = PieceCheck::new(table.storage);

@@ -78,7 +78,7 @@ const WARNINGS: [(&str, &str); 2] = [
     ),
 ];
 
-/// Prints warnings, and returns the obstacles.
+/// Prints warnings, and returns the blockers.
 pub(super) fn find(
     import: &Import,
     sessions: &mut Sessions,
