@@ -32,7 +32,7 @@ pub(crate) use value_repair::ValueSource;
 use crate::storage::damage::DamageLog;
 use crate::storage::private_files::{close_to_others, create_directory};
 use crate::storage::write_behind;
-use backpressure::Relief;
+use backpressure::ExtraFlusher;
 use bytes::Bytes;
 use clocks::GroupId;
 use idle_cleanup::IdleCleanup;
@@ -122,7 +122,7 @@ const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 pub struct LsmEngine {
     shared: Arc<Shared>,
     background: Option<JoinHandle<()>>,
-    relief: Option<Relief>,
+    extra_flusher: Option<ExtraFlusher>,
     /// Ranges of tombstones that scans hop over.
     gaps: Gaps,
 }
@@ -241,9 +241,9 @@ impl LsmEngine {
             chore_done: Condvar::new(),
             chore_wanted: Condvar::new(),
         });
-        let relief = Some(Relief::start(&shared)?);
+        let extra_flusher = Some(ExtraFlusher::start(&shared)?);
         let background = Some(shared.spawn("engine", Shared::run_chores)?);
-        Ok(LsmEngine { shared, background, relief, gaps: Gaps::default() })
+        Ok(LsmEngine { shared, background, extra_flusher, gaps: Gaps::default() })
     }
 
     fn open_snapshot(&self) -> LsmSnapshot {
@@ -260,8 +260,8 @@ impl Drop for LsmEngine {
     fn drop(&mut self) {
         lock(&self.shared.chores).stopping = true;
         self.shared.chore_wanted.notify_all();
-        if let Some(relief) = self.relief.take() {
-            relief.end();
+        if let Some(extra_flusher) = self.extra_flusher.take() {
+            extra_flusher.end();
         }
         if let Some(background) = self.background.take() {
             // The panic hook reported it already.
@@ -290,7 +290,7 @@ impl Engine for LsmEngine {
             });
             if is_full {
                 shared.want_chores();
-                self.relief.iter().for_each(Relief::on_sealed);
+                self.extra_flusher.iter().for_each(ExtraFlusher::on_sealed);
             }
             Ok(())
         })?;

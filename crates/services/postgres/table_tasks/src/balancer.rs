@@ -2,7 +2,8 @@
 //! all members keep all groups, much more to keep.
 //!
 //! It works at the leader of the first group, and moves one part at a time. What moves is decided
-//! in `sql_transactions`, relief. Not here: moves by size (`size_balancer`), which go first.
+//! in `sql_transactions`, `load_balance`. Not here: moves by size (`size_balancer`), which go
+//! first.
 
 use crate::limits::SPREAD_INTERVAL;
 use crate::settlement::LastWaitReason;
@@ -12,7 +13,7 @@ use crate::{Tables, found_groups};
 use clocks::GroupId;
 use sql_rows::{Reader, Span, Timestamp};
 use sql_transactions::{
-    Changed, Relief, Route, RowView, Weights, from, is_anchored, middle, relief, weigh,
+    Changed, LoadMove, Route, RowView, Weights, choose_load_move, from, is_anchored, middle, weigh,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -203,9 +204,9 @@ impl Balancer {
         let total: u64 = weights.values().sum();
         // In the unit of the weights.
         let other = total * rate(&to) / rate(&busy).max(1);
-        let spans = match relief(&weights, other, &families, &last) {
-            Some(Relief::Whole(family)) => whole(&family),
-            Some(Relief::Part(storage, _)) => {
+        let spans = match choose_load_move(&weights, other, &families, &last) {
+            Some(LoadMove::Whole(family)) => whole(&family),
+            Some(LoadMove::Part(storage, _)) => {
                 middle(storage, &last).map(from).into_iter().collect()
             }
             None => Vec::new(),

@@ -7,6 +7,7 @@
 mod bulk;
 mod delegations;
 mod large_value;
+mod load_balance;
 mod lock_call;
 mod lock_keeper;
 mod lock_names;
@@ -15,7 +16,6 @@ mod long_row;
 mod progress;
 mod read_set;
 mod recent_references;
-mod relief;
 mod reserved_rows;
 mod routes;
 mod row_set;
@@ -32,6 +32,7 @@ mod two_phase_commit;
 pub use bulk::{Bulk, KeyStream, SortedKeys};
 pub use delegations::{Admission, Delegation, Delegations, Extent, Grant, OwnDelegations, Recall};
 pub use large_value::{LargeValue, REFERENCE_BYTES};
+pub use load_balance::{Changed, LoadMove, Weights, choose_load_move, from, middle, united, weigh};
 pub use lock_call::{
     CommitNotice, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Handover, LockAnswer, LockAsk,
     LockCall, SessionReport, WaitPolicy, guard_key,
@@ -43,7 +44,6 @@ pub use long_row::{LONG_ROWS_LEVEL, Pieces, RowName};
 pub use progress::{Phase, Progress};
 pub use read_set::compact_reads;
 pub use recent_references::RecentReferences;
-pub use relief::{Changed, Relief, Weights, from, middle, relief, united, weigh};
 pub use reserved_rows::{ReservationRequests, ReservedRows};
 pub use routes::{Route, Routes};
 pub use row_set::{ROW_SETS_LEVEL, RowParts, RowSet, locks_overlap, row_hash};

@@ -13,9 +13,9 @@
 //! Invariant: without writes, the steps end. While a node is overfull, each split reduces that sum
 //! and no merge raises it. Afterwards there are only merges, and none makes a node overfull.
 //!
-//! Not here: measuring and moving (`table_tasks`), and moves by load (`relief`).
+//! Not here: measuring and moving (`table_tasks`), and moves by load (`load_balance`).
 
-use crate::relief::Weights;
+use crate::load_balance::Weights;
 use bytes::Bytes;
 use clocks::{GroupId, NodeId};
 use mutants::{Bug, planted};

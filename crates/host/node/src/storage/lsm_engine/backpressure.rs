@@ -1,6 +1,6 @@
 //! Backpressure: what happens when writes come faster than the background thread stores them.
 //!
-//! While that thread merges, sealed changes gather. At half of their limit a *relief* thread
+//! While that thread merges, sealed changes gather. At half of their limit a second thread
 //! flushes them. At the limit the writer does so itself, and its clients wait for seconds. Each
 //! writing thread first gets a small allowance, so only services with bulk writes wait.
 //!
@@ -29,20 +29,20 @@ thread_local! {
 }
 
 /// The thread that flushes beside a long merge.
-pub(super) struct Relief {
+pub(super) struct ExtraFlusher {
     sealed: SyncSender<()>,
     thread: JoinHandle<()>,
 }
 
-impl Relief {
-    pub(super) fn start(shared: &Arc<Shared>) -> Result<Relief, EngineError> {
+impl ExtraFlusher {
+    pub(super) fn start(shared: &Arc<Shared>) -> Result<ExtraFlusher, EngineError> {
         let (sealed, calls) = sync_channel(1);
-        let thread = shared.spawn("engine-relief", move |shared| {
-            if let Err(error) = calls.iter().try_for_each(|()| shared.relieve()) {
+        let thread = shared.spawn("engine-flush-2", move |shared| {
+            if let Err(error) = calls.iter().try_for_each(|()| shared.flush_beside_merge()) {
                 shared.fail(error);
             }
         })?;
-        Ok(Relief { sealed, thread })
+        Ok(ExtraFlusher { sealed, thread })
     }
 
     pub(super) fn on_sealed(&self) {
@@ -58,7 +58,7 @@ impl Relief {
 }
 
 impl Shared {
-    fn relieve(&self) -> Result<(), EngineError> {
+    fn flush_beside_merge(&self) -> Result<(), EngineError> {
         if self.check().is_err() {
             return Ok(());
         }

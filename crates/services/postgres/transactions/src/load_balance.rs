@@ -1,4 +1,5 @@
-//! Relief: which rows should leave a group that has much more to do than another one.
+//! Load-based rebalancing: which rows should leave a group that has much more to do than another
+//! one.
 //!
 //! A transaction over two groups costs twice as much as one in a single group. So rows that are
 //! written together stay together, as far as the last transactions show it (Schism, Curino and
@@ -34,7 +35,7 @@ pub fn weigh(transactions: &[Changed]) -> Weights {
 
 /// What should leave.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Relief {
+pub enum LoadMove {
     /// These storages as a whole.
     Whole(BTreeSet<u32>),
     /// A part of this storage, of about this weight.
@@ -44,12 +45,12 @@ pub enum Relief {
 /// Chooses what should go from a group with these weights to one whose weights have this sum. In
 /// each family, the rows are used together. `None`: nothing would help much.
 #[must_use]
-pub fn relief(
+pub fn choose_load_move(
     weights: &Weights,
     other: u64,
     families: &[BTreeSet<u32>],
     last: &[Changed],
-) -> Option<Relief> {
+) -> Option<LoadMove> {
     let total: u64 = weights.values().sum();
     let worse = |moved: u64| (total - moved).max(other + moved);
     let is_worth_it = |moved: u64| worse(moved) <= total - total / GAIN;
@@ -66,7 +67,7 @@ pub fn relief(
     };
     let whole = families.iter().filter(|family| is_worth_it(weight(family)) && is_apart(family));
     if let Some(best) = whole.min_by_key(|family| worse(weight(family))) {
-        return Some(Relief::Whole(best.clone()));
+        return Some(LoadMove::Whole(best.clone()));
     }
     let heaviest = families.iter().max_by_key(|family| weight(family))?;
     let wanted = total.saturating_sub(other) / 2;
@@ -76,7 +77,7 @@ pub fn relief(
                 && is_apart(heaviest)
                 && is_worth_it(wanted.min(weight(heaviest))) =>
         {
-            Some(Relief::Part(*storage, wanted.min(weight(heaviest))))
+            Some(LoadMove::Part(*storage, wanted.min(weight(heaviest))))
         }
         _ => None,
     }
@@ -172,16 +173,20 @@ mod tests {
         let last: Vec<Changed> =
             (0..100).map(|number| vec![key(ALONE[number as usize % 3], number)]).collect();
         let weights = weigh(&last);
-        let found = relief(&weights, 0, &alone(), &last);
-        assert!(matches!(&found, Some(Relief::Whole(family)) if family.len() == 1), "{found:?}");
-        assert_eq!(relief(&weights, 90, &alone(), &last), None, "the other one has as much to do");
+        let found = choose_load_move(&weights, 0, &alone(), &last);
+        assert!(matches!(&found, Some(LoadMove::Whole(family)) if family.len() == 1), "{found:?}");
+        assert_eq!(
+            choose_load_move(&weights, 90, &alone(), &last),
+            None,
+            "the other one has as much to do"
+        );
     }
 
     #[test]
     fn tables_that_are_written_together_stay_together() {
         let last: Vec<Changed> =
             (0..100).map(|number| ALONE.map(|storage| key(storage, number)).to_vec()).collect();
-        assert_eq!(relief(&weigh(&last), 0, &alone(), &last), None);
+        assert_eq!(choose_load_move(&weigh(&last), 0, &alone(), &last), None);
     }
 
     #[test]
@@ -190,7 +195,7 @@ mod tests {
         let tables = (20..40).chain([log]).map(|storage| [storage].into()).collect::<Vec<_>>();
         let last: Vec<Changed> =
             (0..200).map(|number| vec![key(20 + number % 20, number), key(log, number)]).collect();
-        assert_eq!(relief(&weigh(&last), 0, &tables, &last), None);
+        assert_eq!(choose_load_move(&weigh(&last), 0, &tables, &last), None);
     }
 
     #[test]
@@ -203,9 +208,9 @@ mod tests {
                 effect.into_iter().chain([key(table, number)]).collect()
             })
             .collect();
-        let found = relief(&weigh(&last), 0, &alone(), &last);
+        let found = choose_load_move(&weigh(&last), 0, &alone(), &last);
         assert!(
-            matches!(&found, Some(Relief::Whole(family)) if !family.contains(&20)),
+            matches!(&found, Some(LoadMove::Whole(family)) if !family.contains(&20)),
             "{found:?}"
         );
     }
@@ -213,7 +218,10 @@ mod tests {
     #[test]
     fn a_table_is_divided_where_half_the_work_is_on_either_side() {
         let last: Vec<Changed> = (0..100).map(|number| vec![key(20, scattered(number))]).collect();
-        assert_eq!(relief(&weigh(&last), 0, &alone(), &last), Some(Relief::Part(20, 50)));
+        assert_eq!(
+            choose_load_move(&weigh(&last), 0, &alone(), &last),
+            Some(LoadMove::Part(20, 50))
+        );
         let middle = middle(20, &last).expect("the rows are scattered");
         let above = last.iter().flatten().filter(|key| **key >= middle).count();
         assert!((40..60).contains(&above), "{above}");
