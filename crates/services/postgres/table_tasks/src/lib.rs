@@ -33,7 +33,7 @@ mod silent_groups;
 mod size_balancer;
 mod snapshot_view;
 mod snapshots;
-mod stage_care;
+mod stage_cleanup;
 mod staging;
 mod table_reservations;
 mod undelivered;

@@ -32,7 +32,7 @@ pub(crate) const MOVE_SIGHTINGS: u32 = 5;
 /// minutes.
 pub(crate) const COPY_SIGHTINGS: u32 = 150;
 /// How often a member looks for transactions and moves that were left unfinished.
-pub(crate) const CARE_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a statement looks for a member whose copy of a group it can use, if this one has none.
 pub(crate) const COPY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before a member without a copy looks again whether a transaction has ended.

@@ -5,9 +5,9 @@
 //! at every member, for the groups that the member leads. What it finds twice was left alone for a
 //! while. All that it does is harmless when it is done again.
 
-use crate::limits::{CARE_INTERVAL, COPY_SIGHTINGS, MOVE_SIGHTINGS};
+use crate::limits::{CLEANUP_INTERVAL, COPY_SIGHTINGS, MOVE_SIGHTINGS};
 use crate::settlement::resolve;
-use crate::stage_care::OrphanedStages;
+use crate::stage_cleanup::OrphanedStages;
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::GroupId;
@@ -70,7 +70,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
     let busy: Arc<Mutex<BTreeSet<Line>>> = Arc::default();
     let mut stages = OrphanedStages::default();
     loop {
-        host.pause(CARE_INTERVAL).await;
+        host.pause(CLEANUP_INTERVAL).await;
         tables.newest.close();
         lock(&tables.estimates).clear();
         let known = tables.known(&*host).await;

@@ -3,13 +3,13 @@
 //! A stage holds its keys, so two of them can wait for each other. The older one waits; the younger
 //! one discards all that it has first (wait-die; Rosenkrantz et al. 1978). The keys can be read
 //! again, so a stage that is lost costs time and no transaction. Not here: what follows the commit
-//! (`stage_care`).
+//! (`stage_cleanup`).
 
 use crate::attempts::Attempts;
 use crate::commit::{Blocker, Ending, IfBlocked, Refused, refusal, refused};
 use crate::limits::{CROWDED_INTERVAL, STAGE_RESENDS, STAGED_WAIT};
 use crate::settlement::WaitReason;
-use crate::stage_care::{OpenStages, Pace};
+use crate::stage_cleanup::{OpenStages, Pace};
 use crate::{Tables, is_notification};
 use bytes::Bytes;
 use clocks::GroupId;

@@ -2,7 +2,7 @@
 
 use super::plan::{Assignment, Plan};
 use super::{Repair, RepairError, Repaired, open};
-use crate::stage_care::fold_all;
+use crate::stage_cleanup::fold_all;
 use bytes::Bytes;
 use clocks::GroupId;
 use sql_rows::limits::{FIXED_STORAGES, SEQUENCE_STORAGE, STAGED_BYTES, STAGED_KEYS};

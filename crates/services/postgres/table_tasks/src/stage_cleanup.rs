@@ -1,11 +1,12 @@
-//! Stage Care: keeps a transaction's stages alive, discards those without a commit, and folds.
+//! Staged-write cleanup: keeps a transaction's stages alive, discards those without a commit, and
+//! folds.
 //!
 //! The member that has staged a transaction does all that. If it dies, those who wait discard the
 //! stage, or else the group's leader, which also folds what is left. Each step is harmless when it
 //! is done twice.
 
 use crate::commit::ask;
-use crate::limits::{CARE_INTERVAL, REST_MAX, SIGN_INTERVAL, STAGE_TIMEOUT};
+use crate::limits::{CLEANUP_INTERVAL, REST_MAX, SIGN_INTERVAL, STAGE_TIMEOUT};
 use crate::waiting::look;
 use crate::{Tables, lock};
 use clocks::{GroupId, LogIndex, Monotonic};
@@ -203,7 +204,7 @@ pub(crate) async fn fold_all(host: &dyn Host, group: GroupId) -> Result<(), Stri
 pub(crate) struct OrphanedStages(BTreeMap<(GroupId, u128), (StageStatus, u32)>);
 
 impl OrphanedStages {
-    /// Discards or folds the stages that make no progress. Call it each [`CARE_INTERVAL`].
+    /// Discards or folds the stages that make no progress. Call it each [`CLEANUP_INTERVAL`].
     pub(crate) async fn look(&mut self, host: &SharedHost, tables: &Arc<Tables>) {
         let before = std::mem::take(&mut self.0);
         let Some(routes) = tables.routes() else { return };
@@ -213,7 +214,7 @@ impl OrphanedStages {
                 let known = before.get(&name).filter(|(known, _)| *known == stage);
                 let times = known.map_or(0, |(_, times)| times + 1);
                 let is_silent =
-                    stage.state == StageState::Open && CARE_INTERVAL * times >= STAGE_TIMEOUT;
+                    stage.state == StageState::Open && CLEANUP_INTERVAL * times >= STAGE_TIMEOUT;
                 if is_silent || (is_decided(&stage) && times > 0) {
                     let (tables, ending, stage) = (tables.clone(), host.clone(), stage.clone());
                     host.spawn(Box::pin(async move {
