@@ -27,7 +27,7 @@ pub(super) fn absence(context: &Context, tally: &mut Tally) {
 }
 
 /// Clients keep copies of keys.
-pub(super) fn news(context: &Context, tally: &mut Tally) {
+pub(super) fn notifications(context: &Context, tally: &mut Tally) {
     run(context, tally, "news");
 }
 

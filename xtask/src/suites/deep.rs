@@ -130,7 +130,7 @@ pub(super) const AVAILABLE: &[Step] = &[
     ("restart", available_steps::restart),
     ("kills", available_steps::kills),
     ("absence", available_steps::absence),
-    ("news", available_steps::news),
+    ("notifications", available_steps::notifications),
     ("rights", available_steps::rights),
     ("backup", available_steps::backup),
     ("survivor", available_steps::survivor),

@@ -80,7 +80,7 @@ pub fn replay(machine: &mut StateMachine, mut entries: Vec<ToApply>) -> Result<(
         entries = machine.apply(entries)?.rest;
     }
     while machine.background_step(BACKGROUND_STEP)? {}
-    machine.news();
+    machine.events();
     Ok(())
 }
 

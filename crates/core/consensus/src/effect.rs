@@ -51,7 +51,7 @@ pub struct Persist {
     pub reset: Option<LogPosition>,
 }
 
-/// One action for the host, or one piece of news.
+/// One action for the host, or an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Send this message now. It may get lost. Everything that it relies on is already durable.

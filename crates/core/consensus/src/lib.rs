@@ -39,7 +39,7 @@
 //!             Effect::ReadReady { token, index } => reads.answer_once_applied(token, index),
 //!             Effect::ReadRefused { token } => reads.ask_new_leader(token),
 //!             Effect::ReadLog { peer, from, max_bytes } => disk.read(peer, from, max_bytes),
-//!             // Also: snapshots, and news of the role, the membership and the commit index.
+//!             // Also: snapshots, and changes of the role, the membership and the commit index.
 //!         }
 //!     }
 //!     // 4. Apply what is committed, and answer the writes among it.

@@ -8,12 +8,12 @@ use crate::command::Command;
 use crate::delivery::{self, Delivery};
 use crate::event::RevisionEvents;
 use crate::key_layout::{KeyspaceRecord, META_AUTH};
+use crate::keyspace_event::KeyspaceEvent;
 use crate::keyspace_view::write::{RevisionWriter, Written};
 use crate::keyspace_view::{KeyspaceView, Stop, compaction};
 use crate::lease::{self, LeaseStatus, Leases};
 use crate::lease_clock::LeaseClock;
 use crate::limits::KeyspaceLimits;
-use crate::news::News;
 use crate::range::{KeyValue, Revision};
 use crate::refounding::NewBeginning;
 use crate::reply::{AuthError, KeyspaceError, Outcome, TxnReply};
@@ -106,7 +106,7 @@ pub struct Keyspace {
     /// The events of the current batch, ascending by revision. Empty if they took too much memory.
     events: Vec<RevisionEvents>,
     event_bytes: usize,
-    /// The values that were last sent as news.
+    /// The values that were last sent as events.
     known_accounts: Arc<Accounts>,
     known_compacted: Revision,
     known_leases: Option<LeaseStatus>,
@@ -169,38 +169,38 @@ impl Machine for Keyspace {
         self.record.encode()
     }
 
-    fn news(&mut self) -> Vec<Parcel> {
-        let mut news = Vec::new();
+    fn events(&mut self) -> Vec<Parcel> {
+        let mut reported = Vec::new();
         // Changes of permissions come first, because some users may no longer see the events.
         if !Arc::ptr_eq(&self.known_accounts, &self.accounts) {
             self.known_accounts = Arc::clone(&self.accounts);
-            news.push(News::Accounts(Arc::clone(&self.accounts)));
+            reported.push(KeyspaceEvent::Accounts(Arc::clone(&self.accounts)));
         }
         let revision = self.record.revision;
         let events = std::mem::take(&mut self.events);
         let left_out = std::mem::take(&mut self.event_bytes) > 0 && events.is_empty();
         if left_out {
-            news.push(News::Replaced { revision });
+            reported.push(KeyspaceEvent::Replaced { revision });
         } else if !events.is_empty() {
-            news.push(News::Changed { revision, events: events.into() });
+            reported.push(KeyspaceEvent::Changed { revision, events: events.into() });
         }
         let compacted = self.physically_compacted();
         if let Some(revision) = compacted.filter(|&revision| revision > self.known_compacted) {
             self.known_compacted = revision;
-            news.push(News::Compacted { revision });
+            reported.push(KeyspaceEvent::Compacted { revision });
         }
-        news.into_iter().map(Parcel::new).collect()
+        reported.into_iter().map(Parcel::new).collect()
     }
 
-    fn news_for_leader(&mut self) -> Option<Parcel> {
+    fn events_for_leader(&mut self) -> Option<Parcel> {
         let status = self.leases.status();
         let moved = self.known_leases.replace(status) != Some(status);
         moved.then(|| Parcel::new(status))
     }
 
-    fn news_after_snapshot(&mut self) -> Vec<Parcel> {
-        let accounts = News::Accounts(Arc::clone(&self.accounts));
-        let replaced = News::Replaced { revision: self.record.revision };
+    fn events_after_snapshot(&mut self) -> Vec<Parcel> {
+        let accounts = KeyspaceEvent::Accounts(Arc::clone(&self.accounts));
+        let replaced = KeyspaceEvent::Replaced { revision: self.record.revision };
         vec![Parcel::new(accounts), Parcel::new(replaced)]
     }
 

@@ -10,7 +10,7 @@
 //!
 //! Not here: the meaning of commands (the state machines), and what is committed (`consensus`).
 
-mod core_news;
+mod core_events;
 mod remote_answers;
 
 use crate::log_record_codec;
@@ -160,7 +160,7 @@ impl Applier {
             }
         }
         if let Some(core) = applier.groups.get(&GroupId::CONSISTENT_CORE) {
-            core_news::check_spoken(core.machine.feature_level(), config.feature_level)?;
+            core_events::check_spoken(core.machine.feature_level(), config.feature_level)?;
         }
         Ok(applier)
     }
@@ -219,7 +219,7 @@ impl Applier {
             state.is_fenced = self.is_fenced;
             state.member_table = reader.member_table().map_err(plain)?;
             state.group_table = self.group_table(&reader).map_err(plain)?;
-            state.latest_starts = core_news::latest_starts(&core.machine);
+            state.latest_starts = core_events::latest_starts(&core.machine);
         }
         Ok(state)
     }
@@ -348,8 +348,8 @@ impl Applier {
         self.effects.push_back(ApplierEffect::Log(event));
     }
 
-    fn tell_host(&mut self, group: GroupId, news: Vec<Parcel>) {
-        let told = news.into_iter().map(|news| ApplierEffect::Told { group, news });
+    fn tell_host(&mut self, group: GroupId, events: Vec<Parcel>) {
+        let told = events.into_iter().map(|event| ApplierEffect::Told { group, event });
         self.effects.extend(told);
     }
 }
@@ -396,16 +396,16 @@ impl Applier {
             self.left = Some((group, applied.rest, std::mem::take(&mut weight)));
         }
         let is_core = group == GroupId::CONSISTENT_CORE;
-        let mut flush_now = is_core && core_news::changes_members(&applied.answers);
-        if flush_now || (is_core && core_news::asks_for_groups(&applied.answers)) {
+        let mut flush_now = is_core && core_events::changes_members(&applied.answers);
+        if flush_now || (is_core && core_events::asks_for_groups(&applied.answers)) {
             flush_now |= self.tell_tables()?;
         }
-        if is_core && core_news::tells_of_starts(&applied.answers) {
+        if is_core && core_events::tells_of_starts(&applied.answers) {
             self.tell_starts();
         }
         self.answer_remote(group, &applied.answers)?;
         let (answered, sessions) = self.answer(group, applied.answers);
-        self.tell_host(group, applied.news);
+        self.tell_host(group, applied.events);
         self.release_reads(group);
         let machine = &self.group(group).machine;
         let (index, rules) = (machine.applied().index, machine.feature_level());
@@ -460,7 +460,7 @@ impl Applier {
             answered.push(sequence);
             let passage = Passage { admitted: expected.admitted, index };
             match (expected.request, result) {
-                (Some(request), Ok(answer)) if core_news::waits_for_groups(group, &answer) => {
+                (Some(request), Ok(answer)) if core_events::waits_for_groups(group, &answer) => {
                     self.tell_log(LogEvent::MembershipApplied { request, sequence, answer });
                 }
                 (Some(request), result) => {
@@ -565,10 +565,10 @@ impl Applier {
         for (&group, state) in &mut self.groups {
             more |= state.machine.background_step(budget)?;
             more |= state.machine.delete_step(budget)?;
-            told.push((group, state.machine.news()));
+            told.push((group, state.machine.events()));
         }
-        for (group, news) in told {
-            self.tell_host(group, news);
+        for (group, events) in told {
+            self.tell_host(group, events);
         }
         if Threshold::BackgroundStep.crossed_if(more) {
             self.want_idle();
@@ -688,7 +688,7 @@ impl Applier {
         for (key, _) in &superseded {
             state.expected.remove(key);
         }
-        let (news, told) = state.machine.news_after_snapshot();
+        let (events, told) = state.machine.events_after_snapshot();
         let answered = superseded.iter().map(|&((_, sequence), _)| sequence).collect();
         for request in superseded.into_iter().filter_map(|(_, request)| request) {
             self.reply(request, Err(RequestError::OutcomeUnknown));
@@ -704,7 +704,7 @@ impl Applier {
         }
         let (hashes, weight) = (Vec::new(), 0);
         self.tell_log(LogEvent::Applied { group, index, weight, answered, hashes, rules, told });
-        self.tell_host(group, news);
+        self.tell_host(group, events);
         if is_core {
             self.check_feature_level()?;
             self.tell_fence()?;

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// The members of a group, as its leader told a node without a copy, or with a non-voting one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct GroupNews {
+pub(crate) struct GroupUpdate {
     /// The leader's high-water mark.
     pub(crate) committed: LogIndex,
     /// Committed and not joint.
@@ -22,8 +22,9 @@ pub(crate) struct GroupNews {
 pub(crate) struct CopyState {
     /// Set while this node gives up its copy: what it keeps.
     pub(crate) leaving: Option<HardState>,
-    /// The last news. It counts while this node is no member, or a non-voting copy that is behind.
-    pub(crate) news: Option<GroupNews>,
+    /// The last update. It counts while this node is no member, or a non-voting copy that is
+    /// behind.
+    pub(crate) update: Option<GroupUpdate>,
     /// The members whose state readers use, as the host was told. `None`: this node's own.
     pub(crate) read_at: Option<Vec<NodeId>>,
     /// Whether the host was told at all since the start.

@@ -55,7 +55,7 @@ pub enum LogEvent {
         hashes: Vec<(LogIndex, u64)>,
         /// The feature level whose rules the next entries are applied by.
         rules: u32,
-        /// News from the state machine to the group's `LeaderSide`, if there is any.
+        /// Events from the state machine to the group's `LeaderSide`, if there is any.
         told: Option<Parcel>,
     },
     /// From the applier: a session of this node was opened, or a request was refused because its
@@ -337,12 +337,12 @@ pub enum ApplierEffect {
         /// For a write that was answered by its entry: the data to time its stages.
         passage: Option<Passage>,
     },
-    /// News from a state machine to the host, in order. The host handles the news of a batch of
+    /// Events from a state machine to the host, in order. The host handles the events of a batch of
     /// effects before it sends any reply of that batch.
     Told {
         group: GroupId,
         /// Its type depends on the kind of the group.
-        news: Parcel,
+        event: Parcel,
     },
     /// Flush the engine on another thread, then pass in `ApplierEvent::Flushed`.
     Flush,

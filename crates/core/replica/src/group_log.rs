@@ -1,7 +1,7 @@
 //! One group at this node: its consensus, the requests that wait for it, and how far it has come.
 
 use crate::admission::{Admission, ProgressReports};
-use crate::copy_state::{CopyState, GroupNews};
+use crate::copy_state::{CopyState, GroupUpdate};
 use crate::divergence::StateHashes;
 use crate::follower_reads::FollowerReads;
 use crate::forwarded_writes::ForwardedWrites;
@@ -158,23 +158,23 @@ impl GroupLog {
     /// The last committed membership that is not joint, as far as this node knows.
     pub(crate) fn settled_membership(&self) -> Option<&Membership> {
         if self.is_leaving() || !self.is_member() {
-            return self.copy.news.as_ref().map(|news| &news.membership);
+            return self.copy.update.as_ref().map(|update| &update.membership);
         }
-        if let Some(news) = self.news_beyond_log() {
-            return Some(&news.membership);
+        if let Some(update) = self.update_beyond_log() {
+            return Some(&update.membership);
         }
         let membership = self.raft.membership();
         let is_settled = self.raft.membership_is_committed() && !membership.is_joint();
         Some(membership).filter(|_| is_settled)
     }
 
-    /// At a non-voting copy: news that is ahead of its log. So no change of members waits until the
-    /// copy has caught up.
-    fn news_beyond_log(&self) -> Option<&GroupNews> {
-        self.copy.news.as_ref().filter(|news| {
-            news.committed > self.raft.committed()
-                && news.committed >= self.raft.membership_since().index
-                && news.membership.learners.contains(&self.raft.node())
+    /// At a non-voting copy: an update that is ahead of its log. So no change of members waits
+    /// until the copy has caught up.
+    fn update_beyond_log(&self) -> Option<&GroupUpdate> {
+        self.copy.update.as_ref().filter(|update| {
+            update.committed > self.raft.committed()
+                && update.committed >= self.raft.membership_since().index
+                && update.membership.learners.contains(&self.raft.node())
         })
     }
 
@@ -190,9 +190,9 @@ impl GroupLog {
 
     /// The high-water mark, as far as this node knows.
     pub(crate) fn known_committed(&self) -> LogIndex {
-        let news = self.copy.news.as_ref().filter(|_| !self.is_member());
-        let news = news.or_else(|| self.news_beyond_log());
-        news.map_or(0, |news| news.committed).max(self.raft.committed())
+        let update = self.copy.update.as_ref().filter(|_| !self.is_member());
+        let update = update.or_else(|| self.update_beyond_log());
+        update.map_or(0, |update| update.committed).max(self.raft.committed())
     }
 
     /// Sets the memory limits of this group.

@@ -457,7 +457,7 @@ impl LogMachine {
     fn on_consensus_message(&mut self, message: consensus::Message, now: Monotonic) {
         let Some(log) = self.groups.get_mut(&message.group) else { return };
         if non_voting_copies::is_from_before_revival(log, message.term) {
-            log.copy.news = None;
+            log.copy.update = None;
             self.give_up_copy(message.group);
         } else if !log.is_leaving() {
             log.raft.handle_message(now, message);

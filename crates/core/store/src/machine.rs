@@ -103,9 +103,9 @@ pub trait MachineKind: Debug + Send + Sync {
         Box::new(Idle)
     }
 
-    /// Whether the leader's side only reads the machine's news at its own deadlines. The news then
-    /// wakes no thread.
-    fn news_can_wait(&self) -> bool {
+    /// Whether the leader's side only reads the machine's events at its own deadlines. The events
+    /// then wakes no thread.
+    fn events_can_wait(&self) -> bool {
         false
     }
 
@@ -172,13 +172,13 @@ pub trait Machine: Any + Send {
         None
     }
 
-    /// News for the host since the last call. Called after the batch is in the engine.
-    fn news(&mut self) -> Vec<Parcel> {
+    /// Events for the host since the last call. Called after the batch is in the engine.
+    fn events(&mut self) -> Vec<Parcel> {
         Vec::new()
     }
 
-    /// News for the leader's side, if it changed since the last call.
-    fn news_for_leader(&mut self) -> Option<Parcel> {
+    /// Events for the leader's side, if it changed since the last call.
+    fn events_for_leader(&mut self) -> Option<Parcel> {
         None
     }
 
@@ -187,8 +187,8 @@ pub trait Machine: Any + Send {
         None
     }
 
-    /// News for the host after a snapshot replaced the state.
-    fn news_after_snapshot(&mut self) -> Vec<Parcel> {
+    /// Events for the host after a snapshot replaced the state.
+    fn events_after_snapshot(&mut self) -> Vec<Parcel> {
         Vec::new()
     }
 
@@ -234,7 +234,7 @@ pub trait LeaderSide: Send {
     fn on_deposed(&mut self) {}
 
     /// The machine has applied everything up to `applied`. Called on every member. `told` is the
-    /// news from [`Machine::news_for_leader`].
+    /// events from [`Machine::events_for_leader`].
     fn on_applied(&mut self, _applied: LogIndex, _told: Option<&Parcel>, _now: Monotonic) {}
 
     /// Whether a member is so short of disk space that commands of this kind are refused if they

@@ -1,5 +1,5 @@
 //! Parcel: a value of any type that the core passes on without reading it. A state machine creates
-//! it, as an answer or as news, and the receiver knows its type.
+//! it, as an answer or as events, and the receiver knows its type.
 
 use std::any::Any;
 use std::fmt::Debug;

@@ -76,9 +76,9 @@ pub struct Answered {
 pub struct Applied {
     /// The outcomes, in the order of the entries. A repeated request has none.
     pub answers: Vec<Answered>,
-    /// News from the machine to the host.
-    pub news: Vec<Parcel>,
-    /// News from the machine to its leader's side.
+    /// Events from the machine to the host.
+    pub events: Vec<Parcel>,
+    /// Events from the machine to its leader's side.
     pub for_leader: Option<Parcel>,
     /// The chain hash at each multiple of [`HASH_INTERVAL`] in the batch.
     pub hashes: Vec<(LogIndex, u64)>,
@@ -308,8 +308,8 @@ impl StateMachine {
         }
         applied.rest = entries.collect();
         self.commit(batch)?;
-        applied.news = self.machine.news();
-        applied.for_leader = self.machine.news_for_leader();
+        applied.events = self.machine.events();
+        applied.for_leader = self.machine.events_for_leader();
         // The live state is now newer than the unfinished snapshot, so that is dropped.
         let reached = self.applied.index;
         let superseded = self.staging.take_if(|staging| staging.position().index <= reached);
@@ -419,14 +419,14 @@ impl StateMachine {
         })
     }
 
-    /// News from the machine to the host since the last call.
-    pub fn news(&mut self) -> Vec<Parcel> {
-        self.machine.news()
+    /// Events from the machine to the host since the last call.
+    pub fn events(&mut self) -> Vec<Parcel> {
+        self.machine.events()
     }
 
-    /// News after a snapshot was installed: for the host, and for the leader's side.
-    pub fn news_after_snapshot(&mut self) -> (Vec<Parcel>, Option<Parcel>) {
-        (self.machine.news_after_snapshot(), self.machine.news_for_leader())
+    /// Events after a snapshot was installed: for the host, and for the leader's side.
+    pub fn events_after_snapshot(&mut self) -> (Vec<Parcel>, Option<Parcel>) {
+        (self.machine.events_after_snapshot(), self.machine.events_for_leader())
     }
 
     /// Opens a snapshot of the current state.

@@ -233,7 +233,7 @@ impl Machine for StructureMachine {
         self.deleted.clone().map(Parcel::new)
     }
 
-    fn news_for_leader(&mut self) -> Option<Parcel> {
+    fn events_for_leader(&mut self) -> Option<Parcel> {
         let NextDeadline { deadline_ms, time_ms } =
             self.told.unwrap_or(NextDeadline { deadline_ms: None, time_ms: 0 });
         let is_old = self.progress.time_ms - time_ms >= TIME_INTERVAL.as_millis() as u64 / 2;

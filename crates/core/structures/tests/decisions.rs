@@ -27,7 +27,7 @@ impl Decider for Unused {
 struct Member {
     engine: Arc<dyn Engine>,
     machine: StateMachine,
-    /// Whether the last entries had news for the leader, which then looks after deadlines.
+    /// Whether the last entries had events for the leader, which then looks after deadlines.
     has_told: bool,
 }
 

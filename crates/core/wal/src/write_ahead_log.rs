@@ -327,8 +327,8 @@ impl Wal {
         for (&group, log) in &self.groups {
             let queued =
                 |batch: &QueuedBatch| batch.floor(group).is_some_and(|floor| floor <= log.start());
-            let news = log.start() > self.low_water.released(group);
-            if news && !self.queue.iter().any(queued) {
+            let is_new = log.start() > self.low_water.released(group);
+            if is_new && !self.queue.iter().any(queued) {
                 self.low_water.release(group, log.start());
             }
         }
@@ -459,8 +459,8 @@ impl Wal {
     ) -> Result<Vec<WalEvent>, WalError> {
         match (operation, result) {
             (Operation::Allocate, Err(DiskError::Full)) => {
-                let news = self.segmented.on_full();
-                Ok(news.then_some(WalEvent::Full).into_iter().collect())
+                let is_new = self.segmented.on_full();
+                Ok(is_new.then_some(WalEvent::Full).into_iter().collect())
             }
             (_, Err(error)) => Err(WalError::Disk(error)),
             (Operation::Write { sequence }, Ok(_)) => Ok(self.on_written(sequence, disk)),

@@ -28,7 +28,7 @@ impl fmt::Display for ArchiveReport {
     }
 }
 
-/// The latest news. `None` if no member has an archive.
+/// The latest report. `None` if no member has an archive.
 pub(crate) fn of(members: &[Member]) -> Option<&ArchiveReport> {
     let reports = members.iter().filter_map(|member| member.report()?.archive.as_ref());
     reports.min_by_key(|report| (report.last_cut.is_none(), report.age_seconds))

@@ -155,9 +155,9 @@ impl DetachedNode {
     }
 
     /// Publishes changes of the keyspace.
-    pub fn hear(&self, news: &[Parcel]) {
-        let news = news.iter().filter_map(|news| news.open());
-        news.for_each(|news| self.handle.shared.hear_of_keyspace(news));
+    pub fn hear(&self, events: &[Parcel]) {
+        let events = events.iter().filter_map(|event| event.open());
+        events.for_each(|event| self.handle.shared.hear_of_keyspace(event));
     }
 
     /// Serves watchers on the current thread until the node is closed.

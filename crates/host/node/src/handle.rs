@@ -36,7 +36,7 @@ use crate::{LogInput, monotonic_now, processor_time};
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term, WallTime};
 use cluster::MemberTable;
 use keyspace::range::Revision;
-use keyspace::{Accounts, EventKind, News, RevisionEvents};
+use keyspace::{Accounts, EventKind, KeyspaceEvent, RevisionEvents};
 use memory::Pool;
 use replica::{Ask, GroupRevival, NodeStatus, Reply, Request, RequestError, RequestId};
 use std::collections::BTreeMap;
@@ -190,7 +190,7 @@ pub(crate) struct Progress {
     pub(crate) final_since: OnceLock<LogIndex>,
     pub(crate) marks: StageMarks,
     /// Notified each time `applied` grows.
-    pub(crate) news: Notify,
+    pub(crate) changes: Notify,
     pub(crate) waiters: Waiters,
 }
 
@@ -527,12 +527,12 @@ impl NodeHandle {
     pub async fn applied_beyond(&self, group: GroupId, index: LogIndex) {
         let progress = self.progress(group);
         loop {
-            let mut news = pin!(progress.news.notified());
-            news.as_mut().enable();
+            let mut changes = pin!(progress.changes.notified());
+            changes.as_mut().enable();
             if progress.applied.load(Ordering::Acquire) > index {
                 return;
             }
-            news.await;
+            changes.await;
         }
     }
 
@@ -701,15 +701,15 @@ impl NodeHandle {
 
 impl Shared {
     /// Passes on a change of the keyspace, before the requests that caused it are answered.
-    pub(crate) fn hear_of_keyspace(&self, news: &News) {
-        match news {
-            News::Accounts(accounts) => self.accounts_changed(Arc::clone(accounts)),
-            News::Changed { revision, events } => {
+    pub(crate) fn hear_of_keyspace(&self, event: &KeyspaceEvent) {
+        match event {
+            KeyspaceEvent::Accounts(accounts) => self.accounts_changed(Arc::clone(accounts)),
+            KeyspaceEvent::Changed { revision, events } => {
                 self.count_changes(events);
                 self.watches.applied(*revision, Arc::clone(events));
             }
-            News::Replaced { revision } => self.watches.skip(*revision),
-            News::Compacted { revision } => {
+            KeyspaceEvent::Replaced { revision } => self.watches.skip(*revision),
+            KeyspaceEvent::Compacted { revision } => {
                 self.compacted.send_replace(*revision);
             }
         }

@@ -15,12 +15,12 @@ impl NodeHandle {
     pub async fn applied_here_beyond(&self, group: GroupId, index: LogIndex) {
         let progress = self.shared.progress_of(group);
         loop {
-            let mut news = pin!(progress.news.notified());
-            news.as_mut().enable();
+            let mut changes = pin!(progress.changes.notified());
+            changes.as_mut().enable();
             if progress.applied.load(Ordering::Acquire) > index || !self.engine().holds(group) {
                 return;
             }
-            news.await;
+            changes.await;
         }
     }
 

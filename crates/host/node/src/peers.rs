@@ -118,7 +118,7 @@ struct Network {
     /// Whether removed members are told so. False while a group may still need one of them.
     tells_removed: AtomicBool,
     /// Changes when the directory may have changed.
-    news: watch::Sender<u64>,
+    changes: watch::Sender<u64>,
     on_expelled: Box<dyn Fn(Expelled) + Send + Sync>,
     /// Takes the connections of members that read from this one's state.
     on_reader: OnceLock<OnReader>,
@@ -165,7 +165,7 @@ impl PeerNetwork {
         tls: Option<Arc<CertificateRotation>>,
         on_expelled: Box<dyn Fn(Expelled) + Send + Sync>,
     ) -> PeerNetwork {
-        let (peers, wanted, news) =
+        let (peers, wanted, changes) =
             (Mutex::default(), watch::Sender::default(), watch::Sender::default());
         let tells_removed = AtomicBool::new(false);
         let shared = Network {
@@ -177,7 +177,7 @@ impl PeerNetwork {
             peers,
             wanted,
             tells_removed,
-            news,
+            changes,
             on_expelled,
             on_reader: OnceLock::new(),
         };
@@ -248,7 +248,7 @@ impl PeerNetwork {
 
     /// Reports that the member directory may have changed.
     pub(crate) fn directory_changed(&self) {
-        self.shared.news.send_modify(|number| *number += 1);
+        self.shared.changes.send_modify(|number| *number += 1);
     }
 
     /// Keeps the connections until `stopping` is true.
@@ -325,10 +325,10 @@ impl Network {
 
     /// Returns once the member is no longer listed at `address`.
     async fn moved(&self, id: NodeId, address: &str) {
-        let mut news = self.news.subscribe();
+        let mut changes = self.changes.subscribe();
         while self.directory.addresses(id).iter().any(|known| known == address) {
             // The sender lives in `self`.
-            let _ = news.changed().await;
+            let _ = changes.changed().await;
         }
     }
 }

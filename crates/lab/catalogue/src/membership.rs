@@ -1,5 +1,5 @@
-//! Membership and overload: how news spreads, who is alive, who leads, where a key lives, and what
-//! retries do to a busy server.
+//! Membership and overload: how updates spread, who is alive, who leads, where a key lives, and
+//! what retries do to a busy server.
 
 mod bully;
 mod emergent;

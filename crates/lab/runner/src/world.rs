@@ -41,7 +41,7 @@ pub struct World {
     pub(crate) network: Network,
     pub(crate) judge: Judge,
     /// What a scheduler has yet to hear of, while one listens.
-    pub(crate) news: Option<Vec<News>>,
+    pub(crate) announced: Option<Vec<SchedulerEvent>>,
     pub(crate) traffic: Traffic,
     /// The node that last reported that it leads.
     pub(crate) leader: Option<NodeId>,
@@ -101,7 +101,7 @@ pub enum Impossible {
 }
 
 /// What a step caused, for a scheduler that must plan what follows.
-pub(crate) enum News {
+pub(crate) enum SchedulerEvent {
     Sent(Ticket),
     TimerSet { node: NodeId, name: String, serial: u64 },
     SyncBegun(NodeId),
@@ -132,7 +132,7 @@ impl World {
             clients: BTreeMap::new(),
             network: Network::default(),
             judge: Judge::new(&plan.promises())?,
-            news: None,
+            announced: None,
             traffic: Traffic { by_server: vec![0; plan.nodes as usize], ..Traffic::default() },
             leader: None,
             healed_after: None,
@@ -290,9 +290,9 @@ impl World {
         }
     }
 
-    fn announce(&mut self, news: impl FnOnce() -> News) {
-        if let Some(all) = &mut self.news {
-            all.push(news());
+    fn announce(&mut self, event: impl FnOnce() -> SchedulerEvent) {
+        if let Some(all) = &mut self.announced {
+            all.push(event());
         }
     }
 

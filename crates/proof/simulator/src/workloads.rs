@@ -117,7 +117,7 @@ pub(crate) trait Workload {
     fn on_applier_report(&self, _: &mut World, _: Slot, _: &mut LogEvent) {}
 
     /// A state machine tells its member of a change.
-    fn on_news(&self, _: &mut World, _: Slot, _: GroupId, _: &Parcel) {}
+    fn on_event(&self, _: &mut World, _: Slot, _: GroupId, _: &Parcel) {}
 
     /// A packet of `World::send_for_workload` has reached a process.
     fn on_packet(&self, _: &mut World, _: &Packet) {}

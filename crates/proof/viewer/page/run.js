@@ -195,8 +195,8 @@ export class Run {
       const touches = [...step.lanes].some((lane) => lanes.has(lane));
       const isCause = touches || senders.has(step);
       // A fault acts through what does not happen, and an answer shows what was promised.
-      const isNews = step.events.some(({ kind }) => ["crash", "pause", "reply"].includes(kind));
-      step.causal = isCause || isNews || step.lanes.size === 0;
+      const isNotable = step.events.some(({ kind }) => ["crash", "pause", "reply"].includes(kind));
+      step.causal = isCause || isNotable || step.lanes.size === 0;
       if (!isCause) continue;
       step.lanes.forEach((lane) => lanes.add(lane));
       for (const event of step.events) {

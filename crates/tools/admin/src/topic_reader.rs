@@ -21,7 +21,7 @@ use crate::topic_leaders::TopicLeaders;
 use crate::topic_replicas::{setting_in, setting_request};
 
 /// How long each leader waits for new records before the next one is asked.
-const NEWS_WITHIN_MS: i32 = 100;
+const FETCH_WAIT_MS: i32 = 100;
 
 /// Most bytes of a partition in one answer.
 const FETCH_BYTES: i32 = 1 << 20;
@@ -230,7 +230,7 @@ pub(crate) async fn fetch(
         .with_partitions(positions.iter().map(partition).collect());
     let request = FetchRequest::default()
         .with_replica_id(BrokerId(-1))
-        .with_max_wait_ms(NEWS_WITHIN_MS)
+        .with_max_wait_ms(FETCH_WAIT_MS)
         .with_min_bytes(1)
         .with_max_bytes(8 * FETCH_BYTES)
         .with_isolation_level(READ_COMMITTED)

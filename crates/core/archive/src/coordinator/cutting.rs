@@ -14,14 +14,14 @@ pub(super) struct QueuedCut {
     pub(super) time_ms: u64,
     /// That of the leaderless state. Once its changes are uploaded, it is a group of `cut` instead.
     pub(super) version: Option<Vec<u8>>,
-    /// This coordinator has taken no cut for a while before it, so its news may be old.
+    /// This coordinator has taken no cut for a while before it, so its positions may be old.
     pub(super) follows_pause: bool,
 }
 
 impl QueuedCut {
     /// Whether a request has changed anything since an earlier cut. Leaders log their clocks also
     /// while no client writes.
-    fn has_news_since(&self, earlier: &QueuedCut) -> bool {
+    fn has_changes_since(&self, earlier: &QueuedCut) -> bool {
         let is_new = |(group, request): (&u32, &u64)| {
             earlier.cut.groups.get(group).is_none_or(|then| *request > then.position.index)
         };
@@ -95,7 +95,7 @@ impl Coordinator<'_> {
     fn is_due(&self, cut: &QueuedCut, queued: &QueuedCut) -> bool {
         let is_wanted = self.archiver.state().cut_wanted >= Some(queued.begun);
         is_wanted
-            || cut.has_news_since(queued)
+            || cut.has_changes_since(queued)
             || cut.begun.since(queued.begun) >= self.limits.idle_interval
     }
 

@@ -140,14 +140,14 @@ impl Draft {
             let bytes = span.piece.is_none().then(|| inline.split_off(..span.bytes)).flatten();
             let Some(until) = queued.cut.groups.get(&span.group) else { return false };
             let after = manifest.cuts.last().and_then(|cut| cut.groups.get(&span.group));
-            let news = after.map_or(0, |at| at.position.index) + 1..=until.position.index;
-            if span.through.index < *news.start() || span.after.index >= *news.end() {
+            let new_indexes = after.map_or(0, |at| at.position.index) + 1..=until.position.index;
+            if span.through.index < *new_indexes.start() || span.after.index >= *new_indexes.end() {
                 return false;
             }
             let decode =
                 |bytes| entries::decode(Bytes::copy_from_slice(bytes), &mut span.after.into());
             let Some(Ok(mut entries)) = bytes.map(decode) else { return true };
-            entries.retain(|entry| news.contains(&entry.position.index));
+            entries.retain(|entry| new_indexes.contains(&entry.position.index));
             entries.into_iter().any(|it| written_at(span.group, it).is_some_and(|at| at < old_ms))
         };
         last.manifest + 1 < manifest.number || manifest.spans.iter().any(&mut is_old)

@@ -5,7 +5,9 @@ use clocks::{GroupId, LogIndex, LogPosition, NodeId, Term};
 use keyspace::command::{Command, DeleteRange, Put};
 use keyspace::range::{KeyRange, KeyValue, Range, Revision};
 use keyspace::reply::{KeyspaceError, Outcome, RangeReply};
-use keyspace::{Accounts, Keyspace, KeyspaceLimits, LeaseStatus, News, Reader, RevisionEvents};
+use keyspace::{
+    Accounts, Keyspace, KeyspaceEvent, KeyspaceLimits, LeaseStatus, Reader, RevisionEvents,
+};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use store::{
@@ -96,10 +98,12 @@ impl Applied {
     fn of(applied: store::Applied, revision: Revision) -> Applied {
         let (hashes, rest) = (applied.hashes, applied.rest);
         let mut told = Applied { revision, hashes, rest, ..Applied::default() };
-        for news in &applied.news {
-            match news.open() {
-                Some(News::Changed { events, .. }) => told.events.extend(events.iter().cloned()),
-                Some(News::Replaced { .. }) => told.left_events_out = true,
+        for event in &applied.events {
+            match event.open() {
+                Some(KeyspaceEvent::Changed { events, .. }) => {
+                    told.events.extend(events.iter().cloned())
+                }
+                Some(KeyspaceEvent::Replaced { .. }) => told.left_events_out = true,
                 _ => {}
             }
         }

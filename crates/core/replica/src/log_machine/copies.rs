@@ -7,7 +7,7 @@
 //! Invariant: a node gives up its copy only if its log does not say that it was added again since.
 
 use super::{LogMachine, Persisting, Written, seed_of};
-use crate::copy_state::GroupNews;
+use crate::copy_state::GroupUpdate;
 use crate::follower_reads::{Reader, WaitingRead};
 use crate::forwarded_writes::Ticket;
 use crate::group_log::raft_config;
@@ -126,7 +126,7 @@ impl LogMachine {
             return;
         }
         let is_new = log.settled_membership() != Some(&membership);
-        log.copy.news = Some(GroupNews { committed, membership });
+        log.copy.update = Some(GroupUpdate { committed, membership });
         log.copy.lag.on_committed(committed);
         // A founder without any entry takes itself for a member, too. And a damaged log is marked
         // until no group needs the mark.
@@ -232,7 +232,7 @@ impl LogMachine {
         // The leader tells the members only to nodes that are none.
         let committed = log.raft.committed();
         let membership = log.settled_membership().cloned();
-        log.copy.news = membership.map(|membership| GroupNews { committed, membership });
+        log.copy.update = membership.map(|membership| GroupUpdate { committed, membership });
         self.give_up_copy(group);
     }
 }

@@ -49,7 +49,7 @@ impl LogMachine {
             return GroupRevival::Busy;
         }
         // A non-voting copy may have heard of entries that are lost now.
-        log.copy.news = None;
+        log.copy.update = None;
         GroupRevival::Begun { last, is_fenced }
     }
 }

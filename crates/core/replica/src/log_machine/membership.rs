@@ -377,15 +377,15 @@ impl LogMachine {
         };
         let busy: BTreeSet<NodeId> = others.flat_map(|(_, log)| members(log)).collect();
         let core = self.groups[&CORE].raft.membership();
-        // This node may no longer receive news of groups that it has left. But it knows whether it
-        // leads one.
+        // This node may no longer receive updates of groups that it has left. But it knows whether
+        // it leads one.
         let leads = self.groups.iter().any(|(other, log)| *other != CORE && is_leader(log));
-        // Old news of a group may lack one of its voters. A member that is down does not stay for
-        // that reason, since it would only weaken the majority here.
-        let has_old_news = self.unread_groups().next().is_some();
+        // An old update of a group may lack one of its voters. A member that is down does not stay
+        // for that reason, since it would only weaken the majority here.
+        let has_old_update = self.unread_groups().next().is_some();
         let waits = |id: &NodeId| match *id == self.config.node {
             true => leads,
-            false => busy.contains(id) || has_old_news && self.present.contains(id),
+            false => busy.contains(id) || has_old_update && self.present.contains(id),
         };
         let leaving = |id: &&NodeId| wanted.removed.contains(id) && waits(id);
         let voters: Vec<NodeId> = core.voters.iter().filter(leaving).copied().collect();
@@ -625,8 +625,8 @@ impl LogMachine {
 
     /// This member was removed, and no group needs it any more. Stops the machine.
     pub(super) fn on_removed(&mut self) {
-        // The other members send this one no more news. So a request for its own removal succeeds
-        // now, and the outcome of all others is unknown.
+        // The other members send this one no more updates. So a request for its own removal
+        // succeeds now, and the outcome of all others is unknown.
         for adoption in std::mem::take(&mut self.reconciler.adoptions) {
             let result = match adoption.change {
                 Adopted::Change(MembershipCommand::Remove { id }) if id == self.config.node => {

@@ -44,7 +44,7 @@ impl LogMachine {
         let groups = self.groups.values();
         let mut peers: BTreeSet<NodeId> =
             groups.flat_map(|log| log.raft.membership().members()).collect();
-        // Without a copy, only the leader's news names them. A removed member that is no peer is
+        // Without a copy, only the leader's update names them. A removed member that is no peer is
         // told to stop.
         let named = self.groups.values().filter_map(GroupLog::settled_membership);
         peers.extend(named.flat_map(Membership::members));

@@ -1,4 +1,4 @@
-//! The order of the applier's news: changes of permissions come before the events of the same
+//! The order of the applier's events: changes of permissions come before the events of the same
 //! batch, so that a user without permission does not receive these events.
 
 use crate::cluster::config;
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use clocks::{GroupId, LogPosition, NodeId, Term};
 use consensus::{Entry, Payload};
 use keyspace::command::{AuthCommand, Command, Put};
-use keyspace::{KeyspaceLimits, News};
+use keyspace::{KeyspaceEvent, KeyspaceLimits};
 use replica::{Applier, ApplierEffect, ApplierEvent, ApplierScope, CoreConfig, ReplicaLimits};
 use std::sync::Arc;
 use store::{Envelope, FrameCommand, MemEngine, Proposable, SessionId, StoreLimits};
@@ -44,10 +44,10 @@ fn accounts_are_told_before_the_events_applied_with_them() {
     applier.handle(ApplierEvent::Apply { group: GroupId::KEYSPACE, entries });
     let mut told = Vec::new();
     while let Some(effect) = applier.poll() {
-        let ApplierEffect::Told { news, .. } = effect else { continue };
-        match news.open() {
-            Some(News::Accounts(_)) => told.push("accounts"),
-            Some(News::Changed { .. }) => told.push("events"),
+        let ApplierEffect::Told { event, .. } = effect else { continue };
+        match event.open() {
+            Some(KeyspaceEvent::Accounts(_)) => told.push("accounts"),
+            Some(KeyspaceEvent::Changed { .. }) => told.push("events"),
             other => panic!("nothing else happened: {other:?}"),
         }
     }
@@ -70,8 +70,8 @@ fn events_that_are_left_out_reset_the_watchers() {
     ];
     applier.handle(ApplierEvent::Apply { group: GroupId::KEYSPACE, entries });
     let told = std::iter::from_fn(|| applier.poll()).find_map(|effect| match effect {
-        ApplierEffect::Told { news, .. } => match news.open()? {
-            News::Replaced { revision } => Some(Some(*revision)),
+        ApplierEffect::Told { event, .. } => match event.open()? {
+            KeyspaceEvent::Replaced { revision } => Some(Some(*revision)),
             _ => Some(None),
         },
         _ => None,

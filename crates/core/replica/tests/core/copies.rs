@@ -306,7 +306,7 @@ fn a_removed_member_runs_until_a_group_without_a_leader_has_let_it_go() {
 /// The core's leader last heard of the group before that member became one of its voters.
 #[test]
 #[ignore = "slow"]
-fn old_news_of_a_group_stops_no_removed_voter() {
+fn an_old_update_of_a_group_stops_no_removed_voter() {
     let mut cluster = founded();
     let before = holders(&cluster);
     let drained = *before.first().expect("three have copies");

@@ -60,7 +60,7 @@ fn what_is_sent_again_is_not_logged_again() {
     assert_eq!(grown, [1, 0]);
 }
 
-/// A member believes the news of its own removal only if it comes from another member.
+/// A member believes a notice of its own removal only if it comes from another member.
 #[test]
 fn only_members_are_believed_that_this_one_was_removed() {
     let mut cluster = Cluster::of(3);

@@ -258,7 +258,7 @@ fn a_throttled_service_is_named_with_its_cause_and_is_no_problem() {
 }
 
 #[test]
-fn the_archive_is_a_problem_only_if_the_latest_news_of_it_are_bad() {
+fn the_archive_is_a_problem_only_if_the_latest_report_of_it_is_bad() {
     let verdict = |ages: [u64; 2], problems: &[&str]| {
         let told = |age_seconds| {
             let problems = problems.iter().map(ToString::to_string).collect();

@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn late_news_does_not_put_it_back() {
+    fn a_late_event_does_not_put_it_back() {
         let clock = AppliedLeaseClock::default();
         clock.applied(5_000);
         clock.applied(4_000);

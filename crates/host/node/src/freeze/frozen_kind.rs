@@ -78,8 +78,8 @@ impl MachineKind for FrozenKind {
         self.inner.repetition(request)
     }
 
-    fn news_can_wait(&self) -> bool {
-        self.inner.news_can_wait()
+    fn events_can_wait(&self) -> bool {
+        self.inner.events_can_wait()
     }
 
     fn snapshot_parts(&self) -> Box<dyn SnapshotParts> {

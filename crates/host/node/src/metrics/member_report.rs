@@ -90,7 +90,7 @@ impl NodeHandle {
         let before = self.status(CAUGHT_UP_WITHIN).await?;
         let available = async { self.leaderless()?.report(self.clone(), CAUGHT_UP_WITHIN).await };
         let (progress, available) = tokio::join!(self.catch_up_with(&before), available);
-        // Catching up may have brought news of further groups. They count as unconfirmed.
+        // Catching up may have revealed further groups. They count as unconfirmed.
         let status = self.status(CAUGHT_UP_WITHIN).await?;
         let us = self.member_id();
         let known = self

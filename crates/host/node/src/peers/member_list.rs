@@ -62,7 +62,8 @@ impl MemberList {
 }
 
 impl NodeHandle {
-    /// The members, and news of their changes. Do not keep it borrowed: the applier waits for that.
+    /// The members, and notices of their changes. Do not keep it borrowed: the applier waits for
+    /// that.
     #[must_use]
     pub fn members(&self) -> watch::Receiver<MemberList> {
         self.shared.member_list.subscribe()

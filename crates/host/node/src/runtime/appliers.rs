@@ -6,7 +6,7 @@
 
 use super::core_threads::{ApplierThread, Ending, Work};
 use super::spawn;
-use super::urgency::{LeaderNews, Urgency};
+use super::urgency::{LeaderEvents, Urgency};
 use crate::handle::Shared;
 use crate::peers::PeerNetwork;
 use crate::runtime::applier_queues::ApplierQueue;
@@ -69,12 +69,12 @@ impl Appliers {
         let queue = self.shared.appliers.add(kind);
         self.groups.extend(applier.groups().map(|group| (group, queue.clone())));
         let mut kinds = self.config.kinds.iter();
-        let news_can_wait = kinds.any(|known| known.code() == kind && known.news_can_wait());
-        let news = if news_can_wait { LeaderNews::CanWait } else { LeaderNews::Urgent };
+        let events_can_wait = kinds.any(|known| known.code() == kind && known.events_can_wait());
+        let events = if events_can_wait { LeaderEvents::CanWait } else { LeaderEvents::Urgent };
         let thread = ApplierThread {
             applier,
             queue,
-            urgency: Urgency::new(&self.config.limits, news),
+            urgency: Urgency::new(&self.config.limits, events),
             batch_bytes: self.config.limits.apply_batch_bytes,
             flushes: self.flushes.clone(),
             network: self.network.clone(),

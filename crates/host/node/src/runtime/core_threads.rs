@@ -359,7 +359,7 @@ impl LogTask {
                 self.shared.copies.read_from(group, applied);
                 self.shared.copies.read_at(group, members);
                 let progress = self.shared.progress_of(group);
-                progress.news.notify_waiters();
+                progress.changes.notify_waiters();
                 progress.waiters.wake_all();
             }
             LogEffect::ReadFrom { group, index } => self.shared.copies.read_from(group, index),
@@ -501,10 +501,10 @@ impl ApplierThread {
         // its write was answered must not receive that write as an event.
         for effect in &*effects {
             match effect {
-                ApplierEffect::Told { group: GroupId::KEYSPACE, news } => {
-                    let news = news.open().expect("a keyspace tells of itself");
-                    self.shared.hear_of_keyspace(news);
-                    if matches!(news, keyspace::News::Accounts(_)) {
+                ApplierEffect::Told { group: GroupId::KEYSPACE, event } => {
+                    let event = event.open().expect("a keyspace tells of itself");
+                    self.shared.hear_of_keyspace(event);
+                    if matches!(event, keyspace::KeyspaceEvent::Accounts(_)) {
                         // The next start checks clients by the stored users until it has a leader.
                         self.queue.push(ApplierEvent::FlushSoon);
                     }
@@ -603,7 +603,7 @@ impl ApplierThread {
         }
         let progress = self.shared.progress_of(group);
         progress.applied.fetch_max(index, Ordering::AcqRel);
-        progress.news.notify_waiters();
+        progress.changes.notify_waiters();
         self.wake_waiters(group);
         if is_core {
             self.network.directory_changed();

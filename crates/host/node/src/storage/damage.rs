@@ -104,7 +104,7 @@ pub(crate) struct DamageLog {
     repaired: Counter,
     throttle: LogThrottle,
     /// Notified when there is more to repair.
-    pub(crate) news: Notify,
+    pub(crate) changes: Notify,
     /// Whether damage has outlasted the attempts to repair it.
     pub(crate) is_lasting: AtomicBool,
     /// Whether a committed entry needs damaged data, so that another start would stall too.
@@ -157,7 +157,7 @@ impl DamageLog {
         if self.throttle.may_log() || is_other {
             tracing::error!("{MARK}{damage}");
         }
-        self.news.notify_one();
+        self.changes.notify_one();
     }
 
     /// Counts damage that needs no listing, since the start of the node deals with it.
@@ -203,7 +203,7 @@ impl DamageLog {
     /// Notes that a thread has stopped because of damage. The other threads go on.
     pub(crate) fn note_stall(&self, sentence: String) {
         self.lock().stall.get_or_insert(Stall { sentence, since: Instant::now() });
-        self.news.notify_one();
+        self.changes.notify_one();
     }
 
     pub(crate) fn stall(&self) -> Option<Stall> {

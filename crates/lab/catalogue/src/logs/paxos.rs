@@ -231,7 +231,7 @@ impl Paxos {
 }
 
 /// Learning a chosen value (section 2.3). The proposer is the distinguished learner of its ballot.
-/// A node that misses the news, or forgets it in a crash, learns the value by proposing one.
+/// A node that misses the decision, or forgets it in a crash, learns the value by proposing one.
 impl Paxos {
     fn on_accepted(&mut self, acceptor: NodeId, ballot: Ballot, out: &mut Effects<Self>) {
         let is_current = ballot == self.stable.tried;

@@ -67,7 +67,7 @@ pub(super) struct Swim {
     /// All that this member has heard of, itself included.
     members: BTreeMap<NodeId, Member>,
     /// The updates that are still passed on, by their subject.
-    news: BTreeMap<NodeId, News>,
+    rumours: BTreeMap<NodeId, Rumour>,
     /// The members that are yet to be probed in this round.
     round: Vec<NodeId>,
     /// The target of this period, until its ack arrives.
@@ -85,7 +85,7 @@ struct Member {
     since: u64,
 }
 
-struct News {
+struct Rumour {
     update: Update,
     sent: u32,
 }
@@ -162,7 +162,7 @@ impl Protocol for Swim {
         let swim = Swim {
             setup: setup.clone(),
             members: known.map(member).collect(),
-            news: BTreeMap::new(),
+            rumours: BTreeMap::new(),
             round: Vec::new(),
             target: None,
             period: 0,
@@ -322,7 +322,7 @@ impl Swim {
                 self.members.insert(update.member, member);
             }
         }
-        self.news.insert(update.member, News { update, sent: 0 });
+        self.rumours.insert(update.member, Rumour { update, sent: 0 });
         if was_living != self.is_living(update.member) {
             report_absent(self.absent(), out);
         }
@@ -331,31 +331,31 @@ impl Swim {
     /// A restarted member learns its old incarnation in the same way.
     fn refute(&mut self, update: Update, out: &mut Out) {
         let me = self.members.get_mut(&update.member).expect("a member knows itself");
-        let is_news = update.rank() > me.latest.rank();
-        if is_news {
+        let is_new = update.rank() > me.latest.rank();
+        if is_new {
             me.latest.incarnation = update.incarnation + 1;
             out.count("refutations");
         } else if update.state == State::Alive {
             return;
         }
-        self.news.insert(update.member, News { update: me.latest, sent: 0 });
+        self.rumours.insert(update.member, Rumour { update: me.latest, sent: 0 });
         // To be accused is a sign of this member's own slowness.
-        if is_news && update.state != State::Alive {
+        if is_new && update.state != State::Alive {
             self.change_slowness(1);
         }
     }
 
     /// The updates that have been sent least often. An accused receiver always hears of it.
     fn piggyback(&mut self, to: NodeId) -> Vec<Update> {
-        let mut news: Vec<_> = self.news.values_mut().collect();
-        news.sort_by_key(|news| news.sent);
-        let send = |news: &mut News| {
-            news.sent += 1;
-            news.update
+        let mut rumours: Vec<_> = self.rumours.values_mut().collect();
+        rumours.sort_by_key(|rumour| rumour.sent);
+        let send = |rumour: &mut Rumour| {
+            rumour.sent += 1;
+            rumour.update
         };
-        let mut updates: Vec<_> = news.into_iter().take(PIGGYBACK_MAX).map(send).collect();
+        let mut updates: Vec<_> = rumours.into_iter().take(PIGGYBACK_MAX).map(send).collect();
         let limit = RETRANSMISSIONS * (self.setup.nodes.ilog2() + 1);
-        self.news.retain(|_, news| news.sent < limit);
+        self.rumours.retain(|_, rumour| rumour.sent < limit);
         let about_receiver = self.members.get(&to).map(|member| member.latest);
         updates.extend(about_receiver.filter(|update| update.state != State::Alive));
         updates

@@ -1,6 +1,6 @@
 //! Three-phase commit, after Skeen (1981), with the recovery of Keidar and Dolev (1995).
 //!
-//! Between the votes and the commit lies a third phase, `Precommit`. It spreads the news that all
+//! Between the votes and the commit lies a third phase, `Precommit`. It spreads the fact that all
 //! have voted yes before any site acts on it. So the other sites can finish without the
 //! coordinator: one of them collects their states, and leads them to `Precommit` if one is there
 //! already, and otherwise to `Preabort`. That is the *termination protocol*.

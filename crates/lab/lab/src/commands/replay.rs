@@ -68,7 +68,7 @@ impl Replay {
         for (number, line) in (1..).zip(&outcome.steps).filter(|_| self.verbose) {
             say!("{number:4} {line}");
         }
-        // Without its bug a protocol acts differently, so skipped steps are no news.
+        // Without its bug a protocol acts differently, so skipped steps are expected.
         let shown = match (self.verbose, outcome.plan.bug) {
             (true, _) => usize::MAX,
             (false, Bug::On) => SKIPPED_SHOWN,

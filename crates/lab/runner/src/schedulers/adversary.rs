@@ -21,7 +21,7 @@ use super::withholding;
 use crate::network::Ticket;
 use crate::promises::PROGRESS;
 use crate::workloads::{self, Generator, Shape};
-use crate::world::{Copies, News};
+use crate::world::{Copies, SchedulerEvent};
 use crate::{Crash, Detail, Outcome, Plan, PlanError, Selector, Step, Subject, Travel, World};
 
 const CLIENTS: u32 = 3;
@@ -70,7 +70,7 @@ struct Adversary {
 /// Runs a plan under the adversary of its seed.
 pub fn attack(subject: &Subject, plan: &Plan, detail: Detail) -> Result<Outcome, PlanError> {
     let mut world = World::new(subject, plan, detail)?;
-    world.news = Some(Vec::new());
+    world.announced = Some(Vec::new());
     let mut random = Seed(plan.seed).stream("adversary", 0);
     let shape = Shape { keys: random.pick(&[1, 1, 2]), ..Shape::default() };
     let mut adversary = Adversary {
@@ -99,7 +99,7 @@ pub fn attack(subject: &Subject, plan: &Plan, detail: Detail) -> Result<Outcome,
         adversary.act();
     }
     let Adversary { mut world, mut random, .. } = adversary;
-    world.news = None;
+    world.announced = None;
     if plan.is_synchronous() {
         let _ = world.take(&Step::Settle(Vec::new()));
     }
@@ -151,7 +151,7 @@ impl Adversary {
         let is_milestone =
             |report: &Report| matches!(report, Report::Leads { .. } | Report::Executed { .. });
         let milestone = self.world.reports[reports..].iter().any(|it| is_milestone(&it.report));
-        self.hear_news();
+        self.handle_announced();
         if let Some(Actor { node, has_synced }) = actor {
             let has_written = self.world.machine(node).is_some_and(|it| it.journal.unsynced() > 0);
             if (milestone || has_synced || has_written) && self.random.chance(self.habits.crash) {
@@ -348,14 +348,16 @@ impl Adversary {
         }
     }
 
-    fn hear_news(&mut self) {
-        for news in self.world.news.replace(Vec::new()).unwrap_or_default() {
-            match news {
-                News::Redirected { to, .. } => self.hint = to,
-                News::Ended { request, reply } => {
+    fn handle_announced(&mut self) {
+        for event in self.world.announced.replace(Vec::new()).unwrap_or_default() {
+            match event {
+                SchedulerEvent::Redirected { to, .. } => self.hint = to,
+                SchedulerEvent::Ended { request, reply } => {
                     self.generator.observe(request.id.client, &request.operation, &reply);
                 }
-                News::Sent(_) | News::TimerSet { .. } | News::SyncBegun(_) => {}
+                SchedulerEvent::Sent(_)
+                | SchedulerEvent::TimerSet { .. }
+                | SchedulerEvent::SyncBegun(_) => {}
             }
         }
     }

@@ -12,7 +12,7 @@ use protocol::NodeId;
 use super::load::{ClientEvent, Load};
 use super::nemesis::Incident;
 use crate::network::{Content, Link, Ticket};
-use crate::world::{Copies, News};
+use crate::world::{Copies, SchedulerEvent};
 use crate::{Impossible, Regions, Selector, Step, World, nanos};
 
 /// The most inputs in one batch.
@@ -113,23 +113,29 @@ impl<'w> Timed<'w> {
         load: Load,
         first_message: u64,
     ) -> Timed<'w> {
-        let mut news = Vec::new();
+        let mut announced = Vec::new();
         let tickets = world.network.queues().flatten().map(|envelope| envelope.ticket);
         let arrives = |it: &Ticket| {
             it.number >= first_message || it.link.is_loop() || world.is_ordered(it.link)
         };
-        news.extend(tickets.filter(arrives).map(News::Sent));
+        announced.extend(tickets.filter(arrives).map(SchedulerEvent::Sent));
         for (node, machine) in world.machines() {
-            news.extend((0..machine.journal.syncs_in_progress()).map(|_| News::SyncBegun(node)));
+            announced.extend(
+                (0..machine.journal.syncs_in_progress()).map(|_| SchedulerEvent::SyncBegun(node)),
+            );
             for (name, timer) in &machine.timers {
-                news.push(News::TimerSet { node, name: name.clone(), serial: timer.serial });
+                announced.push(SchedulerEvent::TimerSet {
+                    node,
+                    name: name.clone(),
+                    serial: timer.serial,
+                });
             }
         }
-        world.news = Some(news);
+        world.announced = Some(announced);
         let random = Seed(world.plan.seed).stream("timed", world.healed_after.is_some().into());
         let (heap, processors, last_arrivals) = Default::default();
         let mut timed = Timed { world, load, random, conditions, heap, processors, last_arrivals };
-        timed.hear_news();
+        timed.handle_announced();
         timed.begin_load();
         timed
     }
@@ -154,7 +160,7 @@ impl<'w> Timed<'w> {
                 }
                 Due::Stop => return,
             }
-            self.hear_news();
+            self.handle_announced();
         }
     }
 
@@ -171,14 +177,16 @@ impl<'w> Timed<'w> {
         self.processors.entry(node).or_default()
     }
 
-    fn hear_news(&mut self) {
-        for news in self.world.news.replace(Vec::new()).unwrap_or_default() {
-            match news {
-                News::Sent(ticket) => self.plan_arrival(ticket),
-                News::TimerSet { node, name, serial } => self.plan_timer(node, name, serial),
-                News::SyncBegun(node) => self.plan_sync(node),
-                News::Redirected { client, by, to } => self.on_redirect(client, by, to),
-                News::Ended { request, reply } => self.on_reply(&request, &reply),
+    fn handle_announced(&mut self) {
+        for event in self.world.announced.replace(Vec::new()).unwrap_or_default() {
+            match event {
+                SchedulerEvent::Sent(ticket) => self.plan_arrival(ticket),
+                SchedulerEvent::TimerSet { node, name, serial } => {
+                    self.plan_timer(node, name, serial)
+                }
+                SchedulerEvent::SyncBegun(node) => self.plan_sync(node),
+                SchedulerEvent::Redirected { client, by, to } => self.on_redirect(client, by, to),
+                SchedulerEvent::Ended { request, reply } => self.on_reply(&request, &reply),
             }
         }
     }
@@ -221,7 +229,7 @@ impl<'w> Timed<'w> {
             let kind = self.world.network.get(ticket).map(|envelope| envelope.kind.clone());
             let selector = Selector { kind, ..Selector::any(ticket.link.from, ticket.link.to) };
             self.try_step(&Step::Drop(selector));
-            self.hear_news();
+            self.handle_announced();
         }
     }
 
@@ -331,6 +339,6 @@ impl<'w> Timed<'w> {
 
 impl Drop for Timed<'_> {
     fn drop(&mut self) {
-        self.world.news = None;
+        self.world.announced = None;
     }
 }

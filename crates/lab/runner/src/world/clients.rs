@@ -3,7 +3,7 @@
 use protocol::host::Event;
 use protocol::{Clients, ErrorCode, NodeId, Operation, Reply, Request, RequestId};
 
-use super::{Copies, Impossible, News, World};
+use super::{Copies, Impossible, SchedulerEvent, World};
 use crate::network::Content;
 use crate::{Step, Travel};
 
@@ -88,7 +88,7 @@ impl World {
         if let Some(to) = redirect {
             client.was_redirected = true;
             let to = to.filter(|to| !to.is_client() && to.number() <= self.plan.nodes);
-            return self.announce(|| News::Redirected { client: id.client, by, to });
+            return self.announce(|| SchedulerEvent::Redirected { client: id.client, by, to });
         }
         let request = client.open.take().expect("it is open");
         let outcome = match &reply {
@@ -103,7 +103,7 @@ impl World {
             result: reply.to_string(),
         });
         self.judge.outcome(self.now, id, reply.clone());
-        self.announce(|| News::Ended { request, reply });
+        self.announce(|| SchedulerEvent::Ended { request, reply });
     }
 
     fn send_request(&mut self, request: Request, server: NodeId, travel: Travel) {

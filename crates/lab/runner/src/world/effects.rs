@@ -5,7 +5,7 @@ use protocol::host::{Effect, Event};
 use protocol::{NodeId, Report, digest};
 
 use super::machine::Timer;
-use super::{Detail, News, World};
+use super::{Detail, SchedulerEvent, World};
 use crate::journal::Write;
 use crate::network::{Content, Link};
 use crate::promises::NO_PANIC;
@@ -55,7 +55,7 @@ impl World {
                     let (name, serial) = (timer.name(), machine.timers_set);
                     let due = Monotonic(machine.clock.monotonic(now).0 + nanos(after));
                     machine.timers.insert(name.clone(), Timer { datum: timer, due, serial });
-                    self.announce(|| News::TimerSet { node, name, serial });
+                    self.announce(|| SchedulerEvent::TimerSet { node, name, serial });
                 }
                 Effect::CancelTimer(timer) => drop(machine.timers.remove(&timer.name())),
                 Effect::Append(record) => machine.journal.write(Write::Append(record)),
@@ -63,7 +63,7 @@ impl World {
                 Effect::Sync => {
                     machine.journal.begin_sync();
                     self.traffic.syncs += 1;
-                    self.announce(|| News::SyncBegun(node));
+                    self.announce(|| SchedulerEvent::SyncBegun(node));
                 }
                 Effect::Report(report) => self.report(node, report),
             }

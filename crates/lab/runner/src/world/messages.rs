@@ -6,7 +6,7 @@
 use protocol::host::Event;
 use protocol::{Clients, Links, NodeId};
 
-use super::{Impossible, News, World};
+use super::{Impossible, SchedulerEvent, World};
 use crate::limits::SETTLE_STEPS_MAX;
 use crate::network::{Content, Envelope, Link, Ticket};
 use crate::{Selector, Step, Verdict};
@@ -51,7 +51,7 @@ impl World {
         let envelope = self.network.post(link, content);
         let ticket = envelope.ticket;
         self.picture.push_send(self.taken, self.now, envelope);
-        self.announce(|| News::Sent(ticket));
+        self.announce(|| SchedulerEvent::Sent(ticket));
         ticket
     }
 

@@ -15,7 +15,7 @@ use crate::loads::topic_load::{Told, TopicStage};
 use crate::loads::topic_records::{Batch, Place, committed, decode, replica, uncommitted};
 
 /// How long a member waits for new records.
-const NEWS_WITHIN: Duration = Duration::from_millis(200);
+const FETCH_WAIT: Duration = Duration::from_millis(200);
 
 /// Most bytes of an answer.
 const FETCH_BYTES: i32 = 1 << 20;
@@ -57,7 +57,7 @@ fn request(place: Place, from: Offset, isolation: Isolation) -> FetchRequest {
         .with_partitions(vec![partition]);
     FetchRequest::default()
         .with_replica_id(BrokerId(-1))
-        .with_max_wait_ms(i32::try_from(NEWS_WITHIN.as_millis()).expect("less than a second"))
+        .with_max_wait_ms(i32::try_from(FETCH_WAIT.as_millis()).expect("less than a second"))
         .with_min_bytes(1)
         .with_max_bytes(FETCH_BYTES)
         .with_isolation_level(isolation as i8)

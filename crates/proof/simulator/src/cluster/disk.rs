@@ -251,7 +251,7 @@ impl SimDisk {
     }
 
     /// What the host reports of the room that is left, if that has changed. An eighth is reserved.
-    pub(crate) fn news_of_room(&mut self) -> Option<Shortage> {
+    pub(crate) fn changed_shortage(&mut self) -> Option<Shortage> {
         let files_max = self.profile.files_max.filter(|_| !self.full)?;
         let free = files_max.saturating_sub(self.files.len()) as u64;
         let shortage = Shortage::of(free, files_max as u64 / 8, self.shortage);

@@ -109,7 +109,7 @@ impl World {
         let (now, node) = (self.heap.now(), &mut self.nodes[slot]);
         let is_on = self.swarm.features.contains(&Feature::DIRECT_WRITES) && !node.paused;
         let Some(process) = node.process.as_mut().filter(|_| is_on) else { return Some(request) };
-        // News of applied entries wakes no log thread, so a write may overtake it.
+        // The event of applied entries wakes no log thread, so a write may overtake it.
         let can_wait = |event: &LogEvent| matches!(event, LogEvent::Applied { .. });
         if !matches!(process.stage, Stage::Drain) || !process.log_queue.iter().all(can_wait) {
             return Some(request);
@@ -334,7 +334,7 @@ impl World {
             self.wake(slot, Machine::Applier);
         }
         self.witness_state(slot);
-        self.tell_tasks_of_news(slot);
+        self.tell_tasks_of_events(slot);
     }
 
     fn drain_applier(&mut self, slot: Slot, kind: u8) {
@@ -381,8 +381,8 @@ impl World {
                 self.process(slot).front_queue.push_back(FrontWork::Reply(request, result));
                 self.wake(slot, Machine::Front);
             }
-            ApplierEffect::Told { group, news } => {
-                WORKLOADS.iter().for_each(|workload| workload.on_news(self, slot, group, &news));
+            ApplierEffect::Told { group, event } => {
+                WORKLOADS.iter().for_each(|workload| workload.on_event(self, slot, group, &event));
             }
             ApplierEffect::Flush => self.begin_flush(slot, kind),
             ApplierEffect::WantsIdle => self.process(slot).appliers.wants_idle(kind),

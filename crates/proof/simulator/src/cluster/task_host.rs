@@ -270,7 +270,7 @@ pub(crate) struct Tasks {
     /// The task of each wait.
     waits: BTreeMap<WaitId, TaskId>,
 
-    news: BTreeMap<WaitId, (GroupId, LogIndex)>,
+    change_waiters: BTreeMap<WaitId, (GroupId, LogIndex)>,
     jobs: BTreeMap<WaitId, Job>,
     answers: member_calls::Answers,
     /// Those who wait for this process to answer a call of a backup.
@@ -307,7 +307,7 @@ impl Tasks {
             woken: Woken::default(),
             waits: BTreeMap::new(),
 
-            news: BTreeMap::new(),
+            change_waiters: BTreeMap::new(),
             jobs: BTreeMap::new(),
             answers: member_calls::Answers::default(),
             backup_callers: Vec::new(),
@@ -379,7 +379,7 @@ impl Tasks {
         let waits: Vec<WaitId> = self.waits.iter().filter_map(of_task).collect();
         for wait in waits {
             self.waits.remove(&wait);
-            self.news.remove(&wait);
+            self.change_waiters.remove(&wait);
             self.jobs.remove(&wait);
             self.host.state().done.remove(&wait);
         }
@@ -539,8 +539,8 @@ impl World {
                 self.heap.at(at, event);
             }
             Order::Beyond(group, index) => {
-                self.process(slot).tasks.news.insert(wait, (group, index));
-                self.tell_tasks_of_news(slot);
+                self.process(slot).tasks.change_waiters.insert(wait, (group, index));
+                self.tell_tasks_of_events(slot);
             }
             Order::Call(member, content) => self.call_member(slot, wait, member, content),
             Order::Work(job) => {
@@ -595,15 +595,16 @@ impl World {
     }
 
     /// The member has applied something.
-    pub(crate) fn tell_tasks_of_news(&mut self, slot: Slot) {
+    pub(crate) fn tell_tasks_of_events(&mut self, slot: Slot) {
         let Some(process) = &self.nodes[slot].process else { return };
-        let has_news = |(wait, (group, index)): (&WaitId, &(GroupId, LogIndex))| {
+        let has_events = |(wait, (group, index)): (&WaitId, &(GroupId, LogIndex))| {
             let (applied, _) = process.appliers.chain_hash(*group)?;
             (applied.index > *index).then_some(*wait)
         };
-        let waits: Vec<WaitId> = process.tasks.news.iter().filter_map(has_news).collect();
+        let waits: Vec<WaitId> =
+            process.tasks.change_waiters.iter().filter_map(has_events).collect();
         for wait in waits {
-            self.process(slot).tasks.news.remove(&wait);
+            self.process(slot).tasks.change_waiters.remove(&wait);
             self.end_wait(slot, wait, Done::Time);
         }
     }

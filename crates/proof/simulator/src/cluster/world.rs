@@ -334,7 +334,7 @@ impl World {
                 Ok(_) => {}
             }
             self.tell(slot, replica::LogEvent::Disk(completion));
-            if let Some(shortage) = self.nodes[slot].disk.news_of_room() {
+            if let Some(shortage) = self.nodes[slot].disk.changed_shortage() {
                 self.tell(slot, replica::LogEvent::ShortOfSpace(shortage));
             }
         }

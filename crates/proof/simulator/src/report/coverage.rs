@@ -178,7 +178,7 @@ pub(crate) fn of_applier_effect(effect: &ApplierEffect) -> Option<Mark> {
     match effect {
         ApplierEffect::Log(event) => of_told_log(event),
         ApplierEffect::Reply { result, .. } => of_ending(result),
-        // The workloads mark the news of their own machines.
+        // The workloads mark the events of their own machines.
         ApplierEffect::Told { .. }
         | ApplierEffect::Flush
         | ApplierEffect::WantsIdle

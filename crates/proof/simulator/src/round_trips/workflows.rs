@@ -112,8 +112,8 @@ impl Worker {
     /// What the last decision has given to a poll.
     fn given(&self, ticket: u64) -> (Reader, Given) {
         let reader = self.reader();
-        let news = workflows::notices::since(&reader, 0).expect("memory does not fail");
-        let mut served = news.notices.into_iter().flat_map(|notice| notice.served);
+        let batch = workflows::notices::since(&reader, 0).expect("memory does not fail");
+        let mut served = batch.notices.into_iter().flat_map(|notice| notice.served);
         let own = served.find(|served| served.face == self.number && served.ticket == ticket);
         (reader, own.and_then(|served| served.answer).expect("it is served").given.remove(0))
     }

@@ -40,7 +40,7 @@ use crate::workloads::{Committed, Workload};
 use clocks::{GroupId, Term};
 use determinism::{Chance, Instant, MILLISECOND, Rng, SECOND, Seed};
 use keyspace::range::Revision;
-use keyspace::{LeaseStatus, News, Previous, RevisionEvents};
+use keyspace::{KeyspaceEvent, LeaseStatus, Previous, RevisionEvents};
 use replica::LogEvent;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -205,17 +205,17 @@ impl Workload for Keys {
         *told = Parcel::new(leases);
     }
 
-    fn on_news(&self, world: &mut World, slot: Slot, group: GroupId, news: &Parcel) {
-        match news.open() {
-            Some(News::Changed { revision, events }) => {
+    fn on_event(&self, world: &mut World, slot: Slot, group: GroupId, event: &Parcel) {
+        match event.open() {
+            Some(KeyspaceEvent::Changed { revision, events }) => {
                 witness_changes(world, slot, group, *revision, events);
                 push_hub(world, slot, HubWork::Applied(group, *revision, Arc::clone(events)));
             }
-            Some(News::Replaced { revision }) => {
+            Some(KeyspaceEvent::Replaced { revision }) => {
                 world.marks.reach(Mark::WatchReset);
                 push_hub(world, slot, HubWork::Reset(group, *revision));
             }
-            Some(News::Accounts(_) | News::Compacted { .. }) | None => {}
+            Some(KeyspaceEvent::Accounts(_) | KeyspaceEvent::Compacted { .. }) | None => {}
         }
     }
 

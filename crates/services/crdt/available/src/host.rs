@@ -77,7 +77,7 @@ pub trait Host {
 /// The keys of one batch. `None`: any key may have changed.
 pub type KeyChanges = Option<Vec<ChangedKey>>;
 
-/// A question that does not wait for news.
+/// A question that does not wait for changes.
 pub struct Urgent {
     pub member: NodeId,
     pub round: u64,

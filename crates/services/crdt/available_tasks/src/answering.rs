@@ -6,11 +6,11 @@ use bytes::Bytes;
 use crdt_leaderless::{Answer, Question};
 use std::time::Duration;
 
-/// How long a question is held back if there is no news.
+/// How long a question is held back if there are no changes.
 pub const HELD: Duration = Duration::from_millis(1000);
 
-/// Answers a question of another member. Waits for a while if there is no news for it. `None` if
-/// the question or the engine cannot be read.
+/// Answers a question of another member. Waits for a while if there are no changes for it. `None`
+/// if the question or the engine cannot be read.
 pub async fn answer(host: &impl Host, question: Bytes) -> Option<Answer> {
     let question = Question::decode(question).ok()?;
     if let Question::Probe { member } = question {

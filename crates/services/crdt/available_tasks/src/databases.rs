@@ -15,7 +15,7 @@ pub type Words = Vec<Bytes>;
 
 /// The caller checks rights. An error is a text as Redis' clients get it.
 pub trait Databases: Send + Sync {
-    /// Whether a database is available and no view. Waits a moment for news of its declaration.
+    /// Whether a database is available and no view. Waits a moment for its declaration.
     fn is_declared(&self, database: u8) -> Pending<bool>;
 
     /// Runs a command that only reads, on what is synced at this member.

@@ -1,5 +1,5 @@
 //! Gossip: asks each other member for what this one lacks, again and again. The other member holds
-//! a question back until it has news, so changes travel at once and idle members are quiet.
+//! a question back until it has changes, so changes travel at once and idle members are quiet.
 
 use crate::host::{Host, Watched, until, within};
 use crate::{HELD, reach};

@@ -2,7 +2,7 @@
 //! al. 1995; Dynamo, 2007).
 //!
 //! Only answers tell what another member has. Questions to one member may overlap: some wait for
-//! news, and those of quorum calls do not. Within one process, what a member has only grows.
+//! changes, and those of quorum calls do not. Within one process, what a member has only grows.
 
 use crate::{Answer, Dot, Question, ReadUpTo, Vector};
 use bytes::Bytes;

@@ -190,7 +190,7 @@ impl Merger {
     }
 
     /// Writes the values of a key again, so that an expiry elsewhere spares them. They keep their
-    /// stamps, as they are no news. Counters and large structures are left as they are.
+    /// stamps, as they are not new. Counters and large structures are left as they are.
     fn touch(&mut self, key: &Bytes, head: &Head) -> Checked<()> {
         if head.elements() > TOUCHED_MAX {
             return Ok(());

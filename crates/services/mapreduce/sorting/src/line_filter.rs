@@ -125,8 +125,8 @@ impl<'a> LineFilter<'a> {
         // Each byte after the one before it.
         let pairs = || std::iter::once(&before).chain(bytes).zip(bytes);
         if !self.normalizes {
-            let is_news = has_cr && !self.warnings.contains(&Warning::CrLf);
-            if is_news && pairs().any(|pair| pair == (&b'\r', &b'\n')) {
+            let is_new = has_cr && !self.warnings.contains(&Warning::CrLf);
+            if is_new && pairs().any(|pair| pair == (&b'\r', &b'\n')) {
                 self.warnings.insert(Warning::CrLf);
             }
             let so_far = self.has_only_cr.filter(|_| !bytes.contains(&b'\n'));

@@ -246,14 +246,14 @@ impl Connection {
             let passed = self.shared.notifications.passed(self.registration.number, at);
             let _ = Box::pin(timeout(OWN_NOTIFICATIONS, passed)).await;
         }
-        let news = self.inbox.take();
-        if news.is_empty() {
+        let notifications = self.inbox.take();
+        if notifications.is_empty() {
             return Ok(());
         }
         if let Err(error) = self.check_access(PermissionKind::Read) {
             return Err(self.dismiss(error.code, &error.message).await);
         }
-        news.iter().for_each(|one| backend::put_notification(&mut self.out, one));
+        notifications.iter().for_each(|one| backend::put_notification(&mut self.out, one));
         Ok(())
     }
 

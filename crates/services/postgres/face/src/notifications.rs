@@ -12,7 +12,7 @@ use sql_tasks::SessionList;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use table_tasks::{News, Notification, Tables};
+use table_tasks::{Notification, NotificationBatch, Tables};
 use tasks::SharedHost;
 use tokio::sync::{Notify, watch};
 
@@ -32,7 +32,7 @@ pub(crate) struct Notifications {
 #[derive(Default)]
 struct State {
     listeners: BTreeMap<u64, Listener>,
-    /// Where the next news begin.
+    /// Where the next notifications begin.
     next: FeedPosition,
 }
 
@@ -48,7 +48,7 @@ struct Listener {
 #[derive(Default)]
 pub(crate) struct Inbox {
     waiting: Mutex<(Vec<Arc<Notification>>, usize)>,
-    pub(crate) news: Notify,
+    pub(crate) changes: Notify,
 }
 
 impl Inbox {
@@ -69,7 +69,7 @@ impl Inbox {
         waiting.0.push(notification);
         let fits = waiting.1 <= INBOX_BYTES_MAX;
         drop(waiting);
-        self.news.notify_one();
+        self.changes.notify_one();
         fits
     }
 }
@@ -114,8 +114,13 @@ impl Notifications {
         }
     }
 
-    /// Passes on news. Returns the sessions that would miss some, or whose database was renamed.
-    fn pass_on(&self, News { told, next, missed }: News, from: &FeedPosition) -> Vec<u64> {
+    /// Passes on notifications. Returns the sessions that would miss some, or whose database was
+    /// renamed.
+    fn pass_on(
+        &self,
+        NotificationBatch { told, next, missed }: NotificationBatch,
+        from: &FeedPosition,
+    ) -> Vec<u64> {
         let state = &mut *self.state();
         let mut lost = Vec::new();
         for (position, notification) in told {
@@ -174,9 +179,9 @@ pub(crate) async fn follow(
             notifications.has_listeners.notified().await;
             continue;
         }
-        match tables.news(&*host, &from).await {
-            Ok(news) => {
-                let lost = notifications.pass_on(news, &from);
+        match tables.notifications(&*host, &from).await {
+            Ok(batch) => {
+                let lost = notifications.pass_on(batch, &from);
                 lost.into_iter().for_each(|session| sessions.end(session));
             }
             Err(why) => {
@@ -198,9 +203,9 @@ mod tests {
         (position, Notification { database: 1, process_id: 7, channel, payload })
     }
 
-    fn news(all: &[Told], next: u64) -> News {
+    fn batch(all: &[Told], next: u64) -> NotificationBatch {
         let next = FeedPosition { at: Timestamp(next), key: LAST_KEY };
-        News { told: all.to_vec(), next, missed: None }
+        NotificationBatch { told: all.to_vec(), next, missed: None }
     }
 
     fn payloads(inbox: &Inbox) -> Vec<String> {
@@ -215,14 +220,14 @@ mod tests {
         notifications.listen(1, (1, &since(5)), &one);
         let from = notifications.state().next.clone();
         let all = [told(5, "a"), told(6, "a"), told(7, "b"), told(8, "a")];
-        assert!(notifications.pass_on(news(&all[..2], 7), &from).is_empty());
+        assert!(notifications.pass_on(batch(&all[..2], 7), &from).is_empty());
         assert_eq!(payloads(&one), ["6"]);
 
         // It has asked before the first one was told.
         notifications.listen(2, (1, &since(5)), &other);
         let from = notifications.state().next.clone();
         assert_eq!(from.at, Timestamp(5));
-        notifications.pass_on(news(&all, 9), &from);
+        notifications.pass_on(batch(&all, 9), &from);
         assert_eq!(
             (payloads(&one), payloads(&other)),
             (vec!["8".into()], vec!["6".into(), "8".into()])
@@ -237,7 +242,7 @@ mod tests {
         let channels = BTreeMap::from([("a".to_owned(), Timestamp(5))]);
         notifications.listen(1, (1, &channels), &inbox);
         let from = notifications.state().next.clone();
-        let removed = News { missed: Some(Timestamp(8)), ..news(&[], 9) };
+        let removed = NotificationBatch { missed: Some(Timestamp(8)), ..batch(&[], 9) };
         assert_eq!(notifications.pass_on(removed, &from), [1]);
     }
 }

@@ -115,7 +115,7 @@ impl MachineKind for RowKind {
         Box::new(HorizonClock::new(self.retention))
     }
 
-    fn news_can_wait(&self) -> bool {
+    fn events_can_wait(&self) -> bool {
         true
     }
 
@@ -460,7 +460,7 @@ impl Machine for RowMachine {
         self.main.encode()
     }
 
-    fn news_for_leader(&mut self) -> Option<Parcel> {
+    fn events_for_leader(&mut self) -> Option<Parcel> {
         let clock = self.main.clock;
         (self.told.replace(clock) != Some(clock)).then(|| Parcel::new(clock))
     }

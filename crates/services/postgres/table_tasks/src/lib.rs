@@ -49,7 +49,7 @@ pub use commit_notices::Announcement;
 pub use first_group::FirstGroup;
 pub use holds::{HeldSnapshot, HoldLimits, SnapshotUse};
 pub use locks::{LockEnding, LockOwners, LockWish};
-pub use notifications::{News, Told, is_notification};
+pub use notifications::{NotificationBatch, Told, is_notification};
 pub use outbox::{Notification, PendingCopy, last_rounds};
 pub use repair::{
     Findings, Forecast, Repair, RepairError, RepairOptions, TornTransactions, UnusedStorages,

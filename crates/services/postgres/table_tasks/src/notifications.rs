@@ -22,7 +22,7 @@ pub type Told = (FeedPosition, Notification);
 
 /// What a node has to tell its listeners.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct News {
+pub struct NotificationBatch {
     pub told: Vec<Told>,
     /// Where the next ones begin.
     pub next: FeedPosition,
@@ -55,7 +55,11 @@ impl Tables {
     ///
     /// # Errors
     /// One sentence: why nothing can be read now.
-    pub async fn news(&self, host: &dyn Host, after: &FeedPosition) -> Result<News, String> {
+    pub async fn notifications(
+        &self,
+        host: &dyn Host,
+        after: &FeedPosition,
+    ) -> Result<NotificationBatch, String> {
         let first = self.first().ok_or("the tables were never read")?;
         let seen = host.visible(first);
         let from = after.clone();
@@ -85,7 +89,7 @@ impl Tables {
             Some((position, notification))
         });
         let missed = (after.at < removed).then_some(removed);
-        Ok(News { told: told.collect(), next: feed.next, missed })
+        Ok(NotificationBatch { told: told.collect(), next: feed.next, missed })
     }
 }
 

@@ -115,7 +115,7 @@ async fn deliver(
             }
             Action::Rest => {
                 host.pause(RELAY_REST).await;
-                hear(&mut relay, &mut under_way, news(host, outbox, seen)).await?;
+                hear(&mut relay, &mut under_way, next_change(host, outbox, seen)).await?;
             }
         }
     }
@@ -182,7 +182,7 @@ async fn await_effects(
             host.idle(outbox, seen, slack).await;
         }
         if host.visible(outbox) == seen {
-            news(host, outbox, seen).await;
+            next_change(host, outbox, seen).await;
         }
         if host.now() >= until || host.leads(outbox).is_none() {
             return Ok(());
@@ -195,7 +195,7 @@ async fn await_effects(
 }
 
 /// Returns once the group has applied more, or after a while.
-async fn news(host: &dyn Host, outbox: GroupId, seen: LogIndex) {
+async fn next_change(host: &dyn Host, outbox: GroupId, seen: LogIndex) {
     first_of(host.applied_beyond(outbox, seen), host.pause(LEAD_INTERVAL)).await;
 }
 

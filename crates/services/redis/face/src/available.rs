@@ -10,7 +10,7 @@
 
 mod backup_part;
 mod catching_up;
-pub(crate) mod change_news;
+pub(crate) mod change_events;
 mod gossip_host;
 pub(crate) mod group;
 mod keeper_thread;
@@ -172,8 +172,8 @@ impl Available {
     /// Waits until this member has opened its copy. Before that, the engine may lack what was
     /// acknowledged before the last stop.
     async fn is_open(&self) -> bool {
-        let mut news = self.version.subscribe();
-        timeout(HELD, news.wait_for(|version| *version > 0)).await.is_ok()
+        let mut changes = self.version.subscribe();
+        timeout(HELD, changes.wait_for(|version| *version > 0)).await.is_ok()
     }
 
     /// Passes an input to the keeper. Returns false if that has ended.
@@ -224,8 +224,8 @@ impl Available {
     /// Returns true once this member knows that a database is available, and false if it does not
     /// hear so soon.
     pub(crate) async fn hears_of(&self, node: &NodeHandle, database: u8) -> bool {
-        let mut news = node.members();
-        let heard = news.wait_for(|_| self.is_available(database));
+        let mut changes = node.members();
+        let heard = changes.wait_for(|_| self.is_available(database));
         timeout(HELD, heard).await.is_ok()
     }
 

@@ -597,7 +597,7 @@ impl Connection {
         if !has_moved(&ending, database) {
             return ending;
         }
-        Box::pin(self.run_after_news(*only_reads, calls)).await.unwrap_or(ending)
+        Box::pin(self.run_after_events(*only_reads, calls)).await.unwrap_or(ending)
     }
 
     async fn write(&self, run: &Run) -> Result<Ending, String> {

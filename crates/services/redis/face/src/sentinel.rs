@@ -61,7 +61,7 @@ impl Face for SentinelFace {
 
 impl Names {
     fn note(&self, name: &Bytes) {
-        // Subscribers split the news at spaces, so such a name could give them another address.
+        // Subscribers split the event at spaces, so such a name could give them another address.
         if name.is_empty() || name.iter().any(u8::is_ascii_whitespace) {
             return;
         }

@@ -91,7 +91,7 @@ impl Connection {
             return Err(why);
         }
         if self.shared.slots.is_none() {
-            available::change_news::begin(&self.node, &self.shared);
+            available::change_events::begin(&self.node, &self.shared);
         }
         Ok(())
     }
@@ -116,7 +116,7 @@ impl Connection {
 
     fn put_message(&mut self, heard: Heard) {
         let Heard { topic, subscribed, message } = heard;
-        // The news of a Sentinel are for all who have logged in, as is a general distrust.
+        // The events of a Sentinel are for all who have logged in, as is a general distrust.
         let is_general = self.shared.sentinel.is_some() && message.channel == SWITCHED
             || topic == Topic::Changes && message.changed_keys().is_none();
         if !is_general && !self.may_hear(message.database) {

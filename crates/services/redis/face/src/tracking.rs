@@ -115,7 +115,7 @@ impl Connection {
         let is_alone = self.shared.available.is_available(self.session.database);
         if is_alone {
             self.listen();
-            available::change_news::begin(&self.node, &self.shared);
+            available::change_events::begin(&self.node, &self.shared);
         } else if let Err(why) = self.begin_listening().await {
             return error(why);
         }

@@ -69,14 +69,14 @@ async fn overview(
     question: &Question,
 ) -> Result<Value, ReportError> {
     let only: Option<String> = question.optional("namespace")?;
-    let (mut news, is_used) =
+    let (mut changes, is_used) =
         (shared.censuses.latest.subscribe(), shared.group.known(node).is_some());
     if is_used {
         shared.censuses.wanted.notify_one();
         let is_whole = |all: &BTreeMap<String, Arc<Counted>>| all.values().any(|one| one.is_whole);
-        drop(timeout(FIRST_CENSUS_TIMEOUT, news.wait_for(is_whole)).await);
+        drop(timeout(FIRST_CENSUS_TIMEOUT, changes.wait_for(is_whole)).await);
     }
-    let latest = news.borrow().clone();
+    let latest = changes.borrow().clone();
     let namespaces = latest.iter().map(|(name, counted)| namespace(name, counted));
     let (namespaces, _) = first_rows(namespaces, LISTED_BYTES);
     let shown = || latest.iter().filter(|(name, _)| only.as_ref().is_none_or(|only| only == *name));

@@ -4,8 +4,8 @@ use crate::calls::CALLS;
 use crate::census;
 use crate::console;
 use crate::dispatch::Dispatch;
+use crate::events;
 use crate::initial_setup::{self, InitialSetup};
-use crate::news;
 use crate::shared::Shared;
 use grpc::{Answer, Handler};
 use node::{
@@ -47,8 +47,8 @@ impl Face for TemporalFace {
     fn tasks(&self, node: NodeHandle) -> Vec<Pin<Box<dyn Future<Output = ()> + Send>>> {
         let shared = || Arc::clone(&self.shared);
         vec![
-            Box::pin(news::follow(node.clone(), shared())),
-            Box::pin(news::report(node.clone(), shared())),
+            Box::pin(events::follow(node.clone(), shared())),
+            Box::pin(events::report(node.clone(), shared())),
             Box::pin(census::run(node, shared())),
         ]
     }

@@ -36,7 +36,10 @@ pub(crate) async fn get(
         } else {
             page(reader, place, count, waits)?
         };
-        Ok(Looked { has_news: !events.is_empty() || next.is_none(), answer: answer(events, next) })
+        Ok(Looked {
+            has_events: !events.is_empty() || next.is_none(),
+            answer: answer(events, next),
+        })
     };
     let first = shared.read(node, move |reader: &Reader| {
         let place = if request.next_page_token.is_empty() {
@@ -59,7 +62,7 @@ pub(crate) async fn get(
         changed.as_mut().enable();
         let place = place.clone();
         let looked = shared.read_heard(node, move |reader: &Reader| find(reader, &place)).await?;
-        if looked.has_news || Instant::now() >= until {
+        if looked.has_events || Instant::now() >= until {
             return Ok(looked.answer);
         }
         let _ = timeout_at(until, changed).await;
@@ -70,7 +73,7 @@ pub(crate) async fn get(
 struct Looked {
     answer: Bytes,
     /// Whether it is of use to a caller that waits.
-    has_news: bool,
+    has_events: bool,
 }
 
 /// Serves a page of a run's history from its end.

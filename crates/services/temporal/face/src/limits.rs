@@ -29,7 +29,7 @@ pub(crate) const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a new leader that does not know the date yet is asked again, and for how long.
 pub(crate) const EARLY_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) const EARLY_TIME: Duration = Duration::from_secs(5);
-/// How often a member without a copy of the group looks for news.
+/// How often a member without a copy of the group looks for events.
 pub(crate) const REMOTE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Most events of one page if the client does not say.

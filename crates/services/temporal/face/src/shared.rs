@@ -22,7 +22,7 @@ use structures::{Reader, frame};
 use tokio::sync::{Notify, OnceCell, oneshot};
 use tokio::time::Instant;
 use tonic::Status;
-use workflows::notices::News;
+use workflows::notices::NoticeBatch;
 use workflows::{Answer, Ask, Call, Given};
 
 pub(crate) struct Shared {
@@ -46,7 +46,7 @@ pub(crate) struct Shared {
     pub(crate) is_prepared: OnceCell<()>,
 }
 
-/// Clients that wait for news of the group.
+/// Clients that wait for events of the group.
 #[derive(Default)]
 struct Waiting {
     by_ticket: HashMap<u64, oneshot::Sender<Answer>>,
@@ -54,20 +54,20 @@ struct Waiting {
     instances: HashMap<u64, String>,
     /// For a run's events, with the number of those who wait.
     by_run: HashMap<u64, (usize, Arc<Notify>)>,
-    /// Up to which decision the news are known.
+    /// Up to which decision the events are known.
     seen: u64,
     /// A worker has left while no leader answered. The group may still give it a task.
     has_strays: bool,
 }
 
 impl Waiting {
-    /// Serves those whom the news name. Returns tasks for workers that have left meanwhile: others
-    /// must get them.
-    fn hear(&mut self, news: News, face: u64) -> Vec<Given> {
+    /// Serves those whom the events name. Returns tasks for workers that have left meanwhile:
+    /// others must get them.
+    fn hear(&mut self, batch: NoticeBatch, face: u64) -> Vec<Given> {
         let is_first = self.seen == 0;
-        self.seen = news.seen.max(self.seen);
+        self.seen = batch.seen.max(self.seen);
         let mut unclaimed = Vec::new();
-        for notice in news.notices {
+        for notice in batch.notices {
             for served in notice.served.into_iter().filter(|served| served.face == face) {
                 let answer = served.answer.unwrap_or_default();
                 let unheard = match self.by_ticket.remove(&served.ticket) {
@@ -86,7 +86,7 @@ impl Waiting {
                 }
             }
         }
-        if news.missed && !is_first {
+        if batch.missed && !is_first {
             // Those whose senders are dropped ask again.
             self.by_ticket.clear();
             self.by_run.values().for_each(|(_, changed)| changed.notify_waiters());
@@ -162,7 +162,7 @@ impl Shared {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether workers wait here, and whether there is another reason to follow the news.
+    /// Whether workers wait here, and whether there is another reason to follow the events.
     pub(crate) fn is_awaited(&self) -> (bool, bool) {
         let waiting = self.waiting();
         (!waiting.by_ticket.is_empty(), !waiting.by_run.is_empty() || waiting.has_strays)
@@ -204,8 +204,8 @@ impl Shared {
     /// tasks of workers that have left: see [`crate::polls::pass_on`].
     pub(crate) fn deliver(&self, reader: &Reader) -> Result<Vec<Given>, store::StoreFailure> {
         let mut waiting = self.waiting();
-        let news = workflows::notices::since(reader, waiting.seen)?;
-        Ok(waiting.hear(news, self.face))
+        let batch = workflows::notices::since(reader, waiting.seen)?;
+        Ok(waiting.hear(batch, self.face))
     }
 
     /// Says who asks, and what time it is here.
@@ -264,8 +264,8 @@ impl Shared {
         self.read_in(node, self.caught_up(node).await?, read).await
     }
 
-    /// Reads the state with what this node has heard of: news, and the answers to its own requests.
-    /// That costs no question to the leader.
+    /// Reads the state with what this node has heard of: events, and the answers to its own
+    /// requests. That costs no question to the leader.
     pub(crate) async fn read_heard<T: Send + 'static>(
         &self,
         node: &NodeHandle,
@@ -366,7 +366,7 @@ mod tests {
         waiting.by_ticket.insert(2, sender);
         drop(left);
         let notices = vec![told(1), told(2), told(3)];
-        let unclaimed = waiting.hear(News { seen: 5, missed: false, notices }, 7);
+        let unclaimed = waiting.hear(NoticeBatch { seen: 5, missed: false, notices }, 7);
         assert_eq!(here.try_recv().map(|answer| answer.given[0].run), Ok(1));
         assert_eq!(unclaimed.iter().map(|given| given.run).collect::<Vec<_>>(), [2, 3]);
     }
@@ -381,7 +381,7 @@ mod tests {
             served
         });
         let notices = vec![Notice { ended_workers: vec!["a".to_owned()], ..Notice::default() }];
-        waiting.hear(News { seen: 5, missed: false, notices }, 7);
+        waiting.hear(NoticeBatch { seen: 5, missed: false, notices }, 7);
         assert_eq!(ending.try_recv(), Err(oneshot::error::TryRecvError::Closed));
         assert_eq!(other.try_recv(), Err(oneshot::error::TryRecvError::Empty));
     }
@@ -394,7 +394,8 @@ mod tests {
             waiting.by_ticket.insert(ticket, sender);
             served
         });
-        let unclaimed = waiting.hear(News { seen: 9, missed: true, notices: vec![told(1)] }, 7);
+        let unclaimed =
+            waiting.hear(NoticeBatch { seen: 9, missed: true, notices: vec![told(1)] }, 7);
         assert_eq!(unclaimed, []);
         assert_eq!(given.try_recv().map(|answer| answer.given.len()), Ok(1));
         assert_eq!(other.try_recv(), Err(oneshot::error::TryRecvError::Closed));

@@ -16,7 +16,7 @@ use structures::Reader;
 
 /// What a member has missed or has to tell.
 #[derive(Debug, Default)]
-pub struct News {
+pub struct NoticeBatch {
     /// Everything up to this decision is known now.
     pub seen: u64,
     /// Some are gone, but for their tasks.
@@ -28,23 +28,23 @@ pub struct News {
 ///
 /// # Errors
 /// The node must stop.
-pub fn since(reader: &Reader, seen: u64) -> Result<News, StoreFailure> {
+pub fn since(reader: &Reader, seen: u64) -> Result<NoticeBatch, StoreFailure> {
     let last = reader.progress().number;
-    let mut news = News { seen: last, ..News::default() };
+    let mut batch = NoticeBatch { seen: last, ..NoticeBatch::default() };
     if seen >= last {
-        return Ok(news);
+        return Ok(batch);
     }
     for pair in reader.scan(&names::notice(seen + 1), &after_prefix(names::NOTICES)) {
         let kept = Kept::decode(pair?.1).map_err(|_| reader.corrupt("a notice"))?;
-        news.missed |= kept.forgotten > seen;
-        news.notices.extend(kept.notice);
+        batch.missed |= kept.forgotten > seen;
+        batch.notices.extend(kept.notice);
     }
-    if news.missed {
+    if batch.missed {
         for pair in reader.scan(&names::unheard(seen + 1), &after_prefix(names::UNHEARD)) {
-            news.notices.push(Notice::decode(pair?.1).map_err(|_| reader.corrupt("a notice"))?);
+            batch.notices.push(Notice::decode(pair?.1).map_err(|_| reader.corrupt("a notice"))?);
         }
     }
-    Ok(news)
+    Ok(batch)
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -145,7 +145,7 @@ pub(crate) struct RunRecord {
     pub(crate) forgotten_by: Vec<u64>,
     #[prost(uint64, tag = "46")]
     pub(crate) forgotten_in: u64,
-    /// Its last task could not close it, because news had come (`held_signals`).
+    /// Its last task could not close it, because events had come (`held_signals`).
     #[prost(bool, tag = "47")]
     pub(crate) has_tried_to_close: bool,
     /// Bytes of the signals of other runs that wait for the end of the next task.

@@ -87,7 +87,7 @@ impl Healer {
                 (None, None) => {
                     attempts = Attempts::default();
                     self.damage().is_lasting.store(false, Ordering::Release);
-                    self.damage().news.notified().await;
+                    self.damage().changes.notified().await;
                     continue;
                 }
                 (None, Some(_)) if self.engine.has_suspicion() => {}
@@ -229,7 +229,7 @@ impl Healer {
 
     /// Keeps the addresses of the members in the data directory.
     async fn remember_members(&self) {
-        let mut news = self.node.shared.member_list.subscribe();
+        let mut changes = self.node.shared.member_list.subscribe();
         let places = |known: &[KnownMember]| {
             let mut places: Vec<_> =
                 known.iter().map(|one| (one.id, one.address.clone())).collect();
@@ -239,20 +239,20 @@ impl Healer {
         let mut remembered = places(&self.directory.known_members());
         loop {
             let mut known = Vec::new();
-            for listed in &news.borrow_and_update().members {
+            for listed in &changes.borrow_and_update().members {
                 let address = listed.member.peer_addresses.first().map(|url| bare(url).to_owned());
                 let id = listed.member.id;
                 known.extend(address.map(|address| KnownMember { id, address, is_founder: false }));
             }
             // Before the first entries are applied, the list has only those that have started.
-            let has_table = news.borrow().changed_at > 0;
+            let has_table = changes.borrow().changed_at > 0;
             if has_table && !known.is_empty() && places(&known) != remembered {
                 remembered = places(&known);
                 if let Err(sentence) = self.directory.remember_members(known) {
                     tracing::warn!("{sentence}");
                 }
             }
-            if news.changed().await.is_err() {
+            if changes.changed().await.is_err() {
                 return;
             }
         }

@@ -444,8 +444,8 @@ impl Replica {
 
     fn on_new_view(&mut self, new_view: Signed<NewView>, out: &mut Out) {
         let view = new_view.value().view;
-        let is_news = view > self.view || (view == self.view && self.is_changing);
-        if is_news
+        let is_new = view > self.view || (view == self.view && self.is_changing);
+        if is_new
             && new_view.signer() == leader(&self.setup, view)
             && new_view.value().is_valid(&self.setup)
         {
@@ -519,8 +519,8 @@ impl Replica {
     fn on_committed(&mut self, certificates: Vec<Certificate>, out: &mut Out) {
         for certificate in certificates {
             let sequence = certificate.proposal.sequence();
-            let is_news = self.log.get(&sequence).is_none_or(|slot| slot.committed.is_none());
-            if is_news
+            let is_new = self.log.get(&sequence).is_none_or(|slot| slot.committed.is_none());
+            if is_new
                 && self.is_in_window(sequence)
                 && certificate.proves(Phase::Commit, &self.setup)
             {

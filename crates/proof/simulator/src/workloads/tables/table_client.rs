@@ -132,7 +132,7 @@ impl TableClient {
     }
 
     /// Whether the next statement reads what is committed by now.
-    fn wants_news(&self) -> bool {
+    fn wants_events(&self) -> bool {
         let is_renewed = self.isolation == Isolation::ReadCommitted && !self.repeats;
         self.transaction.is_none() || is_renewed
     }
@@ -247,7 +247,7 @@ impl Client for TableClient {
     fn request(&mut self, _: Instant, _: &mut Judges) -> Request {
         let action = match self.asking.take() {
             Some(call) => Action::call(call),
-            None if self.wants_news() => {
+            None if self.wants_events() => {
                 Action::call(TableCall::Read(Arc::clone(&self.wait_reason), self.attempts.clone()))
             }
             None => Action::Look,

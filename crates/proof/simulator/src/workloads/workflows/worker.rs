@@ -123,7 +123,7 @@ pub(crate) struct WorkflowWorker {
     /// The last thing that it asked the leader for.
     asked: Option<Asked>,
     held: Held,
-    /// Up to which decision it has heard the news.
+    /// Up to which decision it has heard the events.
     seen: u64,
 }
 
@@ -260,9 +260,10 @@ impl WorkflowWorker {
         let reader = Reader::open(&state.0, group).expect("memory does not fail");
         if let Held::Place { ticket, looks, .. } = &mut self.held {
             *looks += 1;
-            let news = workflows::notices::since(&reader, self.seen).expect("memory does not fail");
+            let batch =
+                workflows::notices::since(&reader, self.seen).expect("memory does not fail");
             let face = 1000 + self.number;
-            let mut served = news.notices.into_iter().flat_map(|notice| notice.served);
+            let mut served = batch.notices.into_iter().flat_map(|notice| notice.served);
             let mine = served.find(|served| served.face == face && served.ticket == *ticket);
             let Some(answer) = mine.and_then(|served| served.answer) else { return Ok(()) };
             self.held = answer.given.into_iter().next().map_or(Held::Nothing, Held::Given);

@@ -260,11 +260,11 @@ impl Machines {
             self.node.set_accounts(Arc::clone(Keyspace::of(machine).accounts()));
         }
         // Before the request is answered: a watch that is created afterwards must not see it.
-        self.node.hear(&applied.news);
+        self.node.hear(&applied.events);
         // Otherwise later, or never.
         if !self.mood.lock().expect("no test panics with it").keeps_superseded {
             while machine.background_step(usize::MAX).expect("memory does not fail") {}
-            self.node.hear(&machine.news());
+            self.node.hear(&machine.events());
         }
         applied.answers.pop().map(|answered| answered.outcome)
     }

@@ -5,7 +5,7 @@ use crate::wire::pb;
 use bytes::Bytes;
 use etcd_api::etcdserverpb::kv_client::KvClient;
 use etcd_api::etcdserverpb::maintenance_client::MaintenanceClient;
-use keyspace::News;
+use keyspace::KeyspaceEvent;
 use node::BackupFile;
 use store::Parcel;
 use tonic::Code;
@@ -272,7 +272,7 @@ fn a_physical_compaction_is_awaited_until_the_callers_deadline() {
         let compacted = tokio::spawn(async move { client.compact(compact).await });
         // Longer than any other request may take.
         tokio::time::sleep(std::time::Duration::from_secs(6)).await;
-        core.node.hear(&[Parcel::new(News::Compacted { revision: 3 })]);
+        core.node.hear(&[Parcel::new(KeyspaceEvent::Compacted { revision: 3 })]);
         compacted.await.unwrap().expect("the log took it long ago");
     });
 }

@@ -1,5 +1,5 @@
 //! Fetch sessions (KIP-227): a consumer names all of its partitions once, then only what changes,
-//! and is told only of partitions with news.
+//! and is told only of partitions with changes.
 //!
 //! A session belongs to a connection. A client that connects again names its partitions again, and
 //! so does one with more partitions than are remembered.
@@ -48,7 +48,7 @@ pub(crate) struct FetchSessions {
 pub(crate) enum Extent {
     Everything,
     /// Only partitions with records, errors or other offsets than before.
-    News,
+    Changes,
 }
 
 impl FetchSessions {
@@ -73,7 +73,7 @@ impl FetchSessions {
                     self.current = None;
                     return Err(ErrorCode::FetchSessionIdNotFound);
                 }
-                return Ok((session.whole(request), Extent::News));
+                return Ok((session.whole(request), Extent::Changes));
             }
         }
         Ok((request, Extent::Everything))
@@ -239,8 +239,8 @@ mod tests {
         assert_eq!(asked(&second.0), [(1, 5), (2, 5), (0, 6)], "each has its turn");
         let same = response(&[(1, 5, false), (2, 5, false), (0, 6, false)]);
         assert_eq!(told(&mut sessions, second.1, same), [0; 0]);
-        let news = response(&[(1, 5, false), (2, 7, false), (0, 7, true)]);
-        assert_eq!(told(&mut sessions, second.1, news), [2, 0]);
+        let changes = response(&[(1, 5, false), (2, 7, false), (0, 7, true)]);
+        assert_eq!(told(&mut sessions, second.1, changes), [2, 0]);
 
         let repeated = sessions.begin(request((1, 1), &[]), &room);
         assert_eq!(repeated.err(), Some(ErrorCode::InvalidFetchSessionEpoch));

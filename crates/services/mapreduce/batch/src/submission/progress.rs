@@ -146,8 +146,8 @@ impl Progress {
                 }
                 page => page?,
             };
-            // The first page is the past, whose repetitions are no news.
-            let is_news = progress.is_some() && reading == Reading::Aloud;
+            // The first page is the past, whose repetitions are not reported.
+            let is_new = progress.is_some() && reading == Reading::Aloud;
             for event in page.history.unwrap_or_default().events {
                 let Some(Progress { state, .. }) = &mut progress else {
                     let no_job = || BatchError::Failed(format!("the workflow {job} is no job"));
@@ -155,7 +155,7 @@ impl Progress {
                     progress = Some(Progress { job: job.to_owned(), state });
                     continue;
                 };
-                for Repetition { task, cause } in state.apply(&event).iter().filter(|_| is_news) {
+                for Repetition { task, cause } in state.apply(&event).iter().filter(|_| is_new) {
                     let cause = cause.to_string();
                     let cause = cause.split("; its last words").next().unwrap_or_default();
                     screen.note(&format!("{} runs again: {cause}", state.task_name(*task)));

@@ -39,7 +39,7 @@ impl Connection {
                 biased;
                 () = termination.told() => Alarm::End,
                 () = node.stopping() => Alarm::End,
-                () = inbox.news.notified() => Alarm::Notifications,
+                () = inbox.changes.notified() => Alarm::Notifications,
             }
         })
     }

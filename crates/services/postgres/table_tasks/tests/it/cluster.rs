@@ -76,7 +76,7 @@ struct Copies {
     leads: bool,
     /// Groups that it has no copy of, and reads at the first member.
     remote: BTreeSet<GroupId>,
-    news: Vec<(GroupId, LogIndex, Filler<()>)>,
+    change_waiters: Vec<(GroupId, LogIndex, Filler<()>)>,
     /// What answers the calls of others.
     tables: Option<Arc<Tables>>,
     /// No call comes through, neither to it nor from it.
@@ -201,12 +201,12 @@ impl State {
         }
         machine.background_step(100).expect("memory does not fail");
         let applied = machine.applied().index;
-        copies.news.retain(|(of, index, slot)| {
-            let is_news = *of == group && applied > *index;
-            if is_news {
+        copies.change_waiters.retain(|(of, index, slot)| {
+            let is_new = *of == group && applied > *index;
+            if is_new {
                 slot.fill(());
             }
-            !is_news && slot.is_awaited()
+            !is_new && slot.is_awaited()
         });
         last
     }
@@ -295,7 +295,7 @@ impl Host for MemberHost {
         if state.members[self.member].remote.contains(&group) {
             return Box::pin(pending());
         }
-        state.members[self.member].news.push((group, index, filler));
+        state.members[self.member].change_waiters.push((group, index, filler));
         let now = state.now;
         state.at(now, Event::Follow { member: self.member, group });
         Box::pin(slot)
@@ -426,7 +426,7 @@ impl Cluster {
             machines: BTreeMap::new(),
             leads: member == 0,
             remote: BTreeSet::new(),
-            news: Vec::new(),
+            change_waiters: Vec::new(),
             tables: None,
             is_cut_off: false,
         };

@@ -100,7 +100,7 @@ fn no_snapshot_stays_open_for_long() {
     assert!(cluster.open_snapshots(0) > before);
     view.0.rest();
     assert_eq!(cluster.open_snapshots(0), before);
-    // This one is used again until there is news.
+    // This one is used again until the group changes.
     let is_written = || client.tables.is_written_after(&*client.host, &rows[1], view.0.timestamp());
     assert!(!is_written() && !is_written());
     assert_eq!(cluster.open_snapshots(0), before + 1);

@@ -135,12 +135,12 @@ impl Host for GossipHost {
 }
 
 fn watched<T: Send + Sync + 'static, V>(
-    mut news: watch::Receiver<T>,
+    mut changes: watch::Receiver<T>,
     read: impl FnOnce(&T) -> V,
 ) -> Watched<V> {
-    let value = read(&news.borrow_and_update());
+    let value = read(&changes.borrow_and_update());
     let changed = async move {
-        if news.changed().await.is_err() {
+        if changes.changed().await.is_err() {
             // The node is ending, and this task with it.
             std::future::pending::<()>().await;
         }

@@ -90,7 +90,7 @@ impl Connection {
 
     /// Runs calls again that the strong databases have refused ([`has_moved`]), once this node has
     /// heard that their database is available. `None`: it does not hear so soon.
-    pub(crate) async fn run_after_news(
+    pub(crate) async fn run_after_events(
         &mut self,
         only_reads: bool,
         calls: &[Call],

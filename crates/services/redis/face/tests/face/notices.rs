@@ -54,7 +54,7 @@ fn clients_hear_when_keys_that_they_keep_have_changed() {
     other.say("set a 0");
     other.say("del a");
     assert_eq!(client.say("ping"), "+PONG", "version 2 has no place for news");
-    // The news can come late, so version 3 gets a connection that has read nothing.
+    // The events can come late, so version 3 gets a connection that has read nothing.
     let mut client = server.connect();
     client.say("hello 3");
     assert_eq!(client.say("client tracking on bcast"), "+OK");

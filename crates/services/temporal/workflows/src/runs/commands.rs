@@ -94,8 +94,8 @@ pub(crate) fn fail(work: &mut Work<'_>, token: &Token, mut failed: TaskFailed) -
 pub(crate) fn refuse(work: &mut Work<'_>, token: &Token, cause: i32, text: &str) -> Result<()> {
     let (run, task) = held(work, token)?;
     work.keep(run);
-    let has_news = cause == Cause::UnhandledCommand as i32;
-    if task.attempt != 1 && !has_news {
+    let has_events = cause == Cause::UnhandledCommand as i32;
+    if task.attempt != 1 && !has_events {
         return Ok(());
     }
     let info = ServerFailureInfo { non_retryable: false };
@@ -226,7 +226,7 @@ fn go_on(
     is_forced: bool,
     own: Option<&str>,
 ) -> Result<Option<Given>> {
-    let has_news = flush(work, run)? || !run.after_commands.is_empty();
+    let has_events = flush(work, run)? || !run.after_commands.is_empty();
     for event in std::mem::take(&mut run.after_commands) {
         run.add(event, work.now_ms);
     }
@@ -234,7 +234,7 @@ fn go_on(
         return Ok(None);
     }
     let mut given = None;
-    if has_news || is_forced {
+    if has_events || is_forced {
         given = schedule(work, run, own)?;
     }
     if run.record.task.is_none() && updates::are_waiting(work, run)? {
@@ -297,7 +297,8 @@ fn closes(command: &Command) -> bool {
     )
 }
 
-/// A run cannot close while it has not seen everything. A timer that is canceled first was no news.
+/// A run cannot close while it has not seen everything. A timer that is canceled first adds no
+/// event.
 fn check_closing(
     work: &Work<'_>,
     run: &Run,

@@ -1,6 +1,6 @@
 //! Held Signals: lets a busy run close.
 //!
-//! A task cannot close its run if news have come meanwhile, and under steady signals they always
+//! A task cannot close its run if events have come meanwhile, and under steady signals they always
 //! have. So after such a try, the next task runs undisturbed: callers are refused and their SDKs
 //! repeat the call, and the signals of other runs wait here. They reach the next run, if one
 //! follows.

@@ -268,8 +268,8 @@ impl Server {
 
     /// What this member was told last for a client of its own.
     pub(crate) fn served(&self, since: u64) -> Vec<Answer> {
-        let news = workflows::notices::since(&self.reader(), since).expect("it is readable");
-        let served = news.notices.into_iter().flat_map(|notice| notice.served);
+        let batch = workflows::notices::since(&self.reader(), since).expect("it is readable");
+        let served = batch.notices.into_iter().flat_map(|notice| notice.served);
         served.filter_map(|served| served.answer).collect()
     }
 

@@ -91,8 +91,8 @@ fn a_worker_that_ends_waits_for_no_task_and_gets_none() {
     let mut server = Server::new();
     let seen = server.reader().progress().number;
     server.end_worker("a");
-    let news = notices::since(&server.reader(), seen).expect("it is readable");
-    assert_eq!(news.notices[0].ended_workers, ["a"], "members wake its polls");
+    let batch = notices::since(&server.reader(), seen).expect("it is readable");
+    assert_eq!(batch.notices[0].ended_workers, ["a"], "members wake its polls");
     server.start("w");
     assert_eq!(server.poll_by("a"), Answer { has_worker_ended: true, ..Answer::default() });
     assert_eq!(server.poll_by("b").given.len(), 1);

@@ -1,4 +1,4 @@
-//! News: the changes that a keyspace reports to its host, in order, after a batch is in the engine.
+//! The changes that a keyspace reports to its host, in order, after a batch is in the engine.
 
 use crate::auth::Accounts;
 use crate::event::RevisionEvents;
@@ -6,7 +6,7 @@ use crate::range::Revision;
 use std::sync::Arc;
 
 #[derive(Clone, Debug)]
-pub enum News {
+pub enum KeyspaceEvent {
     /// Users or roles changed. The host must apply this to its permission checks before it sends
     /// replies or the events of the same batch.
     Accounts(Arc<Accounts>),
@@ -14,7 +14,7 @@ pub enum News {
     Changed {
         /// The current revision.
         revision: Revision,
-        /// The events of each revision since the last news of this kind.
+        /// The events of each revision since the last report of this kind.
         events: Arc<[RevisionEvents]>,
     },
     /// A snapshot replaced the keyspace, or there were too many events to keep in memory. Watchers
