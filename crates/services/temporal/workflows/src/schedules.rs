@@ -19,7 +19,7 @@ use crate::runs::starts::{self, Begun, Policies};
 use crate::runs::workflow_task::schedule as schedule_task;
 use crate::schedules::calendar::{Calendar, Next, STEPS_MAX, jitter_ms};
 use crate::versioning::routing::Course;
-use crate::work::{Deed, Work};
+use crate::work::{DeferredAction, Work};
 use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -413,8 +413,12 @@ fn fire(
             for running in &record.running {
                 let why = "by the schedule's overlap policy".to_owned();
                 let is_cancel = overlap == Overlap::CancelOther;
-                let deed = if is_cancel { Deed::Cancel(why) } else { Deed::Terminate(why) };
-                work.later_by_schedule(namespace, (id, record.number), running, deed);
+                let action = if is_cancel {
+                    DeferredAction::Cancel(why)
+                } else {
+                    DeferredAction::Terminate(why)
+                };
+                work.later_by_schedule(namespace, (id, record.number), running, action);
             }
         }
         _ => record.skipped += 1,

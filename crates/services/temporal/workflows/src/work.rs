@@ -55,15 +55,15 @@ pub(crate) struct Effect {
     pub(crate) on_workflow: String,
     #[prost(uint64, tag = "7")]
     pub(crate) on_run: u64,
-    #[prost(oneof = "Deed", tags = "8, 9, 10, 11, 12, 13, 14")]
-    pub(crate) deed: Option<Deed>,
+    #[prost(oneof = "DeferredAction", tags = "8, 9, 10, 11, 12, 13, 14")]
+    pub(crate) action: Option<DeferredAction>,
     /// What a child's parent says of it to people.
     #[prost(message, optional, tag = "15")]
     pub(crate) user_metadata: Option<UserMetadata>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
-pub(crate) enum Deed {
+pub(crate) enum DeferredAction {
     /// An encoded `SignalExternalWorkflowExecutionInitiatedEventAttributes`.
     #[prost(bytes = "bytes", tag = "8")]
     Signal(Bytes),
@@ -226,8 +226,14 @@ impl<'a> Work<'a> {
     }
 
     /// Something that `run` does to another run, once this one is kept.
-    pub(crate) fn later(&mut self, run: &Run, event_id: i64, on: (&str, u64), deed: Deed) {
-        self.later_with(run, event_id, on, deed, None);
+    pub(crate) fn later(
+        &mut self,
+        run: &Run,
+        event_id: i64,
+        on: (&str, u64),
+        action: DeferredAction,
+    ) {
+        self.later_with(run, event_id, on, action, None);
     }
 
     /// As [`Work::later`], with what is said to people.
@@ -236,7 +242,7 @@ impl<'a> Work<'a> {
         run: &Run,
         event_id: i64,
         on: (&str, u64),
-        deed: Deed,
+        action: DeferredAction,
         user_metadata: Option<UserMetadata>,
     ) {
         self.add_effect(Effect {
@@ -247,7 +253,7 @@ impl<'a> Work<'a> {
             event_id,
             on_workflow: on.0.to_owned(),
             on_run: on.1,
-            deed: Some(deed),
+            action: Some(action),
             user_metadata,
         });
     }
@@ -258,7 +264,7 @@ impl<'a> Work<'a> {
         namespace: u32,
         (schedule, number): (&str, u64),
         on: &ParentRecord,
-        deed: Deed,
+        action: DeferredAction,
     ) {
         self.add_effect(Effect {
             namespace,
@@ -266,7 +272,7 @@ impl<'a> Work<'a> {
             run: number,
             on_workflow: on.workflow.clone(),
             on_run: on.run,
-            deed: Some(deed),
+            action: Some(action),
             ..Effect::default()
         });
     }

@@ -218,7 +218,7 @@ fn tombstones_and_markers_stay_for_a_while() {
 
 /// What a client or the leader does.
 #[derive(Clone, Debug)]
-enum Deed {
+enum Action {
     Append(Vec<(u8, Value)>, bool),
     Transact(Vec<(u8, Value)>, bool),
     Compact,
@@ -226,18 +226,18 @@ enum Deed {
     Restart,
 }
 
-/// Deeds, each with one of several partitions.
-fn deeds() -> impl Strategy<Value = Vec<(usize, Deed)>> {
+/// Actions, each with one of several partitions.
+fn actions() -> impl Strategy<Value = Vec<(usize, Action)>> {
     let record = (0..6_u8, prop::option::weighted(0.8, prop::collection::vec(any::<u8>(), 0..9)));
     let records = prop::collection::vec(record, 1..6);
-    let deed = prop_oneof![
-        4 => (records.clone(), any::<bool>()).prop_map(|(it, zipped)| Deed::Append(it, zipped)),
-        2 => (records, any::<bool>()).prop_map(|(it, commits)| Deed::Transact(it, commits)),
-        2 => Just(Deed::Compact),
-        2 => (0..4_usize).prop_map(Deed::Clean),
-        1 => Just(Deed::Restart),
+    let action = prop_oneof![
+        4 => (records.clone(), any::<bool>()).prop_map(|(it, zipped)| Action::Append(it, zipped)),
+        2 => (records, any::<bool>()).prop_map(|(it, commits)| Action::Transact(it, commits)),
+        2 => Just(Action::Compact),
+        2 => (0..4_usize).prop_map(Action::Clean),
+        1 => Just(Action::Restart),
     ];
-    prop::collection::vec((0..PARTITIONS.len(), deed), 1..80)
+    prop::collection::vec((0..PARTITIONS.len(), action), 1..80)
 }
 
 /// What one partition must hold.
@@ -273,22 +273,22 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
     #[test]
     fn the_last_record_of_each_key_stays_whatever_interrupts_the_work(
-        deeds in deeds(),
+        actions in actions(),
         // Few keys make several passes.
         key_bytes in prop_oneof![1..400_usize, Just(usize::MAX)],
     ) {
         let _shrunk = ShrunkThresholds::new(&[(Threshold::CompactedKeyBytes, key_bytes)].into());
         let mut group = Group::new();
         let mut models = PARTITIONS.map(|_| Model::default());
-        for (at, deed) in deeds {
+        for (at, action) in actions {
             let (partition, model) = (PARTITIONS[at], &mut models[at]);
-            match deed {
-                Deed::Append(records, is_compressed) => {
+            match action {
+                Action::Append(records, is_compressed) => {
                     let batch = batch(&records, None, is_compressed);
                     let offset = append(&mut group, partition, batch);
                     model.log.extend((offset..).zip(records));
                 }
-                Deed::Transact(records, is_commit) => {
+                Action::Transact(records, is_commit) => {
                     let producer = (7, model.sequence);
                     let offset = transact((&mut group, partition), &records, producer, is_commit);
                     model.sequence += records.len() as i32;
@@ -297,16 +297,16 @@ proptest! {
                     }
                 }
                 // All tombstones stay, since the time does not pass.
-                Deed::Compact if !model.log.is_empty() => {
+                Action::Compact if !model.log.is_empty() => {
                     model.until = order(&mut group, partition, 5000).max(model.until);
                 }
-                Deed::Compact => {}
-                Deed::Clean(steps) => {
+                Action::Compact => {}
+                Action::Clean(steps) => {
                     for _ in 0..steps {
                         group.machine.background_step(2).expect("memory does not fail");
                     }
                 }
-                Deed::Restart => group = group.restarted(),
+                Action::Restart => group = group.restarted(),
             }
         }
         let copy = &mut group.copied();

@@ -16,7 +16,7 @@ use crate::runs::starts::{
 };
 use crate::runs::workflow_task::{hear, queue_named, schedule};
 use crate::versioning::routing::Course;
-use crate::work::{Deed, Effect, Work};
+use crate::work::{DeferredAction, Effect, Work};
 use prost::Message;
 use temporal_api::command::v1::StartChildWorkflowExecutionCommandAttributes;
 use temporal_api::common::v1::WorkflowType;
@@ -71,12 +71,12 @@ pub(crate) fn initiate(
         close_policy: initiated.parent_close_policy,
         ..ChildRecord::default()
     };
-    let deed = Deed::StartChild(initiated.encode_to_vec().into());
+    let action = DeferredAction::StartChild(initiated.encode_to_vec().into());
     let user_metadata = run.user_metadata.clone();
     let event_id = run.add(initiated.into(), work.now_ms);
     run.record.children += 1;
     work.put(run.part(Part::Child, event_id as u64), &child);
-    work.later_with(run, event_id, (&child.workflow, 0), deed, user_metadata);
+    work.later_with(run, event_id, (&child.workflow, 0), action, user_metadata);
     Ok(())
 }
 
@@ -263,13 +263,13 @@ fn forget(work: &mut Work<'_>, effect: &Effect) -> Result<Option<ChildRecord>> {
 pub(crate) fn tell_parent(work: &mut Work<'_>, run: &Run, closing: &Event) {
     if !run.record.schedule.is_empty() {
         let event = closing.clone().at(0, work.now_ms).encode_to_vec().into();
-        work.later(run, 0, (&run.record.schedule, 0), Deed::ScheduledClosed(event));
+        work.later(run, 0, (&run.record.schedule, 0), DeferredAction::ScheduledClosed(event));
     }
     let Some(parent) = run.record.parent.clone() else { return };
     let Some(event) = told(run, closing, parent.initiated_event_id) else { return };
     let event = event.at(0, work.now_ms).encode_to_vec().into();
     let on = (&parent.workflow[..], parent.run);
-    work.later(run, parent.initiated_event_id, on, Deed::ChildClosed(event));
+    work.later(run, parent.initiated_event_id, on, DeferredAction::ChildClosed(event));
 }
 
 fn told(run: &Run, closing: &Event, initiated_event_id: i64) -> Option<Event> {
@@ -379,12 +379,12 @@ pub(crate) fn part_with(work: &mut Work<'_>, run: &mut Run) -> Result<()> {
         if child.run == 0 {
             continue;
         }
-        let deed = match ParentClosePolicy::try_from(child.close_policy) {
+        let action = match ParentClosePolicy::try_from(child.close_policy) {
             Ok(ParentClosePolicy::Abandon) => continue,
-            Ok(ParentClosePolicy::RequestCancel) => Deed::Cancel(String::new()),
-            _ => Deed::Terminate("by parent close policy".to_owned()),
+            Ok(ParentClosePolicy::RequestCancel) => DeferredAction::Cancel(String::new()),
+            _ => DeferredAction::Terminate("by parent close policy".to_owned()),
         };
-        work.later(run, 0, (&child.workflow, 0), deed);
+        work.later(run, 0, (&child.workflow, 0), action);
     }
     run.record.children = 0;
     Ok(())

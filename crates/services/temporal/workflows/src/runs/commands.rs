@@ -22,7 +22,7 @@ use crate::runs::workflow_task::{
 };
 use crate::timers;
 use crate::versioning::routing::{self, Course};
-use crate::work::{Deed, Work};
+use crate::work::{DeferredAction, Work};
 use prost::Message;
 use structures::frame;
 use temporal_api::command::v1::command::Attributes as Command;
@@ -484,9 +484,9 @@ fn signal(
         header: command.header,
     };
     let named = SignalInitiated { namespace: run.record.namespace.clone(), ..initiated.clone() };
-    let deed = Deed::Signal(named.encode_to_vec().into());
+    let action = DeferredAction::Signal(named.encode_to_vec().into());
     let event_id = run.add(initiated.into(), work.now_ms);
-    work.later(run, event_id, ("", 0), deed);
+    work.later(run, event_id, ("", 0), action);
     Ok(())
 }
 
@@ -514,9 +514,9 @@ fn cancel_other(
         reason: command.reason,
     };
     let named = CancelInitiated { namespace: run.record.namespace.clone(), ..initiated.clone() };
-    let deed = Deed::RequestCancel(named.encode_to_vec().into());
+    let action = DeferredAction::RequestCancel(named.encode_to_vec().into());
     let event_id = run.add(initiated.into(), work.now_ms);
-    work.later(run, event_id, ("", 0), deed);
+    work.later(run, event_id, ("", 0), action);
     Ok(())
 }
 

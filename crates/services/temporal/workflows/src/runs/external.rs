@@ -10,7 +10,7 @@ use crate::runs::run::Run;
 use crate::runs::signals::{cancel, find_open, find_run, tell, terminate_run};
 use crate::runs::workflow_task::hear;
 use crate::schedules;
-use crate::work::{Deed, Effect, Work};
+use crate::work::{DeferredAction, Effect, Work};
 use prost::Message;
 use temporal_api::common::v1::WorkflowExecution;
 use temporal_api::enums::v1::{
@@ -29,30 +29,30 @@ use temporal_api::history::v1::{
 };
 
 pub(crate) fn carry_out(work: &mut Work<'_>, mut effect: Effect) -> Result<()> {
-    match effect.deed.take() {
-        Some(Deed::Signal(initiated)) => {
+    match effect.action.take() {
+        Some(DeferredAction::Signal(initiated)) => {
             let initiated = SignalInitiated::decode(initiated).unwrap_or_default();
             signal(work, &effect, initiated)
         }
-        Some(Deed::RequestCancel(initiated)) => {
+        Some(DeferredAction::RequestCancel(initiated)) => {
             let initiated = CancelInitiated::decode(initiated).unwrap_or_default();
             request_cancel(work, &effect, initiated)
         }
-        Some(Deed::StartChild(initiated)) => {
+        Some(DeferredAction::StartChild(initiated)) => {
             let initiated = StartChildWorkflowExecutionInitiatedEventAttributes::decode(initiated);
             children::start(work, &effect, initiated.unwrap_or_default())
         }
-        Some(Deed::ChildClosed(event)) => {
+        Some(DeferredAction::ChildClosed(event)) => {
             children::closed(work, &effect, &HistoryEvent::decode(event).unwrap_or_default())
         }
-        Some(Deed::Cancel(reason)) => {
+        Some(DeferredAction::Cancel(reason)) => {
             let Some(mut child) = child_of(work, &effect)? else { return Ok(()) };
             let asked = asked(&effect, reason);
             cancel(work, &mut child, "", asked)?;
             work.keep(child);
             Ok(())
         }
-        Some(Deed::Terminate(reason)) => {
+        Some(DeferredAction::Terminate(reason)) => {
             let Some(child) = child_of(work, &effect)? else { return Ok(()) };
             let terminated = WorkflowExecutionTerminatedEventAttributes {
                 reason,
@@ -61,7 +61,7 @@ pub(crate) fn carry_out(work: &mut Work<'_>, mut effect: Effect) -> Result<()> {
             };
             terminate_run(work, child, terminated)
         }
-        Some(Deed::ScheduledClosed(event)) => {
+        Some(DeferredAction::ScheduledClosed(event)) => {
             let event = HistoryEvent::decode(event).unwrap_or_default();
             let (schedule, workflow) = (&effect.on_workflow, &effect.workflow);
             schedules::on_closed(work, effect.namespace, schedule, workflow, &event)
@@ -136,8 +136,8 @@ fn signal(work: &mut Work<'_>, effect: &Effect, initiated: SignalInitiated) -> R
         work.keep(run);
     }
     if let Some(mut run) = found.take_if(|run| held_signals::is_closing(run)) {
-        let deed = Some(Deed::Signal(initiated.encode_to_vec().into()));
-        held_signals::hold(work, &mut run, &Effect { deed, ..effect.clone() })?;
+        let action = Some(DeferredAction::Signal(initiated.encode_to_vec().into()));
+        held_signals::hold(work, &mut run, &Effect { action, ..effect.clone() })?;
         work.keep(run);
         return Ok(());
     }
