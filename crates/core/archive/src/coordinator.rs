@@ -96,8 +96,8 @@ pub(crate) async fn run(host: &dyn Host, archiver: &Archiver, term: Term, gather
     let own =
         Coordinator { host, archiver, term, limits, state, has_cuts, has_fence: Notify::new() };
     let archiving = first_of(own.take_cuts(gather), first_of(own.publish(), own.order_bases()));
-    let upkeep = first_of(own.expire(), own.inspect());
-    Box::pin(first_of(archiving, first_of(own.report(), upkeep))).await;
+    let maintenance = first_of(own.expire(), own.inspect());
+    Box::pin(first_of(archiving, first_of(own.report(), maintenance))).await;
 }
 
 impl Coordinator<'_> {

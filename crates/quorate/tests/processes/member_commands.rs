@@ -59,7 +59,7 @@ fn a_learner_is_added_promoted_made_leader_moved_and_removed() {
 #[test]
 #[ignore = "processes"]
 fn the_history_is_compacted_and_each_member_defragmented() {
-    let scratch = Scratch::new("member-upkeep");
+    let scratch = Scratch::new("member-maintenance");
     let mut dev = Running::start(&["dev", "--json", "--offset", "880"], &scratch.0);
     let members = dev.members();
     let terminal = Terminal::at(&members[0].etcd);

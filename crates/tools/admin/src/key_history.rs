@@ -38,7 +38,7 @@ pub async fn compact(
 
 /// What each member is asked to do for itself.
 #[derive(Debug, Clone, Copy)]
-pub enum Upkeep {
+pub enum Maintenance {
     /// Rewrite its files without what was deleted.
     Defragment,
     /// End its alarm about the quota, and take writes until the state grows.
@@ -48,7 +48,7 @@ pub enum Upkeep {
 /// Asks one voter after the other. `done` hears the name and the outcome of each.
 pub async fn at_each_member(
     cluster: TargetCluster<'_>,
-    upkeep: Upkeep,
+    maintenance: Maintenance,
     mut done: impl FnMut(&str, Result<(), CommandError>),
 ) -> Result<(), CommandError> {
     let Answering { mut members, .. } = cluster.contact().await?;
@@ -56,14 +56,14 @@ pub async fn at_each_member(
     members.retain(|member| !member.is_learner && !member.name.is_empty());
     members.sort_by(|one, other| one.name.cmp(&other.name));
     for member in &members {
-        done(&member.name, at_member(cluster, upkeep, member).await);
+        done(&member.name, at_member(cluster, maintenance, member).await);
     }
     Ok(())
 }
 
 async fn at_member(
     cluster: TargetCluster<'_>,
-    upkeep: Upkeep,
+    maintenance: Maintenance,
     member: &Member,
 ) -> Result<(), CommandError> {
     let cluster = TargetCluster { endpoints: &member.client_ur_ls, ..cluster };
@@ -74,9 +74,9 @@ async fn at_member(
     };
     let work = async |channel| {
         let mut client = MaintenanceClient::new(channel);
-        match upkeep {
-            Upkeep::Defragment => drop(client.defragment(DefragmentRequest {}).await?),
-            Upkeep::Disarm => drop(client.alarm(disarm).await?),
+        match maintenance {
+            Maintenance::Defragment => drop(client.defragment(DefragmentRequest {}).await?),
+            Maintenance::Disarm => drop(client.alarm(disarm).await?),
         }
         Ok(())
     };

@@ -45,7 +45,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use admin::command_error::CommandError;
-use admin::key_history::Upkeep;
+use admin::key_history::Maintenance;
 use admin::target_cluster::TargetCluster;
 use clap::{CommandFactory, FromArgMatches};
 use local_cluster::member_process::Server;
@@ -165,8 +165,8 @@ fn run_task(binary: &'static dyn Binary, task: Task, notes: Vec<String>) -> Resu
         Task::Import(options) => imports::run(options),
         Task::Member(options) => member::run(options),
         Task::Compact(options) => key_history::compact(&options),
-        Task::Defrag(contact) => key_history::at_each_member(&contact, Upkeep::Defragment),
-        Task::Disarm(contact) => key_history::at_each_member(&contact, Upkeep::Disarm),
+        Task::Defrag(contact) => key_history::at_each_member(&contact, Maintenance::Defragment),
+        Task::Disarm(contact) => key_history::at_each_member(&contact, Maintenance::Disarm),
         Task::User(options) => user::run(options),
         Task::Role(options) => role::run(options),
         Task::Auth(options) => user::auth(&options),

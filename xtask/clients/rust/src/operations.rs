@@ -1,4 +1,4 @@
-//! What those who run a cluster ask of it: its members, their state, its upkeep.
+//! What those who run a cluster ask of it: its members, their state, its maintenance.
 
 use etcd_client::{
     AlarmAction, AlarmType, CompactionOptions, GetOptions, MemberAddOptions, PutOptions,

@@ -335,9 +335,9 @@ fn anonymous_callers_may_do_nothing_and_the_cluster_everything() {
     ] {
         assert_eq!(enter(&mut group, None, command.clone()), Err(empty), "{command:?}");
     }
-    let upkeep = Command::Compact { revision: 2 };
-    assert_eq!(as_ann(&mut group, upkeep.clone()), Err(DENIED));
-    assert!(enter(&mut group, Some(Caller::Cluster), upkeep).is_ok());
+    let maintenance = Command::Compact { revision: 2 };
+    assert_eq!(as_ann(&mut group, maintenance.clone()), Err(DENIED));
+    assert!(enter(&mut group, Some(Caller::Cluster), maintenance).is_ok());
 }
 
 #[test]

@@ -214,7 +214,7 @@ fn mark_of(command: &topics::Command) -> Option<Mark> {
         topics::Command::EndTransaction(_) => Mark::CommittedMarker,
         topics::Command::CommitOffsets { .. } => Mark::CommittedOffsets,
         topics::Command::Keep { .. } => Mark::CommittedCoordinator,
-        // The upkeep of the face writes these.
+        // The maintenance of the face writes these.
         topics::Command::Move(_) => Mark::CommittedPartitionMove,
         topics::Command::Drop(_)
         | topics::Command::Admit { .. }

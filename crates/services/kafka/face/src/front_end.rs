@@ -10,12 +10,12 @@ use crate::limits::{
     BUDGET_UNIT_BYTES, FETCH_BUDGET_BYTES, FETCH_BYTES_MAX, SESSIONS_PARTITIONS_MAX,
     WATCHED_PARTITIONS_MAX,
 };
+use crate::maintenance;
 use crate::records::first_batches::FirstBatches;
 use crate::request_budget::RequestBudget;
 use crate::settings::cluster_settings::LatestSettings;
 use crate::settings::quotas::Consumption;
 use crate::topic_metrics::TopicReads;
-use crate::upkeep;
 use memory::buffer_bytes;
 use node::{
     CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question, Reporting,
@@ -87,11 +87,11 @@ impl Face for KafkaFace {
     /// Retention, moves, abandoned transactions and consumer groups go on without clients, too.
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
         let shared = || (node.clone(), Arc::clone(&self.shared));
-        let (upkeep, in_sync, settings) = (shared(), shared(), shared());
+        let (maintenance, in_sync, settings) = (shared(), shared(), shared());
         let (host, coordinator) =
             (|| Arc::new(node.clone()), || Arc::clone(&self.shared.coordinator));
         let mut tasks: Vec<Pending<()>> = vec![
-            Box::pin(upkeep::run(upkeep.0, upkeep.1)),
+            Box::pin(maintenance::run(maintenance.0, maintenance.1)),
             Box::pin(topic_tasks::move_partitions(host(), MOVED_RECORDS_KEPT)),
             Box::pin(in_sync::run(in_sync.0, in_sync.1)),
             Box::pin(topic_tasks::end_abandoned_transactions(host(), coordinator())),

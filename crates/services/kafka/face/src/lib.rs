@@ -29,6 +29,7 @@ mod in_sync;
 mod limits;
 mod live_brokers;
 mod long_polls;
+mod maintenance;
 mod metadata_service;
 mod operator_service;
 mod records;
@@ -41,7 +42,6 @@ mod slow_answer;
 mod test_node;
 mod topic_metrics;
 mod transactions;
-mod upkeep;
 mod wire;
 
 pub use long_polls::LONG_POLLS;

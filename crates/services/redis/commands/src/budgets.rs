@@ -10,10 +10,10 @@
 mod backfill;
 pub(crate) mod eviction;
 pub(crate) mod key_uses;
+pub(crate) mod maintenance;
 pub(crate) mod recount;
 mod sampling;
 pub(crate) mod sizes;
-pub(crate) mod upkeep;
 pub(crate) mod usage;
 
 use crate::answer::Answer;

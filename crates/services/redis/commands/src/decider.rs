@@ -3,7 +3,7 @@
 
 use crate::answer::Answer;
 use crate::awaited::subjects::{Found, groups_subject, key_subject};
-use crate::budgets::upkeep::Upkeep;
+use crate::budgets::maintenance::Maintenance;
 use crate::budgets::usage::{Layout, databases};
 use crate::budgets::{Budgets, eviction, run_calls};
 use crate::command::Merging;
@@ -67,15 +67,15 @@ enum Work {
     Program(Program),
     Order(Order),
     Expiry(Layout),
-    Upkeep(Upkeep, Layout),
+    Maintenance(Maintenance, Layout),
     Unreadable(DecodeError),
 }
 
 impl Work {
     fn decode(request: Bytes, layout: Layout) -> Work {
         let work = match (Input::decode(request), layout) {
-            (Input::Request(body), _) if let Some(upkeep) = Upkeep::decode(&body) => {
-                Ok(Work::Upkeep(upkeep, layout))
+            (Input::Request(body), _) if let Some(maintenance) = Maintenance::decode(&body) => {
+                Ok(Work::Maintenance(maintenance, layout))
             }
             (Input::Request(body), Layout::Databases) => Program::decode(body).map(Work::Program),
             (Input::Request(body), Layout::Ranges) => Order::decode(body).map(Work::Order),
@@ -91,7 +91,7 @@ impl Work {
         match self {
             Work::Program(program) => Some(program.wall_ms),
             Work::Order(Order::Run(program)) => Some(program.wall_ms),
-            Work::Order(_) | Work::Expiry(_) | Work::Upkeep(..) | Work::Unreadable(_) => None,
+            Work::Order(_) | Work::Expiry(_) | Work::Maintenance(..) | Work::Unreadable(_) => None,
         }
     }
 
@@ -99,7 +99,7 @@ impl Work {
         match self {
             Work::Program(program) => program.calls.len(),
             Work::Order(order) => order.answers(),
-            Work::Upkeep(..) => 1,
+            Work::Maintenance(..) => 1,
             Work::Expiry(_) | Work::Unreadable(_) => 0,
         }
     }
@@ -108,7 +108,7 @@ impl Work {
     fn is_budgeted(&self) -> bool {
         matches!(
             self,
-            Work::Program(_) | Work::Order(Order::Run(_)) | Work::Expiry(_) | Work::Upkeep(..)
+            Work::Program(_) | Work::Order(Order::Run(_)) | Work::Expiry(_) | Work::Maintenance(..)
         )
     }
 
@@ -132,11 +132,11 @@ impl Work {
                 };
                 Ending::Done(Vec::new())
             }
-            Work::Upkeep(upkeep, layout) => {
+            Work::Maintenance(maintenance, layout) => {
                 if *layout == Layout::Ranges {
                     state.begin_scope();
                 }
-                match upkeep.run(state).and_then(|answer| finish(state).map(|()| answer)) {
+                match maintenance.run(state).and_then(|answer| finish(state).map(|()| answer)) {
                     Ok(answer) => Ending::Done(vec![answer]),
                     Err(Failure::Broken(failure)) => return Err(failure),
                     Err(Failure::Refused(_) | Failure::TooLarge) => Ending::TooLarge,

@@ -33,7 +33,7 @@ pub(crate) const DIVIDED_BYTES: usize = 128 << 10;
 /// Bytes of the order of a sorted set that moves to leave deleted records behind.
 pub(crate) const RENEWED_BYTES_MAX: usize = 1 << 20;
 /// Work that can wait is done as long as so much may still be read.
-pub(crate) const UPKEEP_RESERVE_BYTES: usize = 40 << 20;
+pub(crate) const MAINTENANCE_RESERVE_BYTES: usize = 40 << 20;
 /// To compare names with a pattern takes as long as to read a byte for so many steps.
 pub(crate) const STEPS_PER_BYTE: usize = 4;
 /// Pairs of bytes that LCS compares in that time.
@@ -154,7 +154,7 @@ pub(crate) const MEASURED_BYTES_MAX: usize = 128 << 20;
 /// What a call that removes a key or an element may add to a full database.
 pub(crate) const BOOKKEEPING_BYTES: u64 = 4 << 10;
 /// Bytes that one request counts or evicts in the background, about.
-pub const UPKEEP_BYTES: u32 = 1 << 20;
+pub const MAINTENANCE_BYTES: u32 = 1 << 20;
 /// A decision may evict twice what it adds, and so much more.
 pub(crate) const EVICTED_BYTES_MIN: u64 = 16 << 10;
 /// What it may read for each of these bytes.

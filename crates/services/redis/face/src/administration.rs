@@ -3,9 +3,9 @@
 
 mod audit;
 mod flushes;
+pub(crate) mod maintenance;
 pub(crate) mod maxmemory;
 pub(crate) mod replica_counts;
-pub(crate) mod upkeep;
 
 use crate::call_statistics::Called;
 use crate::command_info::{categories, in_category, unknown_subcommand};

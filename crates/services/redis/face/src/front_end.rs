@@ -4,7 +4,7 @@
 mod load;
 pub(crate) mod pool;
 
-use crate::administration::upkeep::keep_up;
+use crate::administration::maintenance::keep_up;
 use crate::available::{Available, gossip};
 use crate::call_statistics::CallStatistics;
 use crate::clients::Clients;

@@ -177,8 +177,8 @@ pub(crate) const INFORMED_WITHIN: Duration = Duration::from_secs(1);
 pub(crate) const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) const REPORTED_READS_MAX: usize = 15_000;
 /// A leader looks this often for keys to count or to evict.
-pub(crate) const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a node waits for the answer to either, and CONFIG SET for `maxmemory` to hold.
-pub(crate) const UPKEEP_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const MAINTENANCE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Between two looks at budgets that are changing.
-pub(crate) const UPKEEP_RETRY: Duration = Duration::from_millis(20);
+pub(crate) const MAINTENANCE_RETRY: Duration = Duration::from_millis(20);

@@ -64,7 +64,7 @@ impl Shared {
             }
             why => why,
         })?;
-        self.group.upkeep.note_reads(group, &calls);
+        self.group.maintenance.note_reads(group, &calls);
         let (is_here, mut is_quick, mut asks) = (node.engine().holds(group), true, false);
         for command in calls.iter().filter_map(|call| named(&call.call.arguments[0])) {
             is_quick &= command.is_quick();

@@ -1,6 +1,6 @@
 //! Structure Group: sends programs to the group that holds the keys, and reads from it.
 
-use crate::administration::upkeep::UpkeepState;
+use crate::administration::maintenance::MaintenanceState;
 use crate::available::Available;
 use crate::group_clock::GroupClock;
 use crate::limits::{INFORMED_WITHIN, LONG_READS, OUTPUT_BYTES, QUICK_READ_FUEL, WATCHED_AT_ONCE};
@@ -28,7 +28,7 @@ use tokio::time::timeout;
 pub(crate) struct StructureGroup {
     group: DecidedGroup,
     pub(crate) clock: Arc<GroupClock>,
-    pub(crate) upkeep: UpkeepState,
+    pub(crate) maintenance: MaintenanceState,
     /// Turns of reads that take long.
     long_reads: Arc<Semaphore>,
 }
@@ -126,7 +126,12 @@ impl Default for StructureGroup {
         let long_reads = Arc::new(Semaphore::new(LONG_READS));
         let since = Request::default().needs().feature_level;
         let group = DecidedGroup::new(structures::CODE, since);
-        StructureGroup { group, clock: Arc::default(), upkeep: UpkeepState::default(), long_reads }
+        StructureGroup {
+            group,
+            clock: Arc::default(),
+            maintenance: MaintenanceState::default(),
+            long_reads,
+        }
     }
 }
 
@@ -153,7 +158,8 @@ impl StructureGroup {
         takes_space: bool,
         program: Bytes,
     ) -> Result<Ending, Unserved> {
-        let ending = self.group.run(node, self.upkeep.takes_space(takes_space), program).await?;
+        let ending =
+            self.group.run(node, self.maintenance.takes_space(takes_space), program).await?;
         Ending::decode(ending).map_err(|error| Unserved::Failed(error.to_string()))
     }
 
@@ -190,7 +196,7 @@ impl StructureGroup {
             true => thread.barriers.pass().await?,
             false => self.caught_up(node).await?,
         };
-        self.upkeep.note_reads(group, calls);
+        self.maintenance.note_reads(group, calls);
         let (mut is_quick, mut asks) = (true, false);
         for command in calls.iter().filter_map(|call| named(&call.arguments[0])) {
             is_quick &= command.is_quick();

@@ -5,7 +5,7 @@
 //! gone, so a collector that dies loses nothing.
 
 use crate::exchange::{Answer, Collect, Collected, Forget};
-use crate::limits::{UPKEEP_BYTES, UPKEEP_RECORDS};
+use crate::limits::{MAINTENANCE_BYTES, MAINTENANCE_RECORDS};
 use crate::records::{Bucket, Content, Garbage, Part, Upload};
 use crate::refusal::{Failure, Result};
 use crate::work::{Deadline, Due, Work};
@@ -19,7 +19,7 @@ pub(crate) fn collect(work: &mut Work<'_>, call: &Collect) -> Result<Answer> {
     let mut answer = Answer::default();
     let Some(due_ms) = work.now_ms.checked_sub(call.delay_ms) else { return Ok(answer) };
     let (from, to) = (names::GARBAGE.max(&call.from[..]), names::garbage_at(due_ms + 1));
-    let most = Threshold::CollectedContents.of(UPKEEP_RECORDS);
+    let most = Threshold::CollectedContents.of(MAINTENANCE_RECORDS);
     let due = work.between::<Garbage>(from, &to, most + 1)?;
     let mut totals = work.totals()?;
     let collected_before = totals.collected;
@@ -33,7 +33,7 @@ pub(crate) fn collect(work: &mut Work<'_>, call: &Collect) -> Result<Answer> {
             Some(content) if content.is_joined => {
                 take_apart(work, garbage)?;
                 answer.next = Some(names::garbage_at(garbage.since_ms));
-                if work.draft.changed_bytes() >= UPKEEP_BYTES {
+                if work.draft.changed_bytes() >= MAINTENANCE_BYTES {
                     answer.next = Some(Bytes::from_static(names::GARBAGE));
                     break;
                 }
@@ -51,7 +51,7 @@ pub(crate) fn collect(work: &mut Work<'_>, call: &Collect) -> Result<Answer> {
 /// Releases some parts of a joined content, and deletes it after the last one. They have been
 /// unreachable for as long as it has.
 fn take_apart(work: &mut Work<'_>, garbage: Garbage) -> Result<()> {
-    let most = Threshold::CollectedContents.of(UPKEEP_RECORDS);
+    let most = Threshold::CollectedContents.of(MAINTENANCE_RECORDS);
     let parts = work.under::<Part>(&names::joined_parts(garbage.content), most)?;
     if parts.len() < most {
         work.draft.delete(names::content(garbage.content));
@@ -87,8 +87,10 @@ pub(crate) fn forget(work: &mut Work<'_>, call: &Forget) -> Result<()> {
 /// Ends what is due. What is left stays due, so the leader asks again.
 pub(crate) fn on_time(work: &mut Work<'_>) -> Result<()> {
     let later = names::deadline(work.after(1), 0);
-    for (name, deadline) in work.between::<Deadline>(names::DEADLINES, &later, UPKEEP_RECORDS)? {
-        if work.draft.changed_bytes() >= UPKEEP_BYTES {
+    for (name, deadline) in
+        work.between::<Deadline>(names::DEADLINES, &later, MAINTENANCE_RECORDS)?
+    {
+        if work.draft.changed_bytes() >= MAINTENANCE_BYTES {
             break;
         }
         let has_ended = match deadline.due {
@@ -115,7 +117,7 @@ pub(crate) fn on_time(work: &mut Work<'_>) -> Result<()> {
 /// Ends uploads of a deleted bucket. Returns whether none is left.
 fn discard_uploads(work: &mut Work<'_>, number: u64) -> Result<bool> {
     let mut gone = Bucket { number, ..Bucket::default() };
-    while work.draft.changed_bytes() < UPKEEP_BYTES {
+    while work.draft.changed_bytes() < MAINTENANCE_BYTES {
         let Some((_, upload)) = work.under::<Upload>(&names::uploads(number, ""), 1)?.pop() else {
             return Ok(true);
         };

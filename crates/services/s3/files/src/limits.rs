@@ -29,10 +29,10 @@ pub(crate) const BLOCKS_MAX: u32 = 256;
 pub(crate) const STRETCHES_KNOWN: usize = 32;
 
 /// A decision on deadlines or garbage ends once it has changed so many bytes.
-pub(crate) const UPKEEP_BYTES: usize = 256 << 10;
+pub(crate) const MAINTENANCE_BYTES: usize = 256 << 10;
 
 /// Deadlines, garbage or parts that one such decision reads at a time.
-pub(crate) const UPKEEP_RECORDS: usize = 1000;
+pub(crate) const MAINTENANCE_RECORDS: usize = 1000;
 
 // A completion rewrites every part. One takes well below 1 KiB.
 const _: () = assert!(PARTS_MAX as usize * 1024 <= structures::limits::DECISION_BYTES);

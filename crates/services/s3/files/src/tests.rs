@@ -1,7 +1,7 @@
 //! The rules of the names, with a leader that applies each decision at once.
 
 use crate::exchange::*;
-use crate::limits::UPKEEP_RECORDS;
+use crate::limits::MAINTENANCE_RECORDS;
 use crate::listing::Query;
 use crate::{
     Code, Content, File, Id, Lifecycle, LifecycleRule, Part, Policy, PublicAccessBlock, PublicRead,
@@ -184,7 +184,7 @@ fn neighbouring_parts_share_a_group() {
 
 #[test]
 fn a_file_of_many_parts_is_collected_in_several_decisions() {
-    let (mut leader, count) = (Leader::new(), UPKEEP_RECORDS as u32 + 2);
+    let (mut leader, count) = (Leader::new(), MAINTENANCE_RECORDS as u32 + 2);
     let (upload, _) = leader.upload(count);
     let parts = (2..=count).map(|number| ChosenPart { number, ..ChosenPart::default() }).collect();
     let complete = Complete { upload, parts, ..Complete::default() };

@@ -1,8 +1,8 @@
-//! `quorate archive`: the key, the state, the marks and the upkeep of the continuous backup.
+//! `quorate archive`: the key, the state, the marks and the maintenance of the continuous backup.
 
+mod maintenance;
 pub(super) mod restore_progress;
 pub(super) mod standby;
-mod upkeep;
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use super::archive_source::{open_all, open_waiting};
 use super::{Binary, Failure, on_one_thread, say};
 use crate::arguments::{ArchiveTask, ArchiveView, Contact};
-use upkeep::Deletion;
+use maintenance::Deletion;
 
 pub(super) fn run(binary: &dyn Binary, task: ArchiveTask) -> Result<(), Failure> {
     on_one_thread(async { Ok(run_task(binary, task).await) })?
@@ -37,12 +37,13 @@ async fn run_task(binary: &dyn Binary, task: ArchiveTask) -> Result<(), Failure>
         }
         ArchiveTask::Verify { location, replay, source } => {
             let target = source.at.clone().or(replay.then_some(Target::Latest));
-            upkeep::verify(binary, location.as_deref(), &source, target).await?;
+            maintenance::verify(binary, location.as_deref(), &source, target).await?;
         }
-        ArchiveTask::Repair { wait, contact } => upkeep::repair(&contact, wait).await?,
+        ArchiveTask::Repair { wait, contact } => maintenance::repair(&contact, wait).await?,
         ArchiveTask::Expire { location, archive_keep, now, choice, wait } => {
             let deletion = if now { Deletion::Now } else { Deletion::AfterGrace };
-            upkeep::expire(location.as_deref(), &choice, wait, &archive_keep, deletion).await?;
+            maintenance::expire(location.as_deref(), &choice, wait, &archive_keep, deletion)
+                .await?;
         }
     }
     Ok(())

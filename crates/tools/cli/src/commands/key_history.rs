@@ -1,6 +1,6 @@
 //! `quorate compact`, `defrag` and `disarm`: give back the space of old versions of keys.
 
-use admin::key_history::{self, Upkeep};
+use admin::key_history::{self, Maintenance};
 
 use super::{Failure, at_cluster, say};
 use crate::arguments::{CompactOptions, Contact};
@@ -14,20 +14,21 @@ pub(super) fn compact(options: &CompactOptions) -> Result<(), Failure> {
 }
 
 /// Goes on with the others if a member fails.
-pub(super) fn at_each_member(contact: &Contact, upkeep: Upkeep) -> Result<(), Failure> {
-    let done = match upkeep {
-        Upkeep::Defragment => "defragmented",
-        Upkeep::Disarm => "disarmed",
+pub(super) fn at_each_member(contact: &Contact, maintenance: Maintenance) -> Result<(), Failure> {
+    let done = match maintenance {
+        Maintenance::Defragment => "defragmented",
+        Maintenance::Disarm => "disarmed",
     };
     let mut result = Ok(());
     at_cluster(contact, async |cluster| {
-        let each = key_history::at_each_member(cluster, upkeep, |name, outcome| match outcome {
-            Ok(()) => say(format!("{done} {name}")),
-            Err(error) => {
-                eprintln!("quorate: {name}: {error}");
-                result = Err(Failure::Told);
-            }
-        });
+        let each =
+            key_history::at_each_member(cluster, maintenance, |name, outcome| match outcome {
+                Ok(()) => say(format!("{done} {name}")),
+                Err(error) => {
+                    eprintln!("quorate: {name}: {error}");
+                    result = Err(Failure::Told);
+                }
+            });
         Ok(each.await?)
     })?;
     result

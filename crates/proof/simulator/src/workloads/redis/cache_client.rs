@@ -12,7 +12,7 @@ use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
 use cluster::Command;
 use determinism::{Instant, MILLISECOND, Rng};
-use redis_commands::{Answer, Call, Ending, Layout, Program, Surroundings, Upkeep, used_keys};
+use redis_commands::{Answer, Call, Ending, Layout, Maintenance, Program, Surroundings, used_keys};
 use store::{Allowance, Decider, EvictionPolicy, GroupBudget, Parcel, StateView, StoreFailure};
 use structures::{Outcome, Reader};
 
@@ -79,7 +79,7 @@ impl CacheClient {
             5 | 6 => format!("rename {other} {key}"),
             7 => {
                 let used_keys = used_keys(&call(&format!("get {key}"))).collect();
-                return Some(Upkeep { work_bytes: 300, used_keys }.encode());
+                return Some(Maintenance { work_bytes: 300, used_keys }.encode());
             }
             _ => return None,
         };

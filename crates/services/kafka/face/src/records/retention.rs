@@ -1,7 +1,7 @@
 //! Retention: finds the records that are too old, or too many, for the settings of their topic.
 //!
 //! Whole segments are judged by their index. In the first one that stays, the batches are read: a
-//! quiet partition may take years to fill it. Not here: the deletion (`upkeep`).
+//! quiet partition may take years to fill it. Not here: the deletion (`maintenance`).
 
 use crate::directory::Directory;
 use crate::settings::topic_settings::Settings;

@@ -2,7 +2,7 @@
 //!
 //! The log gets plain deletions, so members agree whatever the leader knew, and WATCH and tracking
 //! see them like any other. The work of a decision is proportional to what it has added. Whatever
-//! is left, as after a budget was cut, falls to `upkeep`.
+//! is left, as after a budget was cut, falls to `maintenance`.
 
 use super::{Budgets, Limit, sizes};
 use crate::failure::Result;

@@ -1,8 +1,8 @@
 //! Key Uses: when and how often keys were used, for LRU and LFU.
 //!
 //! The table is in the leader's memory, so a read changes no record. Members report the hashes of
-//! the keys that they have read (`upkeep`). A new leader knows only the last write of each key at
-//! first, which costs hits and nothing else.
+//! the keys that they have read (`maintenance`). A new leader knows only the last write of each key
+//! at first, which costs hits and nothing else.
 
 use super::Budgets;
 use crate::arguments::is_word;

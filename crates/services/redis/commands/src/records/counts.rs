@@ -11,8 +11,8 @@
 
 use crate::failure::Result;
 use crate::limits::{
-    COUNTS_DEPTH_MAX, DIVIDED_BYTES, FIRST_SPANS_MAX, NODE_PARTS_MAX, SEPARATOR_BYTES_MAX,
-    SPAN_MEMBERS_MAX, UPKEEP_RESERVE_BYTES,
+    COUNTS_DEPTH_MAX, DIVIDED_BYTES, FIRST_SPANS_MAX, MAINTENANCE_RESERVE_BYTES, NODE_PARTS_MAX,
+    SEPARATOR_BYTES_MAX, SPAN_MEMBERS_MAX,
 };
 use crate::records::tombstones;
 use crate::state::State;
@@ -280,7 +280,7 @@ impl Counts {
                 (last, count) = (name, count + 1);
                 let is_done = rest.count <= most || count >= rest.count;
                 let has_time = bytes < DIVIDED_BYTES || parts.is_empty() && count <= half;
-                if is_done || !has_time || !state.records.may_read(UPKEEP_RESERVE_BYTES) {
+                if is_done || !has_time || !state.records.may_read(MAINTENANCE_RESERVE_BYTES) {
                     break;
                 }
             }

@@ -1,4 +1,4 @@
-//! Edit: changes of a sorted set's members, and the upkeep that follows them.
+//! Edit: changes of a sorted set's members, and the maintenance that follows them.
 //!
 //! Each new score leaves a deleted record in the order, which scans pass until the engine merges it
 //! away. So a small set that has left many moves to a new structure. A large one gets counts.
@@ -6,8 +6,8 @@
 use crate::arguments::check_name;
 use crate::failure::{Failure, Result};
 use crate::limits::{
-    COUNTED_MEMBERS_MIN, CUT_AT_ONCE, LARGE_VALUES_FEATURE_LEVEL, RENEWED_BYTES_MAX,
-    UPKEEP_RESERVE_BYTES,
+    COUNTED_MEMBERS_MIN, CUT_AT_ONCE, LARGE_VALUES_FEATURE_LEVEL, MAINTENANCE_RESERVE_BYTES,
+    RENEWED_BYTES_MAX,
 };
 use crate::records::counts::{Counts, Step};
 use crate::records::tombstones::{self, Tombstone, behind};
@@ -217,7 +217,7 @@ impl Edit {
         let is_due =
             self.set.first.unsigned_abs() >> 1 > LEFT_MIN.max(LEFT_FOR_EACH * self.set.length);
         let has_room = state.records.changed_bytes() <= RENEWED_BYTES_MAX
-            && state.records.may_read(UPKEEP_RESERVE_BYTES);
+            && state.records.may_read(MAINTENANCE_RESERVE_BYTES);
         if !is_due || !has_room {
             return Ok(());
         }

@@ -2,7 +2,7 @@
 
 use super::sizes::count_some;
 use super::{GROUP, Server, call, text};
-use redis_commands::{Call, END_OF_TRANSACTION, Ending, Layout, Program, Upkeep, used_keys};
+use redis_commands::{Call, END_OF_TRANSACTION, Ending, Layout, Maintenance, Program, used_keys};
 use std::ops::Range;
 use std::time::Duration;
 use store::EvictionPolicy::{self, *};
@@ -60,7 +60,7 @@ impl Server {
     /// As another member reports its reads.
     fn report(&mut self, prefix: &str, keys: Range<u32>) {
         let used = keys.flat_map(|key| used_keys(&call(&format!("get {prefix}{key}"))));
-        self.decide(Upkeep { work_bytes: 0, used_keys: used.collect() }.encode());
+        self.decide(Maintenance { work_bytes: 0, used_keys: used.collect() }.encode());
         self.apply();
     }
 }

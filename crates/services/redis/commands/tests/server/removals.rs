@@ -58,11 +58,11 @@ impl Server {
         let reader = Reader::open(&self.engine, GROUP).expect("it is readable");
         let found = reader.scan(&[space as u8], &[space as u8 + 1]);
         let names = found.map(|pair| pair.expect("it is readable").0);
-        let is_upkeep = |name: &Bytes| match name[13..] {
+        let is_maintenance = |name: &Bytes| match name[13..] {
             [255, 255, 1..=3 | 5, ..] if space == Space::Order => true,
             _ => name[5..13] == [0; 8],
         };
-        names.filter(|name| !is_upkeep(name)).count()
+        names.filter(|name| !is_maintenance(name)).count()
     }
 
     pub(super) fn sweep_once(&mut self) {

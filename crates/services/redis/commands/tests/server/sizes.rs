@@ -4,7 +4,9 @@ use super::eviction::budget;
 use super::{Decided, GROUP, Server, call};
 use bytes::Bytes;
 use determinism::{Rng, Seed};
-use redis_commands::{Call, END_OF_TRANSACTION, Layout, Program, Upkeep, Upkept, find_miscount};
+use redis_commands::{
+    Call, END_OF_TRANSACTION, Layout, Maintenance, Program, Upkept, find_miscount,
+};
 use std::time::Duration;
 use store::EvictionPolicy;
 use structures::Reader;
@@ -44,7 +46,7 @@ pub(super) fn random_line(rng: &mut Rng) -> String {
 
 /// Returns whether there was something to count or to evict.
 pub(super) fn count_some(server: &mut Server, work_bytes: u32) -> bool {
-    server.decide(Upkeep { work_bytes, used_keys: Vec::new() }.encode());
+    server.decide(Maintenance { work_bytes, used_keys: Vec::new() }.encode());
     let Some(Decided::Done(ending)) = server.apply() else { panic!("nothing was lost") };
     Upkept::decode(ending).expect("it is answered").had_work
 }

@@ -1,15 +1,15 @@
 //! `maxmemory` and its policy: the port's storage budget, which group 0 holds.
 
-use super::upkeep::{groups_of, send};
+use super::maintenance::{groups_of, send};
 use crate::connection::Connection;
 use crate::front_end::Shared;
-use crate::limits::{INFORMED_WITHIN, UPKEEP_RETRY, UPKEEP_TIMEOUT};
+use crate::limits::{INFORMED_WITHIN, MAINTENANCE_RETRY, MAINTENANCE_TIMEOUT};
 use crate::structure_group::failed;
 use clocks::GroupId;
 use node::{Accounting, NodeHandle};
-use redis_commands::limits::{DATABASES, UPKEEP_BYTES};
+use redis_commands::limits::{DATABASES, MAINTENANCE_BYTES};
 use redis_commands::{
-    Answer, CLUSTER_PORT_BUDGET, Call, Ending, Layout, PORT_BUDGET, Upkeep, budget_set_by,
+    Answer, CLUSTER_PORT_BUDGET, Call, Ending, Layout, Maintenance, PORT_BUDGET, budget_set_by,
     show_budget,
 };
 use replica::RequestError;
@@ -98,18 +98,18 @@ impl Connection {
         }
         node.set_budget(name, budget).await.map_err(told)?;
         // It is stored, so a leader that is late enforces it a moment later.
-        let _ = timeout(UPKEEP_TIMEOUT, self.enforced(budget)).await;
+        let _ = timeout(MAINTENANCE_TIMEOUT, self.enforced(budget)).await;
         Ok(())
     }
 
     /// Returns once all leaders know the budget, and have evicted what exceeds it.
     async fn enforced(&self, budget: Budget) {
-        let upkeep = Upkeep { work_bytes: UPKEEP_BYTES, used_keys: Vec::new() };
+        let maintenance = Maintenance { work_bytes: MAINTENANCE_BYTES, used_keys: Vec::new() };
         for group in groups_of(&self.node, &self.shared) {
-            while let Some(known) = send(&self.node, &self.shared, group, &upkeep).await {
+            while let Some(known) = send(&self.node, &self.shared, group, &maintenance).await {
                 let has_policy = budget.limit.is_none() || known.policy == budget.policy;
                 if known.limit != budget.limit || !has_policy {
-                    sleep(UPKEEP_RETRY).await;
+                    sleep(MAINTENANCE_RETRY).await;
                 } else if !known.had_work {
                     break;
                 }

@@ -136,7 +136,7 @@ impl Connection {
         let (node, router) = (&self.node, &self.shared.slots().router);
         if !call.only_reads() {
             let takes_space = call.arguments[1].eq_ignore_ascii_case(b"load");
-            let takes_space = self.shared.group.upkeep.takes_space(takes_space);
+            let takes_space = self.shared.group.maintenance.takes_space(takes_space);
             let served = in_all_groups(node, router, takes_space, &call.arguments).await;
             if call.arguments[1].eq_ignore_ascii_case(b"flush") && served == Ok(Answer::OK) {
                 router.scripts.flush();

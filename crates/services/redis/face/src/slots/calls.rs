@@ -87,7 +87,7 @@ impl Connection {
         calls: Vec<SlotCall>,
     ) -> Result<Ending, Unserved> {
         let takes_space = any(&calls, |command| command.access == Access::Write);
-        let takes_space = self.shared.group.upkeep.takes_space(takes_space);
+        let takes_space = self.shared.group.maintenance.takes_space(takes_space);
         if may_share(&self.node)
             && !any(&calls, |command| !command.is_plain())
             && let Some(ending) = self.thread.slot_writes.run(group, takes_space, &calls).await
@@ -119,7 +119,8 @@ impl Connection {
         calls: &[SlotCall],
         takes_space: bool,
     ) -> Vec<Served> {
-        let (node, takes_space) = (&self.node, self.shared.group.upkeep.takes_space(takes_space));
+        let (node, takes_space) =
+            (&self.node, self.shared.group.maintenance.takes_space(takes_space));
         let write = |group, mut calls: Vec<SlotCall>| async move {
             calls.insert(0, SlotCall::new(None, vec![START_OF_PIPELINE.name.into()]));
             write_in(node, group, takes_space, calls).await.map(without_first_mark)
@@ -150,7 +151,7 @@ impl Connection {
                 let (wall_ms, watched_since) = (wall_ms(), self.session.watched_since);
                 let program =
                     SlotProgram { wall_ms, watched: watched.to_vec(), watched_since, calls };
-                let takes_space = self.shared.group.upkeep.takes_space(queued.takes_space);
+                let takes_space = self.shared.group.maintenance.takes_space(queued.takes_space);
                 decide(node, group, takes_space, Order::Run(program))
             };
             router.run(node, &calls, write).await

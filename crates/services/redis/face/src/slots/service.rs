@@ -2,8 +2,8 @@
 
 use super::backup_rules::SlotRules;
 use super::report;
+use crate::administration::maintenance::keep_up;
 use crate::administration::maxmemory::SLOT_ACCOUNTING;
-use crate::administration::upkeep::keep_up;
 use crate::front_end::{Port, Shared, serve_port};
 use node::data_page::{read_apart, unavailable};
 use node::{

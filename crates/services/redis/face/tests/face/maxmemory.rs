@@ -43,7 +43,7 @@ fn an_idle_cache_logs_nothing() {
         assert_eq!(client.say(line), "+OK");
     }
     let before = server.applied();
-    // The upkeep looks each second.
+    // The maintenance looks each second.
     std::thread::sleep(std::time::Duration::from_millis(2500));
     assert_eq!(server.applied(), before);
 }

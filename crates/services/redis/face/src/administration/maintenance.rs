@@ -1,15 +1,16 @@
-//! Upkeep: the task that reports this node's reads to the leaders, for LRU and LFU. It also has old
-//! data counted, and keys evicted that no write would evict.
+//! Maintenance: the task that reports this node's reads to the leaders, for LRU and LFU. It also
+//! has old data counted, and keys evicted that no write would evict.
 
 use super::maxmemory::{database_of, usage_of};
 use crate::front_end::Shared;
 use crate::limits::{
-    REPORT_INTERVAL, REPORTED_READS_MAX, UPKEEP_INTERVAL, UPKEEP_RETRY, UPKEEP_TIMEOUT,
+    MAINTENANCE_INTERVAL, MAINTENANCE_RETRY, MAINTENANCE_TIMEOUT, REPORT_INTERVAL,
+    REPORTED_READS_MAX,
 };
 use clocks::GroupId;
 use node::NodeHandle;
-use redis_commands::limits::{SIZES_FEATURE_LEVEL, UPKEEP_BYTES};
-use redis_commands::{Call, Layout, Upkeep, Upkept, counts_uses, used_keys};
+use redis_commands::limits::{MAINTENANCE_BYTES, SIZES_FEATURE_LEVEL};
+use redis_commands::{Call, Layout, Maintenance, Upkept, counts_uses, used_keys};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// What the task shares with the connections of its port.
 #[derive(Default)]
-pub(crate) struct UpkeepState {
+pub(crate) struct MaintenanceState {
     /// All members judge writes by their effect when they lead.
     leaders_judge: AtomicBool,
     /// A bit for each database whose reads count.
@@ -28,7 +29,7 @@ pub(crate) struct UpkeepState {
     reads: Mutex<BTreeMap<GroupId, Vec<u32>>>,
 }
 
-impl UpkeepState {
+impl MaintenanceState {
     /// Whether a short disk has to reject a request before it reaches the leader.
     pub(crate) fn takes_space(&self, may_grow: bool) -> bool {
         may_grow && !self.leaders_judge.load(Ordering::Relaxed)
@@ -49,7 +50,7 @@ impl UpkeepState {
 
 /// Runs until it is dropped.
 pub(crate) async fn keep_up(node: NodeHandle, shared: Arc<Shared>) {
-    let (state, mut due) = (&shared.group.upkeep, Instant::now());
+    let (state, mut due) = (&shared.group.maintenance, Instant::now());
     loop {
         let core = node.applied(GroupId::CONSISTENT_CORE);
         let (evicts, is_due) = (read_budgets(&node, &shared), due <= Instant::now());
@@ -57,21 +58,21 @@ pub(crate) async fn keep_up(node: NodeHandle, shared: Arc<Shared>) {
             std::mem::take(&mut *state.reads.lock().unwrap_or_else(PoisonError::into_inner));
         let serve = |group| {
             let works = is_due && may_have_work(&node, &shared, group, evicts);
-            let work_bytes = if works { UPKEEP_BYTES } else { 0 };
+            let work_bytes = if works { MAINTENANCE_BYTES } else { 0 };
             let used_keys = reads.remove(&group).unwrap_or_default();
-            serve_group(&node, &shared, group, Upkeep { work_bytes, used_keys })
+            serve_group(&node, &shared, group, Maintenance { work_bytes, used_keys })
         };
         let serving: Vec<_> = groups_of(&node, &shared).into_iter().map(serve).collect();
         let has_more = join::all(serving).await.contains(&true);
         if is_due && !has_more {
-            due = Instant::now() + UPKEEP_INTERVAL;
+            due = Instant::now() + MAINTENANCE_INTERVAL;
         }
         if evicts || has_more {
             sleep(REPORT_INTERVAL).await;
         } else {
             let changed = node.applied_beyond(GroupId::CONSISTENT_CORE, core);
-            if timeout(UPKEEP_INTERVAL, changed).await.is_ok() {
-                sleep(UPKEEP_RETRY).await;
+            if timeout(MAINTENANCE_INTERVAL, changed).await.is_ok() {
+                sleep(MAINTENANCE_RETRY).await;
             }
         }
     }
@@ -81,7 +82,7 @@ pub(crate) async fn keep_up(node: NodeHandle, shared: Arc<Shared>) {
 fn read_budgets(node: &NodeHandle, shared: &Shared) -> bool {
     // If the engine fails, the applier stops the node.
     let Ok(core) = node.cluster() else { return false };
-    let (state, mut reported, mut evicts) = (&shared.group.upkeep, 0, false);
+    let (state, mut reported, mut evicts) = (&shared.group.maintenance, 0, false);
     for (name, budget) in core.budgets().unwrap_or_default() {
         let databases = match database_of(&name) {
             _ if budget.limit.is_none() => continue,
@@ -103,7 +104,8 @@ fn may_have_work(node: &NodeHandle, shared: &Shared, group: GroupId, evicts: boo
     if evicts && node.own_shortage() > Shortage::None {
         return true;
     }
-    if node.led_term(group).is_none() || !shared.group.upkeep.leaders_judge.load(Ordering::Relaxed)
+    if node.led_term(group).is_none()
+        || !shared.group.maintenance.leaders_judge.load(Ordering::Relaxed)
     {
         return false;
     }
@@ -125,15 +127,16 @@ async fn serve_group(
     node: &NodeHandle,
     shared: &Shared,
     group: GroupId,
-    mut upkeep: Upkeep,
+    mut maintenance: Maintenance,
 ) -> bool {
     let until = Instant::now() + REPORT_INTERVAL;
-    while upkeep.work_bytes > 0 || !upkeep.used_keys.is_empty() {
-        let had_work = send(node, shared, group, &upkeep).await.is_some_and(|done| done.had_work);
+    while maintenance.work_bytes > 0 || !maintenance.used_keys.is_empty() {
+        let had_work =
+            send(node, shared, group, &maintenance).await.is_some_and(|done| done.had_work);
         if !had_work || Instant::now() >= until {
             return had_work;
         }
-        upkeep.used_keys.clear();
+        maintenance.used_keys.clear();
     }
     false
 }
@@ -153,9 +156,9 @@ pub(super) async fn send(
     node: &NodeHandle,
     shared: &Shared,
     group: GroupId,
-    upkeep: &Upkeep,
+    maintenance: &Maintenance,
 ) -> Option<Upkept> {
     let group = DecidedGroup::existing(kind_of(shared), group);
-    let ending = timeout(UPKEEP_TIMEOUT, group.run(node, false, upkeep.encode())).await;
+    let ending = timeout(MAINTENANCE_TIMEOUT, group.run(node, false, maintenance.encode())).await;
     Upkept::decode(ending.ok()?.ok()?)
 }

@@ -38,7 +38,7 @@ pub(crate) async fn run(node: NodeHandle, shared: Arc<Shared>) {
         let kept_up = keep_up(&node, (&directory, defaults), &mut led_groups, &mut retention);
         if let Err(error) = kept_up.await {
             // The next round tries again.
-            tracing::debug!(%error, "upkeep of topics was put off");
+            tracing::debug!(%error, "maintenance of topics was put off");
         }
         if let Err(error) = abort_hanging(&node, &shared).await {
             tracing::debug!(%error, "hanging transactions were not looked for");
@@ -130,7 +130,7 @@ mod tests {
 
     const ROUND_MS: i64 = INTERVAL.as_millis() as i64;
 
-    /// Runs upkeep for some hours, with a clock that shows `shown` in each round.
+    /// Runs maintenance for some hours, with a clock that shows `shown` in each round.
     fn search(rounds: i64, shown: impl Fn(i64) -> i64) -> Vec<(i64, i64)> {
         let mut groups = LedGroups::default();
         let run = |round| {

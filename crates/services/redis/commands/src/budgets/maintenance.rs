@@ -1,10 +1,10 @@
-//! Upkeep: a member's request that tells the leader of reads, and has it count and evict a part of
-//! what no client's write would.
+//! Maintenance: a member's request that tells the leader of reads, and has it count and evict a
+//! part of what no client's write would.
 
 use super::backfill;
 use crate::answer::Answer;
 use crate::failure::Result;
-use crate::limits::{SIZES_FEATURE_LEVEL, UPKEEP_BYTES};
+use crate::limits::{MAINTENANCE_BYTES, SIZES_FEATURE_LEVEL};
 use crate::program::Ending;
 use crate::state::State;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -15,14 +15,14 @@ const TAG: u8 = 64;
 
 /// Leaders know it from [`SIZES_FEATURE_LEVEL`] on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Upkeep {
-    /// About how much to count and to evict, up to [`UPKEEP_BYTES`].
+pub struct Maintenance {
+    /// About how much to count and to evict, up to [`MAINTENANCE_BYTES`].
     pub work_bytes: u32,
     /// See [`crate::used_keys`].
     pub used_keys: Vec<u32>,
 }
 
-/// The answer to an [`Upkeep`].
+/// The answer to an [`Maintenance`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Upkept {
     /// Whether there was something to count or to evict.
@@ -32,7 +32,7 @@ pub struct Upkept {
     pub policy: EvictionPolicy,
 }
 
-impl Upkeep {
+impl Maintenance {
     /// The body of the request.
     #[must_use]
     pub fn encode(&self) -> Bytes {
@@ -44,10 +44,13 @@ impl Upkeep {
     }
 
     /// `None` for any other request.
-    pub(crate) fn decode(body: &[u8]) -> Option<Upkeep> {
+    pub(crate) fn decode(body: &[u8]) -> Option<Maintenance> {
         let (numbers, []) = body.strip_prefix(&[TAG])?.as_chunks() else { return None };
         let mut numbers = numbers.iter().map(|number| u32::from_be_bytes(*number));
-        Some(Upkeep { work_bytes: numbers.next()?.min(UPKEEP_BYTES), used_keys: numbers.collect() })
+        Some(Maintenance {
+            work_bytes: numbers.next()?.min(MAINTENANCE_BYTES),
+            used_keys: numbers.collect(),
+        })
     }
 
     /// Eviction follows, as it does any decision.
