@@ -37,7 +37,7 @@ impl<'a> Draft<'a> {
     pub fn get(&self, name: &[u8]) -> Result<Option<Bytes>, EngineError> {
         match self.changes.get(name).or_else(|| self.pending.get(name)) {
             Some(changed) => {
-                frame::burn_record(changed.as_ref().map_or(0, Bytes::len))?;
+                frame::charge_record(changed.as_ref().map_or(0, Bytes::len))?;
                 Ok(changed.clone())
             }
             None => self.reader.get(name),
@@ -70,7 +70,7 @@ impl<'a> Draft<'a> {
 
     fn change(&mut self, (name, value): Change) {
         // If this ends the request, its next read fails.
-        let _ = frame::burn_record(0);
+        let _ = frame::charge_record(0);
         self.changes.insert(name, value);
     }
 
@@ -88,5 +88,5 @@ impl<'a> Draft<'a> {
 
 /// Counts a change that a scan meets. If that ends the request, its next read fails.
 fn count((name, value): &Change) {
-    let _ = frame::burn_record(value.as_ref().map_or(0, |value| name.len() + value.len()));
+    let _ = frame::charge_record(value.as_ref().map_or(0, |value| name.len() + value.len()));
 }

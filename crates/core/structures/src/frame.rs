@@ -6,7 +6,7 @@
 //!
 //! - *fuel*, which is the same on every machine: a unit is a byte that is read;
 //! - memory, as the allocator counts it (`memory`);
-//! - processor time, for work that burns too little fuel. It is looked at now and then.
+//! - processor time, for work that uses too little fuel. It is looked at now and then.
 //!
 //! A search or a removal must work on any structure that writes could build. It runs as a
 //! [`traversal`], for which the limits of fuel and time grow with the structure.
@@ -80,7 +80,7 @@ pub struct Budget {
     clock: Option<Clock>,
     has_left: Option<Arc<AtomicBool>>,
     is_repetition: bool,
-    /// Traversals burn fuel like other work.
+    /// Traversals use fuel like other work.
     is_first_attempt: bool,
 }
 
@@ -156,22 +156,22 @@ impl Budget {
 ///
 /// # Errors
 /// The request has to end.
-pub fn burn(fuel: usize) -> Result<(), Stopped> {
-    in_frame(|frame| frame.burn(fuel))
+pub fn charge(fuel: usize) -> Result<(), Stopped> {
+    in_frame(|frame| frame.charge(fuel))
 }
 
 /// Counts a record of so many bytes that is read.
 ///
 /// # Errors
 /// The request has to end.
-pub fn burn_record(bytes: usize) -> Result<(), Stopped> {
+pub fn charge_record(bytes: usize) -> Result<(), Stopped> {
     in_frame(|frame| match frame.traversal {
         Some(_) => frame.step(bytes),
-        None => frame.burn(RECORD_FUEL + bytes),
+        None => frame.charge(RECORD_FUEL + bytes),
     })
 }
 
-/// Runs work that passes over stored records about once, and keeps few of them. These records burn
+/// Runs work that passes over stored records about once, and keeps few of them. These records use
 /// no fuel, and the request gets [`traversal_time`]. Memory counts as always.
 pub fn traversal<T>(work: impl FnOnce() -> T) -> T {
     let has_begun = FRAME.with_borrow_mut(|frame| match frame {
@@ -189,7 +189,7 @@ pub fn traversal<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// Runs a part of the request on at most the fuel in `share`, and leaves the rest there. Its
-/// traversals burn fuel too. If the share is not enough, the whole request ends.
+/// traversals use fuel too. If the share is not enough, the whole request ends.
 pub fn within<T>(share: &mut usize, work: impl FnOnce() -> T) -> T {
     let before = FRAME.with_borrow_mut(|frame| {
         let budget = &mut frame.as_mut()?.budget;
@@ -308,7 +308,7 @@ impl Frame {
         self.account.end_turn();
     }
 
-    fn burn(&mut self, fuel: usize) -> Result<(), Stopped> {
+    fn charge(&mut self, fuel: usize) -> Result<(), Stopped> {
         self.budget.fuel = self.budget.fuel.checked_sub(fuel).ok_or(Stopped::Fuel)?;
         self.step(fuel)
     }

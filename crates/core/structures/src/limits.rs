@@ -43,7 +43,7 @@ pub const TRAVERSALS_MAX: u32 = 5;
 /// What a request may take at the next leader, if the last one ended or hung while it had it.
 pub const REPETITION_MEMORY_BYTES: usize = 64 << 20;
 pub const REPETITION_TIME: Duration = Duration::from_millis(250);
-/// A frame looks at time and memory after so many steps, and at a step that burns so much.
+/// A frame looks at time and memory after so many steps, and at a step that uses so much.
 pub(crate) const LOOK_STEPS: u32 = 32;
 pub(crate) const LOOK_FUEL: usize = 256 << 10;
 

@@ -21,8 +21,8 @@ pub struct Reader {
     restored: Option<WallTime>,
     /// What the engine's keys have before the names of records.
     prefix: [u8; PREFIX_LENGTH - 1],
-    /// Whether a record burns fuel. If not, only its time and memory count.
-    burns: bool,
+    /// Whether a record uses fuel. If not, only its time and memory count.
+    charges: bool,
 }
 
 impl Reader {
@@ -69,7 +69,7 @@ impl Reader {
         let mut prefix = [0; PREFIX_LENGTH - 1];
         prefix.copy_from_slice(&state.layout().prefix(0, 0)[..PREFIX_LENGTH - 1]);
         let restored = date_in(state.snapshot(), state.layout(), progress)?;
-        Ok(Reader { state: state.clone(), progress, restored, prefix, burns: true })
+        Ok(Reader { state: state.clone(), progress, restored, prefix, charges: true })
     }
 
     /// For reads of keys. Just after a restore, it has the time that the leader is about to log.
@@ -86,10 +86,10 @@ impl Reader {
         self.restored
     }
 
-    /// For a caller that lays changes over these records, and burns fuel for what comes of that.
+    /// For a caller that lays changes over these records, and uses fuel for what comes of that.
     #[must_use]
     pub fn beneath_changes(&self) -> Reader {
-        Reader { burns: false, ..self.clone() }
+        Reader { charges: false, ..self.clone() }
     }
 
     #[must_use]
@@ -172,7 +172,7 @@ impl Reader {
     }
 
     fn count(&self, bytes: usize) -> Result<(), EngineError> {
-        Ok(if self.burns { frame::burn_record(bytes) } else { frame::burn(0) }?)
+        Ok(if self.charges { frame::charge_record(bytes) } else { frame::charge(0) }?)
     }
 
     fn key(&self, name: &[u8]) -> Bytes {

@@ -33,7 +33,7 @@ fn reads(reader: &Reader) -> usize {
 }
 
 #[test]
-fn reads_burn_fuel_and_an_ignored_error_still_ends_the_request() {
+fn reads_use_fuel_and_an_ignored_error_still_ends_the_request() {
     let (reader, mut count) = (reader(), 0);
     assert_eq!(Budget::of_write(None).run(|| count = reads(&reader)), Err(Stopped::Fuel));
     assert_eq!(count, DECISION_FUEL / RECORD_FUEL);
@@ -67,7 +67,7 @@ fn memory_counts_without_being_declared() {
 }
 
 #[test]
-fn time_ends_work_that_burns_little_and_stays_used_up() {
+fn time_ends_work_that_uses_little_and_stays_used_up() {
     let (reader, mut count) = (reader(), 0);
     let mut budget = Budget::of_write(Some(slow_clock));
     assert_eq!(budget.run(|| count = reads(&reader)), Err(Stopped::Time));
@@ -104,12 +104,12 @@ fn a_panic_and_a_client_that_has_left_end_only_their_own_request() {
 #[test]
 fn a_few_traversals_of_any_length_succeed_and_a_loop_of_them_ends() {
     // It takes far more than the fuel and the time of a decision.
-    let traverse = || frame::traversal(|| (0..1000).all(|_| frame::burn_record(1 << 20).is_ok()));
+    let traverse = || frame::traversal(|| (0..1000).all(|_| frame::charge_record(1 << 20).is_ok()));
     let (write, mut count) = (|| Budget::of_write(Some(slow_clock)), 0);
     assert_eq!(write().run(traverse), Ok(true));
     let ended = write().run(|| count = (0..100).take_while(|_| traverse()).count());
     assert_eq!((ended, count), (Err(Stopped::Time), TRAVERSALS_MAX as usize - 1));
-    let later = write().run(|| traverse() && frame::burn_record(DECISION_FUEL).is_ok());
+    let later = write().run(|| traverse() && frame::charge_record(DECISION_FUEL).is_ok());
     assert_eq!(later, Err(Stopped::Fuel));
     assert_eq!(write().with_fuel(2 << 20).run(traverse), Err(Stopped::Fuel));
 }

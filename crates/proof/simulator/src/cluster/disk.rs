@@ -274,7 +274,7 @@ impl SimDisk {
 
     /// Whether the power failed during the recovery; the machine must then crash.
     #[must_use]
-    pub(crate) fn fuse_burnt(&self) -> bool {
+    pub(crate) fn fuse_blown(&self) -> bool {
         self.fuse == Some(0)
     }
 
@@ -678,9 +678,9 @@ mod tests {
         let mut disk = disk(1, SyncPromise::Kept);
         disk.set_fuse(Some(2));
         disk.run(write(0, 7, 1)).unwrap();
-        assert!(!disk.fuse_burnt());
+        assert!(!disk.fuse_blown());
         assert!(disk.run(write(1, 7, 1)).is_err());
-        assert!(disk.fuse_burnt());
+        assert!(disk.fuse_blown());
         assert!(disk.run(DiskOp::Read { file: FILE, offset: 0, len: 4096 }).is_err());
         disk.crash(Crash::PowerLoss);
         assert_eq!(read(&mut disk)[0], 7);

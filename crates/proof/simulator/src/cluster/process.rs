@@ -215,7 +215,7 @@ impl Node {
         let monotonic = self.clock.monotonic(now);
         let recovered =
             LogMachine::recover(&self.config, &mut self.disk, &applied, monotonic, seed);
-        if self.disk.fuse_burnt() {
+        if self.disk.fuse_blown() {
             return Start::PowerFailed;
         }
         match recovered {

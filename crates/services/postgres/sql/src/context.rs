@@ -408,7 +408,7 @@ impl Context {
     }
 
     pub(crate) fn get(&mut self, key: &Bytes, check: Check) -> Result<Option<Bytes>> {
-        self.burn(1)?;
+        self.charge(1)?;
         Ok(self.transaction()?.get(key, check)?)
     }
 
@@ -430,7 +430,7 @@ impl Context {
         check: Check,
     ) -> Result<PackedRows> {
         let rows = self.transaction_for_scan()?.scan_packed(span, direction, limit, check)?;
-        self.burn(1 + rows.len())?;
+        self.charge(1 + rows.len())?;
         Ok(rows)
     }
 
@@ -460,7 +460,7 @@ impl Context {
         check: Check,
     ) -> Result<PackedRows> {
         let rows = self.transaction_for_scan()?.scan_earlier(span, direction, limit, check)?;
-        self.burn(1 + rows.len())?;
+        self.charge(1 + rows.len())?;
         Ok(rows)
     }
 
@@ -507,8 +507,8 @@ impl Context {
     }
 
     /// Must be called for each row, comparison or call of which a client can ask for many.
-    pub(crate) fn burn(&mut self, units: usize) -> Result<()> {
-        Ok(self.work.burn(units)?)
+    pub(crate) fn charge(&mut self, units: usize) -> Result<()> {
+        Ok(self.work.charge(units)?)
     }
 
     pub(crate) fn notice(&mut self, severity: &'static str, content: Error) {

@@ -81,7 +81,7 @@ fn measure(
 ) -> Result<BTreeMap<usize, Measure>> {
     if let Running::Rows { rows: Rows::Cursor(mut cursor), .. } = start_as(plan, kind, context)? {
         while cursor.next(context)?.is_some() {
-            context.burn(1)?;
+            context.charge(1)?;
         }
     }
     Ok(std::mem::take(&mut context.statement.run.meter.measures))

@@ -193,7 +193,7 @@ impl<'a> Planner<'a> {
         mut conditions: Vec<Expr>,
         goal: &Goal,
     ) -> Result<Planned> {
-        self.context.burn(1)?;
+        self.context.charge(1)?;
         self.steps += 1;
         let gates = conditions.extract_if(.., |one| is_gate(node, one)).collect();
         let planned = match self.plan_correlated(node, &conditions, goal)? {

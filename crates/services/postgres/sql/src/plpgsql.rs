@@ -315,7 +315,7 @@ pub(crate) fn call(
     arguments: Vec<Datum>,
     context: &mut Context,
 ) -> Result<Datum> {
-    context.burn(10)?;
+    context.charge(10)?;
     if call.routine.access.acl.is_some() {
         context.require(Privileges::EXECUTE, call.routine.securable())?;
     }

@@ -58,8 +58,8 @@ pub struct CallContext<'a> {
 
 impl CallContext<'_> {
     /// Must be called for each step of which a client can ask for many.
-    pub fn burn(&mut self, units: usize) -> Result<()> {
-        self.work.burn(units)
+    pub fn charge(&mut self, units: usize) -> Result<()> {
+        self.work.charge(units)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Work: how much a statement does before it looks around, and how much memory its session takes.
 //!
-//! Whatever a client can make long burns fuel. Once that is used up, the statement sees whether
+//! Whatever a client can make long uses fuel. Once that is used up, the statement sees whether
 //! somebody stops it, and whether its memory is too large. On a thread that serves other clients
 //! too, it then gives way: it unwinds, and begins again on a thread of its own.
 
@@ -74,8 +74,8 @@ pub struct Work {
     fuel: usize,
     /// The fuel when it was last filled.
     filled: usize,
-    /// What the running statement had burned until then.
-    burned: usize,
+    /// What the running statement had used until then.
+    charged: usize,
     /// Others wait for the thread that this runs on.
     shares_thread: bool,
     /// Whether the running statement has used up its fuel once.
@@ -94,7 +94,7 @@ impl Default for Work {
         Self {
             fuel: SHORT_TURN,
             filled: SHORT_TURN,
-            burned: 0,
+            charged: 0,
             shares_thread: false,
             is_long: false,
             interrupt: Arc::default(),
@@ -156,29 +156,29 @@ impl Work {
     }
 
     fn fill(&mut self, fuel: usize) {
-        self.burned = self.burned();
+        self.charged = self.charged();
         (self.fuel, self.filled) = (fuel, fuel);
     }
 
     /// A statement begins, or begins again.
     pub fn begin_attempt(&mut self) {
-        (self.filled, self.burned) = (self.fuel, 0);
+        (self.filled, self.charged) = (self.fuel, 0);
     }
 
-    /// What the running statement has burned so far.
-    pub fn burned(&self) -> usize {
-        self.burned + self.filled.saturating_sub(self.fuel)
+    /// What the running statement has used so far.
+    pub fn charged(&self) -> usize {
+        self.charged + self.filled.saturating_sub(self.fuel)
     }
 
     #[inline]
-    pub fn burn(&mut self, units: usize) -> Result<()> {
+    pub fn charge(&mut self, units: usize) -> Result<()> {
         match self.fuel.checked_sub(units) {
             Some(left) => {
                 self.fuel = left;
                 Ok(())
             }
             None => {
-                self.burned += units;
+                self.charged += units;
                 self.look_around()
             }
         }

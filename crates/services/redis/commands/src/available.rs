@@ -283,7 +283,7 @@ fn decide(
     let answered = || -> Result<Answer> {
         let answer = call_in(&mut state, call)?;
         // It can name one value again and again, and no log entry limits it here.
-        frame::burn(answer.weight() / COPIED_PER_BYTE)?;
+        frame::charge(answer.weight() / COPIED_PER_BYTE)?;
         Ok(answer)
     };
     let mut answer = match of_step.as_mut().unwrap_or(budget).run(answered) {

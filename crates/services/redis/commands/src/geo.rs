@@ -321,7 +321,7 @@ impl<'a> Search<'a> {
 
     fn find(&self, state: &State<'_>, key: &[u8]) -> Result<Vec<Found>> {
         let found = frame::traversal(|| self.search_cells(state, key))?;
-        found.iter().try_for_each(|(member, ..)| frame::burn_record(member.len()))?;
+        found.iter().try_for_each(|(member, ..)| frame::charge_record(member.len()))?;
         Ok(found)
     }
 

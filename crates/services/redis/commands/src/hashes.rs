@@ -146,10 +146,10 @@ fn fields(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let Some(hash) = hash(state, &call[1])? else { return Ok(Answer::List(Vec::new())) };
     let prefix = state.within(Space::Elements, &hash);
     let end = after_prefix(&prefix);
-    // Only the fields burn fuel, however large their values are.
+    // Only the fields use fuel, however large their values are.
     let fields = state.records.scan(&prefix, &end).map(|pair| {
         let name = pair?.0;
-        frame::burn(RECORD_BYTES + name.len())?;
+        frame::charge(RECORD_BYTES + name.len())?;
         Ok(Answer::Text(name.slice(prefix.len() + HASH..)))
     });
     frame::traversal(|| fields.collect::<Result<_>>()).map(Answer::List)

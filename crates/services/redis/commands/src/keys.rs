@@ -246,7 +246,7 @@ fn keys_matching(state: &State<'_>, pattern: &[u8]) -> Result<Answer> {
     for pair in state.records.scan(&from, &after_prefix(&from[..5])) {
         let (_, key, record) = key_and_record(state, pair?)?;
         if !state.is_over(&record) && state.records.fits(pattern, &key)? {
-            frame::burn(RECORD_BYTES + key.len())?;
+            frame::charge(RECORD_BYTES + key.len())?;
             found.push(key);
         }
     }

@@ -1,5 +1,5 @@
 //! Records: what a program reads and changes. It sees the applied state, what was decided since,
-//! and its own changes. Each record that it reads burns fuel of its frame.
+//! and its own changes. Each record that it reads uses fuel of its frame.
 
 mod arena;
 pub(crate) mod counts;
@@ -44,7 +44,7 @@ pub(crate) fn movable(found: impl Iterator<Item = Result<Pair>>) -> Result<Optio
     Ok(Some(kept))
 }
 
-/// Where a program finds the records that nothing has changed yet. It burns no fuel.
+/// Where a program finds the records that nothing has changed yet. It uses no fuel.
 pub(crate) trait Source {
     /// See [`Reader::get`]; the same holds for the other functions.
     fn get(&self, name: &[u8]) -> std::result::Result<Option<Bytes>, EngineError>;
@@ -172,18 +172,18 @@ impl<'a> Records<'a> {
         let granted = frame::fuel_left().saturating_mul(STEPS_PER_BYTE);
         let mut steps = granted;
         let is_so = fits_within(pattern, name, &mut steps).ok_or(Failure::TooLarge)?;
-        frame::burn((granted - steps) / STEPS_PER_BYTE)?;
+        frame::charge((granted - steps) / STEPS_PER_BYTE)?;
         Ok(is_so)
     }
 
     pub(crate) fn get(&self, name: &[u8]) -> Result<Option<Bytes>> {
         if name.len() > NAME_BYTES_MAX + PREFIX_BYTES {
             // The engine takes no such names, so there is none.
-            frame::burn_record(name.len())?;
+            frame::charge_record(name.len())?;
             return Ok(None);
         }
         let found = self.get_upkept(name)?;
-        frame::burn_record(found.as_ref().map_or(0, Bytes::len))?;
+        frame::charge_record(found.as_ref().map_or(0, Bytes::len))?;
         Ok(found)
     }
 
@@ -223,7 +223,7 @@ impl<'a> Records<'a> {
         }
         let mut last = self.last_key.borrow_mut();
         if let Some((_, found)) = last.as_ref().filter(|last| is_key_name(&last.0, database, key)) {
-            frame::burn_record(found.as_ref().map_or(0, Bytes::len))?;
+            frame::charge_record(found.as_ref().map_or(0, Bytes::len))?;
             return Ok(found.clone());
         }
         let name = self.join(&key_prefix(database, place(key)), key);
@@ -241,7 +241,7 @@ impl<'a> Records<'a> {
     /// The record of the database that clients choose by this index.
     pub(crate) fn database(&self, index: u8) -> Result<DatabaseRecord> {
         if let Some((_, known)) = self.last_database.get().filter(|(last, _)| *last == index) {
-            frame::burn_record(0)?;
+            frame::charge_record(0)?;
             return Ok(known);
         }
         let found = DatabaseRecord::decode(index, self.get(&DatabaseRecord::name(index))?);
@@ -284,7 +284,7 @@ impl<'a> Records<'a> {
         self.counted(found, move |heads, name| heads.found_last(name, to))
     }
 
-    /// Burns fuel for each record, and notes the first one if deleted ones may lie before it.
+    /// Uses fuel for each record, and notes the first one if deleted ones may lie before it.
     fn counted<'s>(
         &'s self,
         found: impl Iterator<Item = std::result::Result<Pair, EngineError>> + 's,
@@ -293,7 +293,7 @@ impl<'a> Records<'a> {
         let mut note = (!self.changes.is_empty()).then_some(note);
         found.map(move |pair| {
             let (name, value) = pair?;
-            frame::burn_record(name.len() + value.len())?;
+            frame::charge_record(name.len() + value.len())?;
             if let Some(note) = note.take() {
                 note(&mut self.heads.borrow_mut(), &name);
             }
@@ -350,7 +350,7 @@ impl<'a> Records<'a> {
         for (name, value) in &records {
             self.changed_bytes += name.len() + value.len();
             self.heads.get_mut().on_put(name);
-            let _ = frame::burn(0);
+            let _ = frame::charge(0);
             let replaced = self.changes.get(name).cloned();
             self.undo.push(Undo { name: name.clone(), replaced, bytes: None });
         }
@@ -366,7 +366,7 @@ impl<'a> Records<'a> {
         self.last_key.get_mut().take_if(|(last, _)| *last == name);
         self.last_database.get_mut().take_if(|(last, _)| DatabaseRecord::name(*last) == *name);
         // If this ends the program, its next read fails.
-        let _ = frame::burn(0);
+        let _ = frame::charge(0);
         let replaced = self.changes.insert(name.clone(), value);
         self.undo.push(Undo { name, replaced, bytes });
     }
@@ -450,5 +450,5 @@ impl<'a> Records<'a> {
 
 /// A scan passes a change, which takes time even if it hides a record.
 fn pass(_: &Change) {
-    let _ = frame::burn(0);
+    let _ = frame::charge(0);
 }

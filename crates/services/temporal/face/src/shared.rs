@@ -289,7 +289,7 @@ impl Shared {
             return apart(&self.remote_reads, node, group, move |reader, _| read(reader)).await;
         }
         let short = node.read_budget().run(|| {
-            frame::burn(frame::fuel_left() - SHORT_READ_FUEL).map_err(refusals::of_frame)?;
+            frame::charge(frame::fuel_left() - SHORT_READ_FUEL).map_err(refusals::of_frame)?;
             read(&opened(node, group)?)
         });
         match short {

@@ -1,7 +1,7 @@
 //! Decodes a request within its frame.
 //!
 //! An empty element takes two bytes of a request, and up to 200 of memory. So a decoder that reads
-//! a large request burns fuel at each step, and finds nothing valid once the frame has ended it.
+//! a large request uses fuel at each step, and finds nothing valid once the frame has ended it.
 
 use bytes::{Buf, Bytes};
 use prost::{DecodeError, Message};
@@ -37,7 +37,7 @@ impl Buf for CountedInput {
 
     fn advance(&mut self, count: usize) {
         self.bytes.advance(count);
-        self.is_stopped = frame::burn(STEP_FUEL).is_err();
+        self.is_stopped = frame::charge(STEP_FUEL).is_err();
     }
 
     fn copy_to_bytes(&mut self, count: usize) -> Bytes {

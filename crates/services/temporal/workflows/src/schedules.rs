@@ -468,7 +468,7 @@ fn start(
 ) -> Result<()> {
     let keeps_id = policies(record).keep_original_workflow_id;
     let info = action(record.schedule.as_ref());
-    frame::burn(info.encoded_len())?;
+    frame::charge(info.encoded_len())?;
     let at = jiff::Timestamp::from_second((firing.nominal_ms / 1000) as i64).unwrap_or_default();
     let mut workflow = info.workflow_id.clone();
     if !keeps_id {

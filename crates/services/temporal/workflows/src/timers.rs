@@ -184,7 +184,7 @@ pub(crate) fn on_time(work: &mut Work<'_>, round: &mut Round) -> Result<()> {
             work.draft.delete(name.clone());
             DueAt::read(&name).map(|due| on_due(work, due, value)).transpose()?;
         }
-        frame::burn(0)?;
+        frame::charge(0)?;
         round.handled += 1;
     }
     Ok(())

@@ -61,7 +61,7 @@ impl Binder<'_> {
             return bind(self, call);
         }
         // Each nested call multiplies how often the keys are bound.
-        self.context.burn(100)?;
+        self.context.charge(100)?;
         let mut inputs = Vec::new();
         for input in call.within_group.iter().map(|key| &key.expr).chain(&call.filter) {
             inputs.push(self.at(Place::Aggregate, |binder| binder.expression(input))?.expr);

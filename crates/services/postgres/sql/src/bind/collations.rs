@@ -261,7 +261,7 @@ impl Binder<'_> {
         }
         let mut orders = Vec::new();
         for place in 0..records.iter().map(|fields| fields.len()).min().unwrap_or(0) {
-            self.context.burn(1)?;
+            self.context.charge(1)?;
             let types: Vec<DataType> = records.iter().map(|fields| fields[place].1).collect();
             orders.push(self.order_within(&types, Vec::new(), depth + 1)?);
         }

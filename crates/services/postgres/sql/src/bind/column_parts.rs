@@ -109,7 +109,7 @@ impl Binder<'_> {
     fn copy_of(&mut self, whole: &Typed) -> Result<Typed> {
         let mut size = 0;
         whole.expr.walk(0, &mut |_, _| size += 1);
-        self.context.burn(size)?;
+        self.context.charge(size)?;
         Ok(whole.clone())
     }
 

@@ -31,7 +31,7 @@ impl Binder<'_> {
         // BETWEEN, NULLIF and others repeat an operand, so nested ones grow exponentially.
         if !matches!(ast.kind, ExprKind::Literal(_) | ExprKind::Parameter(_) | ExprKind::Column(_))
         {
-            self.context.burn(1)?;
+            self.context.charge(1)?;
             self.context.work.reserve(0)?;
         }
         self.note_expression(ast, &typed);

@@ -417,7 +417,7 @@ impl Binder<'_> {
         if self.opened_views > crate::limits::VIEWS {
             return refuse(state::TOO_COMPLEX, "the statement reads too many views");
         }
-        self.context.burn(100)?;
+        self.context.charge(100)?;
         if self.views >= crate::limits::QUERY_DEPTH {
             return refuse(state::TOO_COMPLEX, "views are nested too deeply");
         }

@@ -181,7 +181,7 @@ impl Binder<'_> {
             steps.iter().try_fold(first, |left, run| {
                 let mut operands = vec![left];
                 for step in *run {
-                    self.context.burn(1)?;
+                    self.context.charge(1)?;
                     operands.push(self.query(&step.query)?);
                 }
                 self.combine(operands, run[0].operator, run[0].all)

@@ -38,7 +38,7 @@ fn checksum(context: &mut Context, row: &[Datum], _: &Signature) -> Result<Datum
     }
     context.work.reserve_for(row, 1)?;
     let encoded = encode_row(row);
-    context.burn(1 + encoded.len() / 1024)?;
+    context.charge(1 + encoded.len() / 1024)?;
     Ok(Datum::Int(i64::from((hash_of_bytes(&encoded, 0) as u32).max(FIRST_XID))))
 }
 

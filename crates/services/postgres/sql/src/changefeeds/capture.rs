@@ -64,7 +64,7 @@ pub(super) fn send(
 ) -> Result<usize> {
     let record = envelope::record(context, table, feed, change)?;
     let bytes = record.bytes();
-    context.burn(2 + bytes / 256)?;
+    context.charge(2 + bytes / 256)?;
     context.add_change(record)?;
     Ok(bytes)
 }

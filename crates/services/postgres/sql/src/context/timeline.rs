@@ -14,7 +14,7 @@ use crate::outcome::Result;
 use crate::session::UNIX_EPOCH_MICROS;
 use crate::step::Need;
 
-/// What a statement burns in a microsecond, at most.
+/// What a statement uses in a microsecond, at most.
 const UNITS_PER_MICRO: usize = 16;
 /// A run that sleeps for each of its rows counts as a poll after so many sleeps for one row.
 const SLEEPS_PER_ROW: usize = 4;
@@ -114,7 +114,7 @@ impl Context {
     pub(super) fn host_time(&self) -> i64 {
         match &self.clock {
             Some(clock) => self.now.max(clock() - UNIX_EPOCH_MICROS),
-            None => self.now + i64::try_from(self.work.burned() / UNITS_PER_MICRO).unwrap_or(0),
+            None => self.now + i64::try_from(self.work.charged() / UNITS_PER_MICRO).unwrap_or(0),
         }
     }
 

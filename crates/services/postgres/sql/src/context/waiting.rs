@@ -12,7 +12,7 @@ use super::{Context, Isolation};
 use crate::outcome::Result;
 use crate::step::Need;
 
-/// What a program burns before it restarts for the first time. Each time it takes longer, so
+/// What a program uses before it restarts for the first time. Each time it takes longer, so
 /// that most work is done once.
 const FIRST_WORK_LIMIT: usize = 1 << 19;
 const GROWTH: usize = 4;
@@ -32,7 +32,7 @@ pub(super) struct Waiting {
     work_limit: usize,
     seen: Vec<Reading>,
     watched_in_a_row: usize,
-    /// What has to be burned before long arrays are watched again.
+    /// What has to be used before long arrays are watched again.
     rests_until: usize,
 }
 
@@ -64,18 +64,18 @@ impl Waiting {
         (self.watched_in_a_row, self.rests_until) = (0, 0);
     }
 
-    fn rests(&mut self, values: &[Datum], burned: usize) -> bool {
+    fn rests(&mut self, values: &[Datum], charged: usize) -> bool {
         let is_long =
             |value: &Datum| matches!(value, Datum::Array(one) if one.values.len() > LONG_ARRAY);
         if !values.iter().any(is_long) {
             return false;
         }
-        self.watched_in_a_row += usize::from(burned >= self.rests_until);
+        self.watched_in_a_row += usize::from(charged >= self.rests_until);
         if self.watched_in_a_row > WATCHED_IN_A_ROW {
-            (self.watched_in_a_row, self.rests_until) = (0, burned + burned / 4);
+            (self.watched_in_a_row, self.rests_until) = (0, charged + charged / 4);
             self.seen.clear();
         }
-        burned < self.rests_until
+        charged < self.rests_until
     }
 }
 
@@ -95,8 +95,8 @@ impl Context {
         if std::mem::take(&mut self.statement.waiting.has_new_lock) {
             self.transaction.view_is_current = false;
         }
-        let (waiting, burned) = (&mut self.statement.waiting, self.work.burned());
-        if burned < waiting.work_limit || waiting.rests(values, burned) {
+        let (waiting, charged) = (&mut self.statement.waiting, self.work.charged());
+        if charged < waiting.work_limit || waiting.rests(values, charged) {
             return Ok(());
         }
         let reading = Reading { statement, values: values.clone(), written: self.written_so_far() };

@@ -81,7 +81,7 @@ fn has_none_in(
         }
     }
     for region in regions {
-        context.burn(regions.len())?;
+        context.charge(regions.len())?;
         let is_refused = matches!(region, Region::Null) && table.columns[column].not_null;
         if !is_refused && !checks.iter().any(|one| region.truth(one, column) == Some(false)) {
             return Ok(false);

@@ -136,7 +136,7 @@ pub(super) fn insert_all(
     writer.note_new_storages(context)?;
     for number in 0.. {
         let Some(row) = rows.next_row()? else { break };
-        context.burn(4)?;
+        context.charge(4)?;
         context.report(Phase::Writing, number);
         writer.insert(row, context)?;
     }

@@ -80,7 +80,7 @@ impl Grouping {
         let mut found = Groups::new(groups, sets, calls);
         let mut key = Row::new();
         while let Some(row) = &mut self.ahead {
-            context.burn(1)?;
+            context.charge(1)?;
             let is_added = with_values(groups, row, context, |values, context| {
                 let differs = |first: &Row| presorted.iter().any(|at| first[*at] != values[*at]);
                 if !presorted.is_empty() && found.maps[0].keys().next().is_some_and(differs) {

@@ -85,7 +85,7 @@ impl State {
             return Ok(());
         }
         with_values(&call.arguments, row, context, |arguments, context| {
-            context.burn(1 + arguments.iter().map(units).sum::<usize>())?;
+            context.charge(1 + arguments.iter().map(units).sum::<usize>())?;
             match self.keeps {
                 Keeps::Sorted => return self.add_to_sort(call, arguments, row, context),
                 Keeps::All => self.collected += footprint(arguments),
@@ -121,7 +121,7 @@ impl State {
                 evaluate(&fold.transition, &row, context)?
             }
         };
-        context.burn(units(&next))?;
+        context.charge(units(&next))?;
         self.collected = footprint(std::slice::from_ref(&next));
         self.accumulator.set_state(next);
         Ok(())
@@ -183,7 +183,7 @@ impl State {
             }
         }
         self.accumulator.pick(&fraction, values.len(), |place| {
-            context.burn(1)?;
+            context.charge(1)?;
             Ok(values.get(place)?[0].clone())
         })
     }

@@ -80,7 +80,7 @@ fn together(
 ) -> Result<Sorted> {
     let (mut sorter, budget) = (None, context.work_memory());
     let mut push = |number: Datum, row: Row, context: &mut Context| {
-        context.burn(1)?;
+        context.charge(1)?;
         let new = || Sorter::new(RowOrder::ascending(1..1 + row.len()), Keep::All, budget);
         let sorter = sorter.get_or_insert_with(new);
         sorter.push(std::iter::once(number).chain(row).collect(), context)

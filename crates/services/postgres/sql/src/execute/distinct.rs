@@ -32,7 +32,7 @@ pub(super) fn open(input: Box<dyn Cursor>, on: Option<Vec<Expr>>) -> Box<dyn Cur
 impl Distinct {
     fn next_with_key(&mut self, context: &mut Context) -> Result<Option<(Row, Row)>> {
         let Some(row) = self.input.next(context)? else { return Ok(None) };
-        context.burn(1)?;
+        context.charge(1)?;
         let key = match &self.on {
             Some(on) => evaluate_all(on, &row, context)?,
             None => row.clone(),

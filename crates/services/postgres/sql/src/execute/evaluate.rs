@@ -43,7 +43,7 @@ pub(crate) fn evaluate(expr: &Expr, row: &[Datum], context: &mut Context) -> Res
         }
         Expr::Cast { value, from, to, how } => {
             let value = evaluate(value, row, context)?;
-            context.burn(units(&value))?;
+            context.charge(units(&value))?;
             if let (Datum::Text(text), oid::TID) = (&value, to.oid)
                 && let Some(key) = context.key_of_tuple_id(text)?
             {
@@ -59,9 +59,9 @@ pub(crate) fn evaluate(expr: &Expr, row: &[Datum], context: &mut Context) -> Res
                 if call.function.is_strict() && arguments.iter().any(Datum::is_null) {
                     return Ok(Datum::Null);
                 }
-                context.burn(1 + arguments.iter().map(units).sum::<usize>())?;
+                context.charge(1 + arguments.iter().map(units).sum::<usize>())?;
                 let value = call.function.body.call(context, arguments, &call.signature)?;
-                context.burn(units(&value))?;
+                context.charge(units(&value))?;
                 Ok(value)
             });
         }
@@ -145,7 +145,7 @@ fn spread(call: &Call, mut arguments: Vec<Datum>, context: &mut Context) -> Resu
     if call.function.is_strict() && arguments.iter().any(Datum::is_null) {
         return Ok(Datum::Null);
     }
-    context.burn(1 + arguments.iter().map(units).sum::<usize>())?;
+    context.charge(1 + arguments.iter().map(units).sum::<usize>())?;
     let mut signature = Signature { spreads: false, ..call.signature.clone() };
     signature.arguments.pop();
     signature.arguments.resize(arguments.len(), DataType::plain(list.element));
@@ -184,7 +184,7 @@ fn evaluate_more(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Da
             return memoized(subquery, row, context, compute);
         }
         Expr::Array { element, values } => {
-            context.burn(values.len() / 16)?;
+            context.charge(values.len() / 16)?;
             return array(*element, evaluate_all(values, row, context)?);
         }
         Expr::Record { fields, values } => {
@@ -402,7 +402,7 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
                 return Ok(known.clone());
             }
             let rows = subquery_rows(subquery, row, context)?;
-            context.burn(rows.len() / 16)?;
+            context.charge(rows.len() / 16)?;
             context.work.reserve(rows.len() * size_of::<Datum>())?;
             let values = rows.rows_from(0).map(first_value);
             let array = array(*element, values.collect::<Result<_>>()?)?;
@@ -423,7 +423,7 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
             }
             let (decides, mut answer) = (*quantifier == Quantifier::Any, None);
             for (place, row) in rows.rows_from(0).enumerate() {
-                context.burn(usize::from(place % 16 == 15))?;
+                context.charge(usize::from(place % 16 == 15))?;
                 match compare_rows(*comparison, &values, &row?) {
                     Datum::Bool(holds) if holds == decides => return Ok(Datum::Bool(decides)),
                     Datum::Bool(_) => {}

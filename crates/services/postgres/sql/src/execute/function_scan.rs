@@ -41,7 +41,7 @@ impl Results {
         match self {
             Self::Series(series) => Ok(series.next(&mut context.for_call())?),
             Self::Elements { array, next } => {
-                context.burn(1)?;
+                context.charge(1)?;
                 *next += 1;
                 Ok(array.values.get(*next - 1).cloned())
             }

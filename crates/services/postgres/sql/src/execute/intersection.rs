@@ -198,7 +198,7 @@ impl Elements {
     ) -> Result<Option<bool>> {
         let mut has_moved = false;
         loop {
-            context.burn(1 + self.lists.len() / 8)?;
+            context.charge(1 + self.lists.len() / 8)?;
             self.lists.iter_mut().try_for_each(|list| list.seek(from, reader, context))?;
             self.lists.retain(|list| list.first().is_some());
             self.lists.sort_by(|one, other| one.first().cmp(&other.first()));

@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use sql_types::value::datum::{Array, Datum};
 
 use super::evaluate::{compare, quantify};
-use super::sort::burn_for;
+use super::sort::charge_for;
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::{Comparison, Quantifier};
@@ -58,7 +58,7 @@ pub(super) fn quantified(
 ) -> Result<Datum> {
     let compared = |other| compare(comparison, value, other);
     let Some(sorted) = sorted(array, context)? else {
-        context.burn(array.values.len() / SHORT_LIST)?;
+        context.charge(array.values.len() / SHORT_LIST)?;
         return Ok(quantify(quantifier, array.values.iter().map(compared)));
     };
     // The least, the greatest, an equal one and a NULL give every result that any element gives.
@@ -79,7 +79,7 @@ fn sorted(array: &Arc<Array>, context: &mut Context) -> Result<Option<Arc<Vec<Da
         return Ok(list.sorted.clone());
     }
     context.work.reserve(size_of_val(&array.values[..]))?;
-    burn_for(array.values.len(), context)?;
+    charge_for(array.values.len(), context)?;
     let mut values = array.values.clone();
     values.sort_unstable();
     let list = context.statement.run.lists.of(array);

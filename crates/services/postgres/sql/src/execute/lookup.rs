@@ -142,7 +142,7 @@ impl Finder {
         match &mut self.matches {
             Matches::InMap { map, next } => {
                 let Some(place) = *next else { return Ok(false) };
-                context.burn(1)?;
+                context.charge(1)?;
                 *next = map.append(place, row)?;
                 Ok(true)
             }
@@ -152,7 +152,7 @@ impl Finder {
                 let is_found = with_outer(values, context, next)?;
                 let cost = context.statement.run.meter.cost - before;
                 self.progress(context).spent += cost;
-                context.burn(1)?;
+                context.charge(1)?;
                 if is_found {
                     row.append(&mut self.spare);
                 }

@@ -34,7 +34,7 @@ pub(super) fn is_member(
         return Ok(Datum::Bool(true));
     }
     for row in members.with_null.rows_from(0) {
-        context.burn(1)?;
+        context.charge(1)?;
         if compare_rows(Comparison::Equal, values, &row?).is_null() {
             return Ok(Datum::Null);
         }
@@ -49,7 +49,7 @@ impl Members {
         let mut sorter = Sorter::new(RowOrder::ascending(0..width), Keep::Unique, budget);
         let mut with_null = RowSpool::default();
         for row in rows.rows_from(0) {
-            context.burn(1)?;
+            context.charge(1)?;
             let row = row?;
             match row.iter().any(Datum::is_null) {
                 true => with_null.push(row, context)?,

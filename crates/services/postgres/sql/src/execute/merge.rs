@@ -24,7 +24,7 @@ pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
     let (mut rows, mut changed) =
         (Queue::default(), ChangedRows::new(sql_transactions::LockMode::Exclusive, context));
     while let Some(row) = source.next(context)? {
-        context.burn(1)?;
+        context.charge(1)?;
         key(&row).iter().for_each(|key| changed.add(key, context));
         rows.add(row, context)?;
     }
@@ -32,7 +32,7 @@ pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
     context.lock_changed(changed)?;
     for (number, row) in rows.into_items().enumerate() {
         let row = row?;
-        context.burn(4)?;
+        context.charge(4)?;
         context.report(Phase::Writing, number);
         let key = key(&row);
         let mut step = &MergeStep::Nothing;

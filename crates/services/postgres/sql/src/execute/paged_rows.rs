@@ -71,7 +71,7 @@ impl PagedRows {
         let file = BlockFile::create(&context.temp_space()?)?;
         let mut file =
             PageFile { file, counts: Vec::new(), last: Page::default(), cache: Mutex::default() };
-        context.burn(rows.len())?;
+        context.charge(rows.len())?;
         rows.iter().try_for_each(|row| file.push(row))?;
         *self = Self::InFile(Box::new(file));
         Ok(())

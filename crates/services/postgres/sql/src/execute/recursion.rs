@@ -43,7 +43,7 @@ impl Recursion {
     fn new_rows(&mut self, plan: &Arc<Node>, context: &mut Context) -> Result<RowSpool> {
         let (mut cursor, mut rows) = (open(plan, context)?, RowSpool::for_query(context));
         while let Some(row) = cursor.next(context)? {
-            context.burn(1)?;
+            context.charge(1)?;
             if self.seen.as_mut().map_or(Ok(true), |seen| seen.insert(row.clone(), context))? {
                 rows.push(row, context)?;
             }

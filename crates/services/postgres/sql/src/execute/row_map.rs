@@ -75,7 +75,7 @@ impl RowMap {
         let mut input = open(input, context)?;
         let mut row = Row::new();
         while input.next_into(&mut row, context)? {
-            context.burn(1)?;
+            context.charge(1)?;
             let key = with_values(keys, &row, context, |key, _| Ok(Key::of(key)))?;
             bytes += SparseRow::footprint(&row) + footprint(key.values());
             chains.push(key, SparseRow::take(&mut row));
@@ -103,7 +103,7 @@ impl RowMap {
         let order = RowOrder::ascending(0..key_width);
         let mut sorter = Sorter::new(order, Keep::All, context.work_memory());
         let mut push = |key: &[Datum], number: usize, row: Row, context: &mut Context| {
-            context.burn(1)?;
+            context.charge(1)?;
             sorter.push([key, &[Datum::Int(number as i64)], &row].concat(), context)
         };
         let Chains { rows, next, ends } = chains;
@@ -161,7 +161,7 @@ impl RowMap {
             Self::InFile { rows, .. } => rows.rows.len(),
         };
         for place in (0..length).filter(|place| is_wanted(*place)) {
-            context.burn(1)?;
+            context.charge(1)?;
             let row = match self {
                 Self::InMemory(chains) => {
                     let mut row = vec![Datum::Int(place as i64)];

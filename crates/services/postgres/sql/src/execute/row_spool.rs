@@ -63,7 +63,7 @@ impl RowSpool {
     /// Adds the rows that the cursor has left.
     pub(crate) fn fill(mut self, cursor: &mut dyn Cursor, context: &mut Context) -> Result<Self> {
         while let Some(row) = cursor.next(context)? {
-            context.burn(1)?;
+            context.charge(1)?;
             self.push(row, context)?;
         }
         Ok(self)

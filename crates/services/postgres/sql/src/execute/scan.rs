@@ -467,7 +467,7 @@ pub(crate) fn visit_rows(
             _ => super::open(&root, context)?,
         };
         while let Some(mut row) = cursor.next(context)? {
-            context.burn(1)?;
+            context.charge(1)?;
             // The number of the partition follows the key.
             row.truncate(table.columns.len() + 1);
             if visit(row, context)?.is_break() {

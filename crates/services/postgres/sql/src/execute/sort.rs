@@ -126,7 +126,7 @@ impl KeyLayout {
         context: &mut Context,
     ) -> Result<Option<Row>> {
         let Some(row) = input.next(context)? else { return Ok(None) };
-        context.burn(1)?;
+        context.charge(1)?;
         if self.computed.is_empty() {
             return Ok(Some(row));
         }
@@ -145,9 +145,9 @@ impl KeyLayout {
 }
 
 /// What it costs to sort so many rows, which nobody can stop.
-pub(super) fn burn_for(rows: usize, context: &mut Context) -> Result<()> {
+pub(super) fn charge_for(rows: usize, context: &mut Context) -> Result<()> {
     let comparisons = rows.saturating_mul(rows.max(2).ilog2() as usize);
-    context.burn(comparisons / 8)
+    context.charge(comparisons / 8)
 }
 
 /// Compares the values of the keys of two rows.

@@ -39,7 +39,7 @@ impl SortedRows {
         }
         let mut keys = PagedRows::new(context.work_memory());
         for page in 0..rows.pages() {
-            context.burn(1)?;
+            context.charge(1)?;
             keys.push(rows.first_values(rows.page(page).end - 1, width)?.into_owned(), context)?;
         }
         Ok(Self { rows, last_keys: Some(Box::new(Self::over(keys, width, context)?)) })
@@ -98,7 +98,7 @@ impl RowSet {
 
     fn write_run(&mut self, width: usize, context: &mut Context) -> Result<()> {
         let mut rows = PagedRows::new(0);
-        context.burn(self.recent.len())?;
+        context.charge(self.recent.len())?;
         std::mem::take(&mut self.recent).into_iter().try_for_each(|row| rows.push(row, context))?;
         self.bytes = 0;
         while let Some(older) = self.runs.pop_if(|older| older.rows.len() < 2 * rows.len()) {
@@ -120,7 +120,7 @@ fn merged(lists: [&PagedRows; 2], context: &mut Context) -> Result<PagedRows> {
         };
         let next = rests[side].next().transpose()?;
         let Some(row) = std::mem::replace(&mut heads[side], next) else { return Ok(all) };
-        context.burn(1)?;
+        context.charge(1)?;
         all.push(row.into_owned(), context)?;
     }
 }

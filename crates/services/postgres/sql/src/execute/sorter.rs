@@ -16,7 +16,7 @@ use sql_types::value::row_encoding::{decode_exact, encode_exact};
 use sql_types::work::footprint;
 
 use super::Cursor;
-use super::sort::{burn_for, order_of_values};
+use super::sort::{charge_for, order_of_values};
 use crate::context::Context;
 use crate::outcome::Result;
 
@@ -163,7 +163,7 @@ impl Sorter {
     /// Sorts the rows in memory, and drops those that it need not keep.
     fn sort(&mut self, context: &mut Context) -> Result<()> {
         let (order, before) = (&self.order, self.rows.len());
-        burn_for(before, context)?;
+        charge_for(before, context)?;
         self.rows.sort_by(|left, right| order.compare(left, right));
         match self.keep {
             Keep::First(rows) if rows < before => {
@@ -187,7 +187,7 @@ impl Sorter {
         }
         self.phase.iter().for_each(|phase| phase.0.add_rows(self.rows.len()));
         for row in self.rows.drain(..) {
-            context.burn(1)?;
+            context.charge(1)?;
             run.push(|out| {
                 let before = out.len();
                 encode_exact(&row, out);
@@ -302,7 +302,7 @@ impl Merge {
             Keep::All | Keep::Unique => {}
         }
         let Some((row, run)) = self.heads.pop() else { return Ok(None) };
-        context.burn(1)?;
+        context.charge(1)?;
         self.read_head(run)?;
         while self.keep == Keep::Unique
             && let Some((_, run)) =

@@ -190,7 +190,7 @@ pub(super) fn values_of(part: &KeyPart, context: &mut Context) -> Result<Vec<Dat
             _ => Vec::new(),
         },
     };
-    context.burn(values.len())?;
+    context.charge(values.len())?;
     values.retain(|value| !value.is_null());
     Ok(values)
 }
@@ -293,7 +293,7 @@ impl<'a> Key<'a> {
             KeyPart::Equal(value) => {
                 return Ok(match self.fitted(evaluate(value, &[], context)?) {
                     KeyValue::Fits(value) => {
-                        context.burn(prefixes.len())?;
+                        context.charge(prefixes.len())?;
                         let mut is_whole = true;
                         for prefix in prefixes.iter_mut() {
                             is_whole &= self.put(&value, prefix);
@@ -326,7 +326,7 @@ impl<'a> Key<'a> {
                 KeyValue::Never => continue,
                 KeyValue::Unknown => return Ok(false),
             };
-            context.burn(prefixes.len())?;
+            context.charge(prefixes.len())?;
             for prefix in prefixes.iter() {
                 let mut key = prefix.clone();
                 is_whole &= self.put(&value, &mut key);
@@ -463,7 +463,7 @@ fn clauses_of(
     if let (ElementSearch::ANY, Datum::Array(array)) = (search.operator, &value) {
         let mut ranges = Vec::new();
         for value in array.values.iter().filter(|value| !value.is_null()) {
-            context.burn(1)?;
+            context.charge(1)?;
             match key.fitted(value.clone()) {
                 KeyValue::Fits(value) => {
                     ranges.extend(Elements::Whole.search("=", &value, format).all.concat())
@@ -480,7 +480,7 @@ fn clauses_of(
         let shared = similar(value.as_text(), threshold, format);
         return Ok((Vec::from_iter(shared.map(|(ranges, needed)| clause(ranges, needed))), false));
     }
-    context.burn(units(&value))?;
+    context.charge(units(&value))?;
     let elements = Elements::of(&index.keys[position], data_type.unwrap_or(0));
     let Clauses { all, is_exact } = elements.search(search.operator, &value, format);
     Ok((all.into_iter().map(|ranges| clause(ranges, 1)).collect(), is_exact))

@@ -153,7 +153,7 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
     let announce = |rows: &[Row], context: &Context| insert.writer.prefetch_new(rows, context);
     for number in 0.. {
         let Some(row) = window.next(|it| source.next(it), announce, context)? else { break };
-        context.burn(4)?;
+        context.charge(4)?;
         context.report(Phase::Writing, number);
         let written = match of_run.as_ref().or(insert.conflict.as_ref()) {
             Some(conflict) => upsert(insert, conflict, row, &mut changed, context)?,
@@ -245,7 +245,7 @@ fn targets(
     let (mut targets, mut seen) = (Queue::default(), KeySet::default());
     let mut changed = ChangedRows::new(mode, context);
     while let Some(row) = rows.next(context)? {
-        context.burn(1)?;
+        context.charge(1)?;
         let Datum::Bytes(key) = &row[width] else { continue };
         let key = Bytes::copy_from_slice(key);
         // The row of a view has no key: its triggers write.
@@ -301,7 +301,7 @@ fn update_rows(
     let (width, mut changes) = (update.table.columns.len(), Queue::default());
     for target in targets.into_items() {
         let (key, mut row) = target?;
-        context.burn(4)?;
+        context.charge(4)?;
         let mut new = row[..width].to_vec();
         assign(&update.assignments, &row, &mut new, context)?;
         let joined = if update.returning.is_empty() { Row::new() } else { row.split_off(width) };
@@ -322,7 +322,7 @@ fn update_rows(
     }
     for change in written.into_items() {
         let Change { mut new, joined, .. } = change?;
-        context.burn(1)?;
+        context.charge(1)?;
         new.extend(joined);
         updated.rows.push(evaluate_all(&update.returning, &new, context)?, context)?;
     }
@@ -352,7 +352,7 @@ fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
             let Some(stored) = context.get(&key, Check::AtCommit)? else { continue };
             row = delete.writer.decoded(&key, &stored, context)?;
         }
-        context.burn(4)?;
+        context.charge(4)?;
         context.report(Phase::Writing, number);
         if !delete.writer.delete(&key, &row[..width], context)? {
             continue;

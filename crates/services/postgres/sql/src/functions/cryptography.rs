@@ -50,7 +50,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
         let Some(count @ 1..=RANDOM_BYTES) = a[0].as_int() else {
             return refuse(state::EXTERNAL_ROUTINE, "Length not in range");
         };
-        c.burn(count as usize / BLOCK)?;
+        c.charge(count as usize / BLOCK)?;
         let random = std::iter::repeat_with(|| c.secrets.draw()).flatten();
         Ok(Datum::Bytes(random.take(count as usize).collect()))
     })
@@ -157,7 +157,7 @@ fn crypt(context: &mut Context, password: &str, salt: &str) -> Result<Datum> {
     if let Some(salt) = salt.strip_prefix("$1$") {
         let salt = salt.split('$').next().unwrap_or_default();
         let salt = &salt.as_bytes()[..salt.len().min(8)];
-        context.burn(1000)?;
+        context.charge(1000)?;
         return Ok(Datum::text(md5_crypt(password.as_bytes(), salt)));
     }
     let rest = salt.strip_prefix("$2a$").or_else(|| salt.strip_prefix("$2x$"));
@@ -236,7 +236,7 @@ fn cipher(
         return refuse(state::INVALID_PARAMETER_VALUE, message);
     }
     let (mut data, mut key) = (bytes(&arguments[0]).to_vec(), bytes(&arguments[1]).to_vec());
-    context.burn(1 + data.len() / 256)?;
+    context.charge(1 + data.len() / 256)?;
     if key.len() > 32 {
         return refuse(state::INVALID_PARAMETER_VALUE, "encrypt error: Key was too big");
     }

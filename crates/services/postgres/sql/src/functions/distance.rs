@@ -25,7 +25,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
 ];
 
 fn distance(context: &mut Context, pair: &[Datum], signature: &Signature) -> Result<Datum> {
-    context.burn(10)?;
+    context.charge(10)?;
     let (minus, signature) = resolve("-", &signature.arguments)?;
     let greater_first = if pair[0] < pair[1] { [1, 0] } else { [0, 1] };
     minus.body.call(context, &greater_first.map(|at| pair[at].clone()), &signature)

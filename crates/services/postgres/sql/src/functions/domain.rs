@@ -63,7 +63,7 @@ impl DomainRules {
             && let Some(composite) = context.catalog()?.relation(oid)
         {
             context.note_resolved(oid);
-            context.burn(composite.columns.len())?;
+            context.charge(composite.columns.len())?;
             for (position, (_, field)) in composite.live_columns().enumerate() {
                 if let Some(inner) = Self::within(context, field, depth - 1)? {
                     rules.get_or_insert_default().fields.push((position, inner));

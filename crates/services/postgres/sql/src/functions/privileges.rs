@@ -270,7 +270,7 @@ fn exploded(
 ) -> Result<Datum> {
     let (roles, mut records) = (context.roles()?, Vec::new());
     for text in sql_types::functions::operator::elements(acl).iter().map(Datum::as_text) {
-        context.burn(10)?;
+        context.charge(10)?;
         let invalid = || Error::new(state::INVALID_TEXT, format!("invalid aclitem: \"{text}\""));
         let item = AclItem::parse(text).ok_or_else(invalid)?;
         for one in item.privileges.each() {

@@ -33,7 +33,7 @@ fn holds(
         resolve(symbol, &[signature.arguments[1], DataType::plain(array.element)])?;
     let mut results = Vec::new();
     for element in &array.values {
-        context.burn(1 + units(value) + units(element))?;
+        context.charge(1 + units(value) + units(element))?;
         results.push(match value.is_null() || element.is_null() {
             true => Datum::Null,
             false => operator.body.call(context, &[value.clone(), element.clone()], &signature)?,

@@ -43,7 +43,7 @@ fn shape(context: &mut Context, before: &Catalog, kind: u32) -> Result<Datum> {
     let Some((old, new)) = both else { return Ok(Datum::Null) };
     let mut parts = Vec::new();
     for (place, column) in new.live_columns() {
-        context.burn(1)?;
+        context.charge(1)?;
         let source = old.live_columns().position(|(known, _)| known == place);
         parts.push(source.map_or(Datum::Null, |source| Datum::Int(source as i64)));
         parts.push(shape(context, before, column.data_type.oid)?);

@@ -240,7 +240,7 @@ fn token_types(_: &mut Context, arguments: &[Datum], signature: &Signature) -> R
 fn parsed(context: &mut Context, arguments: &[Datum], signature: &Signature) -> Result<Datum> {
     check_parser(&arguments[0])?;
     let text = arguments[1].as_text();
-    context.burn(text.len() / BYTES_PER_STEP)?;
+    context.charge(text.len() / BYTES_PER_STEP)?;
     let rows = tokens::Tokens::new(text)
         .map(|(kind, token)| vec![Datum::Int(kind as i64), Datum::text(token)]);
     Ok(records("ts_parse", signature, rows))
@@ -248,7 +248,7 @@ fn parsed(context: &mut Context, arguments: &[Datum], signature: &Signature) -> 
 
 fn of_text(context: &mut Context, given: Option<&Datum>, text: &Datum) -> Result<Datum> {
     let configuration = configuration(context, given)?;
-    context.burn(text.as_text().len() / BYTES_PER_STEP)?;
+    context.charge(text.as_text().len() / BYTES_PER_STEP)?;
     let mut document = Document::default();
     document.add(text.as_text(), configuration);
     Ok(document.builder.finish()?)
@@ -269,7 +269,7 @@ fn of_json(
     let mut texts = Vec::new();
     kinds.collect(&*document(value)?, &mut texts);
     for text in texts {
-        context.burn(1 + text.len() / BYTES_PER_STEP)?;
+        context.charge(1 + text.len() / BYTES_PER_STEP)?;
         if vector.add(&text, configuration) {
             vector.separate();
         }
@@ -293,7 +293,7 @@ fn to_query(context: &mut Context, arguments: &[Datum], form: Form) -> Result<Da
         _ => return Ok(Datum::Null),
     };
     let configuration = configuration(context, given)?;
-    context.burn(text.len() / BYTES_PER_STEP)?;
+    context.charge(text.len() / BYTES_PER_STEP)?;
     let query = match form {
         Form::Query => parse(text, Lexemes::Of(configuration, Operator::Phrase)),
         Form::Plain => parse_plain(text, configuration, Operator::And),
@@ -348,7 +348,7 @@ fn includes(whole: &Datum, part: &Datum) -> bool {
 
 fn found(context: &mut Context, vector: &Datum, wanted: &Datum) -> Result<Datum> {
     let lexemes = lexemes(vector);
-    context.burn(1 + lexemes.len() / 16)?;
+    context.charge(1 + lexemes.len() / 16)?;
     Ok(Datum::Bool(query::read(wanted).is_some_and(|query| matches(&lexemes, &query))))
 }
 
@@ -361,7 +361,7 @@ fn rank(context: &mut Context, arguments: &[Datum], rank: Ranking) -> Result<Dat
         rest => (WEIGHTS, rest),
     };
     let lexemes = lexemes(&rest[0]);
-    context.burn(1 + lexemes.len() / 4)?;
+    context.charge(1 + lexemes.len() / 4)?;
     let normalization = rest.get(2).and_then(Datum::as_int).unwrap_or(0);
     let rank =
         query::read(&rest[1]).map_or(0.0, |query| rank(&weights, &lexemes, &query, normalization));
@@ -402,9 +402,9 @@ fn text_headline(
     let options = Options::parse(arguments.get(2).map_or("", Datum::as_text))?;
     let query = query::read(&arguments[1]);
     let text = arguments[0].as_text();
-    context.burn(text.len() / BYTES_PER_STEP)?;
-    let mut burn = |steps| context.work.burn(steps);
-    Ok(Datum::text(headline(text, configuration, query.as_ref(), &options, &mut burn)?))
+    context.charge(text.len() / BYTES_PER_STEP)?;
+    let mut charge = |steps| context.work.charge(steps);
+    Ok(Datum::text(headline(text, configuration, query.as_ref(), &options, &mut charge)?))
 }
 
 fn json_headline(
@@ -415,9 +415,9 @@ fn json_headline(
     let configuration = configuration(context, given)?;
     let options = Options::parse(arguments.get(2).map_or("", Datum::as_text))?;
     let query = query::read(&arguments[1]);
-    let mut burn = |steps| context.work.burn(steps);
+    let mut charge = |steps| context.work.charge(steps);
     let mut change =
-        |text: &str| headline(text, configuration, query.as_ref(), &options, &mut burn);
+        |text: &str| headline(text, configuration, query.as_ref(), &options, &mut charge);
     let json = document(&arguments[0])?;
     Ok(match &arguments[0] {
         Datum::Text(text) => Datum::text(json_text::with_strings(text, &mut change)?),
@@ -432,7 +432,7 @@ fn changed(
     change: impl Fn(&str, Vec<Position>) -> Vec<Position>,
 ) -> Result<Datum> {
     let lexemes = lexemes(vector);
-    context.burn(1 + lexemes.len() / 16)?;
+    context.charge(1 + lexemes.len() / 16)?;
     let mut builder = Builder::default();
     for lexeme in lexemes {
         builder.add(lexeme.text, change(lexeme.text, lexeme.positions().collect()));
@@ -443,7 +443,7 @@ fn changed(
 /// Positions of the second vector follow those of the first one.
 fn concatenated(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
     let [first, second] = [0, 1].map(|at| lexemes(&arguments[at]));
-    context.burn(1 + (first.len() + second.len()) / 16)?;
+    context.charge(1 + (first.len() + second.len()) / 16)?;
     let places = first.iter().flat_map(|lexeme| lexeme.positions()).map(Position::place);
     let shift = usize::from(places.max().unwrap_or(0));
     let mut builder = Builder::default();
@@ -492,7 +492,7 @@ fn filtered(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
             builder.add(lexeme.text, kept);
         }
     }
-    context.burn(1)?;
+    context.charge(1)?;
     Ok(builder.finish()?)
 }
 
@@ -503,7 +503,7 @@ fn texts(listed: &[Datum]) -> BTreeSet<&str> {
 fn without(context: &mut Context, vector: &Datum, listed: &[Datum]) -> Result<Datum> {
     let (mut builder, listed) = (Builder::default(), texts(listed));
     for lexeme in lexemes(vector) {
-        context.burn(1)?;
+        context.charge(1)?;
         if !listed.contains(lexeme.text) {
             builder.add(lexeme.text, lexeme.positions());
         }
@@ -556,7 +556,7 @@ fn debugged(
     signature: &Signature,
 ) -> Result<Datum> {
     let configuration = configuration(context, given)?;
-    context.burn(text.as_text().len() / BYTES_PER_STEP)?;
+    context.charge(text.as_text().len() / BYTES_PER_STEP)?;
     let rows = tokens::Tokens::new(text.as_text()).map(|(kind, token)| {
         let (name, description) = tokens::KINDS[kind as usize - 1];
         let dictionary = configuration.dictionary(kind);

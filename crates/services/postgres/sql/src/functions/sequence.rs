@@ -141,7 +141,7 @@ fn row_in_view(
     sequence: &Sequence,
     check: Check,
 ) -> Result<SequenceRow> {
-    context.burn(1)?;
+    context.charge(1)?;
     let number = context.cluster_number(oid);
     let row = read_row(context.transaction()?, number, check)?;
     Ok(row.unwrap_or(SequenceRow::initial(sequence.start)))

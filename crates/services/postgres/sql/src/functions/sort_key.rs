@@ -162,7 +162,7 @@ fn key_of(value: &Datum, order: &Datum, context: &mut Context) -> Result<Datum> 
         }
         _ => return Ok(value.clone()),
     };
-    context.burn(1 + text.len() / BYTES_PER_UNIT)?;
+    context.charge(1 + text.len() / BYTES_PER_UNIT)?;
     context.work.reserve_for(std::slice::from_ref(value), MEMORY_PER_BYTE)?;
     Ok(Datum::Bytes(sort_key(text, order.as_text())?.into()))
 }

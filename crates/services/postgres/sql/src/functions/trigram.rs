@@ -102,12 +102,12 @@ impl Extent {
         let all: Vec<Trigram> = in_order(&text.as_text().to_lowercase()).collect();
         let (mut start, mut best, mut last_places) = (0, 0.0_f32, BTreeMap::new());
         for (end, last) in all.iter().enumerate() {
-            context.burn(1)?;
+            context.charge(1)?;
             last_places.insert(last, end);
             if !(if self == Any { wanted.contains(last) } else { last[2] == ' ' }) {
                 continue;
             }
-            context.burn((end - start) / 4)?;
+            context.charge((end - start) / 4)?;
             let (mut shared, mut union, mut found) = (0_usize, wanted.len(), (0.0, start));
             for at in (start..=end).rev() {
                 if last_places[&all[at]] == at {

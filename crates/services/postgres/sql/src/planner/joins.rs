@@ -229,7 +229,7 @@ impl Planner<'_> {
     }
 
     fn edge(&mut self, search: &mut Search<'_>, member: usize, ties: Vec<Tie>) -> Result<Rc<Edge>> {
-        self.context.burn(1)?;
+        self.context.charge(1)?;
         let name = (member, ties);
         if let Some(known) = search.edges.get(&name) {
             return Ok(known.clone());

@@ -219,7 +219,7 @@ impl Planner<'_> {
     ) -> Result<Option<PackedRows>> {
         let transaction = self.context.transaction()?;
         let rows = transaction.scan_packed(span, direction, limit, Check::Never).ok();
-        self.context.burn(rows.as_ref().map_or(0, PackedRows::len))?;
+        self.context.charge(rows.as_ref().map_or(0, PackedRows::len))?;
         Ok(rows)
     }
 

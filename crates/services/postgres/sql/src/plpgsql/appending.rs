@@ -51,7 +51,7 @@ impl Frame {
             self.extend(slot, added, from, context)?;
         } else {
             let arguments = [self.values[slot].clone(), other];
-            context.burn(arguments.iter().map(units).sum())?;
+            context.charge(arguments.iter().map(units).sum())?;
             let whole = call.function.body.call(context, &arguments, &call.signature)?;
             self.assign(target, whole, from, context)?;
         }
@@ -66,7 +66,7 @@ impl Frame {
         from: DataType,
         context: &mut Context,
     ) -> Result<()> {
-        context.burn(1 + units(&added))?;
+        context.charge(1 + units(&added))?;
         let added = convert(added, from, self.program.slots[slot].data_type, context)?;
         let known = &mut Arc::make_mut(&mut self.values)[slot];
         if let (Datum::Array(array), Datum::Array(added)) = (known, added) {

@@ -331,7 +331,7 @@ fn read(mut query: Restartable, wanted: Wanted, context: &mut Context) -> Result
     while answer.rows.len() < most
         && let Some(row) = query.next(context)?
     {
-        context.burn(1)?;
+        context.charge(1)?;
         answer.count += 1;
         answer.rows.extend((!matches!(wanted, Wanted::Count)).then_some(row));
     }

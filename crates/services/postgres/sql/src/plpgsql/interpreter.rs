@@ -119,7 +119,7 @@ impl Frame {
         context.note_call();
         let mut at = 0;
         while let Some(instruction) = program.code.get(at) {
-            context.burn(1)?;
+            context.charge(1)?;
             at = match self.step(instruction, at, context) {
                 Ok(Flow::Next) => at + 1,
                 Ok(Flow::To(next)) => next,
@@ -260,7 +260,7 @@ impl Frame {
                 let columns = answer.columns.ok_or_else(no_rows)?;
                 self.note_count(answer.count);
                 for row in answer.rows {
-                    context.burn(1)?;
+                    context.charge(1)?;
                     let row = self.shaped_row(&columns, row, context)?;
                     self.returned.push(row);
                 }

@@ -130,7 +130,7 @@ impl Procedure {
     fn go_on(&mut self, context: &mut Context) -> Result<Stop> {
         let program = self.frame.program.clone();
         while let Some(instruction) = program.code.get(self.at) {
-            context.burn(1)?;
+            context.charge(1)?;
             self.at = match self.step(instruction, context) {
                 Ok(Ok(Flow::Next)) => self.at + 1,
                 Ok(Ok(Flow::To(next))) => next,

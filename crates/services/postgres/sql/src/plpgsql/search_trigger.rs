@@ -110,7 +110,7 @@ pub(crate) fn fire(firing: &Firing<'_>, context: &mut Context) -> Result<Datum> 
             _ => true,
         };
         let text = row.values[place].as_text();
-        context.burn(1 + text.len() / 32)?;
+        context.charge(1 + text.len() / 32)?;
         document.add(text, configuration);
     }
     if !is_changed {

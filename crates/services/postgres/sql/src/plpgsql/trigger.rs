@@ -49,7 +49,7 @@ pub(crate) fn fire(firing: Firing<'_>, context: &mut Context) -> Result<Datum> {
 }
 
 fn run(firing: Firing<'_>, context: &mut Context) -> Result<Datum> {
-    context.burn(10)?;
+    context.charge(10)?;
     let routine = firing.routine;
     depend_on(routine, context)?;
     context.within(routine, false, |context| {

@@ -120,7 +120,7 @@ fn is_cascading_key(catalog: &Catalog, index: u32) -> bool {
 fn spooled(rows: Queue<Row>, context: &mut Context) -> Result<Arc<RowSpool>> {
     let mut spool = RowSpool::default();
     for row in rows.into_items() {
-        context.burn(1)?;
+        context.charge(1)?;
         spool.push(row?, context)?;
     }
     Ok(Arc::new(spool))

@@ -76,7 +76,7 @@ impl TableWriter {
         let (mut own, mut others) = (Queue::default(), BTreeMap::<u32, Queue<Change>>::new());
         for change in changes.into_items() {
             let change = change?;
-            context.burn(1)?;
+            context.charge(1)?;
             let Some(child) = self.child_with(&change.key) else {
                 own.add(change, context)?;
                 continue;

@@ -60,7 +60,7 @@ fn run(due: fn(&Deferred) -> OpenChecks, context: &mut Context) -> Result<()> {
         let mut events = context.transaction.deferred.each(&open);
         let mut window = Window::new(true, context);
         while let Some(event) = window.next(|_| events.next().transpose(), announce, context)? {
-            context.burn(1)?;
+            context.charge(1)?;
             event.run(&TransitionTables::new(), context)?;
         }
         end_statement(context)?;

@@ -101,7 +101,7 @@ impl IndexWriter {
         for (position, value) in self.values(row, context)?.iter().enumerate() {
             let elements =
                 inverted::elements(&self.index.keys[position], value, self.index.format())?;
-            context.burn(elements.len())?;
+            context.charge(elements.len())?;
             entries.extend(elements.into_iter().map(|element| {
                 let mut key = inverted::entry_prefix(self.index.storage, position, &element);
                 key.extend_from_slice(place);

@@ -291,7 +291,7 @@ pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
         let mut settled = BTreeSet::new();
         for (position, check) in checks.items(0).enumerate() {
             let check = check?;
-            context.burn(1)?;
+            context.charge(1)?;
             prefetch_from(&checks, position, context, |check, spans| {
                 if check.action().is_none() && !context.transaction.deferred.has(check.subject()) {
                     check.add_reads(context, spans);

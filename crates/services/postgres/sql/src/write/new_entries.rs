@@ -45,7 +45,7 @@ impl TableWriter {
         let (mut batch, mut bytes, mut last) = (Vec::new(), 0, None::<Row>);
         for (number, entry) in entries.into_sorted().enumerate() {
             let (key, place) = entry?;
-            context.burn(1)?;
+            context.charge(1)?;
             context.report(Phase::Indexing, number);
             match last.replace((key.clone(), place.clone())).filter(|(last, _)| *last == key) {
                 Some((_, other)) if other == place => continue,

@@ -98,7 +98,7 @@ fn map(
 ) -> Result<Queue<Change>> {
     let mut mapped = Queue::default();
     for change in changes.into_items() {
-        context.burn(1)?;
+        context.charge(1)?;
         if let Some(change) = step(change?, context)? {
             mapped.add(change, context)?;
         }
@@ -174,7 +174,7 @@ impl TableWriter {
         for pass in passes.chain(follows.then_some(Pass::Follow)) {
             for (number, change) in changes.items(0).enumerate() {
                 let change = change?;
-                context.burn(1)?;
+                context.charge(1)?;
                 context.report(Phase::Writing, number);
                 self.prefetch_pass(pass, &changes, number, context);
                 if !change.leaves {

@@ -16,7 +16,7 @@ fn table(host: &mut MemoryHost) -> Client {
     client
 }
 
-/// Each statement gives its answer, and burns no more than so much for each row of the table.
+/// Each statement gives its answer, and uses no more than so much for each row of the table.
 fn check_work(per_row: usize, statements: &[(String, &str)]) {
     let mut host = MemoryHost::default();
     table(&mut host);

@@ -453,7 +453,7 @@ impl Accumulator {
             false => range::parts(value),
         };
         let (left, right) = (parts(&self.value), parts(value));
-        context.burn(left.len().saturating_mul(right.len()))?;
+        context.charge(left.len().saturating_mul(right.len()))?;
         let mut common = left.iter().flat_map(|one| right.iter().map(|two| one.intersection(two)));
         self.value = match is_range {
             true => common.next().unwrap_or(Range::EMPTY).into_datum(),

@@ -16,7 +16,7 @@ pub static FUNCTIONS: &[Function] = &[
     function("armor", &[BYTEA], TEXT, armor),
     function("armor", &[BYTEA, 1009, 1009], TEXT, armor),
     function("dearmor", &[TEXT], BYTEA, |c, a, _| {
-        c.burn(a[0].as_text().len() / 64)?;
+        c.charge(a[0].as_text().len() / 64)?;
         Ok(Datum::Bytes(dearmor(a[0].as_text()).ok_or_else(corrupt)?.into()))
     }),
     function("pgp_armor_headers", &[TEXT], RECORD, headers).set(),
@@ -38,7 +38,7 @@ fn checksum(data: &[u8]) -> String {
 
 fn armor(context: &mut CallContext<'_>, arguments: &[Datum], _: &Signature) -> Result<Datum> {
     let data = arguments[0].as_bytes();
-    context.burn(data.len() / 64)?;
+    context.charge(data.len() / 64)?;
     context.work.reserve_for(arguments, 3)?;
     let [keys, values] = [1, 2].map(|at| arguments.get(at).map_or(&[][..], elements));
     if keys.len() != values.len() {
@@ -46,7 +46,7 @@ fn armor(context: &mut CallContext<'_>, arguments: &[Datum], _: &Signature) -> R
     }
     let mut text = "-----BEGIN PGP MESSAGE-----\n".to_owned();
     for (key, value) in keys.iter().zip(values) {
-        context.burn(1 + units(key) + units(value))?;
+        context.charge(1 + units(key) + units(value))?;
         if key.is_null() || value.is_null() {
             return refuse(state::NULL_NOT_ALLOWED, "null value not allowed in a header");
         }
@@ -80,7 +80,7 @@ fn headers(
     let fields = record_fields("pgp_armor_headers", signature).unwrap_or_default();
     let lines = inner_lines(arguments[0].as_text()).ok_or_else(corrupt)?;
     let rows = lines.take_while(|line| !line.is_empty()).map(|line| {
-        context.burn(1)?;
+        context.charge(1)?;
         let (key, value) = line.split_once(": ").ok_or_else(corrupt)?;
         let values = vec![Datum::text(key), Datum::text(value)];
         Ok(Datum::Record(Arc::new(Record { fields: fields.clone(), values })))

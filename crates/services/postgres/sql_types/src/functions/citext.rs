@@ -22,7 +22,7 @@ pub static FUNCTIONS: &[Function] = &[
         Ok(Datum::Int(i64::try_from(found).unwrap_or(i64::MAX)))
     }),
     function("replace", &[CITEXT, CITEXT, CITEXT], TEXT, |c, a, _| {
-        c.burn(1 + a[0].as_text().len() / 64)?;
+        c.charge(1 + a[0].as_text().len() / 64)?;
         Ok(Datum::text(replaced(a[0].as_text(), a[1].as_text(), a[2].as_text())))
     }),
     function("split_part", &[CITEXT, CITEXT, INT4], TEXT, |_, a, _| {

@@ -125,13 +125,13 @@ impl<'a, 'b> Asked<'a, 'b> {
     ) -> Result<Option<T>> {
         let path = parse(self.path)?;
         let zone = self.context.forms.style.zone.clone();
-        let mut burn = |steps| self.context.work.burn(steps);
+        let mut charge = |steps| self.context.work.charge(steps);
         let call = Call {
             path: &path,
             document: &self.document,
             variables: self.variables.as_deref(),
             zone: self.uses_zone.then_some(&zone),
-            burn: &mut burn,
+            charge: &mut charge,
         };
         match follow(call) {
             Ok(found) => Ok(Some(found)),

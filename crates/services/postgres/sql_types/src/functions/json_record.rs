@@ -74,7 +74,7 @@ fn several(
     };
     let mut records = Vec::with_capacity(objects.len());
     for object in objects {
-        context.burn(base.fields.len())?;
+        context.charge(base.fields.len())?;
         records.push(record(base, object, &context.forms)?);
     }
     Ok(Datum::array(RECORD, records))

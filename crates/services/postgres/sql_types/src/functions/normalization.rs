@@ -33,7 +33,7 @@ fn is_normalized(
 
 fn normalized<'a>(context: &mut CallContext<'_>, arguments: &'a [Datum]) -> Result<Cow<'a, str>> {
     let (text, form) = (arguments[0].as_text(), arguments.get(1).map_or("NFC", Datum::as_text));
-    context.burn(text.len() / 64)?;
+    context.charge(text.len() / 64)?;
     context.work.reserve_for(arguments, EXPANSION)?;
     let result = match form.to_ascii_uppercase().as_str() {
         "NFC" => ComposingNormalizerBorrowed::new_nfc().normalize(text),

@@ -80,7 +80,7 @@ pub static FUNCTIONS: &[Function] = &[
         }
         let mut product = Numeric::from(1);
         for factor in 2..=count {
-            c.burn(1 + product.units() / 64)?;
+            c.charge(1 + product.units() / 64)?;
             product = product.multiply(&Numeric::from(factor))?;
         }
         Ok(Datum::numeric(product))
@@ -145,7 +145,7 @@ fn common_divisor(context: &mut CallContext<'_>, left: Numeric, right: Numeric) 
     let scale = i32::try_from(left.scale().max(right.scale())).unwrap_or(0);
     let (mut greater, mut less) = (left, right);
     while !less.is_zero() {
-        context.burn(1 + less.units())?;
+        context.charge(1 + less.units())?;
         let rest = greater.remainder(&less)?;
         (greater, less) = (less, rest);
     }

@@ -329,15 +329,17 @@ pub(super) fn like(
     ignore_case: bool,
 ) -> Result<bool> {
     if ignore_case {
-        return is_like(&text.to_lowercase(), &pattern.to_lowercase(), |steps| context.burn(steps));
+        return is_like(&text.to_lowercase(), &pattern.to_lowercase(), |steps| {
+            context.charge(steps)
+        });
     }
-    is_like(text, pattern, |steps| context.burn(steps))
+    is_like(text, pattern, |steps| context.charge(steps))
 }
 
-/// `burn` is told of steps that go back in the text.
-fn is_like(text: &str, pattern: &str, burn: impl FnMut(usize) -> Result<()>) -> Result<bool> {
+/// `charge` is told of steps that go back in the text.
+fn is_like(text: &str, pattern: &str, charge: impl FnMut(usize) -> Result<()>) -> Result<bool> {
     match pattern.bytes().any(|byte| matches!(byte, b'_' | b'\\')) {
-        true => matches_by_letters(text, pattern, burn),
+        true => matches_by_letters(text, pattern, charge),
         false => Ok(has_parts(text, pattern)),
     }
 }
@@ -358,7 +360,7 @@ fn has_parts(text: &str, pattern: &str) -> bool {
 fn matches_by_letters(
     text: &str,
     pattern: &str,
-    mut burn: impl FnMut(usize) -> Result<()>,
+    mut charge: impl FnMut(usize) -> Result<()>,
 ) -> Result<bool> {
     let text: Vec<char> = text.chars().collect();
     let pattern: Vec<char> = pattern.chars().collect();
@@ -392,7 +394,7 @@ fn matches_by_letters(
                 place += length;
             }
             (None, Some((start, after))) if start < text.len() => {
-                burn((at - start) / 64)?;
+                charge((at - start) / 64)?;
                 retry = Some((start + 1, after));
                 (at, place) = (start + 1, after);
             }
@@ -524,7 +526,7 @@ pub(super) fn path<'a>(json: &'a Datum, steps: &[Datum]) -> Option<JsonRef<'a>> 
 
 pub(super) fn holds(context: &mut CallContext<'_>, whole: &Datum, part: &Datum) -> Result<Datum> {
     let (Datum::Json(whole), Datum::Json(part)) = (whole, part) else { return Ok(Datum::Null) };
-    Ok(Datum::Bool(whole.contains(part, &mut |units| context.burn(units))?))
+    Ok(Datum::Bool(whole.contains(part, &mut |units| context.charge(units))?))
 }
 
 fn has_one(arguments: &[Datum]) -> Datum {

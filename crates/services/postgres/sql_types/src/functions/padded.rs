@@ -43,7 +43,7 @@ fn padded(
         let Datum::Text(text) = &*value else { continue };
         let blanks = padding(text, *kind);
         if blanks > 0 {
-            context.burn(blanks / 64)?;
+            context.charge(blanks / 64)?;
             *value = Datum::text(format!("{text}{}", " ".repeat(blanks)));
         }
     }

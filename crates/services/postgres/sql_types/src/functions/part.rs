@@ -74,7 +74,7 @@ fn with_slice(
         Datum::Array(array) => (array.dimensions.clone(), array.values.clone()),
         _ => (Vec::new(), Vec::new()),
     };
-    context.burn(values.len() / 64)?;
+    context.charge(values.len() / 64)?;
     let pairs: Vec<[Option<i64>; 2]> = bounds
         .chunks(2)
         .map(|pair| [0, 1].map(|at| pair.get(at).and_then(Datum::as_int)))
@@ -181,7 +181,7 @@ pub fn set_element(
         let lower = i32::try_from(lower.min(*place)).unwrap_or(1);
         let grown = [(i32::try_from(length).unwrap_or(i32::MAX), lower)];
         check_bounds(&grown)?;
-        context.burn(if missing > 0 { length } else { length - values.len() } / 64)?;
+        context.charge(if missing > 0 { length } else { length - values.len() } / 64)?;
         values.splice(..0, std::iter::repeat_n(Datum::Null, missing));
         values.resize(length, Datum::Null);
         values[at] = value;
@@ -211,7 +211,7 @@ pub fn unshared<'a>(
     context: &mut CallContext<'_>,
 ) -> Result<&'a mut Array> {
     if Arc::strong_count(array) > 1 {
-        context.burn(array.values.len() / 64)?;
+        context.charge(array.values.len() / 64)?;
     }
     Ok(Arc::make_mut(array))
 }

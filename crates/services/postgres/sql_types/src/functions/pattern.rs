@@ -273,7 +273,7 @@ fn matches(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> R
     let mut rows = Vec::new();
     for found in matcher.all(text, 0).take(limit) {
         let found = found?;
-        context.burn(found.groups() + looked_at(text, &found))?;
+        context.charge(found.groups() + looked_at(text, &found))?;
         rows.push(groups(&found, text));
     }
     Ok(Datum::array(TEXTS, rows))
@@ -284,7 +284,7 @@ fn split(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Res
     let (mut parts, mut start) = (Vec::new(), 0);
     for found in flagged(arguments, flags)?.all(text, 0) {
         let found = found?;
-        context.burn(1 + looked_at(text, &found))?;
+        context.charge(1 + looked_at(text, &found))?;
         let found = found.whole();
         // An empty match separates characters, but not at the ends or right behind another match.
         if found.end > start && found.start < text.len() {
@@ -301,7 +301,7 @@ fn count(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Res
     let start = offset(text, int(arguments, 2, 1))?;
     let mut found = 0_usize;
     for each in flagged(arguments, flags)?.all(text, start) {
-        context.burn(1 + looked_at(text, &each?))?;
+        context.charge(1 + looked_at(text, &each?))?;
         found += 1;
     }
     Ok(Datum::Int(i64::try_from(found).unwrap_or(i64::MAX)))
@@ -320,7 +320,7 @@ fn nth(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Resul
         if number == wanted {
             return Ok(Some(found));
         }
-        context.burn(1 + looked_at(text, &found))?;
+        context.charge(1 + looked_at(text, &found))?;
     }
     Ok(None)
 }
@@ -372,13 +372,13 @@ fn replace(
     let (mut result, mut copied) = (String::new(), 0);
     for (found, count) in matcher.all(text, start).zip(1..) {
         let found = found?;
-        context.burn(looked_at(text, &found))?;
+        context.charge(looked_at(text, &found))?;
         if number != 0 && count != number {
             continue;
         }
         let whole = found.whole();
         result.push_str(&text[copied..whole.start]);
-        context.burn(1 + arguments[2].as_text().len() / 1024)?;
+        context.charge(1 + arguments[2].as_text().len() / 1024)?;
         for part in &replacement {
             match part {
                 Part::Text(text) => result.push_str(text),

@@ -114,14 +114,14 @@ pub static FUNCTIONS: &[Function] = &[
     }),
     function("*", &[ANYMULTIRANGE, ANYMULTIRANGE], ANYMULTIRANGE, |c, a, _| {
         let (left, right) = (parts(&a[0]), parts(&a[1]));
-        c.burn(left.len().saturating_mul(right.len()))?;
+        c.charge(left.len().saturating_mul(right.len()))?;
         let pairs = left.iter().flat_map(|one| right.iter().map(|other| one.intersection(other)));
         Ok(multirange(pairs))
     }),
     function("-", &[ANYMULTIRANGE, ANYMULTIRANGE], ANYMULTIRANGE, |c, a, _| {
         let (mut rest, removed) = (parts(&a[0]), parts(&a[1]));
         for range in &removed {
-            c.burn(1 + rest.len())?;
+            c.charge(1 + rest.len())?;
             rest = rest.iter().flat_map(|one| one.without(range)).collect();
         }
         Ok(multirange(rest))
@@ -134,7 +134,7 @@ pub static RELATIONS: [[Function; 4]; 8] = [
     both_kinds!("<@", |_, a, s| Ok(Datum::Bool(holds(&all(a, s, 1), &all(a, s, 0))))),
     both_kinds!("&&", |c, a, s| {
         let (left, right) = (all(a, s, 0), all(a, s, 1));
-        c.burn(left.len().saturating_mul(right.len()))?;
+        c.charge(left.len().saturating_mul(right.len()))?;
         let overlaps = left.iter().any(|one| right.iter().any(|other| one.overlaps(other)));
         Ok(Datum::Bool(overlaps))
     }),

@@ -44,7 +44,7 @@ impl Series {
         let is_within =
             |value: &Datum| if self.is_rising { *value <= self.end } else { *value >= self.end };
         let Some(value) = self.next.take().filter(is_within) else { return Ok(None) };
-        context.burn(1)?;
+        context.charge(1)?;
         self.next = match (&value, &self.step) {
             (Datum::Int(value), Datum::Int(step)) => value.checked_add(*step).map(Datum::Int),
             (_, step @ Datum::Interval(_)) => {

@@ -33,7 +33,7 @@ fn unaccented(context: &mut CallContext<'_>, arguments: &[Datum], _: &Signature)
     if text.is_ascii() {
         return Ok(value.clone());
     }
-    context.burn(1 + text.len() / 64)?;
+    context.charge(1 + text.len() / 64)?;
     let mut plain = String::with_capacity(text.len());
     for letter in text.chars() {
         match LETTERS.get(&letter).filter(|_| !letter.is_ascii()) {

@@ -69,7 +69,7 @@ pub struct Call<'a> {
     /// The session's, for functions that may use it.
     pub zone: Option<&'a Zone>,
     /// Is told of each step.
-    pub burn: &'a mut dyn FnMut(usize) -> Result<()>,
+    pub charge: &'a mut dyn FnMut(usize) -> Result<()>,
 }
 
 impl<'a> Call<'a> {
@@ -124,7 +124,7 @@ impl<'a> Execution<'a> {
     }
 
     fn node(&mut self, node: &Node, at: Option<&Item<'a>>, found: Found<'_, 'a>) -> Outcome {
-        (self.call.burn)(1).map_err(Halt::Final)?;
+        (self.call.charge)(1).map_err(Halt::Final)?;
         let steps = &node.steps[..];
         let value = match &node.start {
             Start::Root => self.root.clone(),
@@ -181,7 +181,7 @@ impl<'a> Execution<'a> {
         found: Found<'_, 'a>,
         opens_array: bool,
     ) -> Outcome {
-        (self.call.burn)(1).map_err(Halt::Final)?;
+        (self.call.charge)(1).map_err(Halt::Final)?;
         let Some((step, rest)) = steps.split_first() else { return Ok(true) };
         // Steps over single values are taken for each element.
         let wants_single = match step {
@@ -551,7 +551,7 @@ impl<'a> Execution<'a> {
 
     /// Whether a condition holds; `None` if that is unknown.
     fn condition(&mut self, node: &Node, at: Option<&Item<'a>>) -> Outcome<Option<bool>> {
-        (self.call.burn)(1).map_err(Halt::Final)?;
+        (self.call.charge)(1).map_err(Halt::Final)?;
         Ok(match &node.start {
             Start::Binary(Operator::And, left, right) => match self.condition(left, at)? {
                 Some(false) => Some(false),
@@ -619,7 +619,7 @@ impl<'a> Execution<'a> {
         };
         let (mut is_found, mut is_unknown) = (false, false);
         for left in &left {
-            (self.call.burn)(1 + right.len()).map_err(Halt::Final)?;
+            (self.call.charge)(1 + right.len()).map_err(Halt::Final)?;
             for right in &right {
                 let holds = predicate(self.call.zone, left, right.as_ref());
                 // What needs a time zone is refused altogether.

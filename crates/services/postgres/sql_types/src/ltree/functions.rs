@@ -90,7 +90,7 @@ fn first(
     let others = members(others)?;
     for path in members(paths)? {
         for other in others {
-            context.burn(1 + units(path) + units(other))?;
+            context.charge(1 + units(path) + units(other))?;
             if test(path, other, context.work)? {
                 return Ok(path.clone());
             }
@@ -154,7 +154,7 @@ fn index(context: &mut CallContext<'_>, arguments: &[Datum], _: &Signature) -> R
         (split(&arguments[0]), split(&arguments[1]), number(arguments, 2));
     let start = if offset < 0 { offset + labels.len() as i64 } else { offset };
     for at in usize::try_from(start).unwrap_or(0)..labels.len() {
-        context.burn(wanted.len() / 16)?;
+        context.charge(wanted.len() / 16)?;
         if !wanted.is_empty() && labels[at..].starts_with(&wanted) {
             return Ok(Datum::Int(at as i64));
         }
@@ -166,7 +166,7 @@ fn index(context: &mut CallContext<'_>, arguments: &[Datum], _: &Signature) -> R
 fn common_ancestor(context: &mut CallContext<'_>, paths: &[Datum]) -> Result<Datum> {
     let Some(mut common) = paths.first().map(split) else { return Ok(Datum::Null) };
     for path in paths {
-        context.burn(1 + units(path))?;
+        context.charge(1 + units(path))?;
         let labels = split(path);
         let Some((_, above)) = labels.split_last() else { return Ok(Datum::Null) };
         common.truncate(common.iter().zip(above).take_while(|(one, other)| one == other).count());

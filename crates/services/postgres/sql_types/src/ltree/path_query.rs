@@ -37,13 +37,13 @@ impl<'a> PathQuery<'a> {
         for item in &self.0 {
             let plain = if item.alternatives.is_empty() { (0, LTREE_LABELS) } else { (1, 1) };
             let (least, most) = item.repetitions.unwrap_or(plain);
-            work.burn(1 + labels.len() / 16)?;
+            work.charge(1 + labels.len() / 16)?;
             // The item accepts all labels from the current start up to `accepted`.
             let mut accepted = 0;
             for start in std::mem::take(&mut ends) {
                 accepted = start.max(accepted);
                 while accepted < labels.len().min(start + most) {
-                    work.burn(item.alternatives.len())?;
+                    work.charge(item.alternatives.len())?;
                     if !item.accepts(labels[accepted]) {
                         break;
                     }

@@ -51,7 +51,7 @@ impl<'a> WordQuery<'a> {
     pub(super) fn matches(&self, labels: &[&str], work: &mut Work) -> Result<bool> {
         let (parts, decides) = match self {
             Self::Label(pattern) => {
-                work.burn(1 + labels.len())?;
+                work.charge(1 + labels.len())?;
                 return Ok(labels.iter().any(|label| pattern.matches(label)));
             }
             Self::Not(inner) => return Ok(!inner.matches(labels, work)?),

@@ -76,23 +76,23 @@ impl Word<'_, '_> {
     }
 }
 
-/// The text with its marks. `burn` is told of the work.
+/// The text with its marks. `charge` is told of the work.
 pub fn headline(
     text: &str,
     configuration: Configuration,
     query: Option<&Node>,
     options: &Options,
-    burn: &mut dyn FnMut(usize) -> Result<()>,
+    charge: &mut dyn FnMut(usize) -> Result<()>,
 ) -> Result<String> {
     let mut operands = Vec::new();
     if let Some(query) = query {
         query.operands(&mut operands);
     }
     let mut words = Words::of(text, configuration, &operands);
-    burn(words.0.len())?;
+    charge(words.0.len())?;
     match options.max_fragments {
-        0 => words.choose_one(query, options, burn)?,
-        _ => words.choose_fragments(query, options, burn)?,
+        0 => words.choose_one(query, options, charge)?,
+        _ => words.choose_fragments(query, options, charge)?,
     }
     Ok(words.shown(options))
 }
@@ -136,7 +136,7 @@ impl<'a, 'q> Words<'a, 'q> {
         query: Option<&Node>,
         start: usize,
         longest: usize,
-        burn: &mut dyn FnMut(usize) -> Result<()>,
+        charge: &mut dyn FnMut(usize) -> Result<()>,
     ) -> Result<Option<(usize, usize)>> {
         let Some(query) = query else { return Ok(None) };
         let mut begin = self.next_wanted(start);
@@ -144,7 +144,7 @@ impl<'a, 'q> Words<'a, 'q> {
             let mut last = first;
             begin = self.next_wanted(first + 1);
             loop {
-                burn(1 + (last - first) / 16)?;
+                charge(1 + (last - first) / 16)?;
                 if holds(query, &Part(&self.0[first..=last])) {
                     return Ok(Some((first, last)));
                 }
@@ -178,7 +178,7 @@ impl<'a, 'q> Words<'a, 'q> {
         &mut self,
         query: Option<&Node>,
         options: &Options,
-        burn: &mut dyn FnMut(usize) -> Result<()>,
+        charge: &mut dyn FnMut(usize) -> Result<()>,
     ) -> Result<()> {
         if options.highlight_all {
             self.show(0, self.0.len());
@@ -186,8 +186,8 @@ impl<'a, 'q> Words<'a, 'q> {
         }
         let mut best: Option<Candidate> = None;
         let mut start = 0;
-        while let Some((first, last)) = self.cover(query, start, options.longest_cover(), burn)? {
-            burn(1 + options.max_words / 16)?;
+        while let Some((first, last)) = self.cover(query, start, options.longest_cover(), charge)? {
+            charge(1 + options.max_words / 16)?;
             let next = self.candidate(first, last, options);
             if best.as_ref().is_none_or(|best| next.rank() > best.rank()) {
                 best = Some(next);
@@ -247,23 +247,23 @@ impl<'a, 'q> Words<'a, 'q> {
         &mut self,
         query: Option<&Node>,
         options: &Options,
-        burn: &mut dyn FnMut(usize) -> Result<()>,
+        charge: &mut dyn FnMut(usize) -> Result<()>,
     ) -> Result<()> {
         let mut fragments = Vec::new();
         let mut start = 0;
-        while let Some((first, last)) = self.cover(query, start, options.longest_cover(), burn)? {
+        while let Some((first, last)) = self.cover(query, start, options.longest_cover(), charge)? {
             let mut from = first;
             while from <= last {
                 let fragment = self.fragment(from, last, options.max_words);
                 from = fragment.end;
                 fragments.push(fragment);
             }
-            burn(fragments.len() / 16)?;
+            charge(fragments.len() / 16)?;
             start = first + 1;
         }
         let mut is_any = false;
         for _ in 0..options.max_fragments {
-            burn(1 + fragments.len() / 16)?;
+            charge(1 + fragments.len() / 16)?;
             // The most words of the query, and of those the shortest; the first one of equals.
             let by_worth = |one: &&Fragment| (one.wanted, std::cmp::Reverse(one.words));
             let Some(best) = fragments.iter().rev().max_by_key(by_worth) else { break };

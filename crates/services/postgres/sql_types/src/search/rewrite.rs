@@ -34,7 +34,7 @@ fn flattened(node: Node) -> Node {
 }
 
 fn is_same(one: &Node, other: &Node, work: &mut Work) -> Result<bool> {
-    work.burn(1)?;
+    work.charge(1)?;
     Ok(match (one, other) {
         (Node::Lexeme(one), Node::Lexeme(other)) => one.text == other.text,
         (Node::Not(one), Node::Not(other)) => is_same(one, other, work)?,
@@ -53,7 +53,7 @@ fn remainder<'a>(node: &'a Node, target: &Node, work: &mut Work) -> Result<Optio
     let reach = if *operator == Operator::Phrase { 1 } else { links.len() };
     let mut rest: Vec<&Link> = links.iter().collect();
     'wanted: for link in wanted {
-        work.burn(rest.len() / 64)?;
+        work.charge(rest.len() / 64)?;
         for at in 0..rest.len().min(reach) {
             if rest[at].distance == link.distance && is_same(&rest[at].node, &link.node, work)? {
                 rest.remove(at);
@@ -67,7 +67,7 @@ fn remainder<'a>(node: &'a Node, target: &Node, work: &mut Work) -> Result<Optio
 
 fn replaced(node: Node, target: &Node, substitute: &Node, work: &mut Work) -> Result<Node> {
     if is_same(&node, target, work)? {
-        work.burn(substitute.count())?;
+        work.charge(substitute.count())?;
         return Ok(substitute.clone());
     }
     let rest = remainder(&node, target, work)?.map(|rest| rest.into_iter().cloned().collect());
@@ -76,7 +76,7 @@ fn replaced(node: Node, target: &Node, substitute: &Node, work: &mut Work) -> Re
         Node::Chain(operator, links) => {
             let mut result = Vec::new();
             if rest.is_some() {
-                work.burn(substitute.count())?;
+                work.charge(substitute.count())?;
                 result.push(Link { distance: 0, node: substitute.clone() });
             }
             for Link { distance, node } in rest.unwrap_or(links) {

@@ -60,37 +60,37 @@ impl Json {
         values.get(usize::try_from(position).ok()?)
     }
 
-    /// Whether `other` is found in here: jsonb's `@>`. Each comparison of many values burns fuel.
+    /// Whether `other` is found in here: jsonb's `@>`. Each comparison of many values uses fuel.
     pub fn contains<E>(
         &self,
         other: &Self,
-        burn: &mut impl FnMut(usize) -> Result<(), E>,
+        charge: &mut impl FnMut(usize) -> Result<(), E>,
     ) -> Result<bool, E> {
         match (self, other) {
-            (Self::Array(_), Self::Array(_) | Self::Object(_)) => self.includes(other, burn),
+            (Self::Array(_), Self::Array(_) | Self::Object(_)) => self.includes(other, charge),
             // A single value counts as an array of one, but only outermost.
             (Self::Array(values), _) => Ok(values.contains(other)),
-            _ => self.includes(other, burn),
+            _ => self.includes(other, charge),
         }
     }
 
     fn includes<E>(
         &self,
         other: &Self,
-        burn: &mut impl FnMut(usize) -> Result<(), E>,
+        charge: &mut impl FnMut(usize) -> Result<(), E>,
     ) -> Result<bool, E> {
         match (self, other) {
             (Self::Object(_), Self::Object(wanted)) => {
-                burn(wanted.len() / 8)?;
+                charge(wanted.len() / 8)?;
                 for (key, value) in wanted {
                     let Some(found) = self.get(key) else { return Ok(false) };
-                    if !found.includes(value, burn)? {
+                    if !found.includes(value, charge)? {
                         return Ok(false);
                     }
                 }
                 Ok(true)
             }
-            (Self::Array(values), Self::Array(wanted)) => includes_all(values, wanted, burn),
+            (Self::Array(values), Self::Array(wanted)) => includes_all(values, wanted, charge),
             _ => Ok(self == other),
         }
     }
@@ -173,9 +173,9 @@ impl Json {
 fn includes_all<E>(
     values: &[Json],
     wanted: &[Json],
-    burn: &mut impl FnMut(usize) -> Result<(), E>,
+    charge: &mut impl FnMut(usize) -> Result<(), E>,
 ) -> Result<bool, E> {
-    burn((values.len() + wanted.len()) / 8)?;
+    charge((values.len() + wanted.len()) / 8)?;
     let (nested, plain): (Vec<&Json>, Vec<&Json>) =
         values.iter().partition(|value| value.is_nested());
     let plain: BTreeSet<&Json> = plain.into_iter().collect();
@@ -183,8 +183,8 @@ fn includes_all<E>(
         let mut found = plain.contains(one);
         if one.is_nested() {
             for value in &nested {
-                burn(1)?;
-                found = value.includes(one, burn)?;
+                charge(1)?;
+                found = value.includes(one, charge)?;
                 if found {
                     break;
                 }
@@ -438,17 +438,17 @@ mod tests {
 
     /// Trap: a comparison of each value with each takes a minute, and nothing ends it.
     #[test]
-    fn large_arrays_are_compared_at_once_or_burn_fuel() {
+    fn large_arrays_are_compared_at_once_or_use_fuel() {
         let numbers = (0..100_000).map(|value| Json::Number(Numeric::from(value)));
         let plain = Json::Array(numbers.clone().collect());
         assert_eq!(plain.contains(&plain, &mut |_| Ok::<(), ()>(())), Ok(true));
         let nested = Json::Array(numbers.map(|value| Json::Array(vec![value])).collect());
         let mut fuel = 100_000_usize;
-        let burned = nested.contains(&nested, &mut |units| {
+        let charged = nested.contains(&nested, &mut |units| {
             fuel = fuel.checked_sub(units).ok_or(())?;
             Ok(())
         });
-        assert_eq!(burned, Err(()));
+        assert_eq!(charged, Err(()));
     }
 
     #[test]

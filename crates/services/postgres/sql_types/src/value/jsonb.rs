@@ -89,16 +89,16 @@ impl Jsonb {
     pub fn contains<E: From<Error>>(
         &self,
         pattern: &Self,
-        burn: &mut impl FnMut(usize) -> Result<(), E>,
+        charge: &mut impl FnMut(usize) -> Result<(), E>,
     ) -> Result<bool, E> {
         let pattern = pattern.tree()?;
         let is_narrow = pattern.count() <= WALKED_PATTERN;
         match self.root() {
             JsonRef::Text(text) if json_text::is_array(text) && !pattern.is_nested() => {
-                any_includes(text, pattern, burn)
+                any_includes(text, pattern, charge)
             }
-            JsonRef::Text(text) if is_narrow => includes(text, pattern, burn),
-            _ => self.tree()?.contains(pattern, burn),
+            JsonRef::Text(text) if is_narrow => includes(text, pattern, charge),
+            _ => self.tree()?.contains(pattern, charge),
         }
     }
 
@@ -225,25 +225,27 @@ fn number(text: &str) -> Option<Numeric> {
 fn includes<E: From<Error>>(
     text: &str,
     pattern: &Json,
-    burn: &mut impl FnMut(usize) -> Result<(), E>,
+    charge: &mut impl FnMut(usize) -> Result<(), E>,
 ) -> Result<bool, E> {
     if JsonRef::Text(text).type_name() != pattern.type_name() {
         return Ok(false);
     }
-    burn(pattern.count() * text.len() / 1024)?;
+    charge(pattern.count() * text.len() / 1024)?;
     match pattern {
-        _ if pattern.count() > WALKED_PATTERN => return Json::parse(text)?.contains(pattern, burn),
+        _ if pattern.count() > WALKED_PATTERN => {
+            return Json::parse(text)?.contains(pattern, charge);
+        }
         Json::Object(wanted) => {
             for (key, value) in wanted {
                 let Some(found) = member(text, key) else { return Ok(false) };
-                if !includes(found, value, burn)? {
+                if !includes(found, value, charge)? {
                     return Ok(false);
                 }
             }
         }
         Json::Array(wanted) => {
             for value in wanted {
-                if !any_includes(text, value, burn)? {
+                if !any_includes(text, value, charge)? {
                     return Ok(false);
                 }
             }
@@ -259,11 +261,11 @@ fn includes<E: From<Error>>(
 fn any_includes<E: From<Error>>(
     array: &str,
     pattern: &Json,
-    burn: &mut impl FnMut(usize) -> Result<(), E>,
+    charge: &mut impl FnMut(usize) -> Result<(), E>,
 ) -> Result<bool, E> {
     for (position, (_, element)) in Items::of(array).enumerate() {
-        burn(usize::from(position % 8 == 7))?;
-        if includes(element, pattern, burn)? {
+        charge(usize::from(position % 8 == 7))?;
+        if includes(element, pattern, charge)? {
             return Ok(true);
         }
     }

@@ -79,7 +79,7 @@ impl<'a> Options<'a> {
 fn look_up(state: &State<'_>, pattern: &Bytes, element: &Bytes) -> Result<Option<Bytes>> {
     let Some(place) = pattern.iter().position(|byte| *byte == b'*') else {
         // It reads nothing, and any number of such patterns can come for each element.
-        frame::burn_record(pattern.len())?;
+        frame::charge_record(pattern.len())?;
         return Ok((**pattern == *b"#").then(|| element.clone()));
     };
     let rest = &pattern[place + 1..];

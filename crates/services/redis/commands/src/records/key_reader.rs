@@ -12,7 +12,7 @@ use structures::{Reader, Space};
 
 /// It holds a snapshot of the engine, so drop it soon.
 pub struct KeyReader {
-    /// Burns no fuel.
+    /// Uses no fuel.
     reader: Reader,
     databases: [OnceLock<Option<Bytes>>; DATABASES as usize],
 }

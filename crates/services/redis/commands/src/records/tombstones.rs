@@ -256,7 +256,7 @@ impl<'s, 'a> Visible<'s, 'a> {
         Ok(())
     }
 
-    /// Only visible records burn fuel.
+    /// Only visible records use fuel.
     fn next_record(&mut self) -> Result<Option<Pair>> {
         frame::traversal(|| -> Result<()> {
             while self.ready.is_empty() && !self.unread.is_empty() {
@@ -265,7 +265,7 @@ impl<'s, 'a> Visible<'s, 'a> {
             Ok(())
         })?;
         let Some((name, value)) = self.ready.pop_front() else { return Ok(None) };
-        frame::burn_record(name.len() + value.len())?;
+        frame::charge_record(name.len() + value.len())?;
         Ok(Some((name, value)))
     }
 }

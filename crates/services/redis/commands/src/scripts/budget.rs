@@ -123,7 +123,7 @@ impl Budget {
 
     /// An error if the script has to end. No script can go on after it.
     pub(crate) fn check(lua: &Lua) -> mlua::Result<()> {
-        if frame::burn(0).is_err() {
+        if frame::charge(0).is_err() {
             return Budget::end(lua, Ended::TooLarge);
         }
         match lua.app_data_ref::<Budget>() {
@@ -136,7 +136,7 @@ impl Budget {
     /// limit of memory ends. A table can name one string or table any number of times.
     pub(crate) fn copy(bytes: usize) -> mlua::Result<()> {
         let fuel = COPIED_VALUE_FUEL + bytes / COPIED_PER_BYTE;
-        frame::burn(fuel).map_err(|_| Error::runtime(ENDED))
+        frame::charge(fuel).map_err(|_| Error::runtime(ENDED))
     }
 
     /// As [`Budget::copy`], without what a table holds.

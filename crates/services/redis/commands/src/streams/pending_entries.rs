@@ -94,7 +94,7 @@ fn list(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
             let read = pending_of(state, &group, of.as_ref(), from..=end, wanted)?;
             next = read.last().filter(|_| read.len() == wanted).and_then(|last| last.id.next());
             for entry in read.into_iter().filter(is_idle) {
-                frame::burn(2 * RECORD_BYTES + entry.consumer.len())?;
+                frame::charge(2 * RECORD_BYTES + entry.consumer.len())?;
                 found.push(entry);
             }
             wanted *= 2;

@@ -118,7 +118,7 @@ fn longest_common(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     if cells > COMPARED_CELLS_MAX {
         return refuse("ERR Insufficient memory, the strings are too long for LCS");
     }
-    frame::burn(cells / CELLS_PER_BYTE)?;
+    frame::charge(cells / CELLS_PER_BYTE)?;
     frame::reserve(cells * size_of::<u32>())?;
     let lengths = Lengths::of(&one, &other);
     let length = Answer::Integer(lengths.at(one.len(), other.len()).into());

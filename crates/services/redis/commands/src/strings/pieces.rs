@@ -66,7 +66,7 @@ impl Text {
             let (from, to) = (start.saturating_sub(at), (end - at).min(PIECE_BYTES));
             part.extend_from_slice(&piece[from.min(piece.len())..to.min(piece.len())]);
             part.resize(at + to - start, 0);
-            frame::burn(to.saturating_sub(piece.len()))?;
+            frame::charge(to.saturating_sub(piece.len()))?;
         }
         Ok(part.into())
     }

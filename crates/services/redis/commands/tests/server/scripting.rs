@@ -110,7 +110,7 @@ fn values_that_leave_the_interpreter_count_as_often_as_they_are_named() {
 
 #[test]
 #[ignore = "slow"]
-fn comparisons_of_texts_burn_the_fuel_of_their_program() {
+fn comparisons_of_texts_use_the_fuel_of_their_program() {
     let mut server = Server::new();
     server.expect(&[(&format!("mset a {} b {}", "ab".repeat(2000), "ba".repeat(2000)), "OK")]);
     let mut calls = vec![super::call("lcs a b len"); 1000];
@@ -121,7 +121,7 @@ fn comparisons_of_texts_burn_the_fuel_of_their_program() {
 
 #[test]
 #[ignore = "slow"]
-fn processor_time_ends_a_program_that_burns_little_fuel() {
+fn processor_time_ends_a_program_that_uses_little_fuel() {
     const CLOCKS: Clocks = Clocks { monotonic: || Monotonic(0), processor: fast };
     let mut server = Server::with(|| redis_commands::decider_with_clocks(CLOCKS));
     let calls = vec![eval("redis.call('set', 'a', 1) for i = 1, 9e7 do end")];

@@ -271,7 +271,7 @@ fn change(activity: &mut ActivityRecord, said: &ActivityOptions, mask: &FieldMas
     let mut policy = activity.retry_policy.clone().unwrap_or_default();
     let new = said.retry_policy.clone().unwrap_or_default();
     for path in &mask.paths {
-        frame::burn(path.len())?;
+        frame::charge(path.len())?;
         match path.replace('_', "").to_lowercase().as_str() {
             "taskqueue" | "taskqueue.name" => {
                 let name = said.task_queue.clone().unwrap_or_default().name;

@@ -120,7 +120,7 @@ pub fn describe(
     }
     let mut response = DescribeTaskQueueResponse::default();
     for build in builds {
-        frame::burn(types.len() * all.len() * TYPE_FUEL)
+        frame::charge(types.len() * all.len() * TYPE_FUEL)
             .map_err(|stopped| ReadError::Refused(stopped.into()))?;
         // The empty build stands for the queue as a whole.
         let is_it = |version: &&Option<VersionName>| {

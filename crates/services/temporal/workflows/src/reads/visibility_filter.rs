@@ -293,7 +293,7 @@ impl Filter {
             Filter::Or(parts) => decided_by(true, parts.iter().map(truth)),
             Filter::Not(part) => Some(!truth(part)?),
             // The frame drops the result of a request that it has ended.
-            Filter::Is(name, _) if frame::burn(TEST_FUEL + name.len()).is_err() => None,
+            Filter::Is(name, _) if frame::charge(TEST_FUEL + name.len()).is_err() => None,
             Filter::Is(name, Test::Null) => Some(attribute(run, summary, name).is_none()),
             Filter::Is(name, test) => fits(&attribute(run, summary, name)?, test),
         }
@@ -369,7 +369,7 @@ pub(crate) fn attribute(run: u64, summary: &Summary, name: &str) -> Option<Value
 /// The value of a search attribute, which SDKs send as JSON.
 fn of_payload(payload: &Payload) -> Option<Value> {
     let kind = payload.metadata.get("type").map(|kind| &kind[..]).unwrap_or_default();
-    frame::burn(payload.data.len()).ok()?;
+    frame::charge(payload.data.len()).ok()?;
     of_json(serde_json::from_slice(&payload.data).ok()?, kind)
 }
 
@@ -416,7 +416,7 @@ fn compared(value: &Value, with: &Value) -> Option<Ordering> {
 }
 
 fn fits(value: &Value, test: &Test) -> Option<bool> {
-    let pay = |bytes: usize| frame::burn(TEST_FUEL + bytes).ok();
+    let pay = |bytes: usize| frame::charge(TEST_FUEL + bytes).ok();
     match (value, test) {
         (Value::List(all), _) => decided_by(true, all.iter().map(|one| fits(one, test))),
         (Value::Prose(text), Test::Equal(Value::Text(other))) => {

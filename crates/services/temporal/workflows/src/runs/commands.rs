@@ -136,7 +136,7 @@ pub(crate) fn complete(
     let (mut given, mut activities) = (Vec::new(), Vec::new());
     let mut messages = request.messages;
     for command in request.commands {
-        frame::burn(messages.len())?;
+        frame::charge(messages.len())?;
         let Some(attributes) = command.attributes else { continue };
         if let Command::ProtocolMessageCommandAttributes(command) = &attributes {
             let at = messages.iter().position(|message| message.id == command.message_id);

@@ -171,7 +171,7 @@ impl Calendar {
     fn count(&self, steps: usize) {
         self.steps.set(self.steps.get() + steps);
         // The frame drops the result of a request that it has ended. Searches only have to end.
-        if frame::burn(steps * STEP_FUEL).is_err() {
+        if frame::charge(steps * STEP_FUEL).is_err() {
             self.steps.set(self.steps.get() + STEPS_MAX * SEARCHES_MAX);
         }
     }

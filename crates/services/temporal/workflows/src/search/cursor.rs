@@ -79,7 +79,7 @@ impl Cursor {
             Cursor::Listed(all) => all.get(all.partition_point(|one| *one < from)).copied(),
             Cursor::Term(postings) => postings.seek(reader, from)?,
             Cursor::Union(parts) => {
-                frame::burn(parts.len())?;
+                frame::charge(parts.len())?;
                 let mut least = None;
                 for part in parts {
                     least = part.seek(reader, from)?.into_iter().chain(least).min();
@@ -87,7 +87,7 @@ impl Cursor {
                 least
             }
             Cursor::Intersection(parts) => {
-                frame::burn(parts.len())?;
+                frame::charge(parts.len())?;
                 let mut greatest = from;
                 for part in parts {
                     let Some(next) = part.seek(reader, from)? else { return Ok(None) };

@@ -400,7 +400,7 @@ fn lines(
     let queues = deployment.versions.iter().flat_map(|version| &version.queues);
     let queues: BTreeMap<_, _> = queues.map(|queue| ((&queue.name, queue.line), queue)).collect();
     for queue in queues.into_values() {
-        frame::burn(deployment.versions.len() * queue.name.len())?;
+        frame::charge(deployment.versions.len() * queue.name.len())?;
         let is_workflow = queue.line == Line::WorkflowTasks as u32;
         let kind = if is_workflow { Line::WorkflowTasks } else { Line::ActivityTasks };
         let versions = deployment.versions.iter().map(|version| {

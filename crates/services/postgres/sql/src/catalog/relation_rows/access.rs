@@ -155,7 +155,7 @@ fn role_rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Res
     let is_masked = matches!(table.relation.name.as_str(), "pg_user" | "pg_roles");
     let shows_verifiers = !is_masked && context.administers_all_accounts()?;
     for name in names {
-        context.burn(10)?;
+        context.charge(10)?;
         let attributes = roles.principal(&name).attributes;
         let mut settings = databases.settings().iter();
         let settings =

@@ -39,7 +39,7 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
     activity.locks.iter().for_each(|lock| locks.entry(lock.session).or_default().push(lock));
     for session in &activity.sessions {
         let own = locks.remove(&session.number).unwrap_or_default();
-        context.burn(1 + own.len())?;
+        context.charge(1 + own.len())?;
         let database = databases.named(&session.database).map_or(Datum::Null, number);
         let mut rows = Rows { table, session, database };
         rows.of_transaction(&own);
@@ -50,7 +50,7 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
             }
         }
         if let Some(lock) = own.iter().find(|lock| !lock.is_granted && is_of_row(lock)) {
-            context.burn(activity.locks.len())?;
+            context.charge(activity.locks.len())?;
             rows.of_row_wait(lock, &activity, catalog);
         }
     }

@@ -63,7 +63,7 @@ impl Context {
         self.transaction()?.roll_back_to(Default::default());
         for write in writes {
             let StagedKey { key, intent: Intent::Put(_), .. } = write? else { continue };
-            self.burn(1)?;
+            self.charge(1)?;
             let storage = key.first_chunk().copied().unwrap_or_default();
             if let Some((_, table)) = tables.iter().find(|(unique, _)| unique.contains(&storage))
                 && self.is_new_and_written(&key)?

@@ -230,7 +230,7 @@ impl Context {
     fn renew_descriptors(&mut self, kept: &KeptCommit) -> Result<Option<Vec<Read>>> {
         let (catalog, mut reads) = (self.catalog()?, kept.commit.reads.clone());
         for Read { span, since } in reads.iter_mut().filter(|read| read.span.is_key()) {
-            self.burn(1)?;
+            self.charge(1)?;
             if !self.is_changed_after(&span.start, *since)? {
                 continue;
             }
@@ -296,7 +296,7 @@ impl Context {
     fn write_again(&mut self, kept: &KeptCommit) -> Result<bool> {
         for staged in kept.keys() {
             let StagedKey { key, since, intent } = staged?;
-            self.burn(1)?;
+            self.charge(1)?;
             if let Some(since) = since
                 && self.is_changed_after(&key, since)?
             {

@@ -264,7 +264,7 @@ fn copy_rows(
                 copied += 1;
                 context.transaction()?.put(moved(key), stored.clone());
                 for piece in if is_table { piece_keys(key, stored)? } else { Vec::new() } {
-                    context.burn(CHUNK)?;
+                    context.charge(CHUNK)?;
                     let transaction = context.transaction()?;
                     let content = transaction.view().get(&piece)?.ok_or_else(|| {
                         let message = "a large value is corrupt: some of its pieces are missing";

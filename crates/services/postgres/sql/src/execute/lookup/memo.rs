@@ -87,7 +87,7 @@ pub(in crate::execute) fn memoized(
         return compute(context);
     };
     match memo.search(row, &run.outer, changes) {
-        Search::Found(value) => context.burn(1).map(|()| value),
+        Search::Found(value) => context.charge(1).map(|()| value),
         Search::NotKept => compute(context),
         Search::Missing(key) => {
             let value = compute(context)?;

@@ -168,7 +168,7 @@ fn decode(
         }
         None => stored,
     };
-    context.burn(1 + stored.len() / 1024)?;
+    context.charge(1 + stored.len() / 1024)?;
     let Decoded { missing, apart, has_nested } = decode_columns(stored, columns, row)?;
     if missing.is_empty() && apart.is_empty() && !has_nested {
         return Ok(());
@@ -178,7 +178,7 @@ fn decode(
         if !table.columns[column].dropped {
             let value = large_value(reference)?;
             context.work.reserve(value.bytes().saturating_mul(2))?;
-            context.burn(1 + value.bytes() / 1024)?;
+            context.charge(1 + value.bytes() / 1024)?;
             let encoded = context.transaction()?.value(key, value)?;
             row[column] = decode_row(&encoded)?.pop().ok_or_else(damaged)?;
         }

@@ -45,7 +45,7 @@ pub(super) struct Call<'a> {
 
 impl Call<'_> {
     pub(super) fn value(&mut self, context: &mut Context) -> Result<Datum> {
-        context.burn(1)?;
+        context.charge(1)?;
         match &self.call.function {
             WindowFunction::Aggregate(call) => self.aggregate(call, context),
             WindowFunction::Ranking { name, arguments } => self.rank(name, arguments, context),

@@ -225,7 +225,7 @@ fn stretched<D: Digest>(
     while key.len() < length {
         let mut hash = D::new_with_prefix(&zeros);
         for done in (0..bytes).step_by(run.len()) {
-            context.burn(run.len() / 256)?;
+            context.charge(run.len() / 256)?;
             hash.update(&run[..run.len().min(bytes - done)]);
         }
         key.extend(hash.finalize());
@@ -264,7 +264,7 @@ fn cipher_feedback(
         }
         Ok(())
     }
-    context.burn(data.len() / 256)?;
+    context.charge(data.len() / 256)?;
     match key.len() {
         16 => run::<Aes128>(key, data, direction),
         24 => run::<Aes192>(key, data, direction),

@@ -109,7 +109,7 @@ fn is_json(context: &mut CallContext<'_>, arguments: &[Datum], _: &Signature) ->
 fn has_unique_keys(context: &mut CallContext<'_>, document: &str) -> Result<bool> {
     let mut open = vec![document];
     while let Some(text) = open.pop() {
-        context.burn(1 + text.len() / 64)?;
+        context.charge(1 + text.len() / 64)?;
         let mut keys = BTreeSet::new();
         for (key, value) in Items::of(text) {
             if key.is_some_and(|key| !keys.insert(json_text::content(key))) {
