@@ -10,7 +10,7 @@ use node::{NodeHandle, UsageMeter};
 use sql::stored_tables::{StoredDatabase, Unread, database_names};
 use sql::{Error, state};
 use sql_rows::{ReadError, Reader, RowCount, Span, Timestamp};
-use sql_transactions::{Direction, OUTBOX_STORAGES, Row, RowView, Unready};
+use sql_transactions::{Direction, OUTBOX_STORAGES, Row, RowSnapshot, Unready};
 use std::sync::Arc;
 use store::{BudgetExceeded, StoreFailure, Usage};
 
@@ -57,18 +57,18 @@ impl DatabaseSizes {
     }
 }
 
-fn storages(view: &Arc<dyn RowView>) -> Result<Vec<(String, Vec<u32>)>, Unread> {
+fn storages(snapshot: &Arc<dyn RowSnapshot>) -> Result<Vec<(String, Vec<u32>)>, Unread> {
     let with_storages = |name: String| {
-        let storages = StoredDatabase::open(Arc::clone(view), &name)?.storages();
+        let storages = StoredDatabase::open(Arc::clone(snapshot), &name)?.storages();
         Ok((name, storages))
     };
-    database_names(Arc::clone(view))?.into_iter().map(with_storages).collect()
+    database_names(Arc::clone(snapshot))?.into_iter().map(with_storages).collect()
 }
 
 /// The newest rows of the first group, which has all definitions.
 pub(crate) struct Definitions(pub(crate) Reader);
 
-impl RowView for Definitions {
+impl RowSnapshot for Definitions {
     fn timestamp(&self) -> Timestamp {
         self.0.clock()
     }

@@ -5,8 +5,8 @@
 //!                                                                      └─▶ sql_tasks ─▶ sql
 //! ```
 //! Any node serves all tables. A session reads snapshots on its own node, and a commit goes through
-//! the log. Not here: what statements mean (`sql`), their views, locks and commits (`sql_tasks`),
-//! and the check of a commit (`sql_rows`).
+//! the log. Not here: what statements mean (`sql`), their snapshots, locks and commits
+//! (`sql_tasks`), and the check of a commit (`sql_rows`).
 #![forbid(unsafe_code)]
 
 mod accounts;

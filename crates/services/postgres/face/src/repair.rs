@@ -18,7 +18,7 @@ use sql::{DataRow, Error, Request, Session};
 use sql_rows::Span;
 use sql_rows::limits::SHARED_STORAGES;
 use sql_tasks::OwnSession;
-use sql_transactions::RowView;
+use sql_transactions::RowSnapshot;
 use std::sync::{Arc, PoisonError};
 use store::ToApply;
 use table_tasks::{Findings, LastWaitReason, Repair, RepairError, RepairOptions, TornTransactions};
@@ -98,17 +98,17 @@ pub(crate) async fn run(
     Ok(check.report)
 }
 
-/// Reads from a new view, and waits for the transactions that it meets.
+/// Reads from a new snapshot, and waits for the transactions that it meets.
 async fn read<T: Send + 'static>(
     host: &SharedHost,
     shared: &Shared,
-    read: impl Fn(&Arc<dyn RowView>) -> Result<T, Unread> + Clone + Send + 'static,
+    read: impl Fn(&Arc<dyn RowSnapshot>) -> Result<T, Unread> + Clone + Send + 'static,
 ) -> Result<T, String> {
     let met = LastWaitReason::default();
-    let view: Arc<dyn RowView> = Arc::new(shared.tables.read(host, &met).await?);
+    let snapshot: Arc<dyn RowSnapshot> = Arc::new(shared.tables.read(host, &met).await?);
     for _ in 0..ATTEMPTS {
-        let (view, read) = (Arc::clone(&view), read.clone());
-        match host.read(move |_| read(&view)).await.ok_or("the node stops")? {
+        let (snapshot, read) = (Arc::clone(&snapshot), read.clone());
+        match host.read(move |_| read(&snapshot)).await.ok_or("the node stops")? {
             Ok(found) => return Ok(found),
             Err(Unread::Failed(error)) => return Err(error.message.clone()),
             Err(Unread::Unsettled) => {}
@@ -203,7 +203,7 @@ impl Check<'_> {
     async fn check_pieces(&mut self, table: &TableIntegrity) {
         let (name, mut check) = (&table.name, PieceCheck::new(table.storage));
         while !check.is_done() {
-            match read(self.host, self.shared, move |view| check.step(view)).await {
+            match read(self.host, self.shared, move |snapshot| check.step(snapshot)).await {
                 Ok(next) => check = next,
                 Err(why) => {
                     self.report

@@ -140,7 +140,7 @@ pub(crate) struct Binder<'a> {
     combined: usize,
     views: usize,
     /// How many views the statement has looked into.
-    opened_views: usize,
+    opened_snapshots: usize,
     /// Whether the text stands in the catalog, or will: others run it with their own rights.
     is_kept: bool,
     notes: definitions::Notes,
@@ -317,7 +317,7 @@ impl<'a> Binder<'a> {
             wants_keys: false,
             combined: 0,
             views: 0,
-            opened_views: 0,
+            opened_snapshots: 0,
             is_kept: false,
             notes: definitions::Notes::default(),
             checks: privileges::Checks::default(),

@@ -2,7 +2,7 @@
 //!
 //! Descriptors are rows like others: DDL is an ordinary transaction. One row, the *root*, changes
 //! with every DDL, so that a session knows with a single read whether its catalog is current. It
-//! needs no read while its views say that no shared row has changed.
+//! needs no read while its snapshots say that no shared row has changed.
 
 pub(crate) mod collations;
 pub(crate) mod databases;

@@ -41,7 +41,7 @@ use bytes::Bytes;
 use sql_rows::limits::LEVEL_4_STORAGE;
 use sql_rows::{PackedRows, Span};
 use sql_transactions::spill::TempSpace;
-use sql_transactions::{Check, Direction, RowView, Transaction};
+use sql_transactions::{Check, Direction, RowSnapshot, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::functions::CallContext;
 use sql_types::value::text_form::Forms;
@@ -235,27 +235,27 @@ impl Context {
         self.sequences.begin_statement();
         self.transaction.table_locks.begin_statement();
         self.begin_row_sets();
-        // A transaction that begins with locks takes its view afterwards.
-        let has_only_locked = self.holds_tables() && self.may_renew_view();
+        // A transaction that begins with locks takes its snapshot afterwards.
+        let has_only_locked = self.holds_tables() && self.may_renew_snapshot();
         if self.transaction.isolation == Isolation::ReadCommitted
-            || !self.has_view()
+            || !self.has_snapshot()
             || has_only_locked
         {
-            self.transaction.view_is_current = false;
+            self.transaction.snapshot_is_current = false;
             self.transaction.catalog_is_current = false;
         }
     }
 
-    /// For a statement that reads on in the view of the one before.
-    pub(crate) fn begin_statement_in_view(&mut self) {
-        let known = (self.transaction.view_is_current, self.transaction.catalog_is_current);
+    /// For a statement that reads on in the snapshot of the one before.
+    pub(crate) fn begin_statement_in_snapshot(&mut self) {
+        let known = (self.transaction.snapshot_is_current, self.transaction.catalog_is_current);
         self.begin_statement();
-        (self.transaction.view_is_current, self.transaction.catalog_is_current) = known;
+        (self.transaction.snapshot_is_current, self.transaction.catalog_is_current) = known;
     }
 
     /// The statement has its effects, and does not restart any more.
-    pub(crate) fn end_attempts(&mut self, uses_view: bool) {
-        self.transaction.table_locks.is_view_used |= uses_view && self.has_view();
+    pub(crate) fn end_attempts(&mut self, uses_snapshot: bool) {
+        self.transaction.table_locks.is_snapshot_used |= uses_snapshot && self.has_snapshot();
         self.forget_guess();
         self.free_unused_claims();
     }
@@ -281,7 +281,7 @@ impl Context {
         inside: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
         self.stop_guess()?;
-        let has_own_view = !run.sees_earlier;
+        let has_own_snapshot = !run.sees_earlier;
         let outer = std::mem::replace(&mut self.statement.run, run);
         let queued = (
             std::mem::take(&mut self.statement.pending),
@@ -289,7 +289,7 @@ impl Context {
         );
         let written = std::mem::take(&mut self.statement.written);
         let rows = self.transaction.rows.as_mut();
-        let depth = has_own_view.then(|| rows.map_or(1, Transaction::enter));
+        let depth = has_own_snapshot.then(|| rows.map_or(1, Transaction::enter));
         let entered = self.statement.tables_in_use.enter();
         let result = inside(self);
         self.statement.tables_in_use.leave(entered);
@@ -344,17 +344,17 @@ impl Context {
         self.temporary.iter().any(|known| known.oid == routine.oid)
     }
 
-    pub(crate) fn provide_view(&mut self, view: Arc<dyn RowView>) {
+    pub(crate) fn provide_snapshot(&mut self, snapshot: Arc<dyn RowSnapshot>) {
         self.forbid_guess();
-        let view = self.temporary_rows.seen_with(view);
+        let snapshot = self.temporary_rows.seen_with(snapshot);
         match &mut self.transaction.rows {
-            Some(transaction) => transaction.set_view(view),
+            Some(transaction) => transaction.set_snapshot(snapshot),
             none => {
-                none.insert(Transaction::new(view)).keep_local(temporary::NUMBERS);
+                none.insert(Transaction::new(snapshot)).keep_local(temporary::NUMBERS);
                 self.transaction.has_snapshot_isolation = self.settings.has_snapshot_isolation;
             }
         }
-        self.transaction.view_is_current = true;
+        self.transaction.snapshot_is_current = true;
         self.transaction.catalog_is_current = false;
     }
 
@@ -464,19 +464,19 @@ impl Context {
         Ok(rows)
     }
 
-    /// Whether the transaction has its first view already.
-    pub(crate) fn has_view(&self) -> bool {
+    /// Whether the transaction has its first snapshot already.
+    pub(crate) fn has_snapshot(&self) -> bool {
         self.transaction.rows.is_some()
     }
 
-    /// Whether the next read has to ask for a view.
-    pub(crate) fn lacks_view(&self) -> bool {
-        !self.transaction.view_is_current
+    /// Whether the next read has to ask for a snapshot.
+    pub(crate) fn lacks_snapshot(&self) -> bool {
+        !self.transaction.snapshot_is_current
     }
 
     /// Ends the transaction, and returns it for its commit.
     pub(crate) fn take_transaction(&mut self) -> Option<Transaction> {
-        self.transaction.view_is_current = false;
+        self.transaction.snapshot_is_current = false;
         self.transaction.catalog_is_current = false;
         self.transaction.rows.take()
     }
@@ -500,9 +500,9 @@ impl Context {
     }
 
     /// After a wait, a statement at READ COMMITTED runs again with newer rows.
-    pub(crate) fn renew_view(&mut self) {
+    pub(crate) fn renew_snapshot(&mut self) {
         if self.transaction.isolation == Isolation::ReadCommitted {
-            self.transaction.view_is_current = false;
+            self.transaction.snapshot_is_current = false;
         }
     }
 

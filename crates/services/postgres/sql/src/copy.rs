@@ -228,7 +228,8 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
     context.note_written_table(table.oid);
     context.feeds.expect_bulk();
     context.use_table(table.oid, crate::context::TableUse::Write)?;
-    // Later rows may come with a newer view than that which the writer knows the partitions from.
+    // Later rows may come with a newer snapshot than that which the writer knows the partitions
+    // from.
     for leaf in crate::partitions::leaves(&*context.catalog()?, &table) {
         for table in crate::partitions::ancestors(&*context.catalog()?, &leaf) {
             context.depend_on(&table)?;

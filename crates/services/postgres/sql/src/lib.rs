@@ -11,7 +11,7 @@
 //!     loop {
 //!         match session.next(unix_micros_now()) {
 //!             // The session needs something, such as:
-//!             Step::Need(Need::View) => session.provide_view(tables.read().await?),
+//!             Step::Need(Need::Snapshot) => session.provide_snapshot(tables.read().await?),
 //!             Step::Need(Need::Commit(all)) => session.provide_outcome(tables.commit(all).await),
 //!             Step::Need(Need::LocalLock(lock)) => locks.freed(lock).await,
 //!             // The client is answered.
@@ -41,9 +41,9 @@
 //!    chooses the index for it.
 //! 5. `execute.rs` opens a cursor for each node. `execute/scan.rs` reads rows through the
 //!    transaction in `context.rs`, and `execute/evaluate.rs` computes expressions.
-//! 6. The first read finds no view of the rows. It unwinds the statement (`outcome.rs`), the host
-//!    supplies one, and the statement begins again. Every wait works like this, since a statement
-//!    has no effect before it ends.
+//! 6. The first read finds no snapshot of the rows. It unwinds the statement (`outcome.rs`), the
+//!    host supplies one, and the statement begins again. Every wait works like this, since a
+//!    statement has no effect before it ends.
 //! 7. The portal encodes each row (`sql_types::value`), and hands it out as a step.
 //!
 //! Writes go on to `write.rs`, schema changes to `ddl.rs`, and functions of users to `plpgsql.rs`.

@@ -176,7 +176,7 @@ impl PlanCache {
     }
 
     /// Whether the statement has used the catalog when it was planned last.
-    pub(crate) fn needs_view(&self, statement: &Prepared) -> bool {
+    pub(crate) fn needs_snapshot(&self, statement: &Prepared) -> bool {
         self.plans.get(&statement.id).is_some_and(|(_, plan)| plan.uses_catalog)
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_transactions::{Check, OUTBOX_STORAGES, RowView, Transaction};
+use sql_transactions::{Check, OUTBOX_STORAGES, RowSnapshot, Transaction};
 
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, ConstraintKind, load};
@@ -14,8 +14,8 @@ use crate::outcome::Result;
 pub type Family = BTreeSet<u32>;
 
 /// The tables of all databases. `None` if they cannot be read now.
-pub fn families(view: Arc<dyn RowView>) -> Option<Vec<Family>> {
-    all(&mut Transaction::new(view)).ok()
+pub fn families(snapshot: Arc<dyn RowSnapshot>) -> Option<Vec<Family>> {
+    all(&mut Transaction::new(snapshot)).ok()
 }
 
 fn all(transaction: &mut Transaction) -> Result<Vec<Family>> {

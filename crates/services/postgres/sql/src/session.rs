@@ -29,12 +29,12 @@ use bytes::Bytes;
 use memory::{Account, Share};
 use sql_rows::Timestamp;
 use sql_transactions::spill::Scratch;
-use sql_transactions::{Progress, RowView, SequenceState};
+use sql_transactions::{Progress, RowSnapshot, SequenceState};
 use sql_types::error::{Error, state};
 use sql_types::work::Interrupter;
 
 use self::autonomous::AutonomousTransaction;
-use self::exported_snapshot::ImportedView;
+use self::exported_snapshot::ImportedSnapshot;
 use self::portal::Portal;
 use self::statistics::RequestCounts;
 use self::transaction_block::Block;
@@ -117,16 +117,16 @@ pub struct Session {
     is_one_of_several: bool,
     /// The statement that runs builds indexes, in several transactions.
     index_build: Option<Box<commands::IndexBuild>>,
-    /// The host's answer to [`Need::Snapshot`].
-    imported: Option<Box<ImportedView>>,
-    /// The timestamp of the first view that the open transaction still needs.
-    first_view: Option<Timestamp>,
+    /// The host's answer to [`Need::ImportedSnapshot`].
+    imported: Option<Box<ImportedSnapshot>>,
+    /// The timestamp of the first snapshot that the open transaction still needs.
+    first_snapshot: Option<Timestamp>,
     /// The host has a deadline for the statement that runs.
     has_deadline: bool,
     /// The custom settings that existed when the last transaction began.
     placeholders_before: LazySet<String>,
-    /// See [`Session::offer_view`].
-    offered_view: Option<Arc<dyn RowView>>,
+    /// See [`Session::offer_snapshot`].
+    offered_snapshot: Option<Arc<dyn RowSnapshot>>,
 }
 
 impl Session {
@@ -164,10 +164,10 @@ impl Session {
             is_one_of_several: false,
             index_build: None,
             imported: None,
-            first_view: None,
+            first_snapshot: None,
             has_deadline: false,
             placeholders_before: LazySet::default(),
-            offered_view: None,
+            offered_snapshot: None,
         })
     }
 
@@ -235,7 +235,7 @@ impl Session {
     /// The session leaves the thread. Without a transaction, it keeps little.
     pub fn end_turn(&mut self) {
         self.context.work.end_turn();
-        self.offered_view = None;
+        self.offered_snapshot = None;
         if self.task.is_none() && self.block.is_none() {
             let named = self.context.statements.memory();
             let programs = self.context.programs.memory();
@@ -424,22 +424,22 @@ impl Session {
         Task::Query { statements, portal: None }
     }
 
-    /// Answers [`Need::View`]: a view of at least what was committed when it was asked for.
-    pub fn provide_view(&mut self, view: Arc<dyn RowView>) {
+    /// Answers [`Need::Snapshot`]: a snapshot of at least what was committed when it was asked for.
+    pub fn provide_snapshot(&mut self, snapshot: Arc<dyn RowSnapshot>) {
         match &mut self.autonomous {
-            Some(autonomous) => autonomous.provide_view(view),
+            Some(autonomous) => autonomous.provide_snapshot(snapshot),
             None => {
-                // A view that has failed has the greatest timestamp.
-                let at = view.timestamp();
-                self.first_view = Some(self.first_view.map_or(at, |first| first.min(at)));
-                self.context.provide_view(view);
+                // A snapshot that has failed has the greatest timestamp.
+                let at = snapshot.timestamp();
+                self.first_snapshot = Some(self.first_snapshot.map_or(at, |first| first.min(at)));
+                self.context.provide_snapshot(snapshot);
             }
         }
     }
 
     /// The open transaction's reads, cursors and commit need no versions from before this.
     pub fn oldest_snapshot(&self) -> Option<Timestamp> {
-        self.first_view
+        self.first_snapshot
     }
 
     /// Whether a request runs in a transaction that only deletes. It must work on a short disk.
@@ -514,7 +514,7 @@ impl Session {
                 }
             };
             let stopped = if self.may_interrupt(&task) { self.check_interrupt() } else { Ok(()) };
-            let had_view = !self.context.lacks_view() || self.offered_view.is_some();
+            let had_snapshot = !self.context.lacks_snapshot() || self.offered_snapshot.is_some();
             self.context.statement.lock_timeouts.begin_run();
             let result = stopped.and_then(|()| self.advance(&mut task));
             match result {
@@ -522,8 +522,8 @@ impl Session {
                 Ok(false) => self.task = Some(task),
                 Err(Fail::Pause(pause)) => {
                     self.task = Some(task);
-                    // A run gives up its view when it meets a newer commit.
-                    if had_view && matches!(pause, Pause::Host(Need::View)) {
+                    // A run gives up its snapshot when it meets a newer commit.
+                    if had_snapshot && matches!(pause, Pause::Host(Need::Snapshot)) {
                         self.context.note_wait();
                     }
                     if let Some(step) = self.pause(pause) {
@@ -558,9 +558,10 @@ impl Session {
     fn end_task(&mut self, task: Task) {
         self.context.temp_space.progress.begin(None);
         // Many drivers leave a transaction open after a query, for hours.
-        if !self.context.needs_earlier_views() && !self.portals.values().any(|one| one.has_query())
+        if !self.context.needs_earlier_snapshots()
+            && !self.portals.values().any(|one| one.has_query())
         {
-            self.first_view = None;
+            self.first_snapshot = None;
         }
         if let Task::Extended { request, .. } = task {
             self.answered = Some(request);
@@ -644,7 +645,7 @@ impl Session {
         self.context.statement.timeline.rewind();
         match pause {
             Pause::Host(Need::LocalLock(key)) => {
-                self.context.renew_view();
+                self.context.renew_snapshot();
                 self.context.note_wait();
                 let is_new = self.context.statement.lock_timeouts.await_lock(&key);
                 if is_new && self.context.lock_timeout().is_some() {

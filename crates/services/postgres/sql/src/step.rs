@@ -169,10 +169,11 @@ pub struct ShardMove {
 /// What a session needs from its host. The host calls `next` again once it has supplied it.
 #[derive(Clone, Debug)]
 pub enum Need {
-    /// Make a linearizable read, and call [`provide_view`](crate::Session::provide_view).
-    View,
-    /// Read as of this timestamp, and call [`provide_snapshot`](crate::Session::provide_snapshot).
-    Snapshot(Timestamp),
+    /// Make a linearizable read, and call [`provide_snapshot`](crate::Session::provide_snapshot).
+    Snapshot,
+    /// Read as of this timestamp, and call
+    /// [`provide_imported_snapshot`](crate::Session::provide_imported_snapshot).
+    ImportedSnapshot(Timestamp),
     /// Send this, and call [`provide_outcome`](crate::Session::provide_outcome).
     Commit(Box<Commit>),
     /// Stage the bulk of a large transaction, and call
@@ -183,7 +184,7 @@ pub enum Need {
     /// [`provide_sequences`](crate::Session::provide_sequences). If the host sends none of the
     /// requests, the session uses the sequences' rows.
     Sequences(Vec<SequenceRequest>),
-    /// End what the last view's rows depend on: the view knows what that is.
+    /// End what the last snapshot's rows depend on: the snapshot knows what that is.
     Settle,
     /// Move rows, and call [`provide_moved`](crate::Session::provide_moved).
     Move(Box<ShardMove>),

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::Span;
-use sql_transactions::{Check, Direction, RowView, Transaction};
+use sql_transactions::{Check, Direction, RowSnapshot, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::identifier::quoted;
 use sql_types::value::composite::name_fields;
@@ -33,7 +33,7 @@ const ROW_BYTES_MAX: usize = 32 << 20;
 /// Why tables cannot be read.
 #[derive(Clone, Debug)]
 pub enum Unread {
-    /// End what the view has met, and read again.
+    /// End what the snapshot has met, and read again.
     Unsettled,
     Failed(Box<Error>),
 }
@@ -51,8 +51,8 @@ impl From<Fail> for Unread {
 ///
 /// # Errors
 /// See [`Unread`].
-pub fn database_names(view: Arc<dyn RowView>) -> std::result::Result<Vec<String>, Unread> {
-    let databases = Databases::load(&mut Transaction::new(view), Check::Never)?;
+pub fn database_names(snapshot: Arc<dyn RowSnapshot>) -> std::result::Result<Vec<String>, Unread> {
+    let databases = Databases::load(&mut Transaction::new(snapshot), Check::Never)?;
     Ok(databases.all().map(|(_, name)| name.to_owned()).collect())
 }
 
@@ -93,8 +93,11 @@ impl Viewer {
     ///
     /// # Errors
     /// See [`Unread`].
-    pub fn databases(&self, view: Arc<dyn RowView>) -> std::result::Result<Vec<String>, Unread> {
-        let mut transaction = Transaction::new(view);
+    pub fn databases(
+        &self,
+        snapshot: Arc<dyn RowSnapshot>,
+    ) -> std::result::Result<Vec<String>, Unread> {
+        let mut transaction = Transaction::new(snapshot);
         let directory = DirectoryCache::default().read(&mut transaction)?;
         let databases = Databases::load(&mut transaction, Check::Never)?;
         let open = databases
@@ -109,10 +112,10 @@ impl Viewer {
     /// The user cannot connect to it, or see [`Unread`].
     pub fn open(
         &self,
-        view: Arc<dyn RowView>,
+        snapshot: Arc<dyn RowSnapshot>,
         name: &str,
     ) -> std::result::Result<StoredDatabase, Unread> {
-        let mut database = StoredDatabase::open(view, name)?;
+        let mut database = StoredDatabase::open(snapshot, name)?;
         let directory = DirectoryCache::default().read(&mut database.transaction)?;
         database.viewer = self.principal(directory, database.catalog.database, name);
         if database.viewer.is_none() {
@@ -152,8 +155,8 @@ impl StoredDatabase {
     ///
     /// # Errors
     /// There is no such database, or see [`Unread`].
-    pub fn open(view: Arc<dyn RowView>, name: &str) -> std::result::Result<Self, Unread> {
-        let mut transaction = Transaction::new(view);
+    pub fn open(snapshot: Arc<dyn RowSnapshot>, name: &str) -> std::result::Result<Self, Unread> {
+        let mut transaction = Transaction::new(snapshot);
         let number = match Databases::load(&mut transaction, Check::Never)?.named(name) {
             Some(number) => number,
             None => refuse(state::INVALID_DATABASE, format!("there is no database {name}"))?,

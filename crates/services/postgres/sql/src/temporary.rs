@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::{Commit, PackedRows, RowCount, Span, Timestamp, Write};
-use sql_transactions::{Direction, Row, RowView, SequenceRow, SequenceState, Unready};
+use sql_transactions::{Direction, Row, RowSnapshot, SequenceRow, SequenceState, Unready};
 
 use crate::catalog::{Catalog, OnCommit, Relation, Sequence, next_temporary_root, storage_prefix};
 
@@ -89,11 +89,11 @@ impl TemporaryRows {
         self.bytes
     }
 
-    /// The view with the rows of this session.
-    pub(crate) fn seen_with(&self, shared: Arc<dyn RowView>) -> Arc<dyn RowView> {
+    /// The snapshot with the rows of this session.
+    pub(crate) fn seen_with(&self, shared: Arc<dyn RowSnapshot>) -> Arc<dyn RowSnapshot> {
         match self.rows.is_empty() {
             true => shared,
-            false => Arc::new(SessionView { shared, rows: self.rows.clone() }),
+            false => Arc::new(SessionSnapshot { shared, rows: self.rows.clone() }),
         }
     }
 
@@ -185,12 +185,12 @@ impl TemporaryRows {
 const ROW_BYTES: usize = 96;
 
 /// What a session sees that has rows of its own.
-struct SessionView {
-    shared: Arc<dyn RowView>,
+struct SessionSnapshot {
+    shared: Arc<dyn RowSnapshot>,
     rows: Arc<Rows>,
 }
 
-impl RowView for SessionView {
+impl RowSnapshot for SessionSnapshot {
     fn timestamp(&self) -> Timestamp {
         self.shared.timestamp()
     }

@@ -1,4 +1,5 @@
-//! Runs SQL sessions at a member: gives them views, locks and commits, and repeats transactions.
+//! Runs SQL sessions at a member: gives them snapshots, locks and commits, and repeats
+//! transactions.
 //!
 //! ```text
 //! Client ◀─ steps ─ sql::Session ─ needs ─▶ SessionRunner ─▶ table_tasks ─▶ tasks::Host

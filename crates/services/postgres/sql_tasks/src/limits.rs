@@ -20,7 +20,7 @@ pub(crate) const DEADLOCK_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long a session waits until others can have the locks that it has freed.
 pub(crate) const FREED_LOCKS: Duration = Duration::from_millis(500);
-/// How often a session asks the leader for the locks of one request. Then it gets a newer view.
+/// How often a session asks the leader for the locks of one request. Then it gets a newer snapshot.
 pub(crate) const ASKS_IN_A_ROW: usize = 16;
 /// How long a session waits for a lock before it looks again.
 pub(crate) const LOCK_WAIT: Duration = Duration::from_millis(sql::limits::LOCK_WAIT_MILLIS);

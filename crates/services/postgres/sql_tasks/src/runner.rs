@@ -3,7 +3,7 @@
 //! A transaction that fails because another one came first is repeated here, if the client cannot
 //! tell the difference. Futures that few requests need are boxed: each message of a client makes a
 //! request's future, with room for its largest part, and copies it several times. Not here: commits
-//! (`commits`), waits for locks (`waits`), and runs in stale views (`guesses`).
+//! (`commits`), waits for locks (`waits`), and runs in stale snapshots (`guesses`).
 
 mod commits;
 mod growth;
@@ -16,7 +16,7 @@ use crate::client::{Client, Right, Turn};
 use crate::history::{self, Asked, History};
 use crate::limits::{FREED_LOCKS, HISTORY_BYTES_MAX, REPETITIONS_MAX};
 use crate::shared_locks::{SessionLocks, SharedLocks};
-use crate::table_answers::{self, NoView};
+use crate::table_answers::{self, NoSnapshot};
 use clocks::{LogIndex, Monotonic};
 use commits::Commits;
 use mutants::{Bug, planted};
@@ -25,10 +25,12 @@ use sql::{
     Error, Interrupt, Locks, Need, Request, Session, ShardMove, Timeout, TransactionStatus, state,
 };
 use sql_rows::Timestamp;
-use sql_transactions::RowView;
+use sql_transactions::RowSnapshot;
 use std::sync::{Arc, PoisonError, Weak};
 use table_tasks::limits::SNAPSHOT_LIFE;
-use table_tasks::{FirstGroup, LastWaitReason, SnapshotUse, SnapshotView, Tables, without_waiting};
+use table_tasks::{
+    ClusterSnapshot, FirstGroup, LastWaitReason, SnapshotUse, Tables, without_waiting,
+};
 use tasks::SharedHost;
 use tasks::join::first_of;
 pub use waits::passed;
@@ -50,9 +52,9 @@ pub struct SessionRunner {
     commits: Commits,
     wait_reason: LastWaitReason,
     /// The rows that the open transaction reads.
-    view: Option<Arc<SnapshotView>>,
+    snapshot: Option<Arc<ClusterSnapshot>>,
     /// Those of its earlier statements, in which cursors may read on.
-    earlier_views: Vec<Weak<SnapshotView>>,
+    earlier_snapshots: Vec<Weak<ClusterSnapshot>>,
     /// Has the versions kept that the open transaction needs.
     snapshot_use: SnapshotUse,
     /// When the session has sent a notification.
@@ -79,9 +81,9 @@ struct Running {
     is_sent: bool,
     /// Why it may not read. The client is told this in the place of the session's error.
     denied: Option<Error>,
-    /// Keeps a stale view readable for one turn.
+    /// Keeps a stale snapshot readable for one turn.
     stale: Option<FirstGroup>,
-    /// It came with the last locks, and serves a view that the next turn asks for.
+    /// It came with the last locks, and serves a snapshot that the next turn asks for.
     read_index: Option<LogIndex>,
 }
 
@@ -102,8 +104,8 @@ impl SessionRunner {
             number,
             history: History::default(),
             wait_reason: LastWaitReason::default(),
-            view: None,
-            earlier_views: Vec::new(),
+            snapshot: None,
+            earlier_snapshots: Vec::new(),
             notified: None,
             is_retrying: false,
             running: Running::default(),
@@ -212,13 +214,17 @@ impl SessionRunner {
     }
 
     /// The rows that the open transaction and its cursors read.
-    pub fn views(&self) -> Vec<Arc<SnapshotView>> {
-        self.earlier_views.iter().filter_map(Weak::upgrade).chain(self.view.clone()).collect()
+    pub fn snapshots(&self) -> Vec<Arc<ClusterSnapshot>> {
+        self.earlier_snapshots
+            .iter()
+            .filter_map(Weak::upgrade)
+            .chain(self.snapshot.clone())
+            .collect()
     }
 
     /// A session that waits for its client between transactions holds no snapshot.
-    pub fn drop_view(&mut self) {
-        self.view = None;
+    pub fn drop_snapshot(&mut self) {
+        self.snapshot = None;
     }
 
     /// When the session has last sent a notification, if it has since the last call.
@@ -274,15 +280,15 @@ impl SessionRunner {
         self.start(client, &mut session, request);
         let mut replaced = None;
         if self.running.denied.is_none()
-            && session.expects_view()
+            && session.expects_snapshot()
             && !(session.expects_guess() && self.gains_by_guess())
         {
-            replaced.clone_from(&self.view);
-            let view = match &replaced {
+            replaced.clone_from(&self.snapshot);
+            let snapshot = match &replaced {
                 Some(old) if planted(Bug::ViewBeforeRequest) => old.clone(),
-                _ => self.new_view(client, &mut session).await,
+                _ => self.new_snapshot(client, &mut session).await,
             };
-            session.offer_view(view);
+            session.offer_snapshot(snapshot);
         }
         loop {
             self.check_time(&session);
@@ -290,14 +296,17 @@ impl SessionRunner {
             session = after;
             // Not within the turn, where the session's account would gain the engine's buffers.
             drop((replaced.take(), self.running.stale.take()));
-            if !matches!(turn, Turn::Need(Need::View)) || session.is_in_autonomous_transaction() {
+            if !matches!(turn, Turn::Need(Need::Snapshot)) || session.is_in_autonomous_transaction()
+            {
                 self.running.read_index = None;
             }
             self.snapshot_use.set(&*self.host, session.oldest_snapshot());
             self.snapshot_use.set_frees_space(session.frees_space());
             self.release_tables(&mut session).await;
-            if !matches!(turn, Turn::Need(Need::LocalLock(_) | Need::ClusterLocks(_) | Need::View))
-            {
+            if !matches!(
+                turn,
+                Turn::Need(Need::LocalLock(_) | Need::ClusterLocks(_) | Need::Snapshot)
+            ) {
                 self.running.waiting_since = None;
             }
             if matches!(turn, Turn::Need(Need::NextTransaction)) {
@@ -391,13 +400,13 @@ impl SessionRunner {
             },
             Need::RestartTimer(Timeout::Statement) => self.running.ends_at = self.deadline(session),
             Need::RestartTimer(_) => self.running.waiting_since = None,
-            Need::View if self.offer_stale_view(session) => {}
-            Need::View => {
-                let view = self.new_view(client, session).await;
-                session.provide_view(view);
+            Need::Snapshot if self.offer_stale_snapshot(session) => {}
+            Need::Snapshot => {
+                let snapshot = self.new_snapshot(client, session).await;
+                session.provide_snapshot(snapshot);
                 self.snapshot_use.set(&*self.host, session.oldest_snapshot());
             }
-            Need::Snapshot(at) => Box::pin(self.import_snapshot(client, session, at)).await,
+            Need::ImportedSnapshot(at) => Box::pin(self.import_snapshot(client, session, at)).await,
             Need::Commit(commit) => Box::pin(self.commit(client, session, *commit)).await,
             Need::Stage(bulk) => Box::pin(self.stage(client, session, *bulk)).await,
             Need::Sequences(asked) => Box::pin(self.count(client, session, &asked)).await,
@@ -411,7 +420,7 @@ impl SessionRunner {
             }
             Need::Settle => {
                 if let Err(why) = Box::pin(self.settle()).await {
-                    session.provide_view(Arc::new(NoView(why)));
+                    session.provide_snapshot(Arc::new(NoSnapshot(why)));
                 }
             }
             Need::Move(rows) => {
@@ -455,7 +464,7 @@ impl SessionRunner {
         // A client that takes its time keeps no snapshots of the engine.
         let rest = async {
             self.host.pause(SNAPSHOT_LIFE).await;
-            self.views().iter().for_each(|view| view.rest());
+            self.snapshots().iter().for_each(|snapshot| snapshot.rest());
             std::future::pending().await
         };
         first_of(client.send_answer(self.running.ends_at), rest).await?;
@@ -465,14 +474,14 @@ impl SessionRunner {
     }
 
     /// The session gets no rows if its user has lost the right to read.
-    async fn new_view(
+    async fn new_snapshot(
         &mut self,
         client: &mut impl Client,
         session: &mut Session,
-    ) -> Arc<dyn RowView> {
+    ) -> Arc<dyn RowSnapshot> {
         let attempts = self.commits.attempts_of(session);
         self.tables.reserve(&self.host, &attempts).await;
-        // The view has to follow a reservation, too.
+        // The snapshot has to follow a reservation, too.
         let granted = match self.running.read_index.take().filter(|_| !attempts.are_used()) {
             Some(index) => {
                 Box::pin(self.tables.read_from(&self.host, index, &self.wait_reason)).await
@@ -480,19 +489,21 @@ impl SessionRunner {
             None => None,
         };
         let rows = match granted {
-            Some(view) => Ok(view),
+            Some(snapshot) => Ok(snapshot),
             None => self.tables.read(&self.host, &self.wait_reason).await,
         };
         match (client.check_right(Right::Read), rows) {
-            (Ok(()), Ok(view)) => {
-                let view = Arc::new(view);
-                let earlier = self.view.replace(Arc::clone(&view));
-                self.earlier_views.retain(|earlier| earlier.strong_count() > 0);
-                self.earlier_views.extend(earlier.as_ref().map(Arc::downgrade));
-                view
+            (Ok(()), Ok(snapshot)) => {
+                let snapshot = Arc::new(snapshot);
+                let earlier = self.snapshot.replace(Arc::clone(&snapshot));
+                self.earlier_snapshots.retain(|earlier| earlier.strong_count() > 0);
+                self.earlier_snapshots.extend(earlier.as_ref().map(Arc::downgrade));
+                snapshot
             }
-            (Ok(()), Err(why)) => Arc::new(NoView(why)),
-            (Err(error), _) => Arc::new(NoView(self.running.denied.insert(error).message.clone())),
+            (Ok(()), Err(why)) => Arc::new(NoSnapshot(why)),
+            (Err(error), _) => {
+                Arc::new(NoSnapshot(self.running.denied.insert(error).message.clone()))
+            }
         }
     }
 
@@ -504,14 +515,17 @@ impl SessionRunner {
     ) {
         // Another run would read the same rows, and lose again.
         self.history.spoil();
-        let view = self.tables.read_at(&self.host, at, &self.wait_reason).await;
-        let view = view.map_err(|why| Error::new(state::IO_ERROR, why));
-        let view = client.check_right(Right::Read).and(view).map(|view| view.map(Arc::new));
-        if let Ok(Some(view)) = &view {
-            self.view = Some(Arc::clone(view));
+        let snapshot = self.tables.read_at(&self.host, at, &self.wait_reason).await;
+        let snapshot = snapshot.map_err(|why| Error::new(state::IO_ERROR, why));
+        let snapshot =
+            client.check_right(Right::Read).and(snapshot).map(|snapshot| snapshot.map(Arc::new));
+        if let Ok(Some(snapshot)) = &snapshot {
+            self.snapshot = Some(Arc::clone(snapshot));
             self.snapshot_use.import(&*self.host, at).await;
         }
-        session.provide_snapshot(view.map(|view| view.map(|view| view as _)));
+        session.provide_imported_snapshot(
+            snapshot.map(|snapshot| snapshot.map(|snapshot| snapshot as _)),
+        );
     }
 
     async fn move_rows(&self, ShardMove { spans, to }: ShardMove) -> Result<(), Error> {

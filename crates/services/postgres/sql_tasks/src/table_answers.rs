@@ -4,7 +4,7 @@ use bytes::Bytes;
 use replica::RequestError;
 use sql::{Error, Outcome, SqlState, state};
 use sql_rows::{RowCount, Span, Timestamp};
-use sql_transactions::{Direction, Row, RowView, Unready};
+use sql_transactions::{Direction, Row, RowSnapshot, Unready};
 use table_tasks::limits::TRANSACTION_BYTES_MAX;
 use table_tasks::{Ending, NotMoved, Refused};
 
@@ -67,9 +67,9 @@ pub(crate) fn not_moved(why: NotMoved) -> Error {
 }
 
 /// Takes the place of rows that cannot be had now. Every read fails with the reason.
-pub(crate) struct NoView(pub(crate) String);
+pub(crate) struct NoSnapshot(pub(crate) String);
 
-impl RowView for NoView {
+impl RowSnapshot for NoSnapshot {
     /// No lock is newer, so that statements go on to their first read.
     fn timestamp(&self) -> Timestamp {
         Timestamp(u64::MAX)

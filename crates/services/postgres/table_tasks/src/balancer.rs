@@ -13,7 +13,8 @@ use crate::{Tables, found_groups};
 use clocks::GroupId;
 use sql_rows::{Reader, Span, Timestamp};
 use sql_transactions::{
-    Changed, LoadMove, Route, RowView, Weights, choose_load_move, from, is_anchored, middle, weigh,
+    Changed, LoadMove, Route, RowSnapshot, Weights, choose_load_move, from, is_anchored, middle,
+    weigh,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,7 +43,7 @@ impl Default for SpreadLimits {
 pub type Family = BTreeSet<u32>;
 
 /// Knows which storages belong together.
-pub type Families = fn(Arc<dyn RowView>) -> Option<Vec<Family>>;
+pub type Families = fn(Arc<dyn RowSnapshot>) -> Option<Vec<Family>>;
 
 /// After a move, as many comparisons are left out.
 const REST: u32 = 5;
@@ -162,10 +163,10 @@ impl Balancer {
 
     /// The families that can move whole, and the last changes in a group.
     async fn habits(&self, group: GroupId) -> Result<(Vec<Family>, Vec<Changed>), String> {
-        let view = self.tables.read(&self.host, &LastWaitReason::default()).await?;
+        let snapshot = self.tables.read(&self.host, &LastWaitReason::default()).await?;
         let families = self.families;
         read(&*self.host, move |engine| {
-            let mut families = families(Arc::new(view)).unwrap_or_default();
+            let mut families = families(Arc::new(snapshot)).unwrap_or_default();
             families.retain(|family| !is_anchored(family));
             Ok((families, Reader::open(engine, group)?.last_changes(SAMPLE)?))
         })
@@ -174,9 +175,9 @@ impl Balancer {
 
     /// All families. `None` if they cannot be read now.
     pub(crate) async fn families(&self) -> Result<Option<Vec<Family>>, String> {
-        let view = self.tables.read(&self.host, &LastWaitReason::default()).await?;
+        let snapshot = self.tables.read(&self.host, &LastWaitReason::default()).await?;
         let families = self.families;
-        read(&*self.host, move |_| Ok(families(Arc::new(view)))).await
+        read(&*self.host, move |_| Ok(families(Arc::new(snapshot)))).await
     }
 
     pub(crate) async fn last_changes(&self, group: GroupId) -> Result<Vec<Changed>, String> {

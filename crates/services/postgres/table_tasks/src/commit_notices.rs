@@ -56,8 +56,8 @@ impl Leading {
 
 /// At the member.
 impl Tables {
-    /// For the commit that ends a session's transaction, whose last view has this timestamp. `None`
-    /// if a notice would save nothing.
+    /// For the commit that ends a session's transaction, whose last snapshot has this timestamp.
+    /// `None` if a notice would save nothing.
     pub fn announcement(
         &self,
         host: &dyn Host,

@@ -1,16 +1,17 @@
 //! First Group: reads of this member's own copy of the group whose leader keeps the locks.
 //!
-//! A statement at a follower finds its locks in a *stale view* of that copy, without a barrier.
+//! A statement at a follower finds its locks in a *stale snapshot* of that copy, without a barrier.
 //! The leader confirms a read index after it has given the locks, and sends it with them. While the
-//! first group is the only one, that index replaces the barrier of the statement's real view. With
-//! several groups, the leader would have to ask the others, which takes as long as the barrier.
+//! first group is the only one, that index replaces the barrier of the statement's real snapshot.
+//! With several groups, the leader would have to ask the others, which takes as long as the
+//! barrier.
 
 use crate::limits::{CLUSTER_TIMEOUT, READ_INDEX_LEVEL};
-use crate::{LastWaitReason, SnapshotView, Tables, lock};
+use crate::{ClusterSnapshot, LastWaitReason, Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex};
 use sql_rows::{PackedRows, ReadError, Reader, RowCount, ShardTable, Span, Timestamp};
-use sql_transactions::{Direction, Route, Routes, Row, RowView, Unready};
+use sql_transactions::{Direction, Route, Routes, Row, RowSnapshot, Unready};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, Weak};
 use tasks::join::first_of;
@@ -29,7 +30,7 @@ pub struct FirstGroup {
 }
 
 /// The rows of a [`FirstGroup`], until that is dropped. Reads of other rows fail.
-struct StaleView {
+struct StaleSnapshot {
     tables: Arc<Tables>,
     group: GroupId,
     reader: Weak<Reader>,
@@ -72,7 +73,7 @@ impl Tables {
         host: &SharedHost,
         index: LogIndex,
         wait_reason: &LastWaitReason,
-    ) -> Option<SnapshotView> {
+    ) -> Option<ClusterSnapshot> {
         let only_group = || self.first_group(&**host).filter(|it| it.reader.groups().is_empty());
         let group = only_group()?.group;
         if host.visible(group) < index {
@@ -84,27 +85,27 @@ impl Tables {
             };
             Box::pin(first_of(applied, barrier)).await.then_some(())?;
         }
-        self.view_of_only_group(host, (group, only_group()?.reader), wait_reason)
+        self.snapshot_of_only_group(host, (group, only_group()?.reader), wait_reason)
     }
 
-    fn view_of_only_group(
+    fn snapshot_of_only_group(
         self: &Arc<Tables>,
         host: &SharedHost,
         first: (GroupId, Arc<Reader>),
         wait_reason: &LastWaitReason,
-    ) -> Option<SnapshotView> {
+    ) -> Option<ClusterSnapshot> {
         let (missing, newest) = (BTreeSet::new(), |group| self.newest.own_or_new(&**host, group));
         let snapshots = self.open_others(first, &*host.engine(), &missing, newest).ok()?;
-        SnapshotView::new(host, self, (snapshots, missing), wait_reason).ok()
+        ClusterSnapshot::new(host, self, (snapshots, missing), wait_reason).ok()
     }
 }
 
 impl FirstGroup {
     /// It may lack acknowledged transactions. `None` below the feature level of read indexes.
     #[must_use]
-    pub fn stale_view(&self, tables: &Arc<Tables>) -> Option<Arc<dyn RowView>> {
+    pub fn stale_snapshot(&self, tables: &Arc<Tables>) -> Option<Arc<dyn RowSnapshot>> {
         let FirstGroup { group, reader, routes } = self;
-        let view = StaleView {
+        let snapshot = StaleSnapshot {
             tables: Arc::clone(tables),
             group: *group,
             reader: Arc::downgrade(reader),
@@ -113,7 +114,7 @@ impl FirstGroup {
             feature_level: reader.feature_level(),
             shared_since: reader.shared_since().ok(),
         };
-        (view.feature_level >= READ_INDEX_LEVEL).then(|| Arc::new(view) as _)
+        (snapshot.feature_level >= READ_INDEX_LEVEL).then(|| Arc::new(snapshot) as _)
     }
 
     pub(crate) fn has(&self, row: &[u8]) -> bool {
@@ -134,7 +135,7 @@ impl FirstGroup {
     }
 }
 
-impl StaleView {
+impl StaleSnapshot {
     fn read<T>(
         &self,
         is_here: bool,
@@ -151,7 +152,7 @@ impl StaleView {
     }
 }
 
-impl RowView for StaleView {
+impl RowSnapshot for StaleSnapshot {
     fn timestamp(&self) -> Timestamp {
         self.clock
     }

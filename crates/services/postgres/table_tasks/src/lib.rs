@@ -8,6 +8,7 @@
 mod attempts;
 mod balancer;
 mod changefeeds;
+mod cluster_snapshot;
 mod commit;
 mod commit_notices;
 mod first_group;
@@ -31,7 +32,6 @@ mod settlement;
 mod shard_moves;
 mod silent_groups;
 mod size_balancer;
-mod snapshot_view;
 mod snapshots;
 mod stage_cleanup;
 mod staging;
@@ -44,6 +44,7 @@ pub use ::waiting::{WaitNotice, noticing_waits, without_waiting};
 pub use attempts::Attempts;
 pub use balancer::{Families, Family, SpreadLimits};
 pub use changefeeds::{CopyWork, NoTopic, create_feed_topic, feed_relay};
+pub use cluster_snapshot::ClusterSnapshot;
 pub use commit::{Blocked, Blocker, Ending, Refused};
 pub use commit_notices::Announcement;
 pub use first_group::FirstGroup;
@@ -56,7 +57,6 @@ pub use repair::{
 };
 pub use settlement::{LastWaitReason, WaitReason};
 pub use shard_moves::NotMoved;
-pub use snapshot_view::SnapshotView;
 pub use staging::{Staging, Unstaged};
 pub use topic_tasks::check_topic_name;
 pub use undelivered::{Undelivered, UndeliveredCounts};
@@ -211,7 +211,7 @@ impl Tables {
     }
 
     /// A snapshot that holds every transaction that was acknowledged before the call.
-    /// The view leaves there what its reads meet.
+    /// The snapshot leaves there what its reads meet.
     ///
     /// # Errors
     /// One sentence: why the tables cannot be read now.
@@ -219,11 +219,11 @@ impl Tables {
         self: &Arc<Tables>,
         host: &SharedHost,
         wait_reason: &LastWaitReason,
-    ) -> Result<SnapshotView, String> {
+    ) -> Result<ClusterSnapshot, String> {
         if self.has_remote(&*host.engine())
-            && let Some(view) = Box::pin(self.read_by_heads(host, wait_reason)).await?
+            && let Some(snapshot) = Box::pin(self.read_by_heads(host, wait_reason)).await?
         {
-            return Ok(view);
+            return Ok(snapshot);
         }
         self.read_opened(host, wait_reason).await
     }
@@ -233,7 +233,7 @@ impl Tables {
         self: &Arc<Tables>,
         host: &SharedHost,
         wait_reason: &LastWaitReason,
-    ) -> Result<SnapshotView, String> {
+    ) -> Result<ClusterSnapshot, String> {
         let CaughtUp { missing, first } = self.catch_up(&**host).await?;
         let open = async || {
             let snapshots = self.open_soon(&**host, &missing).await;
@@ -255,8 +255,8 @@ impl Tables {
                 snapshots = open().await?;
             }
         }
-        let view = SnapshotView::new(host, self, (snapshots, missing), wait_reason);
-        view.map_err(|error| error.to_string())
+        let snapshot = ClusterSnapshot::new(host, self, (snapshots, missing), wait_reason);
+        snapshot.map_err(|error| error.to_string())
     }
 
     /// A snapshot at a timestamp that a client names. `None` if no group has reached it, or if its
@@ -269,9 +269,9 @@ impl Tables {
         host: &SharedHost,
         at: Timestamp,
         wait_reason: &LastWaitReason,
-    ) -> Result<Option<SnapshotView>, String> {
-        let view = self.read_opened(host, wait_reason).await?;
-        view.back_to(at).map_err(|error| error.to_string())
+    ) -> Result<Option<ClusterSnapshot>, String> {
+        let snapshot = self.read_opened(host, wait_reason).await?;
+        snapshot.back_to(at).map_err(|error| error.to_string())
     }
 
     /// Has this member catch up with all groups that answer.
@@ -318,7 +318,7 @@ impl Tables {
     }
 
     /// Whether a row was changed after a timestamp, or is about to be, as far as this member knows.
-    /// It may wait for another member: see `RowView::check_thread`.
+    /// It may wait for another member: see `RowSnapshot::check_thread`.
     pub fn is_written_after(&self, host: &dyn Host, key: &[u8], seen: Timestamp) -> bool {
         let Some(Route::In(group)) = self.routes().map(|routes| routes.of(key)) else {
             return false;

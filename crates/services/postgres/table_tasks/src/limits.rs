@@ -45,14 +45,14 @@ pub(crate) const HEAD_CALL: Duration = Duration::from_secs(1);
 pub(crate) const LONG_SCAN_ROWS: usize = 256;
 /// … up to so many ranges.
 pub(crate) const PREFETCHED_RANGES: usize = 8;
-/// Announcements that a view keeps, to repeat them in its next snapshots.
+/// Announcements that a snapshot keeps, to repeat them in its next engine snapshots.
 pub(crate) const KEPT_ANNOUNCEMENTS: usize = 4;
 /// The planner uses an old count of a remote storage with so many rows, though its group went on.
 pub(crate) const STEADY_ROWS: u64 = 1_000;
 /// How long a transaction reads from one snapshot of the engine. A longer one opens another.
 pub const SNAPSHOT_LIFE: Duration = Duration::from_secs(1);
-/// After so many rows, what a view's reads leave in the engine's caches does not count as memory of
-/// its session. That costs a copy of each row.
+/// After so many rows, what a snapshot's reads leave in the engine's caches does not count as
+/// memory of its session. That costs a copy of each row.
 pub(crate) const COUNTED_ROWS: usize = 1_000;
 /// How often a statement that has reserved rows says that it is still there …
 pub(crate) const SIGN_INTERVAL: Duration = Duration::from_secs(1);

@@ -35,7 +35,7 @@ impl NewestReaders {
         self.reuse(&engine, group, host.visible(group), engine.holds(group))
     }
 
-    /// For views. The copy at another member is opened again, since that member may be gone.
+    /// For snapshots. The copy at another member is opened again, since that member may be gone.
     pub(crate) fn own_or_new(
         &self,
         host: &dyn Host,

@@ -4,7 +4,7 @@ use crate::without_waiting;
 use crate::{Attempts, Ending, LastWaitReason, Tables};
 use bytes::Bytes;
 use sql_rows::{Commit, Read, Span, Write};
-use sql_transactions::{RowView, Unready};
+use sql_transactions::{RowSnapshot, Unready};
 use std::sync::Arc;
 use tasks::SharedHost;
 
@@ -20,11 +20,12 @@ impl Tables {
     pub async fn next_number(self: &Arc<Tables>, host: &SharedHost) -> Result<u64, String> {
         let (wait_reason, attempts) = (LastWaitReason::default(), Attempts::new(host.random()));
         loop {
-            let view = Arc::new(self.read(host, &wait_reason).await?);
-            let mut last = without_waiting(|| view.get(&LAST_NUMBER)).0;
+            let snapshot = Arc::new(self.read(host, &wait_reason).await?);
+            let mut last = without_waiting(|| snapshot.get(&LAST_NUMBER)).0;
             if last == Err(Unready::Remote) {
-                let view = Arc::clone(&view);
-                last = host.read(move |_| view.get(&LAST_NUMBER)).await.ok_or("the node stops")?;
+                let snapshot = Arc::clone(&snapshot);
+                last =
+                    host.read(move |_| snapshot.get(&LAST_NUMBER)).await.ok_or("the node stops")?;
             }
             let last = match last {
                 Ok(last) => last,
@@ -41,7 +42,7 @@ impl Tables {
             let next = last.map_or(0, u64::from_be_bytes) + 1;
             let value = Some(Bytes::copy_from_slice(&next.to_be_bytes()));
             let commit = Commit {
-                reads: vec![Read { span: Span::key(&LAST_NUMBER), since: view.timestamp() }],
+                reads: vec![Read { span: Span::key(&LAST_NUMBER), since: snapshot.timestamp() }],
                 writes: vec![Write { key: LAST_NUMBER, value }],
                 ..Commit::default()
             };

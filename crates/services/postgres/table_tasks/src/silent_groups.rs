@@ -103,7 +103,7 @@ impl Tables {
 
     /// A timestamp that none of the missing groups had reached when it fell silent. Whoever reads
     /// without them reads at this one or a later one. Then what follows is later than what they
-    /// have committed. A group that goes on for other members can pass it (`SnapshotView`,
+    /// have committed. A group that goes on for other members can pass it (`ClusterSnapshot`,
     /// doubtful).
     pub(crate) fn above(&self, missing: &BTreeSet<GroupId>, clock: Timestamp) -> Option<Timestamp> {
         let leap = Timestamp(clock.0 + COMMITS_UNHEARD_MAX);

@@ -26,7 +26,7 @@ use tasks::Host;
 pub(crate) struct Snapshots {
     /// The first group is the first one, unless it is late.
     pub(crate) readers: Vec<(GroupId, Arc<Reader>)>,
-    /// Only views have any.
+    /// Only snapshots have any.
     pub(crate) late: Vec<LateGroup>,
     pub(crate) routes: Arc<Routes>,
 }
@@ -146,7 +146,7 @@ impl Snapshots {
     }
 }
 
-/// What a view takes its timestamp from: see [`Reader`].
+/// What a snapshot takes its timestamp from: see [`Reader`].
 pub(crate) trait Clocks {
     fn clock(&self) -> Timestamp;
     fn horizon(&self) -> Timestamp;
@@ -178,14 +178,14 @@ fn newest_clock<'a, C: Clocks + 'a>(groups: impl Iterator<Item = &'a C>) -> Time
     groups.take(known).map(Clocks::clock).max().unwrap_or_default()
 }
 
-/// When a view reads.
+/// When a snapshot reads.
 #[derive(Clone, Copy)]
 pub(crate) struct Moment {
     pub(crate) timestamp: Timestamp,
     /// Shared rows have not changed between this timestamp, which the first group has reached, and
-    /// that of the view.
+    /// that of the snapshot.
     pub(crate) shared_at: Timestamp,
-    /// See `RowView::shared_since`.
+    /// See `RowSnapshot::shared_since`.
     pub(crate) shared_since: Option<Timestamp>,
     /// The rules of a group change once all members know the new ones.
     pub(crate) feature_level: u32,
@@ -299,14 +299,14 @@ impl RouteCache {
         let mut readers = vec![first];
         for group in others.iter().copied() {
             if let Some((_, snapshot)) = asked.iter().find(|(id, _)| *id == group) {
-                let view = StateView::within(Arc::clone(snapshot), group)?;
-                readers.push((group, Arc::new(Reader::of(view)?)));
+                let state = StateView::within(Arc::clone(snapshot), group)?;
+                readers.push((group, Arc::new(Reader::of(state)?)));
             } else if !missing.contains(&group) || engine.holds(group) {
                 readers.push((group, open(group)?));
             }
         }
         for (_, reader) in readers.iter().filter(|(_, reader)| reader.is_remote()) {
-            // The reader keeps what this has fetched, for a new view on a front end.
+            // The reader keeps what this has fetched, for a new snapshot on a front end.
             reader.shared_since()?;
         }
         let routes = self.routes_of(&readers, &others)?;

@@ -17,9 +17,9 @@ use std::sync::atomic::Ordering;
 use tasks::{Host, SharedHost};
 
 impl Tables {
-    /// Reserves the rows of all tables that a transaction has locked by now. A view that is opened
-    /// afterwards has their last commits. If the rows cannot be reserved, the transaction goes
-    /// without.
+    /// Reserves the rows of all tables that a transaction has locked by now. A snapshot that is
+    /// opened afterwards has their last commits. If the rows cannot be reserved, the transaction
+    /// goes without.
     pub async fn reserve_tables(
         self: &Arc<Tables>,
         host: &SharedHost,
@@ -63,7 +63,7 @@ impl Tables {
     }
 
     /// Waits for transactions over several groups that were prepared before the reservation. They
-    /// could commit later than a view that is opened now.
+    /// could commit later than a snapshot that is opened now.
     async fn outlast_prepared(&self, host: &dyn Host, spans: &[Span]) -> Result<(), String> {
         if self.routes().is_none_or(|routes| routes.groups().len() == 1) {
             return Ok(());

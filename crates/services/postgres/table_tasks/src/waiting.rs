@@ -2,7 +2,7 @@
 //!
 //! A read of a group without a copy here blocks its thread for a round trip. A thread that serves
 //! other clients must not block, so tasks read such a group through [`look`]. A statement cannot:
-//! its views fail on such a thread (crate `waiting`), and it runs again on another.
+//! its snapshots fail on such a thread (crate `waiting`), and it runs again on another.
 
 use bytes::Bytes;
 use clocks::GroupId;

@@ -1,7 +1,7 @@
 //! Transactions over rows: snapshot, own writes, savepoints, and what is checked at commit.
 //!
-//! Sans-IO and synchronous: rows come from a [`RowView`], and the result is a [`sql_rows::Commit`]
-//! that the host sends. May not know SQL, sockets, clocks or the log.
+//! Sans-IO and synchronous: rows come from a [`RowSnapshot`], and the result is a
+//! [`sql_rows::Commit`] that the host sends. May not know SQL, sockets, clocks or the log.
 #![forbid(unsafe_code)]
 
 mod bulk;
@@ -19,7 +19,7 @@ mod recent_references;
 mod reserved_rows;
 mod routes;
 mod row_set;
-mod row_view;
+mod row_snapshot;
 mod sequence_call;
 mod sequence_counter;
 mod sequence_row;
@@ -47,7 +47,7 @@ pub use recent_references::RecentReferences;
 pub use reserved_rows::{ReservationRequests, ReservedRows};
 pub use routes::{Route, Routes};
 pub use row_set::{ROW_SETS_LEVEL, RowParts, RowSet, locks_overlap, row_hash};
-pub use row_view::{Direction, Row, RowView, Unready};
+pub use row_snapshot::{Direction, Row, RowSnapshot, Unready};
 pub use sequence_call::{
     SequenceAction, SequenceAnswer, SequenceCall, SequenceDefinition, SequenceReply,
     SequenceRequest,
@@ -59,7 +59,7 @@ pub use size_balance::{
     GroupSize, KeyRange, SizeBalance, SizeStep, StepKind, detach, is_anchored, is_detached,
 };
 pub use transaction::{
-    Check, KeySet, OUTBOX_STORAGES, ReadAhead, ReadMark, RowSorter, Savepoint, Snapshot,
+    Check, CursorSnapshot, KeySet, OUTBOX_STORAGES, ReadAhead, ReadMark, RowSorter, Savepoint,
     Transaction,
 };
 pub use two_phase_commit::{TwoPhaseCommit, Verdict};

@@ -1,7 +1,7 @@
 //! Recent References: when a node's transactions have last committed a reference to each row.
 //!
 //! A new child does not change its parent. So a statement that locks the parent's keys learns only
-//! here that its view may lack a child. Invariant: a forgotten reference counts for all rows.
+//! here that its snapshot may lack a child. Invariant: a forgotten reference counts for all rows.
 
 use std::collections::BTreeMap;
 

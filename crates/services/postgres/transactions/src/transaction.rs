@@ -5,6 +5,7 @@
 //! Nothing spills by itself, since that may wait for a disk: see [`Transaction::is_full`].
 
 mod block;
+mod cursor_snapshot;
 mod filter;
 mod gaps;
 mod key_reads;
@@ -16,7 +17,6 @@ mod read_ahead;
 mod row_sorter;
 mod run;
 mod runs;
-mod snapshot;
 mod staging;
 mod write_set;
 
@@ -31,6 +31,7 @@ use sql_rows::limits::STAGES_LEVEL;
 use sql_rows::{Commit, PackedRows, Read, RowCount, Span, Timestamp, is_piece};
 
 use self::block::Record;
+pub use self::cursor_snapshot::CursorSnapshot;
 use self::gaps::Gaps;
 use self::key_reads::KeyReads;
 pub use self::key_set::KeySet;
@@ -38,14 +39,13 @@ use self::numbering::Visible;
 pub use self::read_ahead::ReadAhead;
 pub use self::row_sorter::RowSorter;
 use self::runs::SPILLED_BYTES;
-pub use self::snapshot::Snapshot;
 pub use self::staging::OUTBOX_STORAGES;
 use self::write_set::{Pinned, WriteSet};
 use crate::long_row::{LONG_ROWS_LEVEL, Pieces, RowName, without_pieces};
 use crate::read_set::{RangeMark, ReadSet};
 use crate::reserved_rows::storage_of;
 use crate::spill::{SpillError, TempSpace};
-use crate::{Direction, Row, RowView, Unready};
+use crate::{Direction, Row, RowSnapshot, Unready};
 
 /// Whether a commit is refused if what was read has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,8 +68,8 @@ pub struct ReadMark {
 }
 
 pub struct Transaction {
-    view: Arc<dyn RowView>,
-    /// One of its views had [`STAGES_LEVEL`]. Until then, single keys are among `reads`.
+    snapshot: Arc<dyn RowSnapshot>,
+    /// One of its snapshots had [`STAGES_LEVEL`]. Until then, single keys are among `reads`.
     may_stage: bool,
     reads: ReadSet,
     key_reads: KeyReads,
@@ -78,12 +78,12 @@ pub struct Transaction {
     writes: WriteSet,
     /// One of the writes was no deletion.
     has_put: bool,
-    /// The writes that it sees while it reads from a snapshot.
+    /// The writes that it sees while it reads from a cursor snapshot.
     pinned: Option<Pinned>,
     /// For each statement that runs now, the innermost last: the number of the first write since
     /// [`Transaction::keep_earlier`]. Empty stands for one `None`.
     earlier: Vec<Option<u64>>,
-    /// The last row that a get has found in the view. A writer asks for it again.
+    /// The last row that a get has found in the snapshot. A writer asks for it again.
     last_found: Option<Row>,
     gaps: Gaps,
     /// See [`Transaction::keep_local`].
@@ -103,10 +103,10 @@ const ROWS_READ_AGAIN: usize = 64;
 const ROWS_READ_AGAIN_MAX: usize = 1024;
 
 impl Transaction {
-    pub fn new(view: Arc<dyn RowView>) -> Self {
+    pub fn new(snapshot: Arc<dyn RowSnapshot>) -> Self {
         Self {
-            may_stage: view.feature_level() >= STAGES_LEVEL,
-            view,
+            may_stage: snapshot.feature_level() >= STAGES_LEVEL,
+            snapshot,
             reads: ReadSet::default(),
             key_reads: KeyReads::default(),
             last_read: Timestamp::default(),
@@ -191,39 +191,39 @@ impl Transaction {
     }
 
     /// From now on, reads these rows. What was read before is still checked as of then.
-    pub fn set_view(&mut self, view: Arc<dyn RowView>) {
-        self.may_stage = self.may_stage || view.feature_level() >= STAGES_LEVEL;
-        (self.view, self.last_found, self.gaps) = (view, None, Gaps::default());
+    pub fn set_snapshot(&mut self, snapshot: Arc<dyn RowSnapshot>) {
+        self.may_stage = self.may_stage || snapshot.feature_level() >= STAGES_LEVEL;
+        (self.snapshot, self.last_found, self.gaps) = (snapshot, None, Gaps::default());
     }
 
     /// The committed rows, without its own writes.
-    pub fn view(&self) -> Arc<dyn RowView> {
-        Arc::clone(&self.view)
+    pub fn snapshot(&self) -> Arc<dyn RowSnapshot> {
+        Arc::clone(&self.snapshot)
     }
 
     /// When the rows were committed that it reads.
     pub fn timestamp(&self) -> Timestamp {
-        self.view.timestamp()
+        self.snapshot.timestamp()
     }
 
     /// All members can read what this feature level allows to write.
     pub fn feature_level(&self) -> u32 {
-        self.view.feature_level()
+        self.snapshot.feature_level()
     }
 
-    /// See [`RowView::shared_since`]. It says nothing about the transaction's own writes.
+    /// See [`RowSnapshot::shared_since`]. It says nothing about the transaction's own writes.
     pub fn shared_since(&self) -> Option<Timestamp> {
-        self.view.shared_since()
+        self.snapshot.shared_since()
     }
 
     /// Number and size of a storage's committed rows.
     pub fn count(&self, storage: u32) -> Result<RowCount, Unready> {
-        self.view.count(storage)
+        self.snapshot.count(storage)
     }
 
-    /// See [`RowView::estimate`].
+    /// See [`RowSnapshot::estimate`].
     pub fn estimate(&self, storage: u32) -> Result<RowCount, Unready> {
-        self.view.estimate(storage)
+        self.snapshot.estimate(storage)
     }
 
     /// How many rows of a span it has written and not deleted, among its first `limit` writes.
@@ -238,13 +238,15 @@ impl Transaction {
 
     /// Cuts a span where its rows change groups, with the number of each group.
     pub fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
-        self.view.places(span)
+        self.snapshot.places(span)
     }
 
     /// The committed bytes of a storage in each group that has a range of it.
     pub fn bytes_by_group(&self, storage: u32) -> Result<BTreeMap<u32, u64>, Unready> {
         let places = self.places(&Span::prefix(&storage.to_be_bytes()))?.into_iter();
-        places.map(|(_, group)| Ok((group, self.view.count_in(group, storage)?.bytes))).collect()
+        places
+            .map(|(_, group)| Ok((group, self.snapshot.count_in(group, storage)?.bytes)))
+            .collect()
     }
 
     /// What this transaction sees under `key`, its own writes included.
@@ -266,12 +268,12 @@ impl Transaction {
         }
         let value = match &self.last_found {
             Some((known, value)) if known == key => Some(value.clone()),
-            _ => self.gaps.get(&*self.view, key)?.inspect(|value| {
+            _ => self.gaps.get(&*self.snapshot, key)?.inspect(|value| {
                 self.last_found = Some((key.clone(), value.clone()));
             }),
         };
         if check == Check::AtCommit {
-            self.depend_on_key(key, self.view.timestamp());
+            self.depend_on_key(key, self.snapshot.timestamp());
         }
         Ok(value)
     }
@@ -279,7 +281,7 @@ impl Transaction {
     /// Has the commit refused if this row changes, as a checked get does, without reading it.
     pub fn depend_on_row(&mut self, key: &Bytes) {
         if !self.writes(key) {
-            self.depend_on_key(key, self.view.timestamp());
+            self.depend_on_key(key, self.snapshot.timestamp());
         }
     }
 
@@ -323,7 +325,7 @@ impl Transaction {
         }
         let (mut rows, mut rest, mut wanted) = (PackedRows::default(), span.clone(), limit);
         loop {
-            let committed = self.view.scan_packed(&rest, direction, wanted)?;
+            let committed = self.snapshot.scan_packed(&rest, direction, wanted)?;
             // There may be more behind the last of them.
             let last = (committed.len() >= wanted).then(|| committed.last_key()).flatten();
             let (read, behind) = match &last {
@@ -360,7 +362,7 @@ impl Transaction {
         let mut row = Vec::with_capacity(pieces.bytes());
         self.prefetch_keys(pieces.keys());
         for key in pieces.keys() {
-            // Without it, others have written the row since it was read, and the view is newer.
+            // Without it, others have written the row since it was read, and the snapshot is newer.
             row.extend_from_slice(&self.piece(&key)?.ok_or(Unready::Missed)?);
         }
         match row.len() == pieces.bytes() {
@@ -373,7 +375,7 @@ impl Transaction {
     fn piece(&self, key: &Bytes) -> Result<Option<Bytes>, Unready> {
         match self.writes.any_value(key).map_err(unreadable)? {
             Some(written) => Ok(Some(written)),
-            None => self.view.get(key),
+            None => self.snapshot.get(key),
         }
     }
 
@@ -381,7 +383,7 @@ impl Transaction {
     /// the row that it replaces have to be deleted: see [`Transaction::delete_pieces`].
     pub fn put_row(&mut self, key: Bytes, row: Bytes, piece_bytes: usize, name: RowName) {
         let storage = key.first_chunk().copied();
-        let may_be_long = self.view.feature_level() >= LONG_ROWS_LEVEL;
+        let may_be_long = self.snapshot.feature_level() >= LONG_ROWS_LEVEL;
         let Some(storage) = storage.filter(|_| row.len() > piece_bytes && may_be_long) else {
             return self.put(key, row);
         };
@@ -439,7 +441,7 @@ impl Transaction {
         self.writes.roll_back_to(savepoint.0);
     }
 
-    /// Has the commit refused if one of these rows has changed since an earlier view.
+    /// Has the commit refused if one of these rows has changed since an earlier snapshot.
     pub fn depend_on(&mut self, span: Span, since: Timestamp) {
         if self.may_stage && span.is_key() {
             return self.depend_on_key(&span.start, since);
@@ -548,14 +550,14 @@ impl Transaction {
             reads.push(Read { span: nothing, since: self.last_read });
         }
         if planted(Bug::ReadsRenewed) {
-            reads.iter_mut().for_each(|read| read.since = self.view.timestamp());
+            reads.iter_mut().for_each(|read| read.since = self.snapshot.timestamp());
         }
         Commit { reads, writes, ..Commit::default() }
     }
 
     fn note(&mut self, check: Check, span: impl FnOnce() -> Span) {
         if check == Check::AtCommit {
-            self.depend_on(span(), self.view.timestamp());
+            self.depend_on(span(), self.snapshot.timestamp());
         }
     }
 }

@@ -174,7 +174,7 @@ impl Connection {
         let status = session.transaction_status();
         self.runner.get_ready(status).await;
         if status == TransactionStatus::Idle {
-            self.runner.drop_view();
+            self.runner.drop_snapshot();
         }
         self.session = Some(session);
         match result {

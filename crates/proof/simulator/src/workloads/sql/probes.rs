@@ -1,5 +1,5 @@
-//! Probes: writes that also read rows which they do not lock. A follower takes their view from the
-//! read index that comes with its locks, and that view must have all acknowledged writes.
+//! Probes: writes that also read rows which they do not lock. A follower takes their snapshot from
+//! the read index that comes with its locks, and that snapshot must have all acknowledged writes.
 
 use super::connection::Connection;
 use super::ledger::{SharedLedger, Stop};
@@ -38,7 +38,7 @@ pub(super) async fn probe(
             "insert into probes values ({row}, 1)
             on conflict (id) do update set n = probes.n + 1 {returning}"
         ),
-        // A stale view may not lead to the row at all.
+        // A stale snapshot may not lead to the row at all.
         last => format!("update probes set n = n + 1 where id = {row} and n >= {last} {returning}"),
     };
     let rows = connection.query(&statement).await?.rows;

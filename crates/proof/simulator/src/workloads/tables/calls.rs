@@ -9,12 +9,12 @@ use crate::workloads::tables::lists::{ELEMENTS, INDEX, WHOLE_LISTS};
 use crate::workloads::tables::sums::{ADDED_ROWS, HOT_ROWS};
 use determinism::{Chance, Rng, SECOND};
 use sql_rows::{Commit, Span};
-use sql_transactions::{Bulk, RowView};
+use sql_transactions::{Bulk, RowSnapshot};
 use std::fmt;
 use std::sync::Arc;
 use store::Parcel;
 use table_tasks::{
-    Attempts, Blocker, Ending, Family, LastWaitReason, NotMoved, Refused, SnapshotView, Staging,
+    Attempts, Blocker, ClusterSnapshot, Ending, Family, LastWaitReason, NotMoved, Refused, Staging,
     Tables, Unstaged, WaitReason,
 };
 use tasks::SharedHost;
@@ -30,7 +30,7 @@ const PART_BYTES: usize = 60;
 /// What a client asks for.
 #[derive(Clone, Debug)]
 pub(crate) enum TableCall {
-    /// A view of the rows, which says there what its reads have met.
+    /// A snapshot of the rows, which says there what its reads have met.
     Read(LastWaitReason, Attempted),
     Commit(Commit, Attempted),
     /// A large transaction, and the rest of it.
@@ -42,7 +42,7 @@ pub(crate) enum TableCall {
 /// How it has ended.
 #[derive(Clone, Debug)]
 pub(crate) enum Called {
-    Read(Result<View, String>),
+    Read(Result<Snapshot, String>),
     Committed(Ending),
     Settled(Result<(), String>),
     Moved(Result<(), NotMoved>),
@@ -66,9 +66,9 @@ impl fmt::Debug for Attempted {
 }
 
 #[derive(Clone)]
-pub(crate) struct View(pub(crate) Arc<SnapshotView>);
+pub(crate) struct Snapshot(pub(crate) Arc<ClusterSnapshot>);
 
-impl fmt::Debug for View {
+impl fmt::Debug for Snapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "View({:?})", self.0.timestamp())
     }
@@ -94,8 +94,8 @@ impl TableCall {
         match self {
             TableCall::Read(wait_reason, Attempted(attempts)) => {
                 tables.reserve(host, &attempts).await;
-                let view = tables.read(host, &wait_reason).await;
-                Called::Read(view.map(|view| View(Arc::new(view))))
+                let snapshot = tables.read(host, &wait_reason).await;
+                Called::Read(snapshot.map(|snapshot| Snapshot(Arc::new(snapshot))))
             }
             TableCall::Commit(commit, Attempted(attempts)) => {
                 Called::Committed(tables.commit(host, &attempts, commit).await)
@@ -139,7 +139,7 @@ async fn commit_staged(
     }
 }
 
-fn families(_: Arc<dyn RowView>) -> Option<Vec<Family>> {
+fn families(_: Arc<dyn RowSnapshot>) -> Option<Vec<Family>> {
     let related = [vec![WHOLE_LISTS], vec![ELEMENTS, INDEX], vec![HOT_ROWS], vec![ADDED_ROWS]];
     Some(related.into_iter().map(Family::from_iter).collect())
 }

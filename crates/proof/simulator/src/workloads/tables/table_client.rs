@@ -1,22 +1,22 @@
 //! Clients of tables: transactions over rows, run by the production code (`sql_transactions`,
 //! `tasks`), at one member after the other.
 //!
-//! At SERIALIZABLE a transaction goes on with its first view, at READ COMMITTED each statement has
-//! a new one. Not here: what the statements do (`lists`, `accounts`, `sums`), moves
+//! At SERIALIZABLE a transaction goes on with its first snapshot, at READ COMMITTED each statement
+//! has a new one. Not here: what the statements do (`lists`, `accounts`, `sums`), moves
 //! of rows (`shard_mover`).
 
 use crate::client::{Action, Client, Request, Response, Span};
 use crate::cluster::judges::Judges;
 use crate::cluster::witness::Violation;
 use crate::mark::Mark;
-use crate::workloads::tables::calls::{Attempted, Called, TableCall, View};
+use crate::workloads::tables::calls::{Attempted, Called, Snapshot, TableCall};
 use crate::workloads::tables::judge::TableJudge;
 use checkers::serializability::{Isolation, Outcome};
 use clocks::GroupId;
 use determinism::{Chance, Instant, MILLISECOND, Rng, SECOND};
 use sql_rows::Timestamp;
 use sql_transactions::spill::TempSpace;
-use sql_transactions::{Check, RowView, Transaction, Unready};
+use sql_transactions::{Check, RowSnapshot, Transaction, Unready};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use table_tasks::{Ending, LastWaitReason, WaitReason};
@@ -101,9 +101,9 @@ pub(crate) struct TableClient {
     /// What it asks for instead of its next statement.
     asking: Option<TableCall>,
     attempts: Attempted,
-    /// The last statement has to run again, with the same view.
+    /// The last statement has to run again, with the same snapshot.
     repeats: bool,
-    /// The last timestamp that the client knows of: later views hold it.
+    /// The last timestamp that the client knows of: later snapshots hold it.
     known: Timestamp,
 }
 
@@ -137,24 +137,24 @@ impl TableClient {
         self.transaction.is_none() || is_renewed
     }
 
-    fn on_view(
+    fn on_snapshot(
         &mut self,
-        View(view): View,
+        Snapshot(snapshot): Snapshot,
         span: Span,
         judges: &mut Judges,
     ) -> Result<(), Violation> {
-        let timestamp = view.timestamp();
-        if timestamp < self.known && view.is_whole() {
+        let timestamp = snapshot.timestamp();
+        if timestamp < self.known && snapshot.is_whole() {
             let detail = format!("{timestamp:?} was read after {:?}", self.known);
             return Err(Violation { invariant: "a snapshot holds what was committed", detail });
         }
         self.known = self.known.max(timestamp);
         match &mut self.transaction {
-            Some(transaction) => transaction.set_view(view),
+            Some(transaction) => transaction.set_snapshot(snapshot),
             None => {
                 self.begin = Some(span.asked);
                 self.isolation = self.script.begin();
-                self.transaction = Some(Transaction::new(view));
+                self.transaction = Some(Transaction::new(snapshot));
             }
         }
         self.run(span.answered, judges)
@@ -262,7 +262,7 @@ impl Client for TableClient {
         judges: &mut Judges,
     ) -> Result<(), Violation> {
         match response.returned() {
-            Some(Called::Read(Ok(view))) => self.on_view(view, span, judges)?,
+            Some(Called::Read(Ok(snapshot))) => self.on_snapshot(snapshot, span, judges)?,
             Some(Called::Committed(ending)) => {
                 self.on_ending(&ending, span.answered, judges);
             }

@@ -116,7 +116,7 @@ impl Connection {
         }
     }
 
-    /// Gives a new session the node's accounts, memory, files and views.
+    /// Gives a new session the node's accounts, memory, files and snapshots.
     fn attach(&mut self, session: &mut Session, user: String) {
         let (node, caller) = (self.node.clone(), Arc::clone(&self.shared_caller));
         let server =

@@ -15,8 +15,8 @@ use table_tasks::limits::SNAPSHOT_LIFE;
 /// What a connection waits for besides its client.
 pub(super) struct Alarms {
     others: RareEvent<Alarm>,
-    /// When the view of an open transaction gives its snapshots back. It may have been set for an
-    /// earlier view, and then comes early.
+    /// When the snapshot of an open transaction releases its engine snapshots. It may have been set
+    /// for an earlier snapshot, and then comes early.
     rest: Option<RareEvent<()>>,
 }
 
@@ -59,7 +59,7 @@ impl Connection {
             return self.receive(self.shared.budget.most).await;
         }
         if idle_timeout.is_idle {
-            runner.drop_view();
+            runner.drop_snapshot();
         }
         if self.reader.next_kind().is_none() {
             return self.await_message(runner, idle_timeout, alarms).await;
@@ -79,7 +79,7 @@ impl Connection {
         idle_timeout: IdleTimeout,
         alarms: &mut Alarms,
     ) -> Result<Option<Received>, Ended> {
-        let (mut views, mut over) = (runner.views(), pin!(idle_timeout.ends()));
+        let (mut snapshots, mut over) = (runner.snapshots(), pin!(idle_timeout.ends()));
         loop {
             let rest = async {
                 let timer = || RareEvent::new(tokio::time::sleep(SNAPSHOT_LIFE));
@@ -91,8 +91,8 @@ impl Connection {
                 received = self.receive(self.shared.budget.most) => return received,
                 (code, why) = &mut over => return Err(self.dismiss(code, why).await),
                 alarm = &mut alarms.others => alarm,
-                () = rest, if !views.is_empty() => {
-                    views.drain(..).for_each(|view| view.rest());
+                () = rest, if !snapshots.is_empty() => {
+                    snapshots.drain(..).for_each(|snapshot| snapshot.rest());
                     continue;
                 }
             };

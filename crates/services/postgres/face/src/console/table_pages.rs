@@ -13,7 +13,7 @@ use sql::{Error, state};
 use std::cmp::Reverse;
 use std::sync::{Arc, PoisonError};
 use store::Caller;
-use table_tasks::{LastWaitReason, SnapshotView, Tables};
+use table_tasks::{ClusterSnapshot, LastWaitReason, Tables};
 use tasks::SharedHost;
 
 /// Rows that are fetched at once.
@@ -46,8 +46,8 @@ impl TablePages {
         let viewer = self.viewer_of(&name).await?;
         let wanted: String = question.optional("contains")?.unwrap_or_default();
         let from: String = question.optional("from")?.unwrap_or_default();
-        let read = self.read(move |view| {
-            let database = viewer.open(view, &name)?;
+        let read = self.read(move |snapshot| {
+            let database = viewer.open(snapshot, &name)?;
             let (tables, mut page) = (database.tables(), DataPage::begin());
             for table in tables.into_iter().filter(|table| table.name >= from) {
                 if page.is_full() {
@@ -75,8 +75,8 @@ impl TablePages {
         let wanted: String = question.optional("contains")?.unwrap_or_default();
         let from = from_hex(&question.optional::<String>("from")?.unwrap_or_default())?;
         let missing = ReportError::Invalid(format!("database {name} has no table {table}"));
-        let read = self.read(move |view| {
-            let mut database = viewer.open(view, &name)?;
+        let read = self.read(move |snapshot| {
+            let mut database = viewer.open(snapshot, &name)?;
             let found = database.tables().into_iter().find(|known| known.name == table);
             let page = |table| rows(&mut database, &table, from.clone(), &wanted);
             found.map(page).transpose()
@@ -86,10 +86,10 @@ impl TablePages {
 
     /// Answers `tables.space`, for all viewers.
     pub(super) async fn space(self) -> Result<Value, ReportError> {
-        let read = self.read(|view| {
+        let read = self.read(|snapshot| {
             let mut all = Vec::new();
-            for name in database_names(Arc::clone(&view) as _)? {
-                let database = StoredDatabase::open(Arc::clone(&view) as _, &name)?;
+            for name in database_names(Arc::clone(&snapshot) as _)? {
+                let database = StoredDatabase::open(Arc::clone(&snapshot) as _, &name)?;
                 for table in database.tables() {
                     all.push((database.size(&table)?, name.clone(), table.name));
                 }
@@ -123,7 +123,7 @@ impl TablePages {
             return Ok(Vec::new());
         }
         let viewer = self.viewer();
-        Ok(self.read(move |view| viewer.databases(view)).await?.unwrap_or_default())
+        Ok(self.read(move |snapshot| viewer.databases(snapshot)).await?.unwrap_or_default())
     }
 
     /// Without a permission or CONNECT, nothing tells whether the database exists.
@@ -138,7 +138,7 @@ impl TablePages {
     /// founds no group.
     async fn read<T: Send + 'static>(
         &self,
-        read: impl Fn(Arc<SnapshotView>) -> Result<T, Unread> + Send + Sync + 'static,
+        read: impl Fn(Arc<ClusterSnapshot>) -> Result<T, Unread> + Send + Sync + 'static,
     ) -> Result<Option<T>, ReportError> {
         let groups = self.node.cluster().and_then(|core| core.groups()).map_err(unavailable)?;
         if groups.values().all(|group| group.kind != sql_rows::CODE) {
@@ -146,13 +146,13 @@ impl TablePages {
         }
         let (host, read): (SharedHost, _) = (Arc::new(self.node.clone()), Arc::new(read));
         let wait_reason = LastWaitReason::default();
-        let view = Arc::new(self.tables.read(&host, &wait_reason).await.map_err(unavailable)?);
+        let snapshot = Arc::new(self.tables.read(&host, &wait_reason).await.map_err(unavailable)?);
         for _ in 0..ATTEMPTS_MAX {
-            let (read, view) = (Arc::clone(&read), Arc::clone(&view));
+            let (read, snapshot) = (Arc::clone(&read), Arc::clone(&snapshot));
             let mut account = Account::new(Arc::clone(self.node.memory()), READ_MEMORY_BYTES);
             let counted = move || {
                 account.begin_turn();
-                let found = read(view);
+                let found = read(snapshot);
                 account.end_turn();
                 Ok(found)
             };

@@ -48,7 +48,7 @@ fn batches_are_answered_as_single_messages_are() {
     errors_end_a_batch_at_any_message(&mut client);
     a_copy_ignores_the_first_sync(&mut client);
     a_conflict_is_retried_unseen(&mut client, &mut other);
-    a_wait_ends_with_a_timeout_a_cancel_or_a_newer_view(&server, &mut client, &mut other);
+    a_wait_ends_with_a_timeout_a_cancel_or_a_newer_snapshot(&server, &mut client, &mut other);
 
     let mut malformed = execute("get", Some(b'1'));
     malformed[2].1.pop();
@@ -112,7 +112,7 @@ fn a_conflict_is_retried_unseen(client: &mut Client, other: &mut Client) {
     assert_eq!(client.query("select a from t where a in (2, 3)"), ["2", "SELECT 1"]);
 }
 
-fn a_wait_ends_with_a_timeout_a_cancel_or_a_newer_view(
+fn a_wait_ends_with_a_timeout_a_cancel_or_a_newer_snapshot(
     server: &Server,
     client: &mut Client,
     other: &mut Client,

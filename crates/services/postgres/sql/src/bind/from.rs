@@ -413,8 +413,8 @@ impl Binder<'_> {
         &mut self,
         inside: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        self.opened_views += 1;
-        if self.opened_views > crate::limits::VIEWS {
+        self.opened_snapshots += 1;
+        if self.opened_snapshots > crate::limits::VIEWS {
             return refuse(state::TOO_COMPLEX, "the statement reads too many views");
         }
         self.context.charge(100)?;

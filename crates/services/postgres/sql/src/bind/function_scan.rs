@@ -39,7 +39,7 @@ impl Binder<'_> {
             _ => None,
         };
         if let Some(call) = only.filter(|_| !ordinality)
-            && let Some(name) = self.view_behind(call)?
+            && let Some(name) = self.snapshot_behind(call)?
         {
             let own = plain_alias(call.name.last());
             return self.named(&ast::Relation { name, only: false }, alias.or(Some(&own)), None);

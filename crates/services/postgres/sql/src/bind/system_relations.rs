@@ -33,7 +33,7 @@ impl Binder<'_> {
     }
 
     /// The view that has the rows of a call.
-    pub(super) fn view_behind(&mut self, call: &Call) -> Result<Option<Name>> {
+    pub(super) fn snapshot_behind(&mut self, call: &Call) -> Result<Option<Name>> {
         let function = call.name.last();
         let parts = match (system::behind(function), &call.arguments[..]) {
             (Some(relation), []) => vec!["pg_catalog", relation],

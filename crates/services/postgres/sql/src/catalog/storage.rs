@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sql_rows::limits::LEVEL_4_STORAGE;
 use sql_rows::{Span, Timestamp};
-use sql_transactions::{Check, Direction, Row, RowView, Transaction};
+use sql_transactions::{Check, Direction, Row, RowSnapshot, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::value::bits::is_bits;
 use sql_types::value::data_type::{element_of, oid};
@@ -49,8 +49,8 @@ pub(crate) struct Root {
 
 impl Root {
     /// As it is committed; `None` if the database was dropped.
-    pub(crate) fn of(view: &dyn RowView, database: u32) -> Result<Option<Self>> {
-        Self::decode(view.get(&root_key(database))?, database)
+    pub(crate) fn of(snapshot: &dyn RowSnapshot, database: u32) -> Result<Option<Self>> {
+        Self::decode(snapshot.get(&root_key(database))?, database)
     }
 
     pub(super) fn decode(stored: Option<Bytes>, database: u32) -> Result<Option<Self>> {
@@ -320,7 +320,7 @@ fn unbound(relation: &Arc<Relation>) -> Arc<Relation> {
     }
 }
 
-/// How a sequence counts in the transaction's view. Its commit depends on that.
+/// How a sequence counts in the transaction's snapshot. Its commit depends on that.
 pub(crate) fn load_sequence(
     transaction: &mut Transaction,
     database: u32,
@@ -337,15 +337,15 @@ fn descriptors(database: u32) -> Span {
     Span { start: descriptor_key(database, 1), end: descriptor_key(database + 1, 0) }
 }
 
-/// The descriptors that only one of two views has, or that it has in another form.
+/// The descriptors that only one of two snapshots has, or that it has in another form.
 pub(crate) fn differing_descriptors(
-    views: [&Arc<dyn RowView>; 2],
+    snapshots: [&Arc<dyn RowSnapshot>; 2],
     database: u32,
 ) -> Result<Vec<Bytes>> {
     let mut all = [BTreeSet::new(), BTreeSet::new()];
-    for (view, found) in views.into_iter().zip(&mut all) {
+    for (snapshot, found) in snapshots.into_iter().zip(&mut all) {
         let mut span = descriptors(database);
-        while let Some(rows) = Some(view.scan(&span, Direction::Ascending, LOAD_CHUNK)?)
+        while let Some(rows) = Some(snapshot.scan(&span, Direction::Ascending, LOAD_CHUNK)?)
             && let Some((last, _)) = rows.last()
         {
             span.start = Span::key(last).end;

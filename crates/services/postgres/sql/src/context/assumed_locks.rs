@@ -28,7 +28,7 @@ pub(super) struct AssumedLocks {
     /// In the order in which the run came to them.
     wanted: Vec<WantedLock>,
     places: LazyMap<Bytes, usize>,
-    /// The last request, and the view of its run.
+    /// The last request, and the snapshot of its run.
     asked: (Vec<Bytes>, Timestamp),
     unused_requests: u32,
 }
@@ -114,15 +114,15 @@ impl Context {
         }
         let (locks, seen) = (self.statement.assumed.take(), self.seen());
         let keys = locks.iter().map(|lock| lock.key.clone()).collect();
-        let (before, view) = std::mem::replace(&mut self.statement.assumed.asked, (keys, seen));
-        let is_vain = view == seen && before.iter().any(|key| self.is_unused_claim(key));
+        let (before, snapshot) = std::mem::replace(&mut self.statement.assumed.asked, (keys, seen));
+        let is_vain = snapshot == seen && before.iter().any(|key| self.is_unused_claim(key));
         self.statement.assumed.unused_requests += u32::from(is_vain);
         // Mostly only its new keys vary, and it has gone without those since half as many.
         if self.statement.assumed.unused_requests >= 2 * UNUSED_REQUESTS {
             self.go_on_without_leader();
         }
-        // Later it keeps them, or new rows in each view would keep it from ending.
-        if view != seen && self.statement.postponed_claims.restarts <= 4 * ROW_LOCK_RESTARTS {
+        // Later it keeps them, or new rows in each snapshot would keep it from ending.
+        if snapshot != seen && self.statement.postponed_claims.restarts <= 4 * ROW_LOCK_RESTARTS {
             self.free_outdated_claims(before);
         }
         self.statement.postponed_claims.restarts += 1;
@@ -135,8 +135,8 @@ impl Context {
         Err(self.ask_leader(self.request(locks, WaitPolicy::Waits)))
     }
 
-    /// A newer view has led the statement to other rows. Their holders may need what it has asked
-    /// for before.
+    /// A newer snapshot has led the statement to other rows. Their holders may need what it has
+    /// asked for before.
     fn free_outdated_claims(&mut self, mut asked: Vec<Bytes>) {
         let keys: Vec<Bytes> = asked.iter().map(|row| LockName::KeysOf(row).key()).collect();
         asked.extend(keys);
@@ -151,7 +151,7 @@ impl Context {
         let ended = self.end_run(result);
         self.transaction.row_sets.forget_gathered();
         let fail = ended.as_ref().err().or(result.as_ref().err());
-        if let Some(Fail::Pause(Pause::Host(Need::View | Need::ClusterLocks(_)))) = fail {
+        if let Some(Fail::Pause(Pause::Host(Need::Snapshot | Need::ClusterLocks(_)))) = fail {
             self.count_set_restart();
         }
         ended
@@ -170,7 +170,7 @@ impl Context {
                 let is_stale = self.renew_if_stale();
                 self.claim_assumed_rows()?;
                 if is_stale && !matches!(result, Err(Fail::Pause(_))) {
-                    return Err(Need::View.into());
+                    return Err(Need::Snapshot.into());
                 }
             }
             // The next run assumes them again.

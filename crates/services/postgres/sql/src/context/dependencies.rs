@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_rows::{Read, Span};
-use sql_transactions::{ReadMark, RowView, Transaction};
+use sql_transactions::{ReadMark, RowSnapshot, Transaction};
 
 use self::duplicates::NewKeys;
 use self::recheck::{KeptCommit, Recheck};
@@ -24,8 +24,8 @@ use crate::execute::Children;
 use crate::limits::LOCKED_ROWS;
 use crate::outcome::Result;
 
-/// Views of earlier statements that a transaction keeps for its references.
-const KEPT_VIEWS: usize = 64;
+/// Snapshots of earlier statements that a transaction keeps for its references.
+const KEPT_SNAPSHOTS: usize = 64;
 
 #[derive(Default)]
 pub(super) struct CommitDependencies {
@@ -34,7 +34,7 @@ pub(super) struct CommitDependencies {
     references: Vec<References>,
     /// Tables of the references that do not count yet.
     unsearched: BTreeSet<u32>,
-    kept_views: usize,
+    kept_snapshots: usize,
     rechecks: Vec<Recheck>,
     /// Each form of the tables whose descriptors it depends on.
     tables: Vec<Arc<Relation>>,
@@ -54,7 +54,7 @@ struct References {
     read: Read,
     counts: bool,
     /// That of the first search.
-    view: Option<Arc<dyn RowView>>,
+    snapshot: Option<Arc<dyn RowSnapshot>>,
 }
 
 /// What a transaction depended on at some point. The default is its beginning.
@@ -164,7 +164,7 @@ impl Context {
         let read = Read { span, since };
         let dependencies = &mut self.transaction.dependencies;
         dependencies.unsearched.insert(children.table.oid);
-        dependencies.references.push(References { children, read, counts: false, view: None });
+        dependencies.references.push(References { children, read, counts: false, snapshot: None });
         Ok(())
     }
 
@@ -174,13 +174,15 @@ impl Context {
             return;
         }
         self.look_for_children();
-        let has_room = self.may_recheck() && self.transaction.dependencies.kept_views < KEPT_VIEWS;
-        let view = self.transaction.rows.as_ref().filter(|_| has_room).map(Transaction::view);
+        let has_room =
+            self.may_recheck() && self.transaction.dependencies.kept_snapshots < KEPT_SNAPSHOTS;
+        let snapshot =
+            self.transaction.rows.as_ref().filter(|_| has_room).map(Transaction::snapshot);
         let dependencies = &mut self.transaction.dependencies;
-        dependencies.kept_views += 1;
+        dependencies.kept_snapshots += 1;
         let all = dependencies.references.iter_mut();
         for one in all.filter(|one| one.children.table.oid == table && !one.counts) {
-            (one.counts, one.view) = (true, view.clone());
+            (one.counts, one.snapshot) = (true, snapshot.clone());
         }
     }
 
@@ -210,10 +212,10 @@ impl Context {
         DependencyMark { reads, references: references.len(), rechecks: rechecks.len() }
     }
 
-    /// The statement restarts, perhaps with a newer view. The client has learnt nothing from
+    /// The statement restarts, perhaps with a newer snapshot. The client has learnt nothing from
     /// this run, and what the statement waits for may be a change of what it has read.
     pub(crate) fn forget_dependencies_since(&mut self, mark: &DependencyMark) {
-        if self.may_renew_view()
+        if self.may_renew_snapshot()
             && let Some(transaction) = &mut self.transaction.rows
         {
             transaction.forget_reads_since(mark.reads);

@@ -1,18 +1,18 @@
-//! Guessed locks: those that a statement finds in a stale view, to save the barrier before its
-//! first run. The leader's answer brings a read index, so locks and view take one round trip.
+//! Guessed locks: those that a statement finds in a stale snapshot, to save the barrier before its
+//! first run. The leader's answer brings a read index, so locks and snapshot take one round trip.
 //!
 //! The *guess* is a run that assumes all its locks (`assumed_locks`). It takes none at its node,
 //! and stops before anything that a restart would not undo. Its request waits for no lock, since
-//! the row may be one that a current view would not lead to.
+//! the row may be one that a current snapshot would not lead to.
 //!
-//! Invariant: a guess ends with a request for locks, a request for a view, or an interruption. No
-//! result, error or sequence number leaves it, and no other run reads its view.
+//! Invariant: a guess ends with a request for locks, a request for a snapshot, or an interruption.
+//! No result, error or sequence number leaves it, and no other run reads its snapshot.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_syntax::tree::Query;
-use sql_transactions::{LockName, RowView, Scope, WaitPolicy, WantedLock};
+use sql_transactions::{LockName, RowSnapshot, Scope, WaitPolicy, WantedLock};
 
 use super::{Context, Isolation, is_interruption};
 use crate::locks::{LockAnswer, LockRequest};
@@ -25,7 +25,7 @@ use crate::step::Need;
 pub(super) enum Guess {
     #[default]
     None,
-    /// It has had no view yet.
+    /// It has had no snapshot yet.
     Allowed,
     Running,
     /// The guess has ended with a request for locks.
@@ -54,7 +54,7 @@ impl Context {
         }
     }
 
-    /// The statement gets a view.
+    /// The statement gets a snapshot.
     pub(super) fn forbid_guess(&mut self) {
         if !matches!(self.statement.guess, Guess::Granted(_)) {
             self.statement.guess = Guess::None;
@@ -65,9 +65,9 @@ impl Context {
         self.statement.guess == Guess::Allowed
     }
 
-    pub(crate) fn begin_guess(&mut self, view: Arc<dyn RowView>) {
+    pub(crate) fn begin_guess(&mut self, snapshot: Arc<dyn RowSnapshot>) {
         assert!(self.may_guess(), "only the first run of a statement reads a stale view");
-        self.provide_view(view);
+        self.provide_snapshot(snapshot);
         self.statement.guess = Guess::Running;
     }
 
@@ -75,14 +75,14 @@ impl Context {
         self.statement.guess == Guess::Running
     }
 
-    /// Must come before a step that needs a current view. A guess ends here, and asks for the locks
-    /// that it has found.
+    /// Must come before a step that needs a current snapshot. A guess ends here, and asks for the
+    /// locks that it has found.
     pub(crate) fn stop_guess(&mut self) -> Result<()> {
         if !self.is_guessing() {
             return Ok(());
         }
         self.claim_assumed_rows()?;
-        Err(Need::View.into())
+        Err(Need::Snapshot.into())
     }
 
     /// The request that a guess may send in the place of this one.
@@ -90,19 +90,19 @@ impl Context {
         let is_single = |lock: &WantedLock| {
             Scope::of(&lock.key).is_some() && !matches!(LockName::of(&lock.key), LockName::Rows(_))
         };
-        // Which rows are skipped depends on the view.
+        // Which rows are skipped depends on the snapshot.
         if request.wait_policy == WaitPolicy::Skips || !request.locks.iter().all(is_single) {
-            return Err(Need::View.into());
+            return Err(Need::Snapshot.into());
         }
         Ok(LockRequest { wait_policy: WaitPolicy::Refuses, ..request })
     }
 
-    /// Must follow all work that may have read a stale view.
+    /// Must follow all work that may have read a stale snapshot.
     pub(crate) fn end_guess<T>(&mut self, result: Result<T>) -> Result<T> {
         if !self.is_guessing() {
             return result;
         }
-        self.renew_unused_view();
+        self.renew_unused_snapshot();
         self.statement.guess = Guess::None;
         self.statement.write_conflicts.clear();
         match &result {
@@ -111,14 +111,14 @@ impl Context {
                 result
             }
             Err(Fail::Error(error)) if is_interruption(error) => result,
-            _ => Err(Need::View.into()),
+            _ => Err(Need::Snapshot.into()),
         }
     }
 
     /// The statement has ended, perhaps by an interruption before its guess could run.
     pub(super) fn forget_guess(&mut self) {
         if std::mem::take(&mut self.statement.guess) == Guess::Running {
-            self.renew_unused_view();
+            self.renew_unused_snapshot();
         }
     }
 

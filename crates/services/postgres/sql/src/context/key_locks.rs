@@ -16,10 +16,10 @@ use crate::step::Need;
 use crate::temporary;
 use crate::write::witness_key;
 
-/// How often a statement restarts because its view is older than its key locks.
+/// How often a statement restarts because its snapshot is older than its key locks.
 const RENEWALS: u32 = 8;
 
-/// What the running statement's view may lack, because it was taken before a lock.
+/// What the running statement's snapshot may lack, because it was taken before a lock.
 #[derive(Default)]
 pub(super) struct Staleness {
     /// Rows that refer to a locked row.
@@ -77,8 +77,8 @@ impl Context {
         if let Some(witness) = witness_key(table, row).filter(|_| renews)
             && self.has_write_conflict(&witness)?
         {
-            self.renew_view();
-            return Err(Need::View.into());
+            self.renew_snapshot();
+            return Err(Need::Snapshot.into());
         }
         match strength {
             Strength::Shared if renews && table.witness.is_none() => {
@@ -107,14 +107,14 @@ impl Context {
         staleness.matters |= staleness.lacks_children;
     }
 
-    /// Must follow each run that can be undone. Returns whether it needs a newer view.
+    /// Must follow each run that can be undone. Returns whether it needs a newer snapshot.
     pub(super) fn renew_if_stale(&mut self) -> bool {
         let Staleness { matters, renewals, .. } = self.shared_locks.staleness;
         let renews = matters && renewals < RENEWALS && self.may_recheck();
         if renews {
             self.shared_locks.staleness =
                 Staleness { renewals: renewals + 1, ..Staleness::default() };
-            self.renew_view();
+            self.renew_snapshot();
         }
         renews
     }

@@ -124,7 +124,7 @@ impl Context {
         let has_write_conflict =
             given.taken.iter().any(|(lock, written)| match LockName::of(&lock.key) {
                 LockName::Row(_) | LockName::KeysOf(_) => *written > self.seen(),
-                LockName::Advisory(_) => self.postpones() && self.lacks_view(),
+                LockName::Advisory(_) => self.postpones() && self.lacks_snapshot(),
                 _ => false,
             });
         if given.has_waited || has_write_conflict {

@@ -72,8 +72,8 @@ impl Context {
         self.known_catalog.cluster_number(oid)
     }
 
-    /// The timestamp of the transaction's view, if sequences count in memory by then.
-    pub(crate) fn view_for_counters(&self) -> Option<Timestamp> {
+    /// The timestamp of the transaction's snapshot, if sequences count in memory by then.
+    pub(crate) fn snapshot_for_counters(&self) -> Option<Timestamp> {
         let rows = self.transaction.rows.as_ref()?;
         (rows.feature_level() >= COUNTERS_LEVEL).then(|| rows.timestamp())
     }

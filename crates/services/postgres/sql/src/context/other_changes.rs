@@ -1,16 +1,16 @@
 //! Other changes: schema changes that others commit while a transaction has its own ones open.
 //!
 //! Each change writes the root of its database, and the commit depends on that. So that a long
-//! migration outlasts the changes of others, it looks at each new view for what they have changed.
-//! If that is independent of its own changes (`catalog::footprint`), it reads both from then on,
-//! and depends on the root from that view on. Otherwise its commit is refused.
+//! migration outlasts the changes of others, it looks at each new snapshot for what they have
+//! changed. If that is independent of its own changes (`catalog::footprint`), it reads both from
+//! then on, and depends on the root from that snapshot on. Otherwise its commit is refused.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::{Span, Timestamp};
-use sql_transactions::RowView;
+use sql_transactions::RowSnapshot;
 use sql_types::error::{Error, state};
 
 use super::{Context, Isolation};
@@ -24,25 +24,25 @@ const CATALOG_ERRORS: [&str; 5] = ["2B", "3F", "42", "55000", "XX000"];
 
 /// What the open transaction's changes are based on.
 pub(super) struct Base {
-    /// The last view whose catalog they are known to fit; `None` once a later one does not.
-    view: Option<Arc<dyn RowView>>,
+    /// The last snapshot whose catalog they are known to fit; `None` once a later one does not.
+    snapshot: Option<Arc<dyn RowSnapshot>>,
     since: Timestamp,
-    /// The root in that view, if others have changed it.
+    /// The root in that snapshot, if others have changed it.
     newer: Option<Root>,
     /// All forms that its descriptors have had. ROLLBACK TO may bring any of them back.
     own: BTreeSet<Bytes>,
-    /// The commit has asked for a view of its own.
+    /// The commit has asked for a snapshot of its own.
     is_ending: bool,
 }
 
 impl Context {
     /// Must come before the change is saved.
     pub(super) fn note_own_change(&mut self, before: &Catalog, after: &Catalog) -> Result<()> {
-        let view = self.transaction()?.view();
+        let snapshot = self.transaction()?.snapshot();
         if !self.writes_root() {
-            let (since, own) = (view.timestamp(), BTreeSet::new());
+            let (since, own) = (snapshot.timestamp(), BTreeSet::new());
             self.transaction.base =
-                Some(Base { view: Some(view), since, newer: None, own, is_ending: false });
+                Some(Base { snapshot: Some(snapshot), since, newer: None, own, is_ending: false });
         }
         if let Some(base) = &mut self.transaction.base {
             base.own.extend(catalog::changed_descriptors(before, after));
@@ -55,15 +55,15 @@ impl Context {
         self.transaction.rows.as_ref().is_some_and(|transaction| transaction.writes(&root))
     }
 
-    /// Must come before the catalog is read in a new view. The transaction's own root hides that
-    /// others have changed it.
+    /// Must come before the catalog is read in a new snapshot. The transaction's own root hides
+    /// that others have changed it.
     pub(super) fn follow_other_changes(&mut self) -> Result<()> {
         if self.transaction.base.is_none() || !self.writes_root() {
             return Ok(());
         }
-        let (database, now) = (self.known_catalog.database, self.transaction()?.view());
+        let (database, now) = (self.known_catalog.database, self.transaction()?.snapshot());
         let Some(base) = &mut self.transaction.base else { return Ok(()) };
-        let Some(before) = base.view.clone().filter(|_| base.since < now.timestamp()) else {
+        let Some(before) = base.snapshot.clone().filter(|_| base.since < now.timestamp()) else {
             return Ok(());
         };
         let (old, new) = (Root::of(&*before, database)?, Root::of(&*now, database)?);
@@ -73,12 +73,12 @@ impl Context {
             let own = Footprint::of(base.own.iter().map(|stored| &stored[..]))?;
             let fits = old.zip(new).is_some_and(|(old, new)| old.lacks_public == new.lacks_public);
             if !fits || own.meets(&theirs) {
-                base.view = None;
+                base.snapshot = None;
                 return Ok(());
             }
             base.newer = new;
         }
-        (base.since, base.view) = (now.timestamp(), Some(now));
+        (base.since, base.snapshot) = (now.timestamp(), Some(now));
         if old != new {
             self.forget_changed_catalog();
         }
@@ -89,7 +89,8 @@ impl Context {
     /// An error that this can explain becomes a serialization failure, so that the client retries.
     /// Statements that succeed go on, because COMMIT can replay them without the client.
     pub(crate) fn blame_schema_conflict(&self, error: Error) -> Error {
-        let has_conflict = self.transaction.base.as_ref().is_some_and(|base| base.view.is_none());
+        let has_conflict =
+            self.transaction.base.as_ref().is_some_and(|base| base.snapshot.is_none());
         let is_explained = ![state::SYNTAX_ERROR, state::INSUFFICIENT_PRIVILEGE]
             .contains(&error.code)
             && CATALOG_ERRORS.iter().any(|prefix| error.code.0.starts_with(prefix));
@@ -107,10 +108,10 @@ impl Context {
         self.transaction.base.as_ref().and_then(|base| base.newer).map_or(0, |root| root.next_oid)
     }
 
-    /// Has the commit depend on the catalog of a new view, if the isolation allows one.
-    pub(crate) fn renew_view_to_commit(&mut self) {
+    /// Has the commit depend on the catalog of a new snapshot, if the isolation allows one.
+    pub(crate) fn renew_snapshot_to_commit(&mut self) {
         if self.transaction.isolation == Isolation::ReadCommitted {
-            self.transaction.view_is_current = false;
+            self.transaction.snapshot_is_current = false;
             self.transaction.catalog_is_current = false;
         }
     }
@@ -127,7 +128,7 @@ impl Context {
             .as_mut()
             .is_some_and(|base| !std::mem::replace(&mut base.is_ending, true))
         {
-            self.renew_view_to_commit();
+            self.renew_snapshot_to_commit();
         }
         let catalog = self.catalog()?;
         let Some(Base { since, newer, .. }) = self.transaction.base else { return Ok(()) };

@@ -4,7 +4,7 @@
 //! had each further lock. It asks for them in their order when it ends, waits, or is about to have
 //! a lasting effect. It keeps those that it frees until its end, or each run would ask again.
 //!
-//! Invariant: a run that has assumed a lock is always undone. The next one has a newer view.
+//! Invariant: a run that has assumed a lock is always undone. The next one has a newer snapshot.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ pub(super) struct PostponedAdvisoryLocks {
     request: Option<LockRequest>,
     /// Those of them that the run holds for the session, as the client counts them.
     of_session: Vec<CountedLock>,
-    /// Those of earlier requests, after each of which the view was renewed.
+    /// Those of earlier requests, after each of which the snapshot was renewed.
     asked: BTreeSet<Bytes>,
 }
 
@@ -31,8 +31,8 @@ pub(super) struct PostponedAdvisoryLocks {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Grant {
     Given,
-    /// It was given before the view was made, so the view has all that the lock guards.
-    GivenBeforeView,
+    /// It was given before the snapshot was made, so the snapshot has all that the lock guards.
+    GivenBeforeSnapshot,
     Assumed,
     Refused,
 }
@@ -45,7 +45,7 @@ impl Context {
         waits: bool,
     ) -> Result<Grant> {
         let needed = match self.claim(key, strength, waits) {
-            Ok(true) if self.was_postponed(key) => return Ok(Grant::GivenBeforeView),
+            Ok(true) if self.was_postponed(key) => return Ok(Grant::GivenBeforeSnapshot),
             Ok(true) => return Ok(Grant::Given),
             Ok(false) => return Ok(Grant::Refused),
             Err(Fail::Pause(Pause::Host(Need::ClusterLocks(needed)))) if self.postpones() => needed,
@@ -100,7 +100,7 @@ impl Context {
         locks.asked.append(&mut keys);
         self.forget_assumed_rows();
         self.free_unclaimed();
-        self.renew_view();
+        self.renew_snapshot();
         Err(self.ask_leader(request))
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use sql_rows::Span;
 use sql_rows::limits::STAGES_LEVEL;
-use sql_transactions::{Snapshot, Unready};
+use sql_transactions::{CursorSnapshot, Unready};
 
 use super::{Context, Isolation};
 use crate::catalog::Catalog;
@@ -16,7 +16,7 @@ use crate::outcome::Result;
 use crate::settings::Settings;
 
 pub(crate) struct QuerySnapshot {
-    rows: Snapshot,
+    rows: CursorSnapshot,
     catalog: Arc<Catalog>,
     settings: Settings,
     isolation: Isolation,
@@ -27,7 +27,7 @@ pub(crate) struct QuerySnapshot {
 }
 
 impl QuerySnapshot {
-    /// At other levels, the whole transaction has this view, and ends when it is too old.
+    /// At other levels, the whole transaction has this snapshot, and ends when it is too old.
     pub(crate) fn is_due(&self, now: i64) -> bool {
         self.isolation == Isolation::ReadCommitted
             && self.due_at.is_some_and(|due_at| now >= due_at)
@@ -40,7 +40,7 @@ impl Context {
         let transaction = self.transaction()?;
         let is_held = transaction.feature_level() >= STAGES_LEVEL;
         Ok(QuerySnapshot {
-            rows: transaction.snapshot(),
+            rows: transaction.cursor_snapshot(),
             catalog,
             settings: self.settings.clone(),
             isolation: self.transaction.isolation,
@@ -55,21 +55,22 @@ impl Context {
         snapshot: &mut QuerySnapshot,
         inside: impl FnOnce(&mut Self) -> T,
     ) -> T {
-        let current = (self.transaction.view_is_current, self.transaction.catalog_is_current);
+        let current = (self.transaction.snapshot_is_current, self.transaction.catalog_is_current);
         let written = self.written_so_far();
-        (self.transaction.view_is_current, self.transaction.catalog_is_current) = (true, true);
+        (self.transaction.snapshot_is_current, self.transaction.catalog_is_current) = (true, true);
         self.swap_snapshot(snapshot);
         let result = inside(self);
         self.swap_snapshot(snapshot);
-        (self.transaction.view_is_current, self.transaction.catalog_is_current) = current;
+        (self.transaction.snapshot_is_current, self.transaction.catalog_is_current) = current;
         assert_eq!(written, self.written_so_far(), "a query has written to its snapshot");
         result
     }
 
-    /// A host that cannot end a wait provides a view that fails. A query that reads an older view
-    /// would wait again for ever.
-    pub(crate) fn refuse_failed_view(&self) -> Result<()> {
-        let current = self.transaction.rows.as_ref().filter(|_| self.transaction.view_is_current);
+    /// A host that cannot end a wait provides a snapshot that fails. A query that reads an older
+    /// snapshot would wait again for ever.
+    pub(crate) fn refuse_failed_snapshot(&self) -> Result<()> {
+        let current =
+            self.transaction.rows.as_ref().filter(|_| self.transaction.snapshot_is_current);
         match current.map(|transaction| transaction.places(&Span::of_key(Vec::new()))) {
             Some(Err(failed @ Unready::Failed(_))) => Err(failed.into()),
             _ => Ok(()),

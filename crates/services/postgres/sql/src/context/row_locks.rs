@@ -136,7 +136,7 @@ impl Context {
         }
     }
 
-    /// Whether the row with this key was written since the transaction got its view.
+    /// Whether the row with this key was written since the transaction got its snapshot.
     pub(super) fn has_write_conflict(&mut self, key: &Bytes) -> Result<bool> {
         let transaction = self.transaction()?;
         transaction.check_thread(key)?;
@@ -148,8 +148,8 @@ impl Context {
     pub(super) fn write_conflict(&mut self, key: &Bytes) -> Fail {
         self.statement.write_conflicts.push(key.clone());
         if self.transaction.isolation == Isolation::ReadCommitted {
-            self.transaction.view_is_current = false;
-            return Need::View.into();
+            self.transaction.snapshot_is_current = false;
+            return Need::Snapshot.into();
         }
         let message = "could not serialize access due to concurrent update";
         Error::new(state::SERIALIZATION_FAILURE, message).into()

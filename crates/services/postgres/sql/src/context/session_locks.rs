@@ -134,7 +134,7 @@ impl Context {
             }
             Some(Grant::Refused) => return Ok(false),
             Some(Grant::Given) => true,
-            Some(Grant::GivenBeforeView) | None => false,
+            Some(Grant::GivenBeforeSnapshot) | None => false,
         };
         let was_held = self.transaction.held.contains_key(key) || self.session_locks.has(key);
         match self.locks.lock(self.owner, key, strength, waits) {

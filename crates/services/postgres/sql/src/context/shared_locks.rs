@@ -296,9 +296,9 @@ impl Context {
                 return locks.failure = Some(error);
             }
         };
-        self.renew_stale_view(&request, &given);
+        self.renew_stale_snapshot(&request, &given);
         let has_keys = given.taken.iter().any(|(lock, _)| lock.mode == LockMode::WithKeys);
-        self.shared_locks.staleness.lacks_children |= has_keys && !self.lacks_view();
+        self.shared_locks.staleness.lacks_children |= has_keys && !self.lacks_snapshot();
         let (locks, GivenLocks { taken, examined, held, guard, .. }) =
             (&mut self.shared_locks, given);
         // What was taken first is lost first.
@@ -329,26 +329,28 @@ impl Context {
         }
     }
 
-    /// Has a newer view taken if the last holder of a lock may have committed after this one.
-    fn renew_stale_view(&mut self, request: &LockRequest, given: &GivenLocks) {
+    /// Has a newer snapshot taken if the last holder of a lock may have committed after this one.
+    fn renew_stale_snapshot(&mut self, request: &LockRequest, given: &GivenLocks) {
         if given.has_waited {
-            self.renew_view();
+            self.renew_snapshot();
         }
         if !self.shared_locks.may_renew || request.wait_policy == WaitPolicy::Skips {
             return;
         }
         // The leader sees no change of rows that refer to a row, or that lie in a gap. A statement
-        // that found new rows in each view would never end.
+        // that found new rows in each snapshot would never end.
         let is_young = self.statement.postponed_claims.restarts <= ROW_LOCK_RESTARTS;
         for (WantedLock { key, mode }, written) in &given.taken {
             match LockName::of(key) {
-                LockName::Writers(_) | LockName::Referrers(_) => _ = self.renew_unused_view(),
-                LockName::GapBehind(_) if is_young => self.renew_view(),
-                // Without a lock, the row may have changed again in each view.
+                LockName::Writers(_) | LockName::Referrers(_) => _ = self.renew_unused_snapshot(),
+                LockName::GapBehind(_) if is_young => self.renew_snapshot(),
+                // Without a lock, the row may have changed again in each snapshot.
                 LockName::Row(_) if !is_young && *mode == LockMode::WaitOnly => {}
-                LockName::Row(_) if is_young && *mode == LockMode::WithKeys => self.renew_view(),
+                LockName::Row(_) if is_young && *mode == LockMode::WithKeys => {
+                    self.renew_snapshot()
+                }
                 LockName::Row(_) | LockName::KeysOf(_) if *written > request.seen => {
-                    self.renew_view()
+                    self.renew_snapshot()
                 }
                 _ => {}
             }

@@ -23,14 +23,15 @@ impl Context {
             }
         }
         match &mut self.transaction.rows {
-            Some(transaction) if self.transaction.view_is_current => Ok(transaction),
-            _ => Err(Need::View.into()),
+            Some(transaction) if self.transaction.snapshot_is_current => Ok(transaction),
+            _ => Err(Need::Snapshot.into()),
         }
     }
 
     /// The transaction, if it reads some rows at other members. Only then are reads announced.
     pub(crate) fn remote(&self) -> Option<&Transaction> {
-        let current = self.transaction.rows.as_ref().filter(|_| self.transaction.view_is_current);
+        let current =
+            self.transaction.rows.as_ref().filter(|_| self.transaction.snapshot_is_current);
         current.filter(|transaction| transaction.has_remote())
     }
 

@@ -70,7 +70,7 @@ struct Grant {
     mode: TableMode,
     /// Where the rows lie that others could write. Views have none.
     rows: Option<Span>,
-    /// The first view after the reservation.
+    /// The first snapshot after the reservation.
     since: Option<Timestamp>,
 }
 
@@ -92,8 +92,8 @@ pub(super) struct TableLocks {
     /// Locks that the running statement takes at its end, all at once.
     postponed: Vec<TableLock>,
     are_skipped: bool,
-    /// A statement other than LOCK TABLE has ended with the transaction's view.
-    pub(super) is_view_used: bool,
+    /// A statement other than LOCK TABLE has ended with the transaction's snapshot.
+    pub(super) is_snapshot_used: bool,
 }
 
 impl TableLocks {
@@ -257,7 +257,7 @@ impl Context {
         }
         locks.restarts += 1;
         let spans = locks.spans();
-        self.renew_unused_view();
+        self.renew_unused_snapshot();
         Err(Need::Reserve(spans).into())
     }
 
@@ -269,7 +269,7 @@ impl Context {
         let transaction = self.transaction()?;
         transaction.get(&descriptor, Check::Never)?;
         if let Some(rows) = rows {
-            // A group that is behind the view could still commit within it, unless it was read.
+            // A group that is behind the snapshot could still commit within it, unless it was read.
             for (piece, _) in transaction.places(&rows)? {
                 transaction.get(&piece.start, Check::Never)?;
             }
@@ -347,35 +347,35 @@ impl Context {
             self.check_lock_timeout(&key)?;
             // The holder may want what this statement has locked so far.
             self.free_new_locks(|key| !is_advisory(key));
-            self.renew_unused_view();
+            self.renew_unused_snapshot();
             self.lock_here(&key, Strength::Shared, true)?;
             return Err(self.wait_for(&key));
         }
         self.transaction.table_locks.used.insert(table);
-        // A holder has committed since the statement got its view.
+        // A holder has committed since the statement got its snapshot.
         let descriptor = descriptor_key(self.known_catalog.database, table);
         if usage == TableUse::Write
             && self.has_write_conflict(&descriptor)?
-            && self.renew_unused_view()
+            && self.renew_unused_snapshot()
         {
-            return Err(Need::View.into());
+            return Err(Need::Snapshot.into());
         }
         Ok(true)
     }
 
-    /// Has a newer view taken, unless the isolation keeps the one that the client knows.
-    pub(super) fn renew_unused_view(&mut self) -> bool {
-        let may_renew = self.may_renew_view();
+    /// Has a newer snapshot taken, unless the isolation keeps the one that the client knows.
+    pub(super) fn renew_unused_snapshot(&mut self) -> bool {
+        let may_renew = self.may_renew_snapshot();
         if may_renew {
-            self.transaction.view_is_current = false;
+            self.transaction.snapshot_is_current = false;
             self.transaction.catalog_is_current = false;
         }
         may_renew
     }
 
-    pub(super) fn may_renew_view(&self) -> bool {
+    pub(super) fn may_renew_snapshot(&self) -> bool {
         self.transaction.isolation == Isolation::ReadCommitted
-            || !self.transaction.table_locks.is_view_used
+            || !self.transaction.table_locks.is_snapshot_used
     }
 
     /// Whether the transaction has locked a table, or reserved rows of one.

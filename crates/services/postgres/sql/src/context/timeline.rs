@@ -59,7 +59,7 @@ impl Timeline {
         }
     }
 
-    /// A run that sleeps for each row keeps its view, or new rows would keep it from ending.
+    /// A run that sleeps for each row keeps its snapshot, or new rows would keep it from ending.
     fn may_poll(&self) -> bool {
         self.row_segment == 0 || self.segment >= self.row_segment + SLEEPS_PER_ROW
     }
@@ -146,7 +146,7 @@ impl Context {
             if self.transaction.isolation == Isolation::ReadCommitted
                 && self.statement.timeline.may_poll()
             {
-                self.renew_view();
+                self.renew_snapshot();
                 self.note_wait();
             }
         }

@@ -22,14 +22,14 @@ use crate::write::Deferred;
 pub(crate) struct TransactionState {
     pub(crate) isolation: Isolation,
     /// At REPEATABLE READ, the commit checks only what writes and constraints have read. The
-    /// setting counts as it was at the first view, so that all reads are treated alike.
+    /// setting counts as it was at the first snapshot, so that all reads are treated alike.
     pub(super) has_snapshot_isolation: bool,
     pub(crate) read_only: bool,
     /// Microseconds since 2000-01-01 UTC.
     pub(crate) start: i64,
-    /// What it has read and written; `None` until it has its first view.
+    /// What it has read and written; `None` until it has its first snapshot.
     pub(super) rows: Option<Transaction>,
-    pub(super) view_is_current: bool,
+    pub(super) snapshot_is_current: bool,
     pub(super) catalog_is_current: bool,
     /// It has changed the catalog, and is not committed.
     pub(crate) catalog_is_changed: bool,
@@ -38,7 +38,7 @@ pub(crate) struct TransactionState {
     pub(crate) changes_databases: bool,
     /// The database that it has copied.
     pub(crate) database_copy: Option<Box<DatabaseCopy>>,
-    /// The view after which it has read the sequences of a template.
+    /// The snapshot after which it has read the sequences of a template.
     pub(crate) sequences_asked_at: Option<Timestamp>,
     /// What the host does once it is committed.
     pub(crate) account_changes: Vec<AccountChange>,
@@ -76,8 +76,8 @@ impl TransactionState {
 }
 
 impl Context {
-    /// Whether a later statement or the commit depends on a view that the transaction has had.
-    pub(crate) fn needs_earlier_views(&self) -> bool {
+    /// Whether a later statement or the commit depends on a snapshot that the transaction has had.
+    pub(crate) fn needs_earlier_snapshots(&self) -> bool {
         let state = &self.transaction;
         state.isolation != Isolation::ReadCommitted
             || state.has_exported

@@ -1,6 +1,6 @@
 //! Waiting: programs that wait for what others commit.
 //!
-//! A statement reads one view, and gets a newer one only by restarting. That is right for a
+//! A statement reads one snapshot, and gets a newer one only by restarting. That is right for a
 //! program that could do nothing else: it would have begun later.
 
 use std::sync::Arc;
@@ -93,7 +93,7 @@ impl Context {
             return Ok(());
         }
         if std::mem::take(&mut self.statement.waiting.has_new_lock) {
-            self.transaction.view_is_current = false;
+            self.transaction.snapshot_is_current = false;
         }
         let (waiting, charged) = (&mut self.statement.waiting, self.work.charged());
         if charged < waiting.work_limit || waiting.rests(values, charged) {
@@ -103,8 +103,8 @@ impl Context {
         if self.statement.waiting.seen.contains(&reading) {
             self.statement.waiting.work_limit =
                 self.statement.waiting.work_limit.saturating_mul(GROWTH);
-            (self.transaction.view_is_current, self.statement.activity) = (false, None);
-            return Err(Need::View.into());
+            (self.transaction.snapshot_is_current, self.statement.activity) = (false, None);
+            return Err(Need::Snapshot.into());
         }
         if self.statement.waiting.seen.len() >= WATCHED {
             self.statement.waiting.seen.remove(0);

@@ -5,8 +5,8 @@
 //! runs again.
 //!
 //! VALIDATE CONSTRAINT needs neither. All commits since the constraint was added obey it, so if it
-//! holds in one view, it holds in all later ones. The commit depends on the catalog alone, and is
-//! refused if the constraint or one of its tables has changed (`context::other_changes`).
+//! holds in one snapshot, it holds in all later ones. The commit depends on the catalog alone, and
+//! is refused if the constraint or one of its tables has changed (`context::other_changes`).
 
 use mutants::Threshold;
 use std::sync::Arc;

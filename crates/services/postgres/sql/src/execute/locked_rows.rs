@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::Span;
-use sql_transactions::{Check, RowView, Transaction};
+use sql_transactions::{Check, RowSnapshot, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::have_same_keys;
 use sql_types::value::datum::Datum;
@@ -62,13 +62,13 @@ pub(crate) struct Children {
 }
 
 impl Children {
-    /// Whether each of them was a child in an earlier view too.
+    /// Whether each of them was a child in an earlier snapshot too.
     pub(crate) fn are_all_in(
         &self,
-        view: &Arc<dyn RowView>,
+        snapshot: &Arc<dyn RowSnapshot>,
         context: &mut Context,
     ) -> Result<bool> {
-        let (mut earlier, mut are_known) = (Transaction::new(view.clone()), true);
+        let (mut earlier, mut are_known) = (Transaction::new(snapshot.clone()), true);
         visit_rows(
             &self.table,
             &self.columns,

@@ -60,13 +60,13 @@ fn add_named_rows<'a>(
     [each_max, keys_max]: [usize; 2],
     keys: &mut Vec<Bytes>,
 ) {
-    let (view, table) = (transaction.view(), &scan.table);
+    let (snapshot, table) = (transaction.snapshot(), &scan.table);
     for span in spans.filter(|span| !span.start.starts_with(&table.storage.to_be_bytes())) {
         let left = keys_max.saturating_sub(keys.len()).min(each_max);
         let places = match span.is_key() {
             _ if left == 0 => return,
-            true => view.get(&span.start).map(Vec::from_iter),
-            false => (view.scan(span, scan.direction, left))
+            true => snapshot.get(&span.start).map(Vec::from_iter),
+            false => (snapshot.scan(span, scan.direction, left))
                 .map(|entries| entries.into_iter().map(|(_, place)| place).collect()),
         };
         // The scan meets the same, if it comes so far.

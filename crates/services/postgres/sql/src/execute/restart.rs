@@ -81,7 +81,7 @@ impl Restartable {
         self.snapshot.is_some() || self.has_ended
     }
 
-    /// Must come before the transaction writes, or changes its view or settings.
+    /// Must come before the transaction writes, or changes its snapshot or settings.
     pub(crate) fn detach(&mut self, context: &mut Context) -> Result<()> {
         if self.is_detached() || self.error.is_some() {
             return Ok(());
@@ -143,7 +143,7 @@ impl Restartable {
         context: &mut Context,
     ) -> Result<()> {
         if self.cursor.is_none() {
-            context.refuse_failed_view()?;
+            context.refuse_failed_snapshot()?;
             // It passes the taken rows again. With as many new ones, that happens seldom.
             rows = rows.max(self.taken);
         }

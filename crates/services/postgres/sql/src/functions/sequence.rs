@@ -90,7 +90,7 @@ pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
     if context.sequences.is_own(oid) {
         // The transaction itself counts. ROLLBACK TO may have undone its restart: then others count
         // too, and the commit is refused if they did.
-        let row = row_in_view(context, oid, &sequence, Check::AtCommit)?;
+        let row = row_in_snapshot(context, oid, &sequence, Check::AtCommit)?;
         let state = next_block(row, &sequence, &relation.name, 1)?.end().state;
         let number = context.cluster_number(oid);
         put_own(context.transaction()?, number, state);
@@ -98,7 +98,7 @@ pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
         return Ok(state.last);
     }
     if context.sequences.is_replaying(oid) {
-        let row = row_in_view(context, oid, &sequence, Check::Never)?;
+        let row = row_in_snapshot(context, oid, &sequence, Check::Never)?;
         context.sequences.note_epoch(oid, row.epoch);
     }
     // The client of a retried transaction may know its numbers.
@@ -135,7 +135,7 @@ fn share(context: &mut Context, oid: u32) -> Result<()> {
     context.share_table(oid, TableUse::Write, true).map(drop)
 }
 
-fn row_in_view(
+fn row_in_snapshot(
     context: &mut Context,
     oid: u32,
     sequence: &Sequence,
@@ -167,12 +167,12 @@ pub(crate) fn newest_state(
     }
     // The snapshot of a long transaction may be old, and the row of a counter has only its mark.
     let is_exact = context.transaction.isolation == Isolation::ReadCommitted
-        && context.view_for_counters().is_none();
+        && context.snapshot_for_counters().is_none();
     if !is_exact && !context.sequences.is_own(oid) {
         let seen = context.sequences.seen(context.cluster_number(oid));
         return seen.ok_or(Fail::Pause(Pause::ReadSequence(oid)));
     }
-    Ok(row_in_view(context, oid, sequence, Check::Never)?.state)
+    Ok(row_in_snapshot(context, oid, sequence, Check::Never)?.state)
 }
 
 fn set_value(context: &mut Context, name: &Datum, value: &Datum, called: bool) -> Result<Datum> {

@@ -44,7 +44,7 @@ pub(crate) fn read_row(
     })
 }
 
-/// An epoch that no row in the transaction's view has.
+/// An epoch that no row in the transaction's snapshot has.
 pub(crate) fn new_epoch(transaction: &Transaction) -> i64 {
     match transaction.feature_level() >= EPOCH_LEVEL {
         true => transaction.timestamp().0.cast_signed(),

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use sql_transactions::{
-    Check, NumberBlock, RowView, SequenceAction, SequenceAnswer, SequenceDefinition,
+    Check, NumberBlock, RowSnapshot, SequenceAction, SequenceAnswer, SequenceDefinition,
     SequenceRequest, SequenceRow, SequenceState, Transaction, UnusedNumbers,
 };
 use sql_types::error::{Error, state};
@@ -29,7 +29,7 @@ pub(super) struct AutonomousTransaction {
     change: Change,
     /// What counters are asked first.
     requests: Vec<SequenceRequest>,
-    view: Option<Arc<dyn RowView>>,
+    snapshot: Option<Arc<dyn RowSnapshot>>,
     outcome: Option<Outcome>,
     /// What the session gets once the change is committed.
     block: Option<NumberBlock>,
@@ -62,7 +62,7 @@ enum Work {
 impl AutonomousTransaction {
     fn new(change: Change) -> Self {
         let requests = Vec::new();
-        Self { oid: 0, number: 0, change, requests, view: None, outcome: None, block: None }
+        Self { oid: 0, number: 0, change, requests, snapshot: None, outcome: None, block: None }
     }
 
     fn for_sequence(context: &Context, oid: u32, change: Change) -> Self {
@@ -79,7 +79,7 @@ impl AutonomousTransaction {
         let (relation, database) =
             (context.known_catalog.relation(oid)?.clone(), context.known_catalog.database);
         let sequence = relation.sequence.as_ref()?;
-        let action = context.view_for_counters().map(|seen| {
+        let action = context.snapshot_for_counters().map(|seen| {
             let (start, steps) = (sequence.start, sequence.steps());
             let definition =
                 SequenceDefinition { start, steps, key: descriptor_key(database, oid), seen };
@@ -113,7 +113,7 @@ impl AutonomousTransaction {
 
     /// Takes cluster numbers, each with the start of its sequence.
     pub(super) fn read_sequences(context: &Context, wanted: Vec<(u32, i64)>) -> Self {
-        let asked = if context.view_for_counters().is_some() { &wanted[..] } else { &[] };
+        let asked = if context.snapshot_for_counters().is_some() { &wanted[..] } else { &[] };
         let request = |&(sequence, _)| SequenceRequest { sequence, action: SequenceAction::Read };
         let requests = asked.iter().map(request).collect();
         Self { requests, ..Self::new(Change::Read(wanted)) }
@@ -133,8 +133,8 @@ impl AutonomousTransaction {
         Self::for_sequence(context, oid, Change::GiveBack(numbers)).asking(action)
     }
 
-    pub(super) fn provide_view(&mut self, view: Arc<dyn RowView>) {
-        self.view = Some(view);
+    pub(super) fn provide_snapshot(&mut self, snapshot: Arc<dyn RowSnapshot>) {
+        self.snapshot = Some(snapshot);
     }
 
     pub(super) fn provide_outcome(&mut self, outcome: Outcome) {
@@ -146,8 +146,8 @@ impl AutonomousTransaction {
         matches!(self.change, Change::Take { .. } | Change::GiveBack(_) | Change::Catalog(_))
     }
 
-    fn work(&mut self, view: Arc<dyn RowView>) -> Result<Work> {
-        let mut transaction = Transaction::new(view);
+    fn work(&mut self, snapshot: Arc<dyn RowSnapshot>) -> Result<Work> {
+        let mut transaction = Transaction::new(snapshot);
         let stored =
             |transaction: &mut Transaction| read_row(transaction, self.number, Check::AtCommit);
         let next = match &mut self.change {
@@ -255,8 +255,10 @@ impl Session {
             // Numbers that were taken without our knowledge are left out.
             Some(Outcome::Conflict | Outcome::Unknown) | None => {}
         }
-        let Some(view) = autonomous.view.take() else { return Some(Step::Need(Need::View)) };
-        match autonomous.work(view.clone()) {
+        let Some(snapshot) = autonomous.snapshot.take() else {
+            return Some(Step::Need(Need::Snapshot));
+        };
+        match autonomous.work(snapshot.clone()) {
             Ok(Work::Commit(commit)) => Some(Step::Need(Need::Commit(Box::new(commit)))),
             Ok(Work::Seen(states)) => {
                 self.autonomous = None;
@@ -270,7 +272,7 @@ impl Session {
             }
             // It waits for a settlement, or for a thread that may read at another member.
             Err(Fail::Pause(pause)) => {
-                autonomous.view = Some(view);
+                autonomous.snapshot = Some(snapshot);
                 let is_remote = matches!(pause, Pause::Host(Need::Thread));
                 Some(Step::Need(if is_remote { Need::Thread } else { Need::Settle }))
             }

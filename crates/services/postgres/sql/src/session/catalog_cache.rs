@@ -30,7 +30,8 @@ pub struct SharedCatalogs {
 #[derive(Clone)]
 struct Newest {
     parsed: Arc<Parsed>,
-    /// The timestamp of the view that has read it, and since when its shared rows were unchanged.
+    /// The timestamp of the snapshot that has read it, and since when its shared rows were
+    /// unchanged.
     at: Timestamp,
     since: Option<Timestamp>,
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use sql_rows::Timestamp;
-use sql_transactions::RowView;
+use sql_transactions::RowSnapshot;
 use sql_types::error::{Error, state};
 
 use super::Session;
@@ -15,7 +15,7 @@ use crate::outcome::{Result, refuse};
 use crate::step::Need;
 
 /// `None` if the timestamp is too old, or lies in the future.
-pub(super) type ImportedView = Result<Option<Arc<dyn RowView>>, Error>;
+pub(super) type ImportedSnapshot = Result<Option<Arc<dyn RowSnapshot>>, Error>;
 
 /// What an identifier says.
 #[derive(Clone, Copy)]
@@ -82,15 +82,15 @@ impl Context {
 }
 
 impl Session {
-    /// Answers [`Need::Snapshot`].
-    pub fn provide_snapshot(&mut self, view: ImportedView) {
-        self.imported = Some(Box::new(view));
+    /// Answers [`Need::ImportedSnapshot`].
+    pub fn provide_imported_snapshot(&mut self, snapshot: ImportedSnapshot) {
+        self.imported = Some(Box::new(snapshot));
     }
 
     /// `SET TRANSACTION SNAPSHOT`
     pub(super) fn import_snapshot(&mut self, identifier: &str) -> Result<()> {
         let is_late = self.block.as_ref().is_some_and(|block| block.has_begun_work());
-        if is_late || self.context.has_view() {
+        if is_late || self.context.has_snapshot() {
             let message = "SET TRANSACTION SNAPSHOT must be called before any query";
             return refuse(state::ACTIVE_TRANSACTION, message);
         }
@@ -105,8 +105,8 @@ impl Session {
         if let Some(message) = exported.refusal(&self.context) {
             return refuse(state::FEATURE_NOT_SUPPORTED, message);
         }
-        match *self.imported.take().ok_or(Need::Snapshot(exported.at))? {
-            Ok(Some(view)) => self.provide_view(view),
+        match *self.imported.take().ok_or(Need::ImportedSnapshot(exported.at))? {
+            Ok(Some(snapshot)) => self.provide_snapshot(snapshot),
             Ok(None) => {
                 let detail = "The snapshot has expired, or another cluster has exported it.";
                 return Err(invalid.detail(detail).into());

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_transactions::RowView;
+use sql_transactions::RowSnapshot;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
@@ -22,17 +22,17 @@ use crate::prepared::{Command, Prepared, check_columns};
 use crate::step::{Format, Request, Step, TransactionStatus};
 
 impl Session {
-    /// Whether the request that was just started will ask for a view before it reads anything. The
-    /// host saves a turn if it calls [`Session::offer_view`] first.
-    pub fn expects_view(&self) -> bool {
+    /// Whether the request that was just started will ask for a snapshot before it reads anything.
+    /// The host saves a turn if it calls [`Session::offer_snapshot`] first.
+    pub fn expects_snapshot(&self) -> bool {
         let Some(Task::Extended { request, done: 0 }) = &self.task else { return false };
         let Some(statement) = self.bound_by_batch(request) else { return false };
-        let keeps_view = self.context.has_view()
+        let keeps_snapshot = self.context.has_snapshot()
             && self.context.transaction.isolation != Isolation::ReadCommitted;
-        !keeps_view
+        !keeps_snapshot
             && self.transaction_status() != TransactionStatus::Failed
             && !statement.is_long()
-            && self.plans.needs_view(statement)
+            && self.plans.needs_snapshot(statement)
     }
 
     /// The statement of a batch that begins with its Bind.
@@ -41,10 +41,10 @@ impl Session {
         Some(&self.context.statements.by_name().get(statement)?.prepared)
     }
 
-    /// A view of at least what was committed when the request had arrived. Only a statement that
-    /// begins in the next turn uses it: after a wait, it may be too old.
-    pub fn offer_view(&mut self, view: Arc<dyn RowView>) {
-        self.offered_view = Some(view);
+    /// A snapshot of at least what was committed when the request had arrived. Only a statement
+    /// that begins in the next turn uses it: after a wait, it may be too old.
+    pub fn offer_snapshot(&mut self, snapshot: Arc<dyn RowSnapshot>) {
+        self.offered_snapshot = Some(snapshot);
     }
 
     /// Returns whether the message is answered.

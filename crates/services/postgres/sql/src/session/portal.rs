@@ -127,13 +127,13 @@ impl Portal {
         self.begun
     }
 
-    /// Whether it has rows to read in the view of the transaction.
+    /// Whether it has rows to read in the snapshot of the transaction.
     fn reads_on(&self) -> bool {
         matches!(&self.running, Some(Running::Rows { rows: Rows::Cursor(query), .. })
             if !query.is_detached())
     }
 
-    /// Whether it has rows to read, in any view.
+    /// Whether it has rows to read, in any snapshot.
     pub(super) fn has_query(&self) -> bool {
         matches!(&self.running, Some(Running::Rows { rows: Rows::Cursor(_), .. }))
     }
@@ -258,12 +258,14 @@ impl Session {
         } else {
             self.begin_statement(&portal.statement.command)?;
             portal.begun = true;
-            // After a conflict, the host reserves rows before it takes a view.
+            // After a conflict, the host reserves rows before it takes a snapshot.
             if self.attempts == 0 && locks_rows(&portal.statement.command) {
                 self.context.allow_guess();
             }
-            if let Some(view) = self.offered_view.take().filter(|_| self.context.lacks_view()) {
-                self.provide_view(view);
+            if let Some(snapshot) =
+                self.offered_snapshot.take().filter(|_| self.context.lacks_snapshot())
+            {
+                self.provide_snapshot(snapshot);
             }
         }
         match portal.procedure.as_ref().filter(|run| run.has_ended_transaction()) {
@@ -374,8 +376,8 @@ impl Session {
             // The table may have changed at another node meanwhile.
             let plan = self.plan(&portal.statement)?;
             check_columns(portal.told.as_ref(), plan.columns.as_ref())?;
-        } else if self.plans.needs_view(&portal.statement) {
-            // An attempt without a view would be in vain.
+        } else if self.plans.needs_snapshot(&portal.statement) {
+            // An attempt without a snapshot would be in vain.
             self.context.catalog()?;
         }
         Ok(())
@@ -384,12 +386,12 @@ impl Session {
     /// Prepares the open cursors for a new statement, and begins it.
     fn begin_statement(&mut self, command: &Command) -> Result<()> {
         let ends_block = may_run_when_failed(command);
-        let keeps_view = self.only_uses_cursor(command);
+        let keeps_snapshot = self.only_uses_cursor(command);
         if ends_block {
             self.close_unread_cursors();
         } else {
             self.refuse_if_failed()?;
-            if !keeps_view {
+            if !keeps_snapshot {
                 self.detach_portals()?;
             }
             if !is_close(command) {
@@ -399,8 +401,8 @@ impl Session {
         let block = self.open_block(false);
         block.statements += 1;
         block.has_queried |= command.is_planned();
-        match keeps_view {
-            true => self.context.begin_statement_in_view(),
+        match keeps_snapshot {
+            true => self.context.begin_statement_in_snapshot(),
             false => self.context.begin_statement(),
         }
         let named = self.portals.iter().filter(|(name, _)| !name.is_empty());
@@ -409,7 +411,8 @@ impl Session {
         Ok(())
     }
 
-    /// Whether open portals can stay attached: the statement writes nothing and needs no new view.
+    /// Whether open portals can stay attached: the statement writes nothing and needs no new
+    /// snapshot.
     fn only_uses_cursor(&self, command: &Command) -> bool {
         let uses_cursor = match command {
             Command::Session(SessionStatement::Fetch { cursor, .. }) => {

@@ -65,7 +65,7 @@ impl Session {
         run.stopped = None;
         let mut procedure = match &run.resumed {
             Some(resumed) => {
-                // Without a view, the attempt would begin again at its first statement.
+                // Without a snapshot, the attempt would begin again at its first statement.
                 self.context.catalog()?;
                 resumed.copy()
             }

@@ -210,7 +210,7 @@ impl Session {
                     self.change_setting("transaction_deferrable", Some(shown.to_owned()), true)?;
                 }
                 TransactionMode::Isolation(level) => {
-                    if self.context.has_view() {
+                    if self.context.has_snapshot() {
                         let message =
                             "SET TRANSACTION ISOLATION LEVEL must be called before any query";
                         return refuse(state::ACTIVE_TRANSACTION, message);
@@ -262,7 +262,7 @@ impl Session {
     }
 
     pub(super) fn end_transaction(&mut self) {
-        self.first_view = None;
+        self.first_snapshot = None;
         self.context.end_transaction();
     }
 

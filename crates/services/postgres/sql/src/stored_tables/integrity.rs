@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use sql_rows::{Reader, Span};
-use sql_transactions::{Check, RowView, Transaction};
+use sql_transactions::{Check, RowSnapshot, Transaction};
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::oid;
 
@@ -48,15 +48,15 @@ pub struct ReferenceCheck {
 ///
 /// # Errors
 /// See [`Unread`].
-pub fn table_integrity(view: &Arc<dyn RowView>) -> Result<Vec<TableIntegrity>, Unread> {
-    let (mut transaction, mut all) = (Transaction::new(Arc::clone(view)), Vec::new());
+pub fn table_integrity(snapshot: &Arc<dyn RowSnapshot>) -> Result<Vec<TableIntegrity>, Unread> {
+    let (mut transaction, mut all) = (Transaction::new(Arc::clone(snapshot)), Vec::new());
     for (database, name) in Databases::load(&mut transaction, Check::Never)?.all() {
         let catalog = load(&mut transaction, database)?;
         for table in catalog.relations.values().filter(|table| table.has_rows()) {
             let indexes = table.stored_indexes().map(|index| index.storage);
             let mut groups = Vec::new();
             for storage in indexes.chain(table.witness).chain([table.storage]) {
-                let places = view.places(&Span::prefix(&storage_prefix(storage)));
+                let places = snapshot.places(&Span::prefix(&storage_prefix(storage)));
                 groups.extend(places.map_err(Fail::from)?.into_iter().map(|(_, group)| group));
             }
             all.push(TableIntegrity {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::Span;
-use sql_transactions::{Check, Direction, Pieces, RowView, Transaction};
+use sql_transactions::{Check, Direction, Pieces, RowSnapshot, Transaction};
 use sql_types::value::row_encoding::{Field, fields};
 
 use super::Unread;
@@ -18,7 +18,7 @@ const ROWS: usize = 64;
 /// Pieces that one read fetches.
 const PIECES: usize = 16;
 
-/// The check of one table, in steps. Each step may have another view.
+/// The check of one table, in steps. Each step may have another snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PieceCheck {
     /// Pieces that a row refers to, and that are not there.
@@ -44,12 +44,12 @@ impl PieceCheck {
     ///
     /// # Errors
     /// See [`Unread`].
-    pub fn step(&self, view: &Arc<dyn RowView>) -> std::result::Result<Self, Unread> {
-        Ok(self.next(view)?)
+    pub fn step(&self, snapshot: &Arc<dyn RowSnapshot>) -> std::result::Result<Self, Unread> {
+        Ok(self.next(snapshot)?)
     }
 
-    fn next(&self, view: &Arc<dyn RowView>) -> Result<Self> {
-        let mut transaction = Transaction::new(Arc::clone(view));
+    fn next(&self, snapshot: &Arc<dyn RowSnapshot>) -> Result<Self> {
+        let mut transaction = Transaction::new(Arc::clone(snapshot));
         let mut rows =
             transaction.scan(&self.rest, Direction::Ascending, ROWS + 1, Check::Never)?;
         let end = rows.drain(rows.len().min(ROWS)..).next();
@@ -66,7 +66,7 @@ impl PieceCheck {
         let (mut span, mut orphaned) =
             (Span { end: end.clone(), ..self.rest.clone() }, self.orphaned);
         loop {
-            let found = view.piece_keys(&span, PIECES)?;
+            let found = snapshot.piece_keys(&span, PIECES)?;
             orphaned += found.iter().filter(|key| !wanted.remove(*key)).count() as u64;
             let Some(last) = found.last().filter(|_| found.len() == PIECES) else { break };
             span.start = Span::key(last).end;

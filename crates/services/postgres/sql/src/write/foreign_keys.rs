@@ -310,7 +310,7 @@ pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
                     act_as_owner(&check, alike, context)?;
                 }
             } else if context.transaction.deferred.has(check.subject()) {
-                // The check keeps the table as it is now, and COMMIT has a newer view.
+                // The check keeps the table as it is now, and COMMIT has a newer snapshot.
                 context.depend_on(&check.table)?;
                 context.transaction.deferred.push(Event::Reference(check.into_owned()));
                 context.spill_queues()?;

@@ -64,7 +64,7 @@ impl TableWriter {
         let Some(witness) = witness_key(&self.table, key) else { return Ok(()) };
         let transaction = context.transaction()?;
         // Own writes do not count: the last one replaces them. The commit depends on the row.
-        let committed = transaction.view();
+        let committed = transaction.snapshot();
         if self.table.lacks_witnesses
             && committed.get(&witness)?.is_none()
             && committed.get(key)?.is_some()

@@ -83,10 +83,11 @@ pub(super) fn prefetch_referring(
     let add = |check: &DeferredCheck, spans: &mut Vec<Span>| check.add_reads(context, spans);
     let Some(mut spans) = window_spans(checks, position, context, add) else { return };
     prefetch_spans(spans.clone(), context);
-    let Some(view) = context.remote().map(|transaction| transaction.view()) else { return };
+    let Some(snapshot) = context.remote().map(|transaction| transaction.snapshot()) else { return };
     spans.retain(|span| !span.start.starts_with(&table.storage.to_be_bytes()));
     // The search meets the same failure.
-    let entries = spans.iter().map(|span| view.scan(span, Direction::Ascending, REFERRING_ROWS));
+    let entries =
+        spans.iter().map(|span| snapshot.scan(span, Direction::Ascending, REFERRING_ROWS));
     let entries = entries.map_while(Result::ok).flatten();
     let keys: Vec<Bytes> = entries.map(|(_, place)| row_key(table, &place)).collect();
     prefetch_rows(keys.into_iter(), context);

@@ -14,7 +14,7 @@ use sql::{
     Session, StatementCost, Step, WorkflowStart, state,
 };
 use sql_rows::{Commit, Read, RowCount, Span, Timestamp, is_piece};
-use sql_transactions::{Bulk, Direction, LockKeeper, Row, RowView, Unready, WaitPolicy};
+use sql_transactions::{Bulk, Direction, LockKeeper, Row, RowSnapshot, Unready, WaitPolicy};
 
 use self::shared_locks::SharedLocks;
 
@@ -110,13 +110,13 @@ struct Blockers {
 /// When, from where, and to where.
 type Reading = (Timestamp, Bytes, Bytes);
 
-struct View {
+struct Snapshot {
     store: Arc<Mutex<Store>>,
     at: Timestamp,
     blockers: Arc<Mutex<Blockers>>,
 }
 
-impl View {
+impl Snapshot {
     fn wait(&self, start: &[u8], end: &[u8]) -> Result<(), Unready> {
         let mut blockers = self.blockers.lock().unwrap();
         let bytes = Bytes::copy_from_slice;
@@ -133,7 +133,7 @@ impl View {
     }
 }
 
-impl RowView for View {
+impl RowSnapshot for Snapshot {
     fn timestamp(&self) -> Timestamp {
         self.at
     }
@@ -275,7 +275,7 @@ pub(crate) struct Client {
     now: i64,
     /// `statement_timeout` passes while a commit is on its way.
     pub(crate) commits_late: bool,
-    /// So many times, others change all rows just after it has got a view.
+    /// So many times, others change all rows just after it has got a snapshot.
     pub(crate) write_conflicts: u32,
     /// The host does not learn what became of a commit.
     pub(crate) loses_outcomes: bool,
@@ -285,15 +285,15 @@ pub(crate) struct Client {
     pub(crate) competitor: Option<Box<dyn FnOnce() + Send>>,
     /// So many of its commits come before that.
     pub(crate) competitor_delay: usize,
-    /// What others do just after it has got its next view.
-    pub(crate) after_view: Option<Box<dyn FnOnce() + Send>>,
+    /// What others do just after it has got its next snapshot.
+    pub(crate) after_snapshot: Option<Box<dyn FnOnce() + Send>>,
     /// How often it has asked for one.
     pub(crate) reservations: usize,
     /// How often it has asked the leader for locks.
     pub(crate) lock_requests: usize,
-    /// As at a follower that has applied nothing since its last view, which has this timestamp.
+    /// As at a follower that has applied nothing since its last snapshot, which has this timestamp.
     pub(crate) guesses: bool,
-    last_view: Timestamp,
+    last_snapshot: Timestamp,
     /// How often a statement has given way.
     pub(crate) threads: usize,
     /// How many of its transactions were staged.
@@ -464,11 +464,11 @@ impl MemoryHost {
             stays_prepared: false,
             competitor: None,
             competitor_delay: 0,
-            after_view: None,
+            after_snapshot: None,
             reservations: 0,
             lock_requests: 0,
             guesses: false,
-            last_view: Timestamp(0),
+            last_snapshot: Timestamp(0),
             threads: 0,
             stages: 0,
             while_staging: None,
@@ -497,12 +497,12 @@ impl Client {
                 self.session.interrupter().interrupt(Interrupt::TimedOut);
             }
             match self.session.next(self.now) {
-                Step::Need(Need::View) => self.provide_view(),
-                Step::Need(Need::Snapshot(at)) => {
+                Step::Need(Need::Snapshot) => self.provide_snapshot(),
+                Step::Need(Need::ImportedSnapshot(at)) => {
                     let is_reached = at.0 <= self.store.lock().unwrap().clock;
                     let (store, blockers) = (self.store.clone(), self.blockers.clone());
-                    let view: Arc<dyn RowView> = Arc::new(View { store, at, blockers });
-                    self.session.provide_snapshot(Ok(is_reached.then_some(view)));
+                    let snapshot: Arc<dyn RowSnapshot> = Arc::new(Snapshot { store, at, blockers });
+                    self.session.provide_imported_snapshot(Ok(is_reached.then_some(snapshot)));
                 }
                 Step::Need(Need::Statistics(request)) => {
                     self.session.provide_statistics(*request, sql::OtherNodes::default());
@@ -551,15 +551,19 @@ impl Client {
         }
     }
 
-    fn provide_view(&mut self) {
+    fn provide_snapshot(&mut self) {
         let (store, blockers) = (self.store.clone(), self.blockers.clone());
         if self.guesses && self.session.may_guess_locks() {
-            let view = View { store, at: self.last_view, blockers };
-            return self.session.provide_stale_view(Arc::new(view));
+            let snapshot = Snapshot { store, at: self.last_snapshot, blockers };
+            return self.session.provide_stale_snapshot(Arc::new(snapshot));
         }
-        self.last_view = Timestamp(self.store.lock().unwrap().clock);
-        self.session.provide_view(Arc::new(View { store, at: self.last_view, blockers }));
-        self.after_view.take().into_iter().for_each(|others| others());
+        self.last_snapshot = Timestamp(self.store.lock().unwrap().clock);
+        self.session.provide_snapshot(Arc::new(Snapshot {
+            store,
+            at: self.last_snapshot,
+            blockers,
+        }));
+        self.after_snapshot.take().into_iter().for_each(|others| others());
         if self.write_conflicts > 0 {
             self.write_conflicts -= 1;
             self.store.lock().unwrap().touch_all();

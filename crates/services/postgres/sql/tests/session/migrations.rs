@@ -233,7 +233,7 @@ fn a_change_that_has_waited_sees_the_rows_of_the_writer() {
 }
 
 #[test]
-fn a_repeatable_read_transaction_that_begins_with_locks_takes_its_view_afterwards() {
+fn a_repeatable_read_transaction_that_begins_with_locks_takes_its_snapshot_afterwards() {
     let (mut holder, mut writer) = clients(Nodes::One, SCHEMA);
     works(&mut writer, &format!("begin; {INSERT}"));
     works(&mut holder, "begin isolation level repeatable read; lock table log");

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use clocks::WallTime;
 use sql::{CommitKind, Error, Outcome, Session, state};
 use sql_rows::{Commit, Span, Timestamp};
-use sql_transactions::{LockMode, RowView, WaitPolicy, WantedLock};
+use sql_transactions::{LockMode, RowSnapshot, WaitPolicy, WantedLock};
 use std::sync::Arc;
 use table_tasks::{
     Announcement, Attempts, Blocked, Blocker, LockEnding, LockWish, Staging, WaitReason,
@@ -158,7 +158,7 @@ impl SessionRunner {
     /// For a transaction that has nothing left to do under its locks once it is committed.
     fn announcement(&self, session: &Session, commit: &Commit) -> Option<Announcement> {
         let is_plain = !session.holds_tables() && session.account_changes().is_empty();
-        let since = self.view.as_ref().filter(|_| is_plain)?.timestamp();
+        let since = self.snapshot.as_ref().filter(|_| is_plain)?.timestamp();
         self.tables.announcement(&*self.host, self.number, commit, since)
     }
 

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use sql::{Outcome, Session};
 use sql_rows::limits::FIXED_STORAGES;
 use sql_rows::{Commit, Intent, Span, StagedKey, Write};
-use sql_transactions::{Bulk, RowView};
+use sql_transactions::{Bulk, RowSnapshot};
 use std::sync::Arc;
 
 impl SessionRunner {
@@ -55,10 +55,12 @@ impl SessionRunner {
         room: u64,
         writes: impl Fn() -> I + Send + 'static,
     ) -> Result<(), Outcome> {
-        let view = self.view.clone();
+        let snapshot = self.snapshot.clone();
         let measuring = self.host.read(move |_| {
             let written: u64 = writes().map(|write| new_bytes(&write)).sum();
-            view.filter(|_| written > room).map_or(written, |view| net_growth(&*view, writes()))
+            snapshot
+                .filter(|_| written > room)
+                .map_or(written, |snapshot| net_growth(&*snapshot, writes()))
         });
         match self.wait(client, Limits::of_work(session), measuring).await.flatten() {
             Some(bytes) => {
@@ -70,10 +72,10 @@ impl SessionRunner {
 }
 
 /// A row that cannot be read now counts as new.
-fn net_growth(view: &dyn RowView, writes: impl Iterator<Item = Write>) -> u64 {
+fn net_growth(snapshot: &dyn RowSnapshot, writes: impl Iterator<Item = Write>) -> u64 {
     let (mut rows, mut replaced, mut bytes) = (0, 0, 0);
     for write in writes {
-        let old = view.get(&write.key).ok().flatten();
+        let old = snapshot.get(&write.key).ok().flatten();
         if !sql_rows::is_piece(&write.key) {
             rows += i64::from(write.value.is_some()) - i64::from(old.is_some());
         }

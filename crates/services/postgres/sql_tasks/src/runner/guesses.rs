@@ -1,7 +1,7 @@
-//! Guesses: a write at a follower gets its locks and its view in one round trip.
+//! Guesses: a write at a follower gets its locks and its snapshot in one round trip.
 //!
-//! The statement finds its locks in a stale view (`sql`). The leader sends a read index with them,
-//! which stands in for the barrier of the next view (`table_tasks`).
+//! The statement finds its locks in a stale snapshot (`sql`). The leader sends a read index with
+//! them, which stands in for the barrier of the next snapshot (`table_tasks`).
 
 use super::SessionRunner;
 use super::waits::Limits;
@@ -18,14 +18,15 @@ impl SessionRunner {
             && !self.locks.are_all_delegated()
     }
 
-    /// Answers a need for a view without a barrier, if the session accepts that.
-    pub(super) fn offer_stale_view(&mut self, session: &mut Session) -> bool {
+    /// Answers a need for a snapshot without a barrier, if the session accepts that.
+    pub(super) fn offer_stale_snapshot(&mut self, session: &mut Session) -> bool {
         if !session.may_guess_locks() || !self.gains_by_guess() {
             return false;
         }
         self.running.stale = self.tables.first_group(&*self.host);
-        let view = self.running.stale.as_ref().and_then(|first| first.stale_view(&self.tables));
-        view.map(|view| session.provide_stale_view(view)).is_some()
+        let snapshot =
+            self.running.stale.as_ref().and_then(|first| first.stale_snapshot(&self.tables));
+        snapshot.map(|snapshot| session.provide_stale_snapshot(snapshot)).is_some()
     }
 
     /// Asks for as long as one call may take. Without a leader, the barrier does the waiting.

@@ -4,7 +4,7 @@ use super::SessionRunner;
 use crate::client::{Client, Right};
 use sql::{CommitKind, Session};
 use sql_rows::Span;
-use sql_transactions::{COUNTERS_LEVEL, RowView, SequenceRequest};
+use sql_transactions::{COUNTERS_LEVEL, RowSnapshot, SequenceRequest};
 
 impl SessionRunner {
     /// A session that may not write gets no numbers here, and is told why when it uses the row.
@@ -24,7 +24,8 @@ impl SessionRunner {
     /// A transaction that has locked a sequence counts on from its row. Once that is reserved, no
     /// counter can write it.
     pub(super) async fn write_back_sequences(&self, rows: &[Span]) {
-        if self.view.as_ref().is_some_and(|view| view.feature_level() >= COUNTERS_LEVEL) {
+        if self.snapshot.as_ref().is_some_and(|snapshot| snapshot.feature_level() >= COUNTERS_LEVEL)
+        {
             self.tables.write_back_sequences(&self.host, rows).await;
         }
     }

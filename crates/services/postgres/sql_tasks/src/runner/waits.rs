@@ -124,7 +124,7 @@ impl SessionRunner {
             self.tables.unlock(self.number, &new);
         }
         session.provide_locks(refusal.unwrap_or(LockAnswer::Given(given)));
-        self.running.read_index = read_index.filter(|_| session.lacks_view());
+        self.running.read_index = read_index.filter(|_| session.lacks_snapshot());
     }
 
     /// The call itself is no wait for a lock, and may take its time whatever `lock_timeout` is.

@@ -1,4 +1,4 @@
-//! A prepared statement takes one turn, with a view that the runner gets first.
+//! A prepared statement takes one turn, with a snapshot that the runner gets first.
 
 use crate::connection::Connection;
 use crate::lone_member::LoneMember;
@@ -29,7 +29,7 @@ fn sees_later_commit(isolation: &str, bug: Option<Bug>) -> bool {
 }
 
 #[test]
-fn the_view_follows_the_isolation_level_and_one_from_before_the_request_is_caught() {
+fn the_snapshot_follows_the_isolation_level_and_one_from_before_the_request_is_caught() {
     assert!(sees_later_commit("read committed", None));
     assert!(!sees_later_commit("read committed", Some(Bug::ViewBeforeRequest)));
     assert!(!sees_later_commit("repeatable read", None));

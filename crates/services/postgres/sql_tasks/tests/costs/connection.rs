@@ -136,7 +136,7 @@ impl Connection {
         let status = session.transaction_status();
         without_waiting(self.runner.get_ready(status));
         if status == TransactionStatus::Idle {
-            self.runner.drop_view();
+            self.runner.drop_snapshot();
         }
         self.session = Some(session);
         ended

@@ -44,7 +44,7 @@ fn last_value_is_exact_and_blocks_leave_no_gap() {
 }
 
 #[test]
-fn a_view_of_all_sequences_asks_for_most_of_them_at_once() {
+fn a_snapshot_of_all_sequences_asks_for_most_of_them_at_once() {
     let create = (1..=20).map(|number| format!("create sequence s{number} start {number};"));
     let [mut session, _] = two_sessions(&create.collect::<String>());
     session.rows("select nextval(seqrelid) from pg_sequence");

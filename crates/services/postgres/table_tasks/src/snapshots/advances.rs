@@ -1,4 +1,4 @@
-//! Advances: has groups log that they will commit nothing up to the timestamp of a view.
+//! Advances: has groups log that they will commit nothing up to the timestamp of a snapshot.
 //!
 //! At a member without a copy, each takes two round trips. So a statement advances all groups that
 //! it has announced reads for at once, and statements share the entries that are under way.

@@ -1,16 +1,16 @@
-//! Group Heads: what a view has to know of a group that has no copy here, in one round trip.
+//! Group Heads: what a snapshot has to know of a group that has no copy here, in one round trip.
 //!
 //! The group's leader makes a read barrier, and then tells its clock and the version of its shard
-//! table. A view asks all groups at once, and opens a remote one only if it reads from it
+//! table. A snapshot asks all groups at once, and opens a remote one only if it reads from it
 //! (`snapshots`). The statements of a member share these calls.
 //!
 //! Invariant: a statement uses only a call that was sent after it has asked. If anything is
-//! unusual, such as a move or a group that does not answer, the view opens all groups instead.
+//! unusual, such as a move or a group that does not answer, the snapshot opens all groups instead.
 
 use crate::latch::Latch;
 use crate::limits::{CLUSTER_TIMEOUT, HEAD_CALL, HEADS_LEVEL};
 use crate::snapshots::{Clocks, LateGroup, Moment, Snapshots};
-use crate::{LastWaitReason, SnapshotView, Tables, lock, unread};
+use crate::{ClusterSnapshot, LastWaitReason, Tables, lock, unread};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, LogIndex};
 use mutants::{Bug, planted};
@@ -145,7 +145,7 @@ impl Tables {
         self: &Arc<Tables>,
         host: &SharedHost,
         wait_reason: &LastWaitReason,
-    ) -> Result<Option<SnapshotView>, String> {
+    ) -> Result<Option<ClusterSnapshot>, String> {
         let Some(known) = self.routes.known() else { return Ok(None) };
         let (engine, groups) = (host.engine(), known.routes.groups());
         let can_ask = |group: &GroupId| engine.holds(*group) || host.leader(*group).is_some();
@@ -181,7 +181,7 @@ impl Tables {
         }
         let moment = Moment::newest(heads.iter()).map_err(|failure| failure.to_string())?;
         let snapshots = Snapshots { readers, late, routes: Arc::clone(&known.routes) };
-        Ok(Some(SnapshotView::at(host, self, moment, (snapshots, [].into()), wait_reason)))
+        Ok(Some(ClusterSnapshot::at(host, self, moment, (snapshots, [].into()), wait_reason)))
     }
 
     async fn own_head(

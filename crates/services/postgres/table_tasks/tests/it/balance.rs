@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, FIRST, SECOND};
 use bytes::Bytes;
 use clocks::{GroupId, NodeId};
 use sql_rows::limits::MOVES_LEVEL;
-use sql_transactions::{Route, RowView};
+use sql_transactions::{Route, RowSnapshot};
 use std::collections::BTreeSet;
 use std::slice::from_ref;
 use std::sync::Arc;
@@ -213,12 +213,12 @@ fn a_snapshot_outlives_a_split_into_a_new_group() {
     let rows = rows_of(20, 0..20);
     let mut cluster = two_halves(&rows);
     let client = Client::of(&cluster, 1);
-    while cluster.run(client.view()).0.places(&storage(20)).unwrap().len() == 1 {
+    while cluster.run(client.snapshot()).0.places(&storage(20)).unwrap().len() == 1 {
         assert!(cluster.written().len() < 100, "the table is not split");
-        let view = cluster.run(client.view());
+        let snapshot = cluster.run(client.snapshot());
         write(&mut cluster, &rows[..1], VALUE);
         cluster.pass(3 * SECOND);
-        assert!(cluster.run(client.read_in(&view, &rows)).is_some());
+        assert!(cluster.run(client.read_in(&snapshot, &rows)).is_some());
     }
 }
 

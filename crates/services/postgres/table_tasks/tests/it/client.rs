@@ -5,9 +5,9 @@
 
 use bytes::Bytes;
 use sql_rows::{Commit, Read, Span, Timestamp, Write};
-use sql_transactions::{RowView, Unready};
+use sql_transactions::{RowSnapshot, Unready};
 use std::sync::{Arc, PoisonError};
-use table_tasks::{Attempts, Ending, LastWaitReason, SnapshotView, Tables, WaitReason};
+use table_tasks::{Attempts, ClusterSnapshot, Ending, LastWaitReason, Tables, WaitReason};
 use tasks::SharedHost;
 
 use crate::cluster::Cluster;
@@ -51,12 +51,12 @@ impl Client {
         Client { host: cluster.host(member), tables: Arc::default() }
     }
 
-    pub(crate) async fn view(&self) -> (SnapshotView, LastWaitReason) {
+    pub(crate) async fn snapshot(&self) -> (ClusterSnapshot, LastWaitReason) {
         let met = LastWaitReason::default();
         (self.tables.read(&self.host, &met).await.expect("the tables can be read"), met)
     }
 
-    /// Waits for what a view has met. `None`: its transaction has to restart.
+    /// Waits for what a snapshot has met. `None`: its transaction has to restart.
     async fn after(&self, unready: Unready, met: &LastWaitReason) -> Option<()> {
         match unready {
             Unready::Unsettled => {
@@ -73,23 +73,23 @@ impl Client {
     /// `None`: the transaction has to restart.
     pub(crate) async fn read_in(
         &self,
-        (view, met): &(SnapshotView, LastWaitReason),
+        (snapshot, met): &(ClusterSnapshot, LastWaitReason),
         rows: &[Bytes],
     ) -> Option<Numbers> {
         let mut numbers = Vec::new();
         while numbers.len() < rows.len() {
-            match view.get(&rows[numbers.len()]) {
+            match snapshot.get(&rows[numbers.len()]) {
                 Ok(value) => numbers.push(number(value)),
                 Err(unready) => self.after(unready, met).await?,
             }
         }
-        Some((view.timestamp(), numbers))
+        Some((snapshot.timestamp(), numbers))
     }
 
     pub(crate) async fn read(&self, rows: &[Bytes]) -> Numbers {
         loop {
-            let view = self.view().await;
-            if let Some(numbers) = self.read_in(&view, rows).await {
+            let snapshot = self.snapshot().await;
+            if let Some(numbers) = self.read_in(&snapshot, rows).await {
                 return numbers;
             }
         }

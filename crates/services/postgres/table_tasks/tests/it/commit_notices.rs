@@ -4,7 +4,7 @@ use crate::client::{Client, addition};
 use crate::cluster::Cluster;
 use crate::locks::{is_held, lock, members_of};
 use bytes::Bytes;
-use sql_transactions::{RowView, WaitPolicy};
+use sql_transactions::{RowSnapshot, WaitPolicy};
 use table_tasks::{Ending, LastWaitReason, LockEnding};
 
 const HOLDER: u64 = 1;
@@ -64,7 +64,7 @@ fn a_refused_commit_keeps_its_locks() {
 }
 
 #[test]
-fn a_view_from_the_index_of_a_grant_has_all_that_was_committed_before() {
+fn a_snapshot_from_the_index_of_a_grant_has_all_that_was_committed_before() {
     let (mut cluster, clients, rows) = holding();
     let Client { host, tables } = &clients[2];
     let committed = cluster.run(clients[0].add(&rows[..1]));
@@ -79,8 +79,8 @@ fn a_view_from_the_index_of_a_grant_has_all_that_was_committed_before() {
     let ending = cluster.run(tables.lock(host, &wish));
     let LockEnding::Given { index: Some(index), .. } = ending else { panic!("{ending:?}") };
     cluster.silence(crate::cluster::FIRST);
-    let view = cluster.run(tables.read_from(host, index, &LastWaitReason::default()));
-    assert_eq!(view.map(|view| view.timestamp()), Some(committed));
+    let snapshot = cluster.run(tables.read_from(host, index, &LastWaitReason::default()));
+    assert_eq!(snapshot.map(|snapshot| snapshot.timestamp()), Some(committed));
 }
 
 #[test]

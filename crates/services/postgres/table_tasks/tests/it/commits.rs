@@ -238,7 +238,7 @@ fn a_commit_of_any_size_arrives_in_parts() {
     let (mut cluster, _) = three_groups();
     let tables = Arc::new(Tables::with_parts_of(PART));
     let client = Client { tables, ..Client::of(&cluster, 1) };
-    cluster.run(client.view());
+    cluster.run(client.snapshot());
     for storages in [&STORAGES[..1], &STORAGES[..]] {
         for count in [1, 10, 300] {
             let before = cluster.written().len();
@@ -264,7 +264,7 @@ fn a_commit_of_any_size_arrives_in_parts() {
 fn a_transaction_that_is_too_large_is_refused_before_anything_is_sent() {
     let (mut cluster, rows) = three_groups();
     let client = Client::of(&cluster, 1);
-    cluster.run(client.view());
+    cluster.run(client.snapshot());
     let before = cluster.written().len();
     let value = Some(vec![0; TRANSACTION_BYTES_MAX].into());
     let writes = vec![Write { key: rows[0].clone(), value }];

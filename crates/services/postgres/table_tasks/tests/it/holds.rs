@@ -38,8 +38,8 @@ fn a_snapshot_in_long_use_is_held_in_all_groups_until_it_ends() {
     cluster.raise_rules(STAGES_LEVEL);
     let client = holder(&mut cluster);
     cluster.run(client.add(&rows));
-    let view = cluster.run(client.view());
-    let before = cluster.run(client.read_in(&view, &rows)).expect("all groups answer");
+    let snapshot = cluster.run(client.snapshot());
+    let before = cluster.run(client.read_in(&snapshot, &rows)).expect("all groups answer");
     let mut used = SnapshotUse::new(&client.tables, 7);
     used.set(&*client.host, Some(before.0));
     let changed = cluster.run(client.add(&rows));
@@ -48,7 +48,7 @@ fn a_snapshot_in_long_use_is_held_in_all_groups_until_it_ends() {
     assert_eq!(client.tables.oldest_hold(&*client.host).map(|held| held.session), Some(7));
     move_horizons(&mut cluster, changed);
     cluster.pass(2 * SECOND);
-    assert_eq!(cluster.run(client.read_in(&view, &rows)), Some(before));
+    assert_eq!(cluster.run(client.read_in(&snapshot, &rows)), Some(before));
     drop(used);
     cluster.pass(2 * SECOND);
     assert_eq!(holds(&mut cluster), [None; 3]);
@@ -118,8 +118,8 @@ fn a_named_snapshot_is_read_at_another_member_unless_it_is_too_old_or_in_the_fut
     let read_at = |cluster: &mut Cluster, at| {
         cluster.run(importer.tables.read_at(&importer.host, at, &met)).expect("the groups answer")
     };
-    let view = (read_at(&mut cluster, before.0).expect("it is young"), met.clone());
-    assert_eq!(cluster.run(importer.read_in(&view, &rows)).as_ref(), Some(&before));
+    let snapshot = (read_at(&mut cluster, before.0).expect("it is young"), met.clone());
+    assert_eq!(cluster.run(importer.read_in(&snapshot, &rows)).as_ref(), Some(&before));
     let written = cluster.written().len();
     assert!(read_at(&mut cluster, Timestamp(changed.0 + 1)).is_none());
     assert_eq!(cluster.written().len(), written, "no clock has moved");

@@ -1,4 +1,4 @@
-//! Views that ask the leaders of remote groups for their clocks, and open a group on first use.
+//! Snapshots that ask the leaders of remote groups for their clocks, and open a group on first use.
 
 use crate::client::Client;
 use crate::cluster::{Cluster, FIRST, STORAGES, three_groups};
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use clocks::GroupId;
 use mutants::{Assertions, Bug, plant};
 use sql_rows::{Command, Span};
-use sql_transactions::{Direction, RowView, Unready};
+use sql_transactions::{Direction, RowSnapshot, Unready};
 use table_tasks::without_waiting;
 use tasks::join::all;
 
@@ -23,14 +23,14 @@ fn with_first_group(level: u32) -> (Cluster, [Bytes; 3], Client, Client) {
 }
 
 #[test]
-fn a_view_opens_only_the_groups_that_it_reads() {
+fn a_snapshot_opens_only_the_groups_that_it_reads() {
     for (level, at_first) in [(6, 2), (7, 0)] {
         let (mut cluster, rows, _, client) = with_first_group(level);
         let before = cluster.open_snapshots(0);
-        let view = cluster.run(client.view());
-        cluster.run(client.read_in(&view, &rows[..1]));
+        let snapshot = cluster.run(client.snapshot());
+        cluster.run(client.read_in(&snapshot, &rows[..1]));
         assert_eq!(cluster.open_snapshots(0), before + at_first);
-        cluster.run(client.read_in(&view, &rows[1..2]));
+        cluster.run(client.read_in(&snapshot, &rows[1..2]));
         assert_eq!(cluster.open_snapshots(0), before + at_first.max(1));
     }
 }
@@ -38,17 +38,17 @@ fn a_view_opens_only_the_groups_that_it_reads() {
 #[test]
 fn a_thread_that_serves_others_reads_only_its_own_copies() {
     let (mut cluster, rows, _, client) = with_first_group(7);
-    let (view, _) = cluster.run(client.view());
-    assert!(matches!(without_waiting(|| view.get(&rows[0])), (Ok(Some(_)), false)));
-    assert_eq!(without_waiting(|| view.get(&rows[1])), (Err(Unready::Remote), true));
-    assert!(matches!(view.get(&rows[1]), Ok(Some(_))));
+    let (snapshot, _) = cluster.run(client.snapshot());
+    assert!(matches!(without_waiting(|| snapshot.get(&rows[0])), (Ok(Some(_)), false)));
+    assert_eq!(without_waiting(|| snapshot.get(&rows[1])), (Err(Unready::Remote), true));
+    assert!(matches!(snapshot.get(&rows[1]), Ok(Some(_))));
 }
 
 /// The old group still has the row, and does not know of its change.
 #[test]
 fn a_late_open_follows_rows_that_have_moved() {
     let (mut cluster, rows, leader, client) = with_first_group(7);
-    let early = cluster.run(client.view());
+    let early = cluster.run(client.snapshot());
     cluster.run(leader.move_to(FIRST.0 + 2, &STORAGES[1..2]));
     cluster.run(leader.add(&rows));
     assert_eq!(early.0.get(&rows[1]), Err(Unready::Unsettled));
@@ -64,13 +64,13 @@ fn a_late_open_by_old_routes_is_caught() {
 
 /// The leader has not applied the write when it is asked for its clock.
 #[test]
-fn a_view_sees_a_write_that_another_member_has_acknowledged() {
+fn a_snapshot_sees_a_write_that_another_member_has_acknowledged() {
     for (bug, seen) in [(None, 12), (Some(Bug::ClockBeforeBarrier), 11)] {
         let (mut cluster, rows, writer, client) = with_first_group(7);
         let leader = Client::of(&cluster, 1);
         cluster.hand_over(1);
         cluster.answer_calls(&leader, 1);
-        // The clock of this group gets ahead of the others, so the view takes its timestamp.
+        // The clock of this group gets ahead of the others, so the snapshot takes its timestamp.
         (0..10).for_each(|_| _ = cluster.run(leader.add(&rows[1..2])));
         cluster.run(writer.add(&rows[1..2]));
         let _planted = plant(bug, Assertions::On);
@@ -84,11 +84,11 @@ fn statements_advance_each_lagging_group_once() {
     cluster.run(leader.add(&rows[..1]));
     let before = cluster.written().len();
     let read = async |_| {
-        let view = client.view().await;
-        view.0.prefetch(&rows.each_ref().map(Span::key), Direction::Ascending, 1);
-        client.read_in(&view, &rows[1..2]).await.expect("it goes on");
+        let snapshot = client.snapshot().await;
+        snapshot.0.prefetch(&rows.each_ref().map(Span::key), Direction::Ascending, 1);
+        client.read_in(&snapshot, &rows[1..2]).await.expect("it goes on");
         // It was advanced together with the other one.
-        view.0.get(&rows[2]).expect("it has reached the timestamp");
+        snapshot.0.get(&rows[2]).expect("it has reached the timestamp");
     };
     cluster.run(all((0..5).map(read)));
     let written = cluster.written().split_off(before);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use clocks::Term;
 use sql_rows::Timestamp;
 use sql_transactions::{
-    Grant, LockMode, Recall, RowView, SessionLock, WaitPolicy, WantedLock, guard_key,
+    Grant, LockMode, Recall, RowSnapshot, SessionLock, WaitPolicy, WantedLock, guard_key,
 };
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -66,7 +66,7 @@ pub(crate) fn lock(
     (session, wait_policy): (u64, WaitPolicy),
     keys: &[Bytes],
 ) -> (Vec<Bytes>, LockEnding) {
-    let seen = cluster.run(client.view()).0.timestamp();
+    let seen = cluster.run(client.snapshot()).0.timestamp();
     let (enough, waits) = (1, Vec::new());
     let wish = LockWish { session, wait_policy, enough, seen, waits, locks: exclusive(keys) };
     let ending = cluster.run(client.tables.lock(&client.host, &wish));
@@ -101,7 +101,7 @@ fn sessions_of_all_members_skip_the_rows_that_others_have() {
 #[test]
 fn a_row_that_was_changed_since_it_was_read_is_skipped() {
     let (mut cluster, clients, rows) = members();
-    let seen = cluster.run(clients[1].view()).0.timestamp();
+    let seen = cluster.run(clients[1].snapshot()).0.timestamp();
     cluster.run(clients[2].add(&rows[..2]));
     let wish = LockWish {
         session: 1,
@@ -148,8 +148,8 @@ fn a_silent_member_loses_its_locks_once_its_guard_has_changed() {
     let ended = Arc::new(Ended::default());
     clients[2].tables.set_lock_owners(Arc::clone(&ended) as Arc<dyn LockOwners>);
     lock(&mut cluster, &clients[2], (1, WaitPolicy::Refuses), &[ADVISORY]);
-    let (view, _) = cluster.run(clients[2].view());
-    assert_eq!(view.get(&guard_key(clients[2].host.member())), Ok(None));
+    let (snapshot, _) = cluster.run(clients[2].snapshot());
+    assert_eq!(snapshot.get(&guard_key(clients[2].host.member())), Ok(None));
     cluster.cut_off(2, true);
     cluster.pass(3 * SECOND);
     let (_, ending) = lock(&mut cluster, &clients[0], (2, WaitPolicy::Refuses), &[ADVISORY]);
@@ -157,9 +157,9 @@ fn a_silent_member_loses_its_locks_once_its_guard_has_changed() {
     cluster.pass(10 * SECOND);
     let (taken, _) = lock(&mut cluster, &clients[0], (2, WaitPolicy::Refuses), &[ADVISORY]);
     assert_eq!(taken, [ADVISORY]);
-    let (view, _) = cluster.run(clients[2].view());
-    assert!(view.get(&guard_key(clients[2].host.member())).expect("it is readable").is_some());
-    assert!(view.timestamp() > Timestamp::default());
+    let (snapshot, _) = cluster.run(clients[2].snapshot());
+    assert!(snapshot.get(&guard_key(clients[2].host.member())).expect("it is readable").is_some());
+    assert!(snapshot.timestamp() > Timestamp::default());
 
     cluster.cut_off(2, false);
     let (_, ending) = lock(&mut cluster, &clients[2], (1, WaitPolicy::Refuses), &[ADVISORY]);

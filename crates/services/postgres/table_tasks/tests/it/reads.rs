@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, FIRST, Fate, SECOND, STORAGES, three_groups};
 use clocks::GroupId;
 use replica::Ask;
 use sql_rows::Timestamp;
-use sql_transactions::{RowView, Unready};
+use sql_transactions::{RowSnapshot, Unready};
 use std::time::Duration;
 use table_tasks::Ending;
 
@@ -136,16 +136,19 @@ fn a_transaction_that_began_without_a_group_restarts_if_it_needs_it() {
     let client = Client::of(&cluster, 1);
     cluster.run(client.read(&rows));
     cluster.silence(THIRD_GROUP);
-    let view = cluster.run(client.view());
-    assert!(cluster.run(client.read_in(&view, &rows[..2])).is_some());
-    assert_eq!(view.0.get(&rows[2]), Err(Unready::Unsettled));
+    let snapshot = cluster.run(client.snapshot());
+    assert!(cluster.run(client.read_in(&snapshot, &rows[..2])).is_some());
+    assert_eq!(snapshot.0.get(&rows[2]), Err(Unready::Unsettled));
     cluster.hear(THIRD_GROUP);
-    // Since then, the group may have committed something that the view would have to show.
+    // Since then, the group may have committed something that the snapshot would have to show.
     let other = Client::of(&cluster, 0);
     cluster.run(other.add(&rows));
     assert_eq!(cluster.run(client.read(&rows)).1, [2; 3]);
-    assert_eq!(view.0.get(&rows[2]), Err(Unready::Missed));
-    assert_eq!(cluster.run(client.read_in(&view, &rows[..2])).expect("it is settled").1, [1; 2]);
+    assert_eq!(snapshot.0.get(&rows[2]), Err(Unready::Missed));
+    assert_eq!(
+        cluster.run(client.read_in(&snapshot, &rows[..2])).expect("it is settled").1,
+        [1; 2]
+    );
 }
 
 #[test]
@@ -165,15 +168,18 @@ fn nothing_is_read_while_the_first_group_is_silent() {
 fn a_long_transaction_reads_the_rows_of_one_moment() {
     let (mut cluster, rows) = three_groups();
     let clients = [0, 1].map(|member| Client::of(&cluster, member));
-    let view = cluster.run(clients[0].view());
+    let snapshot = cluster.run(clients[0].snapshot());
     for _ in 0..10 {
         cluster.run(clients[1].add(&rows));
         cluster.pass(SECOND / 2);
-        assert_eq!(cluster.run(clients[0].read_in(&view, &rows)).expect("all answer").1, [1; 3]);
-        view.0.rest();
+        assert_eq!(
+            cluster.run(clients[0].read_in(&snapshot, &rows)).expect("all answer").1,
+            [1; 3]
+        );
+        snapshot.0.rest();
     }
     let conflict =
-        cluster.run(clients[0].commit(addition(&rows, &(view.0.timestamp(), vec![1; 3]))));
+        cluster.run(clients[0].commit(addition(&rows, &(snapshot.0.timestamp(), vec![1; 3]))));
     assert_eq!(conflict, Ending::Conflict);
 }
 
@@ -196,14 +202,14 @@ fn a_member_waits_until_it_has_opened_a_group() {
 }
 
 #[test]
-fn views_share_a_reader_until_the_member_has_applied_more() {
+fn snapshots_share_a_reader_until_the_member_has_applied_more() {
     let (mut cluster, rows) = (Cluster::new(2), [row(20, 1)]);
     let (writer, reader) = (Client::of(&cluster, 0), Client::of(&cluster, 1));
     cluster.run(writer.add(&rows));
     let before = cluster.open_snapshots(1);
-    let views = [(); 3].map(|()| cluster.run(reader.view()));
+    let snapshots = [(); 3].map(|()| cluster.run(reader.snapshot()));
     assert_eq!(cluster.open_snapshots(1), before + 1);
-    drop(views);
+    drop(snapshots);
     for number in 2..5 {
         // This member applies the commit only for the read's barrier.
         cluster.run(writer.add(&rows));

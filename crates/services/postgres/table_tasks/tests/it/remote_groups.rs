@@ -6,7 +6,7 @@ use crate::commits::is_decision;
 use bytes::Bytes;
 use clocks::GroupId;
 use sql_rows::Timestamp;
-use sql_transactions::{RowView, Unready};
+use sql_transactions::{RowSnapshot, Unready};
 use std::time::Duration;
 use table_tasks::{WaitReason, leader_tasks};
 
@@ -73,14 +73,14 @@ fn a_member_without_copies_goes_on_when_a_slow_transaction_ends() {
 #[test]
 fn a_read_goes_on_at_another_member_when_the_first_one_is_lost() {
     let (mut cluster, rows, client) = without_copies(1);
-    let view = cluster.run(client.view());
+    let snapshot = cluster.run(client.snapshot());
     cluster.lose_copies(true);
-    // No view reads from one snapshot for long.
+    // No snapshot reads from one engine snapshot for long.
     cluster.pass(2 * SECOND);
-    assert_eq!(view.0.get(&rows[1]), Err(Unready::Unsettled));
-    assert_eq!(*view.1.lock().expect("no test panics"), Some(WaitReason::OutOfReach));
+    assert_eq!(snapshot.0.get(&rows[1]), Err(Unready::Unsettled));
+    assert_eq!(*snapshot.1.lock().expect("no test panics"), Some(WaitReason::OutOfReach));
     let (reader, read) = (client.clone(), rows.clone());
-    let reading = cluster.begin(async move { reader.read_in(&view, &read).await });
+    let reading = cluster.begin(async move { reader.read_in(&snapshot, &read).await });
     cluster.pass(SECOND);
     // What it changed while the member was lost counts as changed.
     assert!(client.tables.is_written_after(&*client.host, &rows[1], Timestamp(u64::MAX - 1)));
@@ -95,13 +95,14 @@ fn a_read_goes_on_at_another_member_when_the_first_one_is_lost() {
 fn no_snapshot_stays_open_for_long() {
     let (mut cluster, rows, client) = without_copies(1);
     let before = cluster.open_snapshots(0);
-    let view = cluster.run(client.view());
-    cluster.run(client.read_in(&view, &rows));
+    let snapshot = cluster.run(client.snapshot());
+    cluster.run(client.read_in(&snapshot, &rows));
     assert!(cluster.open_snapshots(0) > before);
-    view.0.rest();
+    snapshot.0.rest();
     assert_eq!(cluster.open_snapshots(0), before);
     // This one is used again until the group changes.
-    let is_written = || client.tables.is_written_after(&*client.host, &rows[1], view.0.timestamp());
+    let is_written =
+        || client.tables.is_written_after(&*client.host, &rows[1], snapshot.0.timestamp());
     assert!(!is_written() && !is_written());
     assert_eq!(cluster.open_snapshots(0), before + 1);
     cluster.run(Client::of(&cluster, 0).add(&rows));

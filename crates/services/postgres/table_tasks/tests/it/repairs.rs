@@ -13,7 +13,7 @@ use clocks::GroupId;
 use mutants::{Assertions, Bug, plant};
 use sql_rows::limits::{ABANDONED_STORAGES, REPAIR_LEVEL, STAGED_KEYS};
 use sql_rows::{Command, RepairCommand};
-use sql_transactions::RowView;
+use sql_transactions::RowSnapshot;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use table_tasks::{
@@ -166,7 +166,8 @@ impl World {
         for storage in STORAGES {
             let rows: Vec<Bytes> = (0..=count as u32).map(|number| row(storage, number)).collect();
             let (_, numbers) = self.cluster.run(client.read(&rows));
-            let counted = self.cluster.run(client.view()).0.count(storage).expect("it is readable");
+            let counted =
+                self.cluster.run(client.snapshot()).0.count(storage).expect("it is readable");
             assert_eq!(counted.rows, numbers.iter().filter(|number| **number > 0).count() as u64);
             if numbers[0] != numbers[1..].iter().sum::<u64>() {
                 torn = Some(format!("storage {storage} has {numbers:?}"));
@@ -377,7 +378,10 @@ fn a_storage_loses_its_moved_rows_if_the_first_group_has_lost_its_creation() {
     world.repair(TornTransactions::Keep);
     let (_, numbers) = world.cluster.run(client.read(&rows));
     assert_eq!(numbers.iter().sum::<u64>(), 0);
-    assert_eq!(world.cluster.run(client.view()).0.count(UNUSED).expect("it is readable").rows, 0);
+    assert_eq!(
+        world.cluster.run(client.snapshot()).0.count(UNUSED).expect("it is readable").rows,
+        0
+    );
     assert_eq!(world.audit(), Ok(vec![true, true]));
 }
 

@@ -47,7 +47,7 @@ impl Members {
         let mut cluster = Cluster::of_level(3, COUNTERS_LEVEL);
         let clients: Vec<Client> = (0..3).map(|member| Client::of(&cluster, member)).collect();
         for (member, client) in clients.iter().enumerate() {
-            cluster.run(client.view());
+            cluster.run(client.snapshot());
             cluster.begin_member(client, member);
         }
         // Each relay has begun its term.
@@ -245,7 +245,7 @@ fn no_counter_begins_with_an_outdated_definition_or_on_a_full_disk() {
 fn sequences_beyond_the_limit_of_counters_use_their_rows() {
     let mut cluster = Cluster::of_level(1, COUNTERS_LEVEL);
     let client = Client::of(&cluster, 0);
-    cluster.run(client.view());
+    cluster.run(client.snapshot());
     let requests: Vec<_> = (0..=COUNTERS_MAX as u32).map(|place| taking(place, 1)).collect();
     let answers = cluster.run(client.tables.count(&client.host, &requests));
     let unserved = answers.iter().position(|answer| *answer == SequenceAnswer::UseRow);

@@ -145,7 +145,7 @@ fn rows_move_once_their_stage_is_folded() {
     let staged = cluster.run(client.tables.stage(&client.host, &Attempts::new(1), &mut staging));
     assert!(staged.is_ok());
     let route = |cluster: &mut Cluster| {
-        cluster.run(client.view());
+        cluster.run(client.snapshot());
         client.tables.routes().expect("it has read").of(&rows[8])
     };
     let before = route(&mut cluster);

@@ -18,7 +18,7 @@ fn lock(cluster: &mut Cluster, client: &Client, tables: Vec<Span>) -> Arc<Attemp
     let client = client.clone();
     cluster.run(async move {
         let attempts = Arc::new(Attempts::new(client.host.random()));
-        client.view().await;
+        client.snapshot().await;
         client.tables.reserve_tables(&client.host, &attempts, tables).await;
         attempts
     })
@@ -76,7 +76,7 @@ fn signs_of_life_follow_the_rows() {
     let routes = client.tables.routes().expect("it has read");
     let Route::In(other) = routes.of(&rows[1]) else { panic!("nothing moves") };
     let table = [table_of(&rows[0])];
-    cluster.run(mover.view());
+    cluster.run(mover.snapshot());
     cluster.run(mover.tables.move_rows(&*mover.host, &table, Some(other.0))).expect("it moves");
     cluster.pass(2 * SECOND);
     assert!(is_reserved(&mut cluster, &rows[0]));

@@ -1,7 +1,7 @@
-//! Gaps: ranges in which a view has no rows, so that a load need not look for each of its keys.
+//! Gaps: ranges in which a snapshot has no rows, so that a load need not look for each of its keys.
 //!
 //! After a key was absent, one seek finds the next row of its storage. If keys interleave with the
-//! rows, seeks save nothing, and become rarer. Invariant: gaps belong to one view.
+//! rows, seeks save nothing, and become rarer. Invariant: gaps belong to one snapshot.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use sql_rows::Span;
 use sql_rows::limits::STORAGE_BYTES;
 
-use crate::{Direction, RowView, Unready};
+use crate::{Direction, RowSnapshot, Unready};
 
 /// Absent keys before the first seek. Short statements make none.
 const FIRST_MISSES: u32 = 16;
@@ -32,33 +32,33 @@ struct Gap {
 }
 
 impl Gaps {
-    /// Whether the view is known to have no such row.
+    /// Whether the snapshot is known to have no such row.
     pub(super) fn contains(&self, key: &Bytes) -> bool {
         let gap = key.first_chunk().and_then(|storage| self.storages.get(storage));
         gap.and_then(|gap| gap.span.as_ref()).is_some_and(|span| span.contains(key))
     }
 
-    /// As [`RowView::get`].
+    /// As [`RowSnapshot::get`].
     pub(super) fn get(
         &mut self,
-        view: &dyn RowView,
+        snapshot: &dyn RowSnapshot,
         key: &Bytes,
     ) -> Result<Option<Bytes>, Unready> {
         let Some(storage) = key.first_chunk().filter(|_| self.misses >= FIRST_MISSES) else {
-            return view.get(key).inspect(|value| self.misses += u32::from(value.is_none()));
+            return snapshot.get(key).inspect(|value| self.misses += u32::from(value.is_none()));
         };
         let gap = self.storages.entry(*storage).or_default();
         if gap.span.as_ref().is_some_and(|span| span.contains(key)) {
             gap.is_used = true;
             return Ok(None);
         }
-        let value = view.get(key)?;
+        let value = snapshot.get(key)?;
         gap.misses += u32::from(value.is_none());
         if gap.misses > gap.backoff {
             let backoff = if gap.is_used { 0 } else { (2 * gap.backoff + 1).min(BACKOFF_MAX) };
             let rest = Span { start: key.clone(), end: store::after_prefix(storage) };
             // Rows that cannot be read now may be none that the transaction needs.
-            let next = view.scan(&rest, Direction::Ascending, 1).ok();
+            let next = snapshot.scan(&rest, Direction::Ascending, 1).ok();
             let span = next.map(|mut next| match next.pop() {
                 Some((end, _)) => Span { end, ..rest },
                 None => rest,

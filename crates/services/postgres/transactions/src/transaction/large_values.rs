@@ -14,7 +14,7 @@ const RESERVED_BYTES_MAX: usize = 1 << 30;
 impl Transaction {
     /// Whether values of the row with this key may lie apart.
     pub fn keeps_apart(&self, row: &[u8]) -> bool {
-        self.view.feature_level() >= PIECES_LEVEL
+        self.snapshot.feature_level() >= PIECES_LEVEL
             && !self.local.contains(&storage_of(row))
             && row.len() + PIECE_KEY_BYTES <= KEY_BYTES_MAX
     }
@@ -56,9 +56,9 @@ impl Transaction {
         if whole.len() == value.bytes() { Ok(whole.into()) } else { Err(damaged()) }
     }
 
-    /// Unless the row still refers to the value, others have written it, and the view is newer.
+    /// Unless the row still refers to the value, others have written it, and the snapshot is newer.
     fn why_missing(&self, row: &[u8], value: LargeValue) -> Result<Unready, Unready> {
-        let (stored, reference) = (self.view.get(row)?.unwrap_or_default(), value.encode());
+        let (stored, reference) = (self.snapshot.get(row)?.unwrap_or_default(), value.encode());
         let refers = stored.windows(reference.len()).any(|part| part == reference);
         Ok(if refers { damaged() } else { Unready::Missed })
     }

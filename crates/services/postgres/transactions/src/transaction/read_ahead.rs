@@ -1,8 +1,8 @@
 //! Read-ahead: committed rows that one scan has fetched, for gets that will follow. Rows at
-//! another member are announced instead, and their view keeps them.
+//! another member are announced instead, and their snapshot keeps them.
 //!
 //! Invariant: it changes neither what a get returns nor what the commit checks. Own writes still
-//! come first, and the rows count only in the view that they were read from.
+//! come first, and the rows count only in the snapshot that they were read from.
 
 use std::sync::{Arc, Weak};
 
@@ -12,10 +12,10 @@ use sql_rows::Span;
 use super::Transaction;
 use crate::long_row::without_pieces;
 use crate::reserved_rows::storage_of;
-use crate::{Direction, Row, RowView, Unready};
+use crate::{Direction, Row, RowSnapshot, Unready};
 
 pub struct ReadAhead {
-    view: Weak<dyn RowView>,
+    snapshot: Weak<dyn RowSnapshot>,
     /// Ascending.
     rows: Vec<Row>,
 }
@@ -31,33 +31,33 @@ impl Transaction {
     /// The first `limit` committed rows of a span. `None` if some cannot be read now: these may be
     /// none that the transaction needs.
     pub fn read_ahead(&self, span: &Span, limit: usize) -> Option<ReadAhead> {
-        let rows = self.view.scan(span, Direction::Ascending, limit).ok()?;
-        Some(ReadAhead { view: Arc::downgrade(&self.view), rows })
+        let rows = self.snapshot.scan(span, Direction::Ascending, limit).ok()?;
+        Some(ReadAhead { snapshot: Arc::downgrade(&self.snapshot), rows })
     }
 
     /// Whether a storage has rows at another member.
     pub fn is_remote(&self, storage: u32) -> bool {
-        self.has_remote() && self.view.is_remote(Some(&Span::prefix(&storage.to_be_bytes())))
+        self.has_remote() && self.snapshot.is_remote(Some(&Span::prefix(&storage.to_be_bytes())))
     }
 
     /// Whether any rows are at another member. If not, nothing is worth announcing.
     pub fn has_remote(&self) -> bool {
-        self.view.is_remote(None)
+        self.snapshot.is_remote(None)
     }
 
-    /// See [`RowView::check_thread`].
+    /// See [`RowSnapshot::check_thread`].
     pub fn check_thread(&self, key: &[u8]) -> Result<(), Unready> {
-        self.view.check_thread(Some(key))
+        self.snapshot.check_thread(Some(key))
     }
 
-    /// See [`RowView::prefetch`].
+    /// See [`RowSnapshot::prefetch`].
     pub fn prefetch(&self, mut spans: Vec<Span>, direction: Direction, limit: usize) {
         spans.retain(|span| self.new_storages.binary_search(&storage_of(&span.start)).is_err());
         spans.retain(|span| !span.is_key() || !self.gaps.contains(&span.start));
         for span in spans.iter_mut().filter(|span| !span.is_key()) {
             *span = without_pieces(span);
         }
-        self.view.prefetch(&spans, direction, limit);
+        self.snapshot.prefetch(&spans, direction, limit);
     }
 
     /// Announces gets of these keys.
@@ -67,9 +67,9 @@ impl Transaction {
         }
     }
 
-    /// Saves the next get its lookup in the view, if the row was read ahead.
+    /// Saves the next get its lookup in the snapshot, if the row was read ahead.
     pub fn prepare_get(&mut self, key: &[u8], ahead: &ReadAhead) {
-        if std::ptr::addr_eq(ahead.view.as_ptr(), Arc::as_ptr(&self.view))
+        if std::ptr::addr_eq(ahead.snapshot.as_ptr(), Arc::as_ptr(&self.snapshot))
             && let Ok(position) = ahead.rows.binary_search_by(|(known, _)| known[..].cmp(key))
         {
             self.last_found = Some(ahead.rows[position].clone());

@@ -73,7 +73,7 @@ impl Transaction {
         let ranges = ranges.filter(|read| !local.contains(&storage_of(&read.span.start)));
         let (mut ranges, rest): (Vec<_>, _) =
             ranges.partition(|read| is_bulk(storage_of(&read.span.start)));
-        let renewed = planted(Bug::ReadsRenewed).then(|| self.view.timestamp());
+        let renewed = planted(Bug::ReadsRenewed).then(|| self.snapshot.timestamp());
         ranges.iter_mut().for_each(|read| read.since = renewed.unwrap_or(read.since));
         let (writes, reads) = (self.writes.freeze(is_bulk), self.key_reads.freeze(is_bulk));
         let keys = Arc::new(BulkKeys { writes, reads, ranges: ranges.clone(), renewed });

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 struct Fixed(BTreeMap<Bytes, Bytes>, Timestamp);
 
-impl RowView for Fixed {
+impl RowSnapshot for Fixed {
     fn timestamp(&self) -> Timestamp {
         self.1
     }
@@ -38,13 +38,13 @@ fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-fn view(at: u64) -> Arc<dyn RowView> {
+fn snapshot(at: u64) -> Arc<dyn RowSnapshot> {
     let rows = ["a", "b", "c"].map(|key| (bytes(key), bytes("old")));
     Arc::new(Fixed(rows.into(), Timestamp(at)))
 }
 
 fn transaction() -> Transaction {
-    Transaction::new(view(7))
+    Transaction::new(snapshot(7))
 }
 
 fn read(span: Span, since: u64) -> Read {
@@ -160,7 +160,7 @@ fn scans_of_any_length_see_what_was_written() {
 #[test]
 fn a_scan_asks_for_no_more_rows_because_of_own_writes_behind_them() {
     struct Wanted(AtomicUsize);
-    impl RowView for Wanted {
+    impl RowSnapshot for Wanted {
         fn timestamp(&self) -> Timestamp {
             Timestamp(7)
         }
@@ -182,13 +182,13 @@ fn a_scan_asks_for_no_more_rows_because_of_own_writes_behind_them() {
             Err(Unready::Unsettled)
         }
     }
-    let view = Arc::new(Wanted(AtomicUsize::new(0)));
-    let mut transaction = Transaction::new(view.clone());
+    let snapshot = Arc::new(Wanted(AtomicUsize::new(0)));
+    let mut transaction = Transaction::new(snapshot.clone());
     (0..1000_u32).for_each(|row| transaction.put(row.to_be_bytes().to_vec().into(), bytes("")));
     let all = Span { start: Bytes::new(), end: bytes("z") };
     let first = transaction.scan(&all, Direction::Ascending, 2, Check::Never);
     assert_eq!(first.map(|rows| rows.len()), Ok(2));
-    assert_eq!(view.0.load(Relaxed), 2);
+    assert_eq!(snapshot.0.load(Relaxed), 2);
 }
 
 #[test]
@@ -211,10 +211,10 @@ fn a_savepoint_takes_back_writes_but_no_reads() {
     assert_eq!(commit.writes.len(), 1);
 }
 
-/// A view whose members can read long rows.
+/// A snapshot whose members can read long rows.
 struct Current(Fixed);
 
-impl RowView for Current {
+impl RowSnapshot for Current {
     fn timestamp(&self) -> Timestamp {
         self.0.timestamp()
     }
@@ -290,18 +290,18 @@ fn rows_have_no_pieces_while_older_members_read_them() {
 fn a_commit_comes_after_a_read_that_an_earlier_one_covers() {
     let mut transaction = transaction();
     transaction.get(&bytes("a"), Check::AtCommit).expect("it is there");
-    transaction.set_view(view(9));
+    transaction.set_snapshot(snapshot(9));
     transaction.get(&bytes("a"), Check::AtCommit).expect("it is there");
     let commit = transaction.commit();
     assert_eq!(commit.reads[0], read(Span::key(&bytes("a")), 7));
     assert_eq!(commit.start(), Timestamp(9));
 }
 
-/// Trap: the view that stands for rows that cannot be read has no real timestamp.
+/// Trap: the snapshot that stands for rows that cannot be read has no real timestamp.
 #[test]
 fn a_read_that_fails_is_not_checked() {
     struct Broken;
-    impl RowView for Broken {
+    impl RowSnapshot for Broken {
         fn timestamp(&self) -> Timestamp {
             Timestamp(u64::MAX)
         }
@@ -323,7 +323,7 @@ fn a_read_that_fails_is_not_checked() {
         }
     }
     let mut transaction = transaction();
-    transaction.set_view(Arc::new(Broken));
+    transaction.set_snapshot(Arc::new(Broken));
     let all = Span { start: bytes("a"), end: bytes("z") };
     transaction.get(&bytes("a"), Check::AtCommit).expect_err("it cannot be read");
     transaction.scan(&all, Direction::Ascending, 1, Check::AtCommit).expect_err("nor these");
@@ -331,20 +331,20 @@ fn a_read_that_fails_is_not_checked() {
 }
 
 #[test]
-fn a_row_is_read_again_in_a_new_view() {
+fn a_row_is_read_again_in_a_new_snapshot() {
     let mut transaction = transaction();
     assert_eq!(transaction.get(&bytes("a"), Check::Never), Ok(Some(bytes("old"))));
-    transaction.set_view(Arc::new(Fixed([(bytes("a"), bytes("new"))].into(), Timestamp(8))));
+    transaction.set_snapshot(Arc::new(Fixed([(bytes("a"), bytes("new"))].into(), Timestamp(8))));
     assert_eq!(transaction.get(&bytes("a"), Check::Never), Ok(Some(bytes("new"))));
     transaction.get(&bytes("a"), Check::AtCommit).expect("it is known");
     assert_eq!(transaction.commit().reads, [read(Span::key(&bytes("a")), 8)]);
 }
 
 #[test]
-fn each_read_is_checked_since_the_view_that_it_used() {
+fn each_read_is_checked_since_the_snapshot_that_it_used() {
     let mut transaction = transaction();
     transaction.get(&bytes("a"), Check::AtCommit).expect("it is there");
-    transaction.set_view(view(9));
+    transaction.set_snapshot(snapshot(9));
     transaction.get(&bytes("a"), Check::AtCommit).expect("it is there");
     transaction.get(&bytes("b"), Check::AtCommit).expect("it is there");
     let [first, second] = ["a", "b"].map(|key| Span::key(&bytes(key)));

@@ -16,8 +16,8 @@ use clocks::GroupId;
 use sql_rows::limits::MOVES_LEVEL;
 use sql_rows::{Command, Holder, Outcome, Reader, RowCount, ShardCommand, Span, Timestamp};
 use sql_transactions::{
-    Action, Check, Direction, LONG_ROWS_LEVEL, LockTable, Route, Routes, Row, RowView, Savepoint,
-    ShardMover, Transaction, TwoPhaseCommit, Unready, Verdict,
+    Action, Check, Direction, LONG_ROWS_LEVEL, LockTable, Route, Routes, Row, RowSnapshot,
+    Savepoint, ShardMover, Transaction, TwoPhaseCommit, Unready, Verdict,
 };
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -40,20 +40,20 @@ fn scripts() {
 }
 
 /// All rows at one timestamp.
-struct View {
+struct Snapshot {
     at: Timestamp,
     readers: BTreeMap<GroupId, Reader>,
     routes: Routes,
 }
 
-impl View {
+impl Snapshot {
     fn reader(&self, route: Route) -> Result<&Reader, Unready> {
         let Route::In(group) = route else { return Err(Unready::Unsettled) };
         Ok(&self.readers[&group])
     }
 }
 
-impl RowView for View {
+impl RowSnapshot for Snapshot {
     fn timestamp(&self) -> Timestamp {
         self.at
     }
@@ -121,14 +121,14 @@ impl World {
         self.groups.get_mut(&group).expect("it exists").enter(command)
     }
 
-    fn view(&mut self) -> Arc<View> {
+    fn snapshot(&mut self) -> Arc<Snapshot> {
         let clock = |group: &Group| group.reader(0).clock();
         let at = self.groups.values().map(clock).max().expect("there are groups");
         for group in GROUPS {
             self.enter(group, &Command::Advance(at));
         }
         let readers = self.groups.iter().map(|(id, group)| (*id, group.reader(0))).collect();
-        Arc::new(View { at, readers, routes: self.routes.clone() })
+        Arc::new(Snapshot { at, readers, routes: self.routes.clone() })
     }
 
     /// Returns what the groups answer, and how the commit has ended.
@@ -187,7 +187,7 @@ impl goldenscript::Runner for World {
         let row = arguments.next_pos().unwrap_or_default();
         match command.name.as_str() {
             "begin" => {
-                let transaction = Transaction::new(self.view());
+                let transaction = Transaction::new(self.snapshot());
                 self.open.insert(number, (transaction, Savepoint::default()));
                 return Ok(String::new());
             }

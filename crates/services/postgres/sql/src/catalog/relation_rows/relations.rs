@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_rows::RowCount;
-use sql_transactions::RowView;
+use sql_transactions::RowSnapshot;
 use sql_types::value::data_type::{self, DataType, builtin, element_of, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::Forms;
@@ -23,8 +23,8 @@ use crate::outcome::Result;
 pub(super) const PG_CLASS: u32 = 1259;
 
 pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
-    let (view, forms) = (context.transaction()?.view(), context.forms());
-    view.check_thread(None)?;
+    let (snapshot, forms) = (context.transaction()?.snapshot(), context.forms());
+    snapshot.check_thread(None)?;
     for relation in system::relations(table.version) {
         if !table.wanted.has_object(relation.oid, &relation.name)
             || !table.wanted.has("reltype", data_type::row_type(relation.oid))
@@ -54,12 +54,12 @@ pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Tabl
     for relation in table.wanted.relations(catalog) {
         if table.wanted.has_object(relation.oid, &relation.name) {
             let (is_referred, rows) =
-                (referred.contains(&relation.oid), tuples(&*view, catalog, relation));
+                (referred.contains(&relation.oid), tuples(&*snapshot, catalog, relation));
             class(catalog, relation, is_referred, rows, &forms, table);
         }
         for index in &relation.indexes {
             if table.wanted.has_object(index.oid, &index.name) && table.wanted.has("reltype", 0) {
-                index_class(relation, index, entries(&*view, relation, index), table);
+                index_class(relation, index, entries(&*snapshot, relation, index), table);
             }
         }
     }
@@ -67,22 +67,22 @@ pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Tabl
 }
 
 /// The committed rows. `None` if they are out of reach, which must not stop a query of the catalog.
-pub(super) fn size(view: &dyn RowView, relation: &Relation) -> Option<RowCount> {
+pub(super) fn size(snapshot: &dyn RowSnapshot, relation: &Relation) -> Option<RowCount> {
     let holds_rows = relation.has_rows() && relation.partitioning.is_none();
-    holds_rows.then(|| view.count(relation.storage).ok()).flatten()
+    holds_rows.then(|| snapshot.count(relation.storage).ok()).flatten()
 }
 
 /// Of a partitioned table, those of its partitions.
-fn tuples(view: &dyn RowView, catalog: &Catalog, relation: &Arc<Relation>) -> Option<u64> {
+fn tuples(snapshot: &dyn RowSnapshot, catalog: &Catalog, relation: &Arc<Relation>) -> Option<u64> {
     let leaves = crate::partitions::leaves(catalog, relation);
-    leaves.iter().map(|leaf| Some(size(view, leaf)?.rows)).sum()
+    leaves.iter().map(|leaf| Some(size(snapshot, leaf)?.rows)).sum()
 }
 
 /// The rows that an index covers.
-fn entries(view: &dyn RowView, relation: &Relation, index: &Index) -> Option<u64> {
-    let rows = size(view, relation)?.rows;
+fn entries(snapshot: &dyn RowSnapshot, relation: &Relation, index: &Index) -> Option<u64> {
+    let rows = size(snapshot, relation)?.rows;
     match index.predicate {
-        Some(_) => Some(view.count(index.storage).ok()?.rows.min(rows)),
+        Some(_) => Some(snapshot.count(index.storage).ok()?.rows.min(rows)),
         None => Some(rows),
     }
 }

@@ -18,8 +18,8 @@ use crate::statistics::{RelationCounts, Report, StatisticsRequest};
 /// Of `pg_stat_user_tables`.
 pub(super) fn tables(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     let report = context.gather(StatisticsRequest::Relations { database: catalog.database })?;
-    let view = context.transaction()?.view();
-    view.check_thread(None)?;
+    let snapshot = context.transaction()?.snapshot();
+    snapshot.check_thread(None)?;
     for relation in catalog.relations.values().filter(|relation| relation.has_rows()) {
         let (own, mut indexes) = (counts_of(&report, relation.oid), RelationCounts::default());
         relation.indexes.iter().for_each(|index| indexes.add(&counts_of(&report, index.oid)));
@@ -32,7 +32,7 @@ pub(super) fn tables(context: &mut Context, catalog: &Catalog, table: &mut Table
             ("n_tup_ins", count(own.inserted)),
             ("n_tup_upd", count(own.updated)),
             ("n_tup_del", count(own.deleted)),
-            ("n_live_tup", count(size(&*view, relation).map_or(0, |size| size.rows))),
+            ("n_live_tup", count(size(&*snapshot, relation).map_or(0, |size| size.rows))),
         ];
         table.add(&[&names(catalog, relation)[..], &counts].concat());
     }

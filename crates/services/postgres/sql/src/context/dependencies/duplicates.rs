@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::{Intent, StagedKey};
-use sql_transactions::{KeyStream, RowView};
+use sql_transactions::{KeyStream, RowSnapshot};
 
 use crate::catalog::Relation;
 use crate::context::Context;
@@ -16,8 +16,8 @@ use crate::write::TableWriter;
 /// Of one transaction.
 #[derive(Default)]
 pub(super) struct NewKeys {
-    /// The view in which the first one without a lock of its own was inserted.
-    view: Option<Arc<dyn RowView>>,
+    /// The snapshot in which the first one without a lock of its own was inserted.
+    snapshot: Option<Arc<dyn RowSnapshot>>,
     has_unlocked: bool,
     /// A duplicate may be no error, so the client has to retry.
     has_upserts: bool,
@@ -36,8 +36,8 @@ impl Context {
 
     /// A row gets a unique value that is locked in a list.
     pub(in crate::context) fn note_listed_key(&mut self) -> Result<()> {
-        if self.transaction.dependencies.new_keys.view.is_none() {
-            self.transaction.dependencies.new_keys.view = Some(self.transaction()?.view());
+        if self.transaction.dependencies.new_keys.snapshot.is_none() {
+            self.transaction.dependencies.new_keys.snapshot = Some(self.transaction()?.snapshot());
         }
         Ok(())
     }
@@ -79,7 +79,7 @@ impl Context {
         if let Some(held) = self.transaction.held.get(key) {
             return held.free_at.map_or(Ok(false), |at| self.is_changed_after(key, at));
         }
-        let Some(earlier) = self.transaction.dependencies.new_keys.view.clone() else {
+        let Some(earlier) = self.transaction.dependencies.new_keys.snapshot.clone() else {
             return Ok(false);
         };
         Ok(self.is_changed_after(key, earlier.timestamp())? && earlier.get(key)?.is_none())

@@ -2,9 +2,9 @@
 //!
 //! The check of a constraint can read more than its lock protects: without an index, the search for
 //! a deleted row's children reads their whole table. The commit depends on all of it, since the
-//! lock may be lost. After a refusal such checks run again, on a new view with the transaction's
-//! writes. If they hold, the same writes are sent with the new reads. After some refusals the host
-//! reserves those rows, so that other writers cannot win each time.
+//! lock may be lost. After a refusal such checks run again, on a new snapshot with the
+//! transaction's writes. If they hold, the same writes are sent with the new reads. After some
+//! refusals the host reserves those rows, so that other writers cannot win each time.
 //!
 //! Invariant: each commit that is sent depends on all that the last run of each check has read.
 
@@ -274,19 +274,19 @@ impl Context {
 
     fn recheck_references(&mut self, references: &mut Vec<References>) -> Result<bool> {
         let mut scanned = 0;
-        for References { children, read, view, .. } in references.iter_mut() {
+        for References { children, read, snapshot, .. } in references.iter_mut() {
             if read.span.start == children.table.storage.to_be_bytes()[..] {
                 scanned += self.transaction()?.count(children.table.storage)?.rows;
-                view.take_if(|_| scanned > SCANNED_CHILDREN);
+                snapshot.take_if(|_| scanned > SCANNED_CHILDREN);
             }
-            if let Some(view) = view
-                && !children.are_all_in(view, self)?
+            if let Some(snapshot) = snapshot
+                && !children.are_all_in(snapshot, self)?
             {
                 return Ok(false);
             }
             read.since = self.seen();
         }
-        references.retain(|one| one.view.is_some());
+        references.retain(|one| one.snapshot.is_some());
         // The transaction would not note a key again that it has read last.
         self.transaction()?.forget_reads_since(Default::default());
         Ok(true)

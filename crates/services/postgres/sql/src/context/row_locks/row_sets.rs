@@ -2,7 +2,7 @@
 //!
 //! Beyond `LOCKED_ROWS` locks, a statement *gathers* its rows and goes on as if it had them. It
 //! takes one lock for each table and mode, which lists them. Only too many for a list become a
-//! range. If a row may have changed before that lock, the statement restarts with a newer view.
+//! range. If a row may have changed before that lock, the statement restarts with a newer snapshot.
 //!
 //! Invariant: no run ends well with gathered rows, unless the transaction has reached a limit.
 //! The commit checks each row in any case.
@@ -32,7 +32,7 @@ const RANGE_FACTOR: usize = 25;
 /// their scattered rows would block whole tables.
 const LISTED_ROWS_MAX: usize = 400_000;
 const SETS_MAX: usize = 4096;
-/// A large statement that finds new rows in so many views locks their whole table …
+/// A large statement that finds new rows in so many snapshots locks their whole table …
 const WIDENING_RESTARTS: u32 = 8;
 /// … and any statement goes on without them after so many.
 const RESTARTS_MAX: u32 = 32;
@@ -369,7 +369,7 @@ impl Context {
     }
 
     fn begin_after_sets(&mut self) -> Result<()> {
-        if self.renew_unused_view() { Err(Need::View.into()) } else { Ok(()) }
+        if self.renew_unused_snapshot() { Err(Need::Snapshot.into()) } else { Ok(()) }
     }
 
     fn take_wanted_sets(&mut self) -> Result<()> {
@@ -386,7 +386,7 @@ impl Context {
         Ok(())
     }
 
-    /// The run has ended for a lock or a newer view. Waits for the same lock count once.
+    /// The run has ended for a lock or a newer snapshot. Waits for the same lock count once.
     pub(in crate::context) fn count_set_restart(&mut self) {
         let (sets, locks) = (&mut self.transaction.row_sets.statement, self.transaction.held.len());
         let is_further = std::mem::replace(&mut sets.locks_at_restart, locks) != locks;

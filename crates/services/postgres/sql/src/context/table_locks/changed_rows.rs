@@ -198,7 +198,7 @@ impl Context {
         }
         locks.restarts += 1;
         let spans = locks.spans();
-        self.renew_unused_view();
+        self.renew_unused_snapshot();
         Err(Need::Reserve(spans).into())
     }
 }

@@ -1,8 +1,8 @@
 //! CREATE DATABASE … TEMPLATE: copies descriptors, rows, index entries and sequences.
 //!
-//! The copy is one transaction that reads one view, so it spills and is staged as any large one.
-//! Writers of the template neither wait nor conflict. Stored bytes are copied under new storages,
-//! and no code of a user runs.
+//! The copy is one transaction that reads one snapshot, so it spills and is staged as any large
+//! one. Writers of the template neither wait nor conflict. Stored bytes are copied under new
+//! storages, and no code of a user runs.
 //!
 //! The database enters the shared list only when the transaction commits ([`register_copy`]).
 //! Each schema change of the cluster writes that list, so a long copy could not depend on it.
@@ -42,10 +42,10 @@ pub(crate) struct DatabaseCopy {
     owner: String,
     options: DatabaseOptions,
     template: u32,
-    /// The template's root in the view that was copied, and that view's timestamp.
+    /// The template's root in the snapshot that was copied, and that snapshot's timestamp.
     root: Root,
     copied_at: Timestamp,
-    /// The commit has asked for a view of its own.
+    /// The commit has asked for a snapshot of its own.
     is_ending: bool,
 }
 
@@ -102,14 +102,14 @@ pub(crate) fn register_copy(context: &mut Context) -> Result<()> {
     let is_first = !std::mem::replace(&mut copy.is_ending, true);
     let copy = copy.clone();
     if is_first {
-        context.renew_view_to_commit();
+        context.renew_snapshot_to_commit();
     }
     let roles = context.roles()?;
     let transaction = context.transaction()?;
     let mut databases = Databases::load(transaction, Check::AtCommit)?;
     // DROP ROLE and a rename of a role depend on the roots of all databases that they know. If one
     // of them commits first, it has changed the template's root; otherwise this write refuses it.
-    let is_unchanged = Root::of(&*transaction.view(), copy.template)? == Some(copy.root);
+    let is_unchanged = Root::of(&*transaction.snapshot(), copy.template)? == Some(copy.root);
     let since = if is_unchanged { transaction.timestamp() } else { copy.copied_at };
     transaction.depend_on(Span::key(&root_key(copy.template)), since);
     copy.root.put(transaction, copy.template);
@@ -226,13 +226,13 @@ fn renumbered(original: &Catalog, database: u32) -> (Catalog, BTreeMap<u32, u32>
     (copy, storages)
 }
 
-/// Counters are asked after the view was taken, so no copied row has a number that comes again.
+/// Counters are asked after the snapshot was taken, so no copied row has a number that comes again.
 fn copy_sequences(context: &mut Context, original: &Catalog, copy: &Catalog) -> Result<()> {
     let relations = original.relations.values();
     let starts = relations.filter_map(|one| Some((one.oid, one.sequence.as_ref()?.start)));
     let starts: Vec<(u32, i64)> = starts.collect();
-    let view = context.transaction()?.timestamp();
-    let is_asked = context.transaction.sequences_asked_at.replace(view) == Some(view);
+    let snapshot = context.transaction()?.timestamp();
+    let is_asked = context.transaction.sequences_asked_at.replace(snapshot) == Some(snapshot);
     for &(oid, start) in &starts {
         let Some(state) = context.sequences.seen(original.cluster_number(oid)).filter(|_| is_asked)
         else {
@@ -266,7 +266,7 @@ fn copy_rows(
                 for piece in if is_table { piece_keys(key, stored)? } else { Vec::new() } {
                     context.charge(CHUNK)?;
                     let transaction = context.transaction()?;
-                    let content = transaction.view().get(&piece)?.ok_or_else(|| {
+                    let content = transaction.snapshot().get(&piece)?.ok_or_else(|| {
                         let message = "a large value is corrupt: some of its pieces are missing";
                         Error::new(state::IO_ERROR, message)
                     })?;

@@ -8,7 +8,7 @@ use mutants::{Assertions, Bug, ShrunkThresholds, Threshold, plant};
 use sql_rows::{Intent, RowCount, Span, Timestamp};
 use sql_transactions::spill::TempSpace;
 use sql_transactions::{
-    Check, Direction, ReadMark, Row, RowView, Savepoint, Snapshot, Transaction, Unready,
+    Check, CursorSnapshot, Direction, ReadMark, Row, RowSnapshot, Savepoint, Transaction, Unready,
 };
 
 const SEEDS: u64 = 40;
@@ -39,7 +39,7 @@ fn key(storage: u32, number: u64) -> Bytes {
 }
 
 /// Has each fifth row.
-struct View(Timestamp);
+struct Snapshot(Timestamp);
 
 fn committed() -> impl Iterator<Item = Row> {
     let keys =
@@ -47,7 +47,7 @@ fn committed() -> impl Iterator<Item = Row> {
     keys.map(|key| (key, Bytes::from_static(b"old")))
 }
 
-impl RowView for View {
+impl RowSnapshot for Snapshot {
     fn timestamp(&self) -> Timestamp {
         self.0
     }
@@ -96,7 +96,7 @@ struct Pair {
     savepoints: Vec<(Savepoint, Writes)>,
     read_marks: Vec<(ReadMark, usize)>,
     earlier: Option<Writes>,
-    snapshot: Option<(Snapshot, Writes)>,
+    snapshot: Option<(CursorSnapshot, Writes)>,
 }
 
 impl Pair {
@@ -146,11 +146,11 @@ impl Pair {
                 self.earlier = Some(self.writes.clone());
             }
             23 => {
-                let snapshot = (self.transaction.snapshot(), self.writes.clone());
+                let snapshot = (self.transaction.cursor_snapshot(), self.writes.clone());
                 self.snapshot = Some(snapshot).filter(|_| step.is_multiple_of(3));
             }
             24 if step.is_multiple_of(2) => {
-                self.transaction.set_view(Arc::new(View(Timestamp(step as u64))));
+                self.transaction.set_snapshot(Arc::new(Snapshot(Timestamp(step as u64))));
             }
             25 => self.read_marks.push((self.transaction.read_mark(), self.reads.len())),
             26 if step.is_multiple_of(2) => {
@@ -171,7 +171,7 @@ impl Pair {
     fn get(&mut self, key: Bytes) -> Result<(), String> {
         let value = |writes: &Writes| match writes.get(&key) {
             Some(written) => Ok(written.clone()),
-            None => View(Timestamp(0)).get(&key),
+            None => Snapshot(Timestamp(0)).get(&key),
         };
         same("get", self.transaction.get(&key, Check::AtCommit), value(&self.writes))?;
         let earlier = value(self.earlier.as_ref().unwrap_or(&self.writes));
@@ -238,7 +238,7 @@ fn compare(seed: u64) -> Result<(), String> {
     let _shrunk = ShrunkThresholds::new(&thresholds.into());
     let mut pair = Pair {
         random: seed,
-        transaction: Transaction::new(Arc::new(View(Timestamp(0)))),
+        transaction: Transaction::new(Arc::new(Snapshot(Timestamp(0)))),
         writes: Writes::new(),
         reads: Vec::new(),
         savepoints: Vec::new(),

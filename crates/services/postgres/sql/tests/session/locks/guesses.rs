@@ -1,4 +1,4 @@
-//! Statements that find their locks in a stale view, which is here the session's last one.
+//! Statements that find their locks in a stale snapshot, which is here the session's last one.
 
 use super::nodes;
 
@@ -21,7 +21,7 @@ fn a_write_asks_for_its_locks_once() {
 }
 
 #[test]
-fn no_result_or_error_comes_from_the_stale_view() {
+fn no_result_or_error_comes_from_the_stale_snapshot() {
     let (_, [mut one, mut other]) = nodes(SCHEMA);
     for (change, statement, answer) in [
         ("insert into t values (3, 'new', 0)", "update t set n = 1 where id = 3", "UPDATE 1"),
@@ -54,7 +54,7 @@ fn the_stale_run_has_no_lasting_effect() {
 }
 
 #[test]
-fn a_statement_neither_waits_for_nor_keeps_a_row_that_only_the_stale_view_leads_to() {
+fn a_statement_neither_waits_for_nor_keeps_a_row_that_only_the_stale_snapshot_leads_to() {
     for statement in
         ["update t set n = 7 where state = 'new'", "select id from t where n = 0 for update"]
     {

@@ -138,14 +138,14 @@ fn a_commit_that_is_sent_again_depends_on_its_new_search() {
 }
 
 #[test]
-fn a_child_that_commits_between_view_and_lock_is_found() {
+fn a_child_that_commits_between_snapshot_and_lock_is_found() {
     let claim = "delete from jobs where id = (select id from jobs limit 1 for update skip locked)";
     for delete in [DELETE, claim] {
         for [mut first, mut second] in clusters(JOBS) {
             works(&mut first, "begin; delete from jobs where id = 5");
             let child = move || works(&mut second, "insert into notes values (9, 1)");
             first.guesses = false;
-            first.after_view = Some(Box::new(child));
+            first.after_snapshot = Some(Box::new(child));
             works(&mut first, &format!("{delete}; commit"));
             run(&mut first, "select id from notes", "id\n2\n3");
         }
@@ -201,13 +201,13 @@ fn an_upsert_that_finds_a_row_after_all_waits_without_its_new_keys() {
 }
 
 #[test]
-fn a_commit_whose_deferred_check_had_an_old_view_reports_its_failure() {
+fn a_commit_whose_deferred_check_had_an_old_snapshot_reports_its_failure() {
     for [mut first, mut second] in clusters(JOBS) {
         works(&mut first, "create table links (job text references jobs (name) deferrable)");
         works(&mut first, "begin; create table other (); set constraints all deferred");
         works(&mut first, "insert into links values (1)");
         let rename = "update jobs set name = 'new' where id = 1";
-        first.after_view = Some(Box::new(move || works(&mut second, rename)));
+        first.after_snapshot = Some(Box::new(move || works(&mut second, rename)));
         let answer = first.query("commit", "");
         assert!(answer.contains("ERROR"), "{answer}");
     }

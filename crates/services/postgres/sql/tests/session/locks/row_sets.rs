@@ -74,12 +74,12 @@ fn a_batch_waits_for_its_last_row_and_commits() {
 }
 
 #[test]
-fn a_row_that_changes_between_view_and_set_is_read_again() {
+fn a_row_that_changes_between_snapshot_and_set_is_read_again() {
     let _shrunk = large_from(5);
     for statement in [ODD, BATCHES[2], BATCHES[3]] {
         for [mut batch, mut other] in clusters(TABLES) {
             works(&mut batch, "begin; update t set n = 1 where id = 2");
-            batch.after_view =
+            batch.after_snapshot =
                 Some(Box::new(move || works(&mut other, "update t set n = 5 where id = 39")));
             works(&mut batch, &format!("{statement}; commit"));
         }

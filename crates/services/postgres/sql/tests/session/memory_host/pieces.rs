@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use sql::stored_tables::PieceCheck;
 use sql_rows::{Timestamp, is_piece};
-use sql_transactions::RowView;
+use sql_transactions::RowSnapshot;
 
-use super::{MemoryHost, View};
+use super::{MemoryHost, Snapshot};
 
 impl MemoryHost {
     /// The keys of the pieces that exist now.
@@ -34,12 +34,13 @@ impl MemoryHost {
     /// The missing and the orphaned pieces of all tables, as the integrity check counts them.
     pub(crate) fn piece_faults(&self) -> (u64, u64) {
         let (store, at) = (self.locks.store.clone(), Timestamp(self.clock()));
-        let view: Arc<dyn RowView> = Arc::new(View { store, at, blockers: Arc::default() });
+        let snapshot: Arc<dyn RowSnapshot> =
+            Arc::new(Snapshot { store, at, blockers: Arc::default() });
         let mut faults = (0, 0);
-        for table in sql::stored_tables::table_integrity(&view).unwrap() {
+        for table in sql::stored_tables::table_integrity(&snapshot).unwrap() {
             let mut check = PieceCheck::new(table.storage);
             while !check.is_done() {
-                check = check.step(&view).unwrap();
+                check = check.step(&snapshot).unwrap();
             }
             faults = (faults.0 + check.missing, faults.1 + check.orphaned);
         }

@@ -1,12 +1,13 @@
-//! Snapshot View: the rows of all groups at one timestamp, for as long as a transaction needs them.
+//! Cluster snapshot: the rows of all groups at one timestamp, for as long as a transaction needs
+//! them.
 //!
 //! A snapshot of the engine keeps deleted data on disk. So a long transaction does not hold one: it
 //! opens another after a while, and reads older versions there. Invariant: all reads give the rows
 //! of the same timestamp. Where a group could still commit at that timestamp, the read fails, and
-//! the view notes what has to be settled first.
+//! the snapshot notes what has to be settled first.
 //!
-//! A group that did not answer when the view was opened may have committed something since that
-//! has to be seen. So the view never reads from it.
+//! A group that did not answer when the snapshot was opened may have committed something since that
+//! has to be seen. So the snapshot never reads from it.
 //!
 //! A group without a copy here is opened by its first read (`snapshots`), and announced reads go to
 //! it in batches (`prefetch`).
@@ -21,7 +22,7 @@ use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
 use prefetch::{Announced, Count};
 use sql_rows::{PackedRows, ReadError, Reader, RowCount, Span, Timestamp, is_shared, wanted};
-use sql_transactions::{Direction, Route, Row, RowView, Unready};
+use sql_transactions::{Direction, Route, Row, RowSnapshot, Unready};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -32,14 +33,15 @@ use waiting::may_wait;
 /// What an error of this member's engine begins with if a file is damaged.
 const DAMAGED: &str = "damaged data: ";
 
-pub struct SnapshotView {
+pub struct ClusterSnapshot {
     host: SharedHost,
     tables: Arc<Tables>,
     moment: Moment,
     /// Groups that did not answer.
     missing: BTreeSet<GroupId>,
     /// Groups that have held a transaction which a missing one decides. Others may have been told
-    /// of its commit before the view was opened, though it is later than the view's timestamp.
+    /// of its commit before the snapshot was opened, though it is later than the snapshot's
+    /// timestamp.
     doubtful: Mutex<BTreeSet<GroupId>>,
     /// The snapshots that are in use, and since when.
     open: Mutex<Option<(Monotonic, Arc<Snapshots>)>>,
@@ -53,16 +55,16 @@ pub struct SnapshotView {
     announced: Mutex<Announced>,
 }
 
-impl SnapshotView {
+impl ClusterSnapshot {
     /// The rows as of the engine's last write.
     pub(crate) fn new(
         host: &SharedHost,
         tables: &Arc<Tables>,
         (snapshots, missing): (Snapshots, BTreeSet<GroupId>),
         wait_reason: &LastWaitReason,
-    ) -> Result<SnapshotView, StoreFailure> {
+    ) -> Result<ClusterSnapshot, StoreFailure> {
         let moment = Moment::newest(snapshots.clocks())?;
-        Ok(SnapshotView::at(host, tables, moment, (snapshots, missing), wait_reason))
+        Ok(ClusterSnapshot::at(host, tables, moment, (snapshots, missing), wait_reason))
     }
 
     pub(crate) fn at(
@@ -71,9 +73,9 @@ impl SnapshotView {
         moment: Moment,
         (snapshots, missing): (Snapshots, BTreeSet<GroupId>),
         wait_reason: &LastWaitReason,
-    ) -> SnapshotView {
+    ) -> ClusterSnapshot {
         let has_remote = snapshots.groups().any(|group| snapshots.is_remote(&**host, group));
-        SnapshotView {
+        ClusterSnapshot {
             host: Arc::clone(host),
             tables: Arc::clone(tables),
             moment,
@@ -88,9 +90,12 @@ impl SnapshotView {
         }
     }
 
-    /// The same view at an earlier timestamp, if that can still be read. It has not read yet, and
-    /// all its groups are open.
-    pub(crate) fn back_to(mut self, at: Timestamp) -> Result<Option<SnapshotView>, StoreFailure> {
+    /// The same snapshot at an earlier timestamp, if that can still be read. It has not read yet,
+    /// and all its groups are open.
+    pub(crate) fn back_to(
+        mut self,
+        at: Timestamp,
+    ) -> Result<Option<ClusterSnapshot>, StoreFailure> {
         let (_, snapshots) = lock(&self.open).clone().expect("a new view has its snapshots");
         if at > self.moment.timestamp || at < snapshots.readers[0].1.horizon() {
             return Ok(None);
@@ -99,7 +104,7 @@ impl SnapshotView {
         Ok(Some(self))
     }
 
-    /// The timestamp at which a row is read. A hold keeps only the view's own one.
+    /// The timestamp at which a row is read. A hold keeps only the snapshot's own one.
     fn moment_of(&self, key: &[u8], reader: &Reader) -> Timestamp {
         self.least_moment(key).max(reader.horizon()).min(self.moment.timestamp)
     }
@@ -220,7 +225,7 @@ impl SnapshotView {
         Err(self.met(wait_reason))
     }
 
-    /// Whether the group may have learnt since of a commit that the view lacks.
+    /// Whether the group may have learnt since of a commit that the snapshot lacks.
     fn is_outdated(&self, group: GroupId, reader: &Reader) -> bool {
         reader.clock() > self.moment.timestamp && lock(&self.doubtful).contains(&group)
     }
@@ -283,7 +288,7 @@ impl<'a> Rows<'a> {
     }
 }
 
-impl SnapshotView {
+impl ClusterSnapshot {
     /// Reads so that the session's memory grows by the rows alone. A remote reader keeps more.
     fn own<T>(
         &self,
@@ -335,7 +340,7 @@ impl SnapshotView {
     }
 }
 
-impl RowView for SnapshotView {
+impl RowSnapshot for ClusterSnapshot {
     fn timestamp(&self) -> Timestamp {
         self.moment.timestamp
     }

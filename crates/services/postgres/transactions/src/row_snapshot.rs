@@ -1,4 +1,4 @@
-//! `RowView`: the committed rows at one moment.
+//! `RowSnapshot`: the committed rows at one moment.
 
 use bytes::Bytes;
 use sql_rows::{PackedRows, RowCount, Span, Timestamp};
@@ -8,12 +8,12 @@ pub use sql_rows::{Direction, Row};
 /// Why a row cannot be read now. The statement is undone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unready {
-    /// The versions at the view's timestamp are gone: the transaction is open for too long.
+    /// The versions at the snapshot's timestamp are gone: the transaction is open for too long.
     TooOld,
     /// Another transaction or a move of rows has to end first. The host knows which, and the
     /// statement runs again then.
     Unsettled,
-    /// The rows' group was out of reach when the view was made. The transaction has to restart.
+    /// The rows' group was out of reach when the snapshot was made. The transaction has to restart.
     Missed,
     /// The rows are at another member, and this thread may not wait for it. The statement runs
     /// again on one that may.
@@ -23,7 +23,7 @@ pub enum Unready {
 }
 
 /// Committed rows at one [`Timestamp`], whatever is committed later.
-pub trait RowView: Send + Sync {
+pub trait RowSnapshot: Send + Sync {
     fn timestamp(&self) -> Timestamp;
 
     /// All members can read what this feature level allows to write.
@@ -31,8 +31,8 @@ pub trait RowView: Send + Sync {
         3
     }
 
-    /// Shared rows, such as definitions, are in this view what they were at that timestamp. So two
-    /// views with the same answer have the same ones. `None` if that is not known.
+    /// Shared rows, such as definitions, are in this snapshot what they were at that timestamp. So
+    /// two snapshots with the same answer have the same ones. `None` if that is not known.
     fn shared_since(&self) -> Option<Timestamp> {
         None
     }
@@ -40,10 +40,11 @@ pub trait RowView: Send + Sync {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready>;
 
     /// The first `limit` rows of `span` in this direction. Fewer mean that there are no more.
-    /// Pieces (`sql_rows::is_piece`) are no rows: only [`RowView::get`] reads them.
+    /// Pieces (`sql_rows::is_piece`) are no rows: only [`RowSnapshot::get`] reads them.
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready>;
 
-    /// The same in one buffer. A view of the engine overrides this, and allocates nothing per row.
+    /// The same in one buffer. A snapshot of the engine overrides this, and allocates nothing per
+    /// row.
     fn scan_packed(
         &self,
         span: &Span,
@@ -59,8 +60,8 @@ pub trait RowView: Send + Sync {
         false
     }
 
-    /// Must come before the host is asked whether a row was written after the view. Without a key,
-    /// it comes before reads whose errors are ignored. It fails only with [`Unready::Remote`].
+    /// Must come before the host is asked whether a row was written after the snapshot. Without a
+    /// key, it comes before reads whose errors are ignored. It fails only with [`Unready::Remote`].
     fn check_thread(&self, _key: Option<&[u8]>) -> Result<(), Unready> {
         Ok(())
     }
@@ -78,7 +79,7 @@ pub trait RowView: Send + Sync {
     /// Cuts a span where its rows change groups, with the number of each group.
     fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready>;
 
-    /// Number and size of a storage's rows. May be newer than the view's timestamp.
+    /// Number and size of a storage's rows. May be newer than the snapshot's timestamp.
     fn count(&self, storage: u32) -> Result<RowCount, Unready>;
 
     /// The same for the planner, which can do with a count that is some seconds old.
@@ -86,7 +87,7 @@ pub trait RowView: Send + Sync {
         self.count(storage)
     }
 
-    /// The count of its rows in one group. A view of several groups overrides this.
+    /// The count of its rows in one group. A snapshot of several groups overrides this.
     fn count_in(&self, _group: u32, storage: u32) -> Result<RowCount, Unready> {
         self.count(storage)
     }

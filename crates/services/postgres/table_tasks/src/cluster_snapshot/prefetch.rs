@@ -1,9 +1,9 @@
-//! Prefetch: asks remote groups for the rows that a view is about to read, all groups at once.
+//! Prefetch: asks remote groups for the rows that a snapshot is about to read, all groups at once.
 //!
 //! Invariant: it changes no result, and fails no statement. The reads that follow go the usual way,
 //! and find their records in the snapshots of those groups (`peer::RemoteCopy`).
 
-use super::{Rows, SnapshotView};
+use super::{ClusterSnapshot, Rows};
 use crate::limits::{KEPT_ANNOUNCEMENTS, LONG_SCAN_ROWS, PREFETCHED_RANGES, STEADY_ROWS};
 use crate::lock;
 use crate::snapshots::{LateGroup, Snapshots};
@@ -22,7 +22,7 @@ type ByGroup = BTreeMap<GroupId, Vec<Wanted>>;
 pub(super) struct Announced {
     /// The last announcements. A snapshot may end before their rows are read.
     last: VecDeque<ByGroup>,
-    /// Groups that were not asked, since they have not reached the view's timestamp.
+    /// Groups that were not asked, since they have not reached the snapshot's timestamp.
     lagging: BTreeSet<GroupId>,
     /// The shared readers that have got the last announcements too.
     told: BTreeMap<GroupId, Weak<Reader>>,
@@ -41,7 +41,7 @@ pub(super) enum Count {
     Recent,
 }
 
-impl SnapshotView {
+impl ClusterSnapshot {
     /// By the routes that were known last, so that it opens nothing.
     pub(super) fn has_remote_rows(&self, span: &Span) -> bool {
         let (Some(routes), engine) = (self.tables.routes(), self.host.engine()) else {
@@ -79,7 +79,7 @@ impl SnapshotView {
         snapshots.prefetch(&*self.host, group, wanted);
     }
 
-    /// See `RowView::prefetch`.
+    /// See `RowSnapshot::prefetch`.
     pub(super) fn announce_many(&self, spans: &[Span], direction: Direction, limit: usize) {
         let Ok(snapshots) = self.snapshots() else { return };
         let (mut all, mut lagging) = (ByGroup::new(), BTreeSet::new());
