@@ -21,6 +21,7 @@ mod reachable_pages;
 mod source_tree;
 #[cfg(test)]
 mod tests;
+mod vocabulary;
 
 use std::fmt;
 use std::path::Path;
@@ -85,6 +86,7 @@ fn check(tree: &SourceTree) -> Vec<Violation> {
     violations.extend(build_settings::check(tree));
     violations.extend(harness_imports::check(tree));
     violations.extend(names::check(tree));
+    violations.extend(vocabulary::check(tree));
     violations.extend(lengths::check(tree));
     violations.extend(dead_files::check(tree));
     violations.extend(documents::check(tree));

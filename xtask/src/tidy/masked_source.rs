@@ -5,7 +5,22 @@
 
 /// Blanks comments, strings and character literals; keeps line breaks.
 pub(crate) fn mask(source: &str) -> String {
-    let mut masker = Masker { rest: source, output: String::with_capacity(source.len()) };
+    masked(source, Comments::Blanked)
+}
+
+/// Blanks only strings and character literals.
+pub(crate) fn mask_literals(source: &str) -> String {
+    masked(source, Comments::Kept)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Comments {
+    Blanked,
+    Kept,
+}
+
+fn masked(source: &str, comments: Comments) -> String {
+    let mut masker = Masker { rest: source, output: String::with_capacity(source.len()), comments };
     while !masker.rest.is_empty() {
         masker.step();
     }
@@ -15,15 +30,16 @@ pub(crate) fn mask(source: &str) -> String {
 struct Masker<'a> {
     rest: &'a str,
     output: String,
+    comments: Comments,
 }
 
 impl Masker<'_> {
     fn step(&mut self) {
         if self.rest.starts_with("//") {
             let end = self.rest.find('\n').unwrap_or(self.rest.len());
-            self.blank(end);
+            self.comment(end);
         } else if self.rest.starts_with("/*") {
-            self.blank(block_comment_length(self.rest));
+            self.comment(block_comment_length(self.rest));
         } else if let Some(length) = raw_string_length(self.rest, self.output.chars().last()) {
             self.blank(length);
         } else if self.rest.starts_with('"') {
@@ -31,10 +47,17 @@ impl Masker<'_> {
         } else if let Some(length) = character_length(self.rest) {
             self.blank(length);
         } else {
-            let length = self.rest.chars().next().map_or(0, char::len_utf8);
-            self.output.push_str(&self.rest[..length]);
-            self.rest = &self.rest[length..];
+            self.keep(self.rest.chars().next().map_or(0, char::len_utf8));
         }
+    }
+
+    fn comment(&mut self, length: usize) {
+        if self.comments == Comments::Kept { self.keep(length) } else { self.blank(length) }
+    }
+
+    fn keep(&mut self, length: usize) {
+        self.output.push_str(&self.rest[..length]);
+        self.rest = &self.rest[length..];
     }
 
     fn blank(&mut self, length: usize) {

@@ -117,6 +117,24 @@ fn a_folder_with_too_many_files_is_found() {
 }
 
 #[test]
+fn a_private_word_is_found_in_names_comments_and_pages() {
+    let (fixture, path) = (Fixture::new("words"), "crates/clocks/src/public.rs");
+    for code in ["struct MoveErrand;", "const SQL_PATIENCE: u8 = 1;", "// anew", "trait RowView {}"]
+    {
+        fixture.write(path, &format!("//! Public.\n{code}\n"));
+        fixture.expect(&[&format!("private-word {path}")]);
+    }
+    let allowed = "//! On arrival it renews, indeed.\nconst STORED: &str = \"patience_ms\";\n";
+    fixture.write(path, &format!("{allowed}fn led_anew() {{}}\n"));
+    fixture.expect(&[]);
+    fixture.write("crates/clocks/README.md", "A distant node is no obstacle.\n");
+    fixture.write("crates/clocks/upkeep.txt", "");
+    let found = fixture.violations().into_iter().filter(|it| it.starts_with("private-word"));
+    let paths = ["crates/clocks/README.md", "crates/clocks/upkeep.txt"];
+    assert_eq!(found.collect::<Vec<_>>(), paths.map(|path| format!("private-word {path}")));
+}
+
+#[test]
 fn an_import_that_breaks_a_layer_rule_is_found() {
     const CRATES: [(&str, &str); 13] = [
         ("core/consensus", "core"),
