@@ -1,7 +1,7 @@
 //! Runs `quorate chaos` with every fault, once more with load on each other service, in
 //! regions, and with `--etcd-binary` against etcd.
 //!
-//! `crates/quorate/tests/processes/chaos.rs` shows that it fails for a broken build.
+//! `crates/quorate/tests/processes/faults/chaos.rs` shows that it fails for a broken build.
 
 use std::path::Path;
 use std::process::Command;

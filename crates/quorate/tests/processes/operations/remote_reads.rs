@@ -9,7 +9,7 @@ use local_cluster::LocalCluster;
 use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan::{self, MemberAddresses};
 
-use crate::metrics::scrape;
+use crate::monitoring::metrics::scrape;
 use crate::plain_clients::ask_redis;
 use crate::running::{Scratch, TIMEOUT, talk};
 use crate::sql_session::SqlSession;

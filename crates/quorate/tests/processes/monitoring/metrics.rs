@@ -102,7 +102,7 @@ fn check_histogram(family: &Family) {
 
 /// Name → type of the metrics that docs/reference/metrics.md lists.
 fn documented() -> BTreeMap<String, String> {
-    let document = include_str!("../../../../docs/reference/metrics.md");
+    let document = include_str!("../../../../../docs/reference/metrics.md");
     let (_, section) = document.split_once("\n## Metrics\n").expect("a section on metrics");
     let (section, _) = section.split_once("\n## ").expect("it is not the last one");
     let rows = section.lines().filter_map(|line| line.strip_prefix("| `quorate_"));
