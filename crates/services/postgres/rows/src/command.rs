@@ -6,7 +6,7 @@ use crate::fence::RepairCommand;
 use crate::limits::{LEVEL_4_STORAGE, PIECES_LEVEL, REPAIR_LEVEL, STAGES_LEVEL};
 use crate::piece::is_piece;
 use crate::reservations::Reservation;
-use crate::shard_command::ShardCommand;
+use crate::shards::shard_command::ShardCommand;
 use crate::span::Span;
 use crate::stages::{StageCommand, StageHolder};
 use bytes::{BufMut, Bytes, BytesMut};

@@ -4,8 +4,8 @@
 //! the horizon has passed those, it looks at all rows of the storage. Rows that were deleted or
 //! written again since have no place in the feed. One such look finds many parts (`Lookahead`).
 
-use crate::collection::read_changes;
 use crate::commit::Timestamp;
+use crate::garbage::collection::read_changes;
 use crate::key_layout;
 use crate::limits::STORAGE_BYTES;
 use crate::reader::{Direction, Reader};

@@ -6,13 +6,14 @@
 //! restarts, and the answer does not. So the pieces of rows count neither there nor in the engine.
 
 use crate::commit::{Read, Timestamp};
+use crate::garbage::collection;
+use crate::key_layout;
 use crate::limits::{CHECKED_BYTES, MOVES_LEVEL, RECENT_BYTES, RECENT_CHANGES};
 use crate::piece::is_piece;
 use crate::reader::Reader;
 use crate::span::Span;
 use crate::stages::{Blocks, is_among_layers};
 use crate::version::Version;
-use crate::{collection, key_layout};
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use std::collections::{BTreeMap, VecDeque};

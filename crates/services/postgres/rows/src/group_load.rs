@@ -1,6 +1,6 @@
 //! What a group of rows has to keep, and what was changed there last. Groups are compared by it.
 
-use crate::collection::read_changes;
+use crate::garbage::collection::read_changes;
 use crate::key_layout::{self, COUNTS, changed_at};
 use crate::limits::{SAMPLED_CHANGES_MAX, STORAGE_BYTES};
 use crate::piece::{is_piece, row_of_piece};

@@ -24,38 +24,30 @@
 //! machines. Not here: the buffer of an open transaction (`sql_transactions`).
 #![forbid(unsafe_code)]
 
-mod collection;
 mod command;
 mod commit;
 mod commit_feed;
 mod conflict_check;
 mod deleted_runs;
 mod fence;
+mod garbage;
 mod group_load;
-mod held_ranges;
-mod held_transactions;
-mod holds;
-mod horizon_clock;
 mod key_layout;
 pub mod limits;
 mod main_record;
 mod packed_rows;
-mod participant;
 mod piece;
 mod reader;
 mod refounding;
 mod reservations;
 mod row_counts;
 mod row_machine;
-mod shard_command;
-mod shard_copy;
-mod shard_count;
-mod shard_move;
-mod shard_table;
+mod shards;
 mod snapshot;
 mod span;
 mod staged_key;
 mod stages;
+mod two_phase;
 mod version;
 pub mod wanted;
 
@@ -71,9 +63,9 @@ pub use refounding::{LostTail, Refounding, agree, lost_tails, refounding};
 pub use reservations::Reservation;
 pub use row_counts::RowCount;
 pub use row_machine::{CODE, kind, kind_with};
-pub use shard_command::{MovedRow, ShardCommand, StorageCount};
-pub use shard_count::ShardCount;
-pub use shard_table::{Place, Shard, ShardTable};
+pub use shards::shard_command::{MovedRow, ShardCommand, StorageCount};
+pub use shards::shard_count::ShardCount;
+pub use shards::shard_table::{Place, Shard, ShardTable};
 pub use span::Span;
 pub use staged_key::{Intent, StagedKey};
 pub use stages::{StageCommand, StageEntry, StageHolder, StageState, StageStatus};

@@ -2,15 +2,15 @@
 
 use crate::commit::{Holder, Timestamp};
 use crate::fence::Fence;
-use crate::held_transactions::{Held, decode_row, heads, holder_of_head};
 use crate::key_layout::{self, DECISIONS, HELD_ROWS, NOW, PIECES};
 use crate::limits::{KEY_BYTES_MAX, SHARED_STORAGES};
 use crate::main_record::MainRecord;
-use crate::participant::Decision;
 use crate::row_counts::RowCount;
-use crate::shard_table::ShardTable;
+use crate::shards::shard_table::ShardTable;
 use crate::span::Span;
 use crate::stages::{Stages, Versions, latest};
+use crate::two_phase::held_transactions::{Held, decode_row, heads, holder_of_head};
+use crate::two_phase::participant::Decision;
 use crate::version::Version;
 use bytes::{Buf, Bytes};
 use clocks::GroupId;

@@ -5,17 +5,17 @@
 //! versions are still there, since this is only moments ago. A transaction that a group has only
 //! prepared stays so: the new cluster ends it as the deciding group says.
 
-use crate::collection::{self, Change};
 use crate::commit::{Holder, Timestamp};
 use crate::conflict_check::RecentChanges;
-use crate::held_transactions::Held;
+use crate::garbage::collection::{self, Change};
 use crate::key_layout::{self, DECISIONS};
-use crate::participant::Decision;
 use crate::reader::{Committed, Reader};
 use crate::row_counts::storage_of;
 use crate::row_machine::RowMachine;
-use crate::shard_table::{Place, Shard, ShardTable};
+use crate::shards::shard_table::{Place, Shard, ShardTable};
 use crate::span::Span;
+use crate::two_phase::held_transactions::Held;
+use crate::two_phase::participant::Decision;
 use crate::version::Version;
 use bytes::Bytes;
 use clocks::GroupId;

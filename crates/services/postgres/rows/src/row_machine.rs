@@ -3,14 +3,13 @@
 //! A commit gets the next timestamp and is taken whole or not at all. The replaced version of a row
 //! moves aside, so that readers at an older timestamp still find it.
 
-use crate::collection::{Change, Collection, encode_changes};
 use crate::command::{Command, Outcome, get_writes, put_writes};
 use crate::commit::{Commit, Parts, Read, Timestamp, Write, is_shared};
 use crate::conflict_check::{RecentChanges, has_conflict};
 use crate::fence::{FENCED, RepairCommand};
-use crate::held_transactions::HeldTransactions;
-use crate::holds::Holds;
-use crate::horizon_clock::HorizonClock;
+use crate::garbage::collection::{Change, Collection, encode_changes};
+use crate::garbage::holds::Holds;
+use crate::garbage::horizon_clock::HorizonClock;
 use crate::key_layout;
 use crate::limits::{
     CHANGES_PER_PART, KEY_BYTES_MAX, MOVES_LEVEL, REFUSED_PARTS_LEVEL, REPAIR_LEVEL, RETENTION,
@@ -20,10 +19,11 @@ use crate::main_record::MainRecord;
 use crate::refounding::Refounding;
 use crate::reservations::Reservations;
 use crate::row_counts::{RowCounts, storage_of};
-use crate::shard_table::ShardTable;
+use crate::shards::shard_table::ShardTable;
 use crate::snapshot::{Parts as SnapshotRecords, Sink};
 use crate::span::Span;
 use crate::stages::{Blocks, Stages, is_among_layers};
+use crate::two_phase::held_transactions::HeldTransactions;
 use crate::version::Version;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;

@@ -1,18 +1,18 @@
 //! The records of a group of rows in snapshots.
 
-use crate::collection::read_changes;
 use crate::command::get_writes;
-use crate::held_transactions::{Held, decode_row};
-use crate::holds::Hold;
+use crate::garbage::collection::read_changes;
+use crate::garbage::holds::Hold;
 use crate::key_layout::{
     CHANGES, COUNTS, DECISIONS, HELD, HELD_ROWS, HOLDS, NOW, PARTS, PAST, PIECES, RESERVATIONS,
     SHARDS, STAGED, STAGES, is_first_list,
 };
-use crate::participant::Decision;
 use crate::reservations;
 use crate::row_counts::RowCount;
-use crate::shard_table;
+use crate::shards::shard_table;
 use crate::stages::Head;
+use crate::two_phase::held_transactions::{Held, decode_row};
+use crate::two_phase::participant::Decision;
 use crate::version::Version;
 use bytes::Bytes;
 use store::SnapshotPart::Space;

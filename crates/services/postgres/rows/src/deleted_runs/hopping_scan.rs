@@ -4,8 +4,8 @@
 //! those form short runs of their own, and neighbours merge only after [`RUN_MERGE_AGE`] commits.
 
 use super::{DeletedRuns, Mark, Run};
-use crate::collection::read_changes;
 use crate::commit::Timestamp;
+use crate::garbage::collection::read_changes;
 use crate::key_layout;
 use crate::limits::{RUN_MERGE_AGE, RUN_ROWS_MIN};
 use crate::packed_rows::PackedRows;

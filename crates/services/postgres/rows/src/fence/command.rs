@@ -2,7 +2,9 @@
 
 use crate::command::{get_list, get_timestamp, get_writes, put_list, put_timestamp, put_writes};
 use crate::commit::{Timestamp, Write};
-use crate::shard_command::{StorageCount, get_count, get_span, put_span, put_storage_count};
+use crate::shards::shard_command::{
+    StorageCount, get_count, get_span, put_span, put_storage_count,
+};
 use crate::span::Span;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;

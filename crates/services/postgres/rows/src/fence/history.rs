@@ -1,7 +1,7 @@
 //! Reads the commits that a repair takes back, and the values from before them.
 
-use crate::collection::read_changes;
 use crate::commit::{Timestamp, Write};
+use crate::garbage::collection::read_changes;
 use crate::key_layout;
 use crate::limits::{STAGED_BYTES, STAGED_KEYS};
 use crate::reader::Reader;

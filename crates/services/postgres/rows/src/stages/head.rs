@@ -2,11 +2,11 @@
 
 use crate::command::{get_list, put_list};
 use crate::commit::{Holder, Timestamp};
-use crate::held_transactions::{get_holder, put_holder};
 use crate::limits::STORAGE_BYTES;
 use crate::piece::is_piece;
 use crate::row_counts::{RowCount, storage_of};
 use crate::span::Span;
+use crate::two_phase::held_transactions::{get_holder, put_holder};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use std::collections::BTreeMap;

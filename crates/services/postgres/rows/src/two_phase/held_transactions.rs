@@ -9,9 +9,9 @@
 
 use crate::command::{get_list, put_list};
 use crate::commit::{Holder, Read, Timestamp, Write};
-use crate::held_ranges::HeldRanges;
 use crate::key_layout::{self, HELD, HELD_ROWS, TRANSACTION_BYTES};
 use crate::span::Span;
+use crate::two_phase::held_ranges::HeldRanges;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use std::collections::{BTreeMap, BTreeSet};

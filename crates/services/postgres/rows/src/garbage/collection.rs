@@ -10,10 +10,10 @@
 use crate::Timestamp;
 use crate::key_layout::{self, CHANGES, DECISIONS, PARTS, TRANSACTION_BYTES, changed_at};
 use crate::limits::{ABANDONED_STORAGES, LONG_RECORD_BYTES, MARKED_DELETIONS_LEVEL, STORAGE_BYTES};
-use crate::participant::Decision;
 use crate::row_counts::storage_of;
-use crate::shard_table::{Place, ShardTable};
+use crate::shards::shard_table::{Place, ShardTable};
 use crate::span::Span;
+use crate::two_phase::participant::Decision;
 use crate::version::Version;
 use bytes::{BufMut, Bytes, BytesMut};
 use mutants::{Bug, planted};

@@ -20,15 +20,15 @@
 //! group owns the rows. A row's departures have growing timestamps. No row that arrives is newer
 //! than the group's clock, so a later commit has a list of changes of its own.
 
-use crate::collection::Change;
 use crate::command::Outcome;
 use crate::commit::Timestamp;
 use crate::conflict_check::RecentChanges;
+use crate::garbage::collection::Change;
 use crate::key_layout;
 use crate::limits::{self, FIXED_STORAGES, GROUPS_MAX, SHARDS_MAX};
 use crate::row_machine::RowMachine;
-use crate::shard_command::{MovedRow, ShardCommand, StorageCount};
-use crate::shard_table::Place;
+use crate::shards::shard_command::{MovedRow, ShardCommand, StorageCount};
+use crate::shards::shard_table::Place;
 use crate::span::Span;
 use crate::version::Version;
 use bytes::Bytes;

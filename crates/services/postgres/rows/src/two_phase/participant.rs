@@ -13,10 +13,10 @@
 
 use crate::command::{Outcome, get_list, put_list};
 use crate::commit::{Commit, Holder, Timestamp};
-use crate::held_transactions::Held;
 use crate::key_layout;
 use crate::row_machine::{RowMachine, drop_parts};
 use crate::stages::StageState;
+use crate::two_phase::held_transactions::Held;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use mutants::{Bug, planted};

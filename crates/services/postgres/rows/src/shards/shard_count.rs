@@ -6,7 +6,7 @@
 use crate::commit::Timestamp;
 use crate::reader::Reader;
 use crate::row_counts::{RowCount, RowCounts};
-use crate::shard_command::{MovedRow, StorageCount};
+use crate::shards::shard_command::{MovedRow, StorageCount};
 use bytes::Bytes;
 use store::StoreFailure;
 

@@ -1,12 +1,12 @@
 //! Shard Copy: reads the rows of a shard with all their versions, for their move to another group.
 
-use crate::collection::read_changes;
 use crate::commit::Timestamp;
+use crate::garbage::collection::read_changes;
 use crate::key_layout::{self, NOW, PIECES};
 use crate::limits::{CLEARED_AT_ONCE, MOVED_CHANGES_MAX};
 use crate::reader::{Direction, Reader};
 use crate::row_counts::RowCounts;
-use crate::shard_command::{MovedRow, StorageCount};
+use crate::shards::shard_command::{MovedRow, StorageCount};
 use crate::span::Span;
 use bytes::Bytes;
 use mutants::Threshold;

@@ -1,0 +1,5 @@
+//! Garbage collection of old row versions, and what delays it.
+
+pub(crate) mod collection;
+pub(crate) mod holds;
+pub(crate) mod horizon_clock;
