@@ -68,7 +68,7 @@ use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::{AggregateCall, Expr, Plan, PlanKind, WindowCall};
 use crate::planner::KeptPlan;
-use crate::prepared::{Command, Prepared};
+use crate::session::prepared::{Command, Prepared};
 
 /// An expression with its type.
 #[derive(Clone, Debug)]

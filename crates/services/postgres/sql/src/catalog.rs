@@ -26,6 +26,7 @@ mod storage;
 pub(crate) mod stored_text;
 pub(crate) mod system;
 pub(crate) mod system_views;
+pub(crate) mod temporary;
 mod value_names;
 
 use std::collections::BTreeMap;
@@ -51,7 +52,6 @@ pub(crate) use storage::{
 
 use self::relation_names::RelationNames;
 use crate::access::DefaultPrivileges;
-use crate::temporary;
 
 pub(crate) const PG_CATALOG: u32 = 11;
 pub(crate) const PUBLIC: u32 = 2200;

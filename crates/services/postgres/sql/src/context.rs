@@ -68,20 +68,20 @@ use self::tuple_ids::TupleIds;
 use crate::access::SessionRoles;
 use crate::catalog::collations::Locale;
 use crate::catalog::databases::DEFAULT_DATABASE;
+use crate::catalog::temporary::{self, TemporaryRows};
 use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
 use crate::changefeeds::KnownFeeds;
+use crate::effects::notifications::Notifications;
 use crate::effects::{Nothing, Outside};
 use crate::locks::{Locks, Owner};
-use crate::named_statements::NamedStatements;
-use crate::notifications::Notifications;
 use crate::outcome::{Result, refuse};
 use crate::plpgsql::Programs;
 use crate::sequences::Sequences;
 use crate::session::CatalogCache;
+use crate::session::named_statements::NamedStatements;
 use crate::settings::{PostgresVersion, Settings};
 use crate::statistics::Tally;
 use crate::step::Notice;
-use crate::temporary::{self, TemporaryRows};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Isolation {

@@ -64,12 +64,12 @@ pub(crate) use user_types::follow_type_changes;
 
 use crate::access::Privileges;
 use crate::bind::{Binder, missing_relation};
+use crate::catalog::temporary;
 use crate::catalog::{Catalog, Relation, Schema, TEMPORARY_SCHEMA};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate_all;
 use crate::names;
 use crate::outcome::{Result, refuse};
-use crate::temporary;
 
 /// Descriptors have aggregates, nondeterministic collations and the grants of PostgreSQL 17 from
 /// this feature level on.

@@ -4,6 +4,7 @@
 //! what they are about, and who may do it.
 
 mod dead_letters;
+pub(crate) mod notifications;
 mod record_options;
 
 use std::collections::BTreeMap;

@@ -20,7 +20,7 @@ use crate::execute::{Cursor, Measure, Rows, Running, start_as};
 use crate::outcome::Result;
 use crate::plan::{Plan, PlanKind};
 use crate::planner::plan_measured;
-use crate::prepared::Command;
+use crate::session::prepared::Command;
 use crate::session::{Session, answer};
 
 pub(crate) fn run(session: &mut Session, explain: &Explain) -> Result<Running> {

@@ -66,35 +66,29 @@ mod functions;
 mod inverted;
 pub mod limits;
 mod locks;
-mod named_statements;
 mod names;
-mod notifications;
 mod outcome;
 mod parser;
 mod partitions;
 mod plan;
 mod planner;
 mod plpgsql;
-mod prepared;
-mod related_tables;
 mod sequences;
 mod session;
 mod settings;
 mod statistics;
 mod step;
 pub mod stored_tables;
-mod temporary;
 mod write;
 
 pub use access::{Account, AccountChange, Accounts, Password, ScramSecret};
 pub use activity::{Activity, ClusterActivity, Encryption, StatementCost, TlsDetails};
 pub use changefeeds::CopyStep;
 pub use context::Clock;
+pub use effects::notifications::RENAME_CHANNEL;
 pub use effects::{Outside, Reach, StoredStart, WorkflowStart};
 pub use locks::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
-pub use notifications::RENAME_CHANNEL;
 pub use outcome::spill_error;
-pub use related_tables::{Family, families};
 pub use session::{Login, Session, SharedCatalogs};
 pub use settings::{PostgresVersion, Server, Timeout};
 pub use sql_types::error::{Error, ErrorFields, SqlState, state};
@@ -106,3 +100,4 @@ pub use step::{
     ColumnDescription, CommitKind, DataRow, Format, Need, Notice, Outcome, Request, ShardMove,
     Step, TransactionStatus,
 };
+pub use stored_tables::related_tables::{Family, families};

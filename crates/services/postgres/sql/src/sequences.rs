@@ -24,9 +24,9 @@ use self::number_list::NumberList;
 pub(crate) use self::stored_row::{
     new_epoch, next_block, put_own, read_row, sequence_key, void_counter,
 };
+use crate::catalog::temporary;
 use crate::context::{LazyMap, LazySet};
 use crate::limits::{RESTARTED_SEQUENCE_BLOCK, SEQUENCE_BLOCK};
-use crate::temporary;
 
 #[derive(Debug, Default)]
 pub(crate) struct Sequences {

@@ -5,6 +5,7 @@
 
 mod integrity;
 mod pieces;
+pub(crate) mod related_tables;
 
 pub use integrity::{Rebuild, ReferenceCheck, TableIntegrity, table_integrity, unused_storages};
 pub use pieces::PieceCheck;

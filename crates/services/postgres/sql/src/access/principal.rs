@@ -14,8 +14,8 @@ use super::{
     Access, Account, AccountChange, Accounts, Acl, Attributes, DATABASE_OWNER, Directory,
     ObjectKind, PUBLIC_ROLE, Privileges, Role, Securable,
 };
+use crate::catalog::temporary;
 use crate::catalog::{Catalog, INFORMATION_SCHEMA, PG_CATALOG, Relation};
-use crate::temporary;
 
 /// PostgreSQL's number for the role that owns the system catalogs.
 const BOOTSTRAP_OID: u32 = 10;

@@ -13,8 +13,8 @@ use sql_types::error::state;
 
 use super::collations::Locale;
 use super::storage::{FIRST_STORAGE, Root, damaged, descriptor_key, encode, root_key};
+use crate::catalog::temporary;
 use crate::outcome::{Result, refuse};
-use crate::temporary;
 
 /// Always exists, and is not in the list.
 pub(crate) const DEFAULT_DATABASE: u32 = 5;

@@ -500,7 +500,7 @@ impl Relation {
     }
 
     pub(crate) fn is_temporary(&self) -> bool {
-        crate::temporary::is_number(self.oid)
+        crate::catalog::temporary::is_number(self.oid)
     }
 
     /// Whether rows are stored for it.

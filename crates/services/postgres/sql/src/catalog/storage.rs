@@ -22,9 +22,9 @@ use super::{
     differences,
 };
 use crate::access::{Access, DefaultPrivileges};
+use crate::catalog::temporary;
 use crate::outcome::{Fail, Result, refuse};
 use crate::session::CatalogCache;
-use crate::temporary;
 
 /// The first four bytes of a key name the storage that the row lies in.
 const DESCRIPTOR_STORAGE: u32 = 1;

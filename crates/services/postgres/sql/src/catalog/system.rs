@@ -12,8 +12,8 @@ use sql_types::value::data_type::{
 
 use super::extensions::STATEMENTS;
 use super::{Catalog, INFORMATION_SCHEMA, PG_CATALOG, Relation, RelationKind, Schema};
+use crate::catalog::temporary::SCHEMA;
 use crate::settings::PostgresVersion;
-use crate::temporary::SCHEMA;
 
 /// The relation that shows the outbox's dead letters.
 pub(crate) const DEAD_LETTERS: &str = "quorate_dead_letters";

@@ -4,9 +4,9 @@
 //! Descriptions name objects, never values.
 
 use super::Context;
+use crate::catalog::temporary;
 use crate::catalog::{Catalog, Difference, Relation, RelationKind, differences};
 use crate::limits::DESTRUCTIVE_OPERATIONS;
-use crate::temporary;
 
 impl Context {
     /// Notes an operation once for each transaction.

@@ -17,7 +17,7 @@ use sql_transactions::{LockName, RowSnapshot, Scope, WaitPolicy, WantedLock};
 use super::{Context, Isolation, is_interruption};
 use crate::locks::{LockAnswer, LockRequest};
 use crate::outcome::{Fail, Pause, Result};
-use crate::prepared::Command;
+use crate::session::prepared::Command;
 use crate::step::Need;
 
 /// How far the running statement is with its guess.

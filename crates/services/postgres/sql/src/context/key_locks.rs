@@ -9,11 +9,11 @@ use sql_transactions::{LockMode, LockName};
 
 use super::{Claim, Context, Isolation};
 use crate::catalog::Relation;
+use crate::catalog::temporary;
 use crate::locks::Strength;
 use crate::outcome::Result;
 use crate::plan::RowLock;
 use crate::step::Need;
-use crate::temporary;
 use crate::write::witness_key;
 
 /// How often a statement restarts because its snapshot is older than its key locks.

@@ -13,9 +13,9 @@ use sql_transactions::{LockMode, WaitPolicy, is_advisory};
 
 use super::postponed_advisory_locks::PostponedAdvisoryLocks;
 use super::{Claim, Context, is_interruption};
+use crate::catalog::temporary::is_key;
 use crate::limits::ROW_LOCK_RESTARTS;
 use crate::outcome::{Fail, Result};
-use crate::temporary::is_key;
 
 /// Of one statement.
 #[derive(Default)]

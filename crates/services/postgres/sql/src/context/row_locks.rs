@@ -14,11 +14,11 @@ use sql_types::error::{Error, state};
 pub(super) use self::row_sets::RowSets;
 use self::row_sets::SINGLE_LOCKS_MAX;
 use super::{Claim, Context, Isolation};
+use crate::catalog::temporary;
 use crate::limits::LOCKED_ROWS;
 use crate::locks::{Attempt, Strength};
 use crate::outcome::{Fail, Result, refuse};
 use crate::step::Need;
-use crate::temporary;
 
 /// Why a row is locked.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use sql_types::value::datum::{Datum, Row};
 use super::LazyMap;
 use crate::execute::{Lists, Lookups, Members, Meter, RowSpool};
 use crate::plan::CommonTable;
-use crate::prepared::Prepared;
+use crate::session::prepared::Prepared;
 
 /// What belongs to one execution of a plan.
 #[derive(Clone, Default)]

@@ -9,9 +9,9 @@ use sql_types::error::state;
 
 use super::Context;
 use super::postponed_advisory_locks::Grant;
+use crate::catalog::temporary;
 use crate::locks::{Attempt, Strength};
 use crate::outcome::{Result, refuse};
-use crate::temporary;
 
 /// The client releases each mode of a key by a function of its own.
 #[derive(Clone, PartialEq, Eq)]

@@ -13,11 +13,11 @@ use sql_types::error::{Error, state};
 use super::abandoned_locks::{LockUse, LockUses};
 use super::key_locks::Staleness;
 use super::{Context, LazySet};
+use crate::catalog::temporary::is_key;
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
 use crate::locks::{GivenLocks, Guard, LockAnswer, LockRequest, Strength};
 use crate::outcome::{Fail, Result};
 use crate::step::Need;
-use crate::temporary::is_key;
 
 #[derive(Default)]
 pub(super) struct SharedLocks {

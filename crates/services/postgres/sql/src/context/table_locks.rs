@@ -27,13 +27,13 @@ use sql_types::error::{Error, state};
 
 pub(crate) use self::changed_rows::ChangedRows;
 use super::{Claim, Context, Isolation, LazyMap, LazySet};
+use crate::catalog::temporary;
 use crate::catalog::{Relation, RelationKind, descriptor_key, storage_prefix};
 use crate::limits::{TABLE_LOCK_RESTARTS, TABLE_LOCK_YIELDS};
 use crate::locks::Strength;
 use crate::outcome::{Fail, Result};
 use crate::sequences::{sequence_key, void_counter};
 use crate::step::Need;
-use crate::temporary;
 
 /// Ends the JSON of a descriptor that the holder of its table's lock has written, from feature
 /// level 7. A GRANT that changes nothing writes the same JSON without it.

@@ -88,7 +88,7 @@ pub(super) fn empty(
     kind: RelationKind,
 ) -> Result<Option<Relation>> {
     let (schema, name) = any_target(catalog, context, &new.name, new.is_temporary)?;
-    if new.on_commit.is_some() && schema != crate::temporary::SCHEMA {
+    if new.on_commit.is_some() && schema != crate::catalog::temporary::SCHEMA {
         let message = "ON COMMIT can only be used on temporary tables";
         return refuse(state::INVALID_TABLE_DEFINITION, message);
     }

@@ -13,6 +13,7 @@ use super::inheritance::children;
 use super::objects::{changefeeds, collations};
 use super::{dependents, find_in, rebuild, sequences, skipping};
 use crate::bind::definitions::{views_of, views_of_column};
+use crate::catalog::temporary;
 use crate::catalog::{
     Catalog, Constraint, ConstraintKind, Relation, RelationKind, Routine, storage_prefix,
 };
@@ -20,7 +21,6 @@ use crate::context::{Context, TableLock, TableMode};
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
 use crate::partitions;
-use crate::temporary;
 use crate::write::{end_statement, fire_for_truncate};
 
 pub(super) fn run(context: &mut Context, statement: &DropObjects) -> Result<()> {

@@ -182,7 +182,7 @@ impl IndexBuild {
                 added_targets(&before, &*context.catalog()?)
             }
             (BuildStatement::Reindex(Reindex { concurrently: true, .. }), Some(&[id]))
-                if !crate::temporary::is_number(id.table)
+                if !crate::catalog::temporary::is_number(id.table)
                     && id.find(&before).is_none_or(|(_, index)| !index.primary) =>
             {
                 define_again(context, id)?.into_iter().collect()

@@ -16,12 +16,12 @@ use super::{any_target, skipping, storage_options, target, user_types};
 use crate::access::{Access, Privileges};
 use crate::bind::definitions::{relations_of_view, stored_query};
 use crate::bind::{Binder, refuse_wrong_check};
+use crate::catalog::temporary;
 use crate::catalog::{Catalog, Column, Enum, Label, Relation, RelationKind};
 use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 use crate::plan::OutputColumn;
-use crate::temporary;
 
 /// Distance between the labels of a new enum, so that others fit between them.
 const LABEL_DISTANCE: i64 = 1 << 32;

@@ -18,6 +18,7 @@ use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 
 use super::objects::changefeeds;
+use crate::catalog::temporary;
 use crate::catalog::{
     ABANDONED_STORAGE, Catalog, Constraint, ConstraintKind, Index, Relation, Structure,
     storage_prefix,
@@ -27,7 +28,6 @@ use crate::execute::evaluate::evaluate;
 use crate::execute::{self, RowSpool, stored_row};
 use crate::outcome::{Fail, Result};
 use crate::plan::{Expr, Node};
-use crate::temporary;
 use crate::write::TableWriter;
 
 /// Rows that one read fetches.

@@ -6,11 +6,11 @@ use sql_types::error::{Error, state};
 
 use super::{access, find_table, skipping};
 use crate::access::Access;
+use crate::catalog::temporary;
 use crate::catalog::{Catalog, INFORMATION_SCHEMA, PUBLIC, Relation, Schema};
 use crate::context::Context;
 use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
-use crate::temporary;
 
 /// Returns its name.
 pub(super) fn create(context: &mut Context, create: &CreateSchema) -> Result<String> {

@@ -106,7 +106,7 @@ impl Lock {
                 RowLock::NoKeyUpdate => LockMode::Exclusive,
                 RowLock::Update => LockMode::WithKeys,
             };
-            let stored = keys.iter().filter(|key| !crate::temporary::is_key(key));
+            let stored = keys.iter().filter(|key| !crate::catalog::temporary::is_key(key));
             let names: Vec<Bytes> = stored.flat_map(|key| self.claims(key)).collect();
             return context.claim_rows(&names, mode, wait_policy, enough);
         }
@@ -127,7 +127,9 @@ impl Lock {
         context.claim_rows(&chosen, LockMode::Shared, wait_policy, usize::MAX)?;
         let is_open = |key: &&Bytes| {
             let is_done = context.has_claimed_alone(key) && wait_policy != WaitPolicy::Skips;
-            !is_done && context.claim_of(key) != Claim::Others && !crate::temporary::is_key(key)
+            !is_done
+                && context.claim_of(key) != Claim::Others
+                && !crate::catalog::temporary::is_key(key)
         };
         let open: Vec<Bytes> = keys.iter().filter(is_open).map(|key| second_lock(key)).collect();
         context.claim_rows(&open, second, wait_policy, enough)

@@ -9,7 +9,7 @@ use sql_syntax::tree::Expr;
 use sql_types::value::data_type::DataType;
 
 use crate::bind::{Preferred, Variable};
-use crate::prepared::{Command, Prepared};
+use crate::session::prepared::{Command, Prepared};
 
 #[derive(Debug)]
 pub(crate) struct Program {

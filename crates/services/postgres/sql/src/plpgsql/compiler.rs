@@ -25,7 +25,7 @@ use crate::catalog::{Parameter, Routine};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 use crate::parser;
-use crate::prepared::{Command, Prepared};
+use crate::session::prepared::{Command, Prepared};
 
 /// What stands around the statement at hand.
 struct Around {

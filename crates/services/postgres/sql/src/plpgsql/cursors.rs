@@ -17,7 +17,7 @@ use crate::context::{Context, LazyMap};
 use crate::execute::{DetachedQuery, RowHistory, RowQueue};
 use crate::outcome::{Result, refuse};
 use crate::plan::OutputColumn;
-use crate::prepared::Prepared;
+use crate::session::prepared::Prepared;
 
 pub(crate) type Cursors = LazyMap<String, OpenCursor>;
 

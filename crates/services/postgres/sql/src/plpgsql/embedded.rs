@@ -18,7 +18,7 @@ use crate::execute::{self, Cursor, DetachedQuery, Restartable, RowQueue, Rows, R
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser;
 use crate::plan::{Expr, OutputColumn, Plan, PlanKind};
-use crate::prepared::{Command, Prepared};
+use crate::session::prepared::{Command, Prepared};
 use crate::session::run_shared;
 
 /// Rows that a loop or cursor reads when it is opened. A query with fewer needs no snapshot.

@@ -21,7 +21,7 @@ use crate::execute::evaluate::evaluate_all;
 use crate::execute::{Rows, Running, Tag};
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::{Expr, OutputColumn, Plan, PlanKind};
-use crate::prepared::Command;
+use crate::session::prepared::Command;
 
 pub(crate) struct Procedure {
     frame: Frame,

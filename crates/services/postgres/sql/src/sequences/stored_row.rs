@@ -11,8 +11,8 @@ use sql_transactions::{
 use sql_types::error::{Error, state};
 
 use crate::catalog::Sequence;
+use crate::catalog::temporary;
 use crate::outcome::{Result, refuse};
-use crate::temporary;
 
 /// The feature level from which the row of a sequence has an epoch.
 const EPOCH_LEVEL: u32 = 5;

@@ -27,7 +27,7 @@ use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::{OutputColumn, Plan};
 use crate::plpgsql::cursors::OpenCursor;
-use crate::prepared::{Command, Prepared, check_columns};
+use crate::session::prepared::{Command, Prepared, check_columns};
 use crate::settings::{Settings, without_effect};
 use crate::{bind, changefeeds, copy, ddl, explain};
 

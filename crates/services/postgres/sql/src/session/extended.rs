@@ -14,11 +14,11 @@ use super::portal::Portal;
 use super::{Session, Task, missing};
 use crate::context::Isolation;
 use crate::limits;
-use crate::named_statements::NamedStatement;
 use crate::outcome::{Result, refuse};
 use crate::parser;
 use crate::plan::Plan;
-use crate::prepared::{Command, Prepared, check_columns};
+use crate::session::named_statements::NamedStatement;
+use crate::session::prepared::{Command, Prepared, check_columns};
 use crate::step::{Format, Request, Step, TransactionStatus};
 
 impl Session {

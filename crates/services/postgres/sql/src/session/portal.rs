@@ -21,7 +21,7 @@ use crate::limits;
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::OutputColumn;
 use crate::plpgsql::cursors::{Declaration, OpenCursor};
-use crate::prepared::{Command, Prepared, check_columns};
+use crate::session::prepared::{Command, Prepared, check_columns};
 use crate::step::{DataRow, Format, Need, Step};
 
 pub(super) struct Portal {

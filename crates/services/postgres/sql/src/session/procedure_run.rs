@@ -14,7 +14,7 @@ use crate::context::{Isolation, Run};
 use crate::execute::Running;
 use crate::outcome::Result;
 use crate::plpgsql::procedure::{Ending, Procedure, Stop};
-use crate::prepared::Command;
+use crate::session::prepared::Command;
 use crate::step::{Need, Step};
 
 /// How far the procedure of a portal is.

@@ -13,7 +13,7 @@ use super::portal::Portal;
 use crate::limits;
 use crate::outcome::{Fail, Result};
 use crate::parser::{self, Literal};
-use crate::prepared::{Command, Prepared};
+use crate::session::prepared::{Command, Prepared};
 
 /// A statement that stands for another one with literals.
 pub(super) struct Shaped {

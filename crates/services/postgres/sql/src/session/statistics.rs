@@ -8,7 +8,7 @@ use sql_types::error::{SqlState, state};
 use super::portal::Portal;
 use super::{Session, UNIX_EPOCH_MICROS};
 use crate::planner::ChosenPlan;
-use crate::prepared::Prepared;
+use crate::session::prepared::Prepared;
 use crate::statistics::{
     Call, OtherNodes, SampledPlan, StatementKey, Statistics, StatisticsRequest,
 };

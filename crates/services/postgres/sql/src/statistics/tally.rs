@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::{DatabaseCounts, RelationCounts, Statistics};
 use crate::catalog::Catalog;
-use crate::temporary;
+use crate::catalog::temporary;
 
 /// A session keeps room for so many relations between its transactions.
 const KEPT_RELATIONS: usize = 32;

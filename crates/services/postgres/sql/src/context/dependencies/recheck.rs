@@ -17,12 +17,12 @@ use sql_rows::{Commit, Intent, Read, Span, StagedKey, Timestamp};
 use sql_transactions::{Bulk, Check, KeyStream, ReadMark, compact_reads};
 
 use super::{CommitDependencies, References};
+use crate::catalog::temporary;
 use crate::catalog::{Relation, Routine, descriptor_key};
 use crate::context::table_locks::HOLDER_MARK;
 use crate::context::{Context, Isolation};
 use crate::outcome::Result;
 use crate::step::Need;
-use crate::temporary;
 
 /// Reads of one transaction that can be checked again. Further ones are final.
 const RECHECKED_READS: usize = 100_000;

@@ -9,11 +9,11 @@ use sql_transactions::{LockMode, LockName};
 
 use super::Purpose;
 use super::row_sets::{FEW_LOCKS, SINGLE_LOCKS_MAX, many};
+use crate::catalog::temporary;
 use crate::context::Context;
 use crate::limits::LOCKED_ROWS;
 use crate::outcome::Result;
 use crate::plan::RowLock;
-use crate::temporary;
 
 /// New keys are listed until their transaction lists so many rows.
 const LISTED_MAX: usize = 100_000;

@@ -9,10 +9,10 @@ use mutants::{Bug, planted};
 use sql_transactions::LockMode;
 use sql_types::error::state;
 
+use crate::catalog::temporary;
 use crate::context::{Context, Isolation};
 use crate::locks::Attempt;
 use crate::outcome::{Result, refuse};
-use crate::temporary;
 
 impl Context {
     /// Whether [`Context::await_change`] waits. Otherwise all that a writer can do is to lock.

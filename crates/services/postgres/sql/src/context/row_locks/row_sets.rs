@@ -14,13 +14,13 @@ use mutants::{Bug, Threshold, planted};
 use sql_rows::Span;
 use sql_transactions::{LockMode, LockName, ROW_SETS_LEVEL, RowParts, RowSet, row_hash};
 
+use crate::catalog::temporary;
 use crate::context::{Claim, Context, Isolation, LazyMap, TableMode};
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
 use crate::locks::Strength;
 use crate::outcome::{Fail, Result};
 use crate::plan::RowLock;
 use crate::step::Need;
-use crate::temporary;
 
 /// Single locks that each further statement of a large transaction can take …
 pub(super) const FEW_LOCKS: usize = 100;

@@ -15,11 +15,11 @@ use sql_rows::Span;
 use sql_transactions::{Check, LockMode, WaitPolicy};
 use sql_types::error::state;
 
+use crate::catalog::temporary;
 use crate::context::Context;
 use crate::limits::{LOCKED_ROWS, TABLE_LOCK_RESTARTS};
 use crate::outcome::{Fail, Result};
 use crate::step::Need;
-use crate::temporary;
 
 /// A statement with more rows takes a set of its own, before it writes.
 const SHARING_ROWS: usize = 100;

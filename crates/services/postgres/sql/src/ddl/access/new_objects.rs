@@ -9,10 +9,10 @@ use sql_types::error::state;
 use super::default_privileges;
 use super::owners::table_of_sequence;
 use crate::access::{Access, ObjectKind, Principal, Privileges, Securable, denied};
+use crate::catalog::temporary;
 use crate::catalog::{Catalog, ConstraintKind, Relation, encode};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
-use crate::temporary;
 
 /// Checks and completes a change of the catalog before it is saved.
 pub(crate) fn settle(context: &mut Context, before: &Catalog, after: &mut Catalog) -> Result<()> {

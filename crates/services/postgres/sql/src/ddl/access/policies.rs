@@ -121,7 +121,7 @@ fn apply(
         let objects = definitions::objects_of_policy(context, table, &text)?;
         let objects = objects.into_iter().filter_map(|oid| catalog.securable(oid));
         for schema in objects.filter_map(|object| object.schema) {
-            if schema == crate::temporary::SCHEMA && !table.is_temporary() {
+            if schema == crate::catalog::temporary::SCHEMA && !table.is_temporary() {
                 return refuse(
                     state::FEATURE_NOT_SUPPORTED,
                     "a policy cannot use temporary objects",

@@ -5,7 +5,7 @@ use sql_types::error::{Error, state};
 
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
-use crate::prepared::Command;
+use crate::session::prepared::Command;
 use crate::{ddl, plpgsql};
 
 /// Returns the command tag. Rejects the commands that need a session.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use sql_types::value::data_type::DataType;
 
 use crate::plan::OutputColumn;
-use crate::prepared::Prepared;
+use crate::session::prepared::Prepared;
 
 /// A statement that the client has given a name.
 #[derive(Clone, Debug)]
