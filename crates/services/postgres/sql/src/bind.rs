@@ -2,23 +2,17 @@
 //!
 //! Not here: the choice of indexes and the order of joins (`planner`).
 
-mod aggregate_level;
+mod aggregation;
 mod collations;
-mod column_parts;
 mod data_types;
 pub(crate) mod definitions;
 mod dependence;
 mod expression;
 mod from;
 mod function_call;
-mod function_scan;
-mod grouping;
-mod hypothetical;
 mod indexed;
-mod merge;
 mod open_types;
 mod operator;
-mod partitioned;
 mod place;
 mod policies;
 mod privileges;
@@ -29,13 +23,7 @@ mod row_locks;
 mod scope;
 mod select;
 mod system_columns;
-mod system_relations;
-mod table_sample;
-mod target;
-mod target_access;
 mod variables;
-mod view_layers;
-mod window_frame;
 mod writes;
 
 use std::sync::Arc;
@@ -47,20 +35,20 @@ use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 
+pub(crate) use self::aggregation::window_frame::check_offset;
 pub(crate) use self::dependence::{Dependence, holds_times};
+pub(crate) use self::from::partitioned::partition_rows;
 pub(crate) use self::function_call::is_descending;
 pub(crate) use self::indexed::{bind_indexes, typed_over};
 pub(crate) use self::open_types::is_open;
-pub(crate) use self::partitioned::partition_rows;
 use self::place::Place;
 pub(crate) use self::program_call::is_own_function;
 use self::row_locks::Keys;
 use self::scope::{CommonTableName, Scope};
 pub(crate) use self::select::bare_value;
-pub(crate) use self::target::{accepts_write, is_writable, refuse_wrong_check};
 pub(crate) use self::variables::{Fields, GivenTable, Preferred, Variable, Variables};
-pub(crate) use self::window_frame::check_offset;
 pub(crate) use self::writes::column_of;
+pub(crate) use self::writes::target::{accepts_write, is_writable, refuse_wrong_check};
 use crate::catalog::{Catalog, Relation, RelationKind};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate as evaluate_expr;

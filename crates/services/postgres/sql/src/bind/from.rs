@@ -2,20 +2,25 @@
 //!
 //! Not here: functions (`function_scan`).
 
+pub(super) mod function_scan;
+pub(super) mod partitioned;
+pub(super) mod system_relations;
+pub(super) mod table_sample;
+
 use std::sync::Arc;
 
 use sql_syntax::tree::{self as ast, Alias, FromItem, JoinCondition};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::oid;
 
+use self::function_scan::{Scanned, functions_source};
+use super::Binder;
 use super::expression::set_fields;
-use super::function_scan::{Scanned, functions_source};
 use super::place::Place;
 use super::query::Bound;
 use super::row_locks::Keys;
 use super::scope::ScopeColumn;
 use super::system_columns::{ROW_KEY, system_column};
-use super::{Binder, table_sample};
 use crate::catalog::{Relation, RelationKind, stored_text, system};
 use crate::names;
 use crate::outcome::{Result, refuse};
@@ -341,7 +346,7 @@ impl Binder<'_> {
         } else {
             let mut relation = self.relation(name)?;
             if written.only {
-                relation = super::partitioned::without_children(relation);
+                relation = super::from::partitioned::without_children(relation);
             }
             stored = Some((relation.oid, table.clone()));
             let has_rows =

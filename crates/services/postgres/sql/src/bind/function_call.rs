@@ -15,8 +15,9 @@ use sql_types::value::datum::Datum;
 use sql_types::value::json::Json;
 
 pub(super) use self::sql_json::json_function;
+use super::aggregation::hypothetical;
 use super::place::Place;
-use super::{Binder, Typed, hypothetical};
+use super::{Binder, Typed};
 use crate::functions::TextOrder;
 use crate::functions::{self, Function};
 use crate::names;

@@ -7,7 +7,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid, row_type};
 use sql_types::value::datum::Datum;
 
-use super::view_layers::ViewScope;
+use super::writes::view_layers::ViewScope;
 use super::{Binder, Typed};
 use crate::names::folded;
 use crate::outcome::Result;

@@ -13,9 +13,9 @@ use sql_types::error::state;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, oid};
 
+use super::aggregation::grouping::{Groups, check_selected, check_set_count};
 use super::expression::bare_name;
 use super::function_call::sort_key;
-use super::grouping::{Groups, check_selected, check_set_count};
 use super::place::Place;
 use super::query::{Bound, ordinal, sorted};
 use super::repeated_subqueries::{Subqueries, matches_expressions};

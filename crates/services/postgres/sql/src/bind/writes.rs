@@ -1,5 +1,11 @@
 //! INSERT, UPDATE and DELETE: where new values come from, and what is returned.
 
+pub(super) mod column_parts;
+pub(super) mod merge;
+pub(super) mod target;
+pub(super) mod target_access;
+pub(super) mod view_layers;
+
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -12,7 +18,8 @@ use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, display_name, element_of};
 use sql_types::value::datum::Datum;
 
-use super::column_parts::{Goal, changes_part, written_part};
+use self::column_parts::{Goal, changes_part, written_part};
+use self::target::Target;
 use super::definitions::comparable;
 use super::expression::bare_name;
 use super::from::table_columns;
@@ -21,7 +28,6 @@ use super::query::is_bare;
 use super::scope::{Scope, ScopeColumn};
 use super::select::Item;
 use super::system_columns::was_there;
-use super::target::Target;
 use super::{Binder, Typed, bind_over};
 use crate::access::Privileges;
 use crate::catalog::{Column, Identity, Relation, stored_text};

@@ -6,10 +6,10 @@ use sql_syntax::tree::{
 };
 use sql_types::error::{Error, state};
 
-use super::{Binder, Typed, is_descending};
+use crate::bind::{Binder, Typed, is_descending};
 use crate::outcome::Result;
 
-pub(super) const NAMES: [&str; 4] = ["rank", "dense_rank", "percent_rank", "cume_dist"];
+pub(in crate::bind) const NAMES: [&str; 4] = ["rank", "dense_rank", "percent_rank", "cume_dist"];
 
 fn binary(left: Ast, symbol: &'static str, right: Ast) -> Ast {
     ExprKind::Binary { left: left.into(), operator: Operator::new(symbol), right: right.into() }
@@ -60,7 +60,7 @@ fn as_float(value: Ast) -> Ast {
 
 impl Binder<'_> {
     /// `None` if the call is no such aggregate.
-    pub(super) fn hypothetical(
+    pub(in crate::bind) fn hypothetical(
         &mut self,
         name: &str,
         call: &Call,

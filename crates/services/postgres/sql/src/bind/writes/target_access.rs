@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use sql_types::error::Error;
 
-use super::Binder;
-use super::policies::Clause;
-use super::privileges::{Reached, position_of};
-use super::scope::ScopeColumn;
 use crate::access::{PolicyCommand, Privileges};
+use crate::bind::Binder;
+use crate::bind::policies::Clause;
+use crate::bind::privileges::{Reached, position_of};
+use crate::bind::scope::ScopeColumn;
 use crate::catalog::Relation;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, MergeStep, MergeWhen, Node, OnConflict, RowChecks};
@@ -21,18 +21,18 @@ use crate::plan::{Expr, MergeStep, MergeWhen, Node, OnConflict, RowChecks};
 const NEW_ROW: [&str; 2] = ["new row", ""];
 const USING: &str = " (USING expression)";
 
-pub(super) struct TargetAccess {
-    pub(super) table: Reached,
+pub(in crate::bind) struct TargetAccess {
+    pub(in crate::bind) table: Reached,
     /// The innermost first, each with the places of its columns in the table.
-    pub(super) views: Vec<(Reached, Vec<Option<usize>>)>,
+    pub(in crate::bind) views: Vec<(Reached, Vec<Option<usize>>)>,
     /// One for each column, and a last one for system columns. Empty if reading needs no check.
-    pub(super) guards: Vec<usize>,
+    pub(in crate::bind) guards: Vec<usize>,
     /// The statement is bound as if it read no column.
-    pub(super) is_blind: bool,
+    pub(in crate::bind) is_blind: bool,
 }
 
 impl TargetAccess {
-    pub(super) fn new(table: Reached) -> Self {
+    pub(in crate::bind) fn new(table: Reached) -> Self {
         Self { table, views: Vec::new(), guards: Vec::new(), is_blind: false }
     }
 
@@ -44,7 +44,7 @@ impl TargetAccess {
         self.table.check(wanted, column)
     }
 
-    pub(super) fn require(
+    pub(in crate::bind) fn require(
         &self,
         wanted: Privileges,
         columns: impl IntoIterator<Item = usize>,
@@ -58,7 +58,7 @@ impl TargetAccess {
     }
 
     /// Guards the target's columns.
-    pub(super) fn guard(&self, columns: &mut [ScopeColumn]) {
+    pub(in crate::bind) fn guard(&self, columns: &mut [ScopeColumn]) {
         for column in columns {
             let guard = self.guards.get(position_of(column)).or(self.guards.last());
             column.guard = column.guard.or(guard.copied());
@@ -66,7 +66,7 @@ impl TargetAccess {
     }
 
     /// What the old rows of a command have to pass.
-    pub(super) fn clauses(&self, command: PolicyCommand) -> Vec<Clause> {
+    pub(in crate::bind) fn clauses(&self, command: PolicyCommand) -> Vec<Clause> {
         [Clause::Using(command)]
             .into_iter()
             .chain((!self.is_blind).then_some(Clause::VISIBLE))
@@ -76,7 +76,7 @@ impl TargetAccess {
 
 impl Binder<'_> {
     /// Must come before the target's columns are named.
-    pub(super) fn prepare_guards(&mut self, access: &mut TargetAccess) -> Result<()> {
+    pub(in crate::bind) fn prepare_guards(&mut self, access: &mut TargetAccess) -> Result<()> {
         if access.check(Privileges::SELECT, Some(usize::MAX)).is_err()
             || self.is_restricted(&access.table)?
         {
@@ -107,7 +107,7 @@ impl Binder<'_> {
     }
 
     /// These four follow the binding of their statement.
-    pub(super) fn check_insert(
+    pub(in crate::bind) fn check_insert(
         &mut self,
         access: &TargetAccess,
         conflict: Option<&OnConflict>,
@@ -131,7 +131,7 @@ impl Binder<'_> {
         Ok(checks)
     }
 
-    pub(super) fn check_update(
+    pub(in crate::bind) fn check_update(
         &mut self,
         access: &TargetAccess,
         assignments: &[(usize, Expr)],
@@ -143,12 +143,12 @@ impl Binder<'_> {
         Ok(RowChecks { updated, ..RowChecks::default() })
     }
 
-    pub(super) fn check_delete(&mut self, access: &TargetAccess) -> Result<()> {
+    pub(in crate::bind) fn check_delete(&mut self, access: &TargetAccess) -> Result<()> {
         access.require(Privileges::DELETE, [])?;
         self.note_if_reading(access)
     }
 
-    pub(super) fn check_merge(
+    pub(in crate::bind) fn check_merge(
         &mut self,
         access: &TargetAccess,
         clauses: &[MergeWhen],

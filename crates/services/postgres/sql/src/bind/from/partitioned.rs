@@ -6,9 +6,9 @@ use std::sync::Arc;
 use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 
-use super::Binder;
-use super::from::{Source, table_columns};
-use super::system_columns::{TABLE_OID, system_column};
+use super::{Source, table_columns};
+use crate::bind::Binder;
+use crate::bind::system_columns::{TABLE_OID, system_column};
 use crate::catalog::Relation;
 use crate::context::Context;
 use crate::outcome::Result;
@@ -16,7 +16,7 @@ use crate::partitions::{Layout, Router};
 use crate::plan::{Expr, Node, Scan};
 
 impl Binder<'_> {
-    pub(super) fn partitioned_source(
+    pub(in crate::bind) fn partitioned_source(
         &mut self,
         relation: &Arc<Relation>,
         table: &str,
@@ -29,7 +29,7 @@ impl Binder<'_> {
 }
 
 /// The table as ONLY sees it.
-pub(super) fn without_children(table: Arc<Relation>) -> Arc<Relation> {
+pub(in crate::bind) fn without_children(table: Arc<Relation>) -> Arc<Relation> {
     match table.has_children {
         true => Arc::new(Relation { has_children: false, ..Relation::clone(&table) }),
         false => table,
@@ -57,8 +57,8 @@ pub(crate) fn partition_rows(
                 (partition_rows(context, part, with_key)?, number)
             }
             None => {
-                super::bind_indexes(context, part)?;
-                super::indexed::report_unused(context, part);
+                crate::bind::bind_indexes(context, part)?;
+                crate::bind::indexed::report_unused(context, part);
                 let scan = Scan::of(part, with_key);
                 (Node::Scan(scan), Expr::Constant(Datum::Int(i64::from(part.oid))))
             }

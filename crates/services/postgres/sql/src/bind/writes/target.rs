@@ -8,15 +8,15 @@ use sql_syntax::tree::{
 use sql_types::error::{Error, state};
 use sql_types::value::datum::Datum;
 
-use super::Binder;
-use super::from::{Source, table_columns};
-use super::place::Place;
-use super::privileges::Reached;
-use super::scope::ScopeColumn;
+use super::column_of;
 use super::target_access::TargetAccess;
 use super::view_layers::{ViewLayer, ViewScope};
-use super::writes::column_of;
 use crate::access::PolicyCommand;
+use crate::bind::Binder;
+use crate::bind::from::{Source, table_columns};
+use crate::bind::place::Place;
+use crate::bind::privileges::Reached;
+use crate::bind::scope::ScopeColumn;
 use crate::catalog::{Relation, RelationKind, TriggerEvent, stored_text};
 use crate::context::Context;
 use crate::names::folded;
@@ -24,10 +24,10 @@ use crate::outcome::{Fail, Result, refuse};
 use crate::plan::{Expr, Node, RowCheck};
 use crate::write::TableWriter;
 
-pub(super) struct Target {
-    pub(super) table: Arc<Relation>,
+pub(in crate::bind) struct Target {
+    pub(in crate::bind) table: Arc<Relation>,
     /// What the statement calls it.
-    pub(super) name: String,
+    pub(in crate::bind) name: String,
     /// `insert into`, `update` or `delete from`.
     action: &'static str,
     /// The table, as the statement or the innermost view names it.
@@ -39,7 +39,7 @@ pub(super) struct Target {
     conditions: Vec<ViewCondition>,
     /// For each view with `security_barrier`, how many of the conditions it protects.
     barriers: Vec<usize>,
-    pub(super) access: TargetAccess,
+    pub(in crate::bind) access: TargetAccess,
 }
 
 struct ViewCondition {
@@ -56,7 +56,7 @@ const SEVERAL: &str =
     "Views that do not select from a single table or view are not automatically updatable.";
 
 /// Names of columns, and their places in the table. Others are computed.
-pub(super) type Columns = Vec<(String, Option<usize>)>;
+pub(in crate::bind) type Columns = Vec<(String, Option<usize>)>;
 
 /// The parts of a view that has one table's rows as they are.
 struct Simple {
@@ -86,11 +86,11 @@ impl Target {
     }
 
     /// What the clauses of a statement call it.
-    pub(super) fn alias(&self, written: &ast::Target) -> String {
+    pub(in crate::bind) fn alias(&self, written: &ast::Target) -> String {
         written.alias.as_ref().map_or_else(|| self.name.clone(), folded)
     }
 
-    pub(super) fn column(&self, name: &str) -> Result<usize> {
+    pub(in crate::bind) fn column(&self, name: &str) -> Result<usize> {
         let Some(columns) = &self.columns else { return column_of(&self.table, name) };
         match columns.iter().find(|(known, _)| known == name) {
             Some((_, Some(place))) => Ok(*place),
@@ -110,7 +110,7 @@ impl Target {
     }
 
     /// The columns that an INSERT without names means.
-    pub(super) fn all_columns(&self) -> Result<Vec<usize>> {
+    pub(in crate::bind) fn all_columns(&self) -> Result<Vec<usize>> {
         match &self.columns {
             None => Ok(self.table.live_columns().map(|(place, _)| place).collect()),
             Some(columns) => columns.iter().map(|(name, _)| self.column(name)).collect(),
@@ -118,7 +118,11 @@ impl Target {
     }
 
     /// The table's columns as the statement calls them. What is joined with them stays.
-    pub(super) fn named(&self, mut columns: Vec<ScopeColumn>, alias: &str) -> Vec<ScopeColumn> {
+    pub(in crate::bind) fn named(
+        &self,
+        mut columns: Vec<ScopeColumn>,
+        alias: &str,
+    ) -> Vec<ScopeColumn> {
         self.access.guard(&mut columns);
         match &self.columns {
             None => columns,
@@ -128,7 +132,7 @@ impl Target {
 }
 
 /// Gives columns of a table the names and the order that a view has for them.
-pub(super) fn renamed(
+pub(in crate::bind) fn renamed(
     columns: Vec<ScopeColumn>,
     width: usize,
     names: &Columns,
@@ -266,7 +270,11 @@ fn columns(view: &Relation, outputs: &[Ast], known: &Columns) -> Columns {
 }
 
 impl Binder<'_> {
-    pub(super) fn target(&mut self, written: &ast::Target, action: &'static str) -> Result<Target> {
+    pub(in crate::bind) fn target(
+        &mut self,
+        written: &ast::Target,
+        action: &'static str,
+    ) -> Result<Target> {
         let mut target = self.target_behind(&written.relation, action)?;
         let reads = std::mem::take(&mut self.checks.reads_target);
         target.access.is_blind = matches!(action, "update" | "delete from") && !reads;
@@ -357,7 +365,11 @@ impl Binder<'_> {
     }
 
     /// The rows that a statement may change, with their keys.
-    pub(super) fn rows_of(&mut self, target: &Target, written: &ast::Target) -> Result<Source> {
+    pub(in crate::bind) fn rows_of(
+        &mut self,
+        target: &Target,
+        written: &ast::Target,
+    ) -> Result<Source> {
         let alias = target.alias(written);
         let relation = target.base.clone();
         let from = FromItem::Table { relation, alias: Some(plain_alias(&alias)), sample: None };
@@ -433,7 +445,7 @@ impl Binder<'_> {
     }
 
     /// Rejects an old row that the target's views hide. ON CONFLICT finds rows past the views.
-    pub(super) fn visibility_checks(&mut self, target: &Target) -> Result<Vec<RowCheck>> {
+    pub(in crate::bind) fn visibility_checks(&mut self, target: &Target) -> Result<Vec<RowCheck>> {
         let check = |one: &ViewCondition| {
             let columns = table_columns(&target.table, &one.layer.alias, false);
             let condition = self.view_filter(target, one, columns)?;
@@ -446,7 +458,7 @@ impl Binder<'_> {
     }
 
     /// Writes to the target's table, and checks what its views want of new rows.
-    pub(super) fn writer(&mut self, target: &Target) -> Result<TableWriter> {
+    pub(in crate::bind) fn writer(&mut self, target: &Target) -> Result<TableWriter> {
         let table = &target.table;
         let mut writer = TableWriter::new(self.context, table)?;
         for one in target.conditions.iter().filter(|one| one.is_checked) {
@@ -476,6 +488,6 @@ impl Binder<'_> {
     }
 }
 
-pub(super) fn plain_alias(name: &str) -> Alias {
+pub(in crate::bind) fn plain_alias(name: &str) -> Alias {
     Alias { name: Ident::new(name), columns: Vec::new() }
 }

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use sql_syntax::tree::{self as ast, MergeAction, MergeClause, MergeMatch};
 use sql_types::error::{Error, state};
 
-use super::Binder;
-use super::from::join;
-use super::place::Place;
-use super::scope::ScopeColumn;
 use super::target::Target;
-use super::writes::{is_default, takes_value, target_columns};
+use super::{is_default, takes_value, target_columns};
+use crate::bind::Binder;
+use crate::bind::from::join;
+use crate::bind::place::Place;
+use crate::bind::scope::ScopeColumn;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, JoinKind, Merge, MergeStep, MergeWhen, PlanKind};
 use crate::write::TableWriter;
 
 impl Binder<'_> {
-    pub(super) fn merge(&mut self, merge: &ast::Merge) -> Result<PlanKind> {
+    pub(in crate::bind) fn merge(&mut self, merge: &ast::Merge) -> Result<PlanKind> {
         let target = self.target(&merge.target, "merge into")?;
         let source = self.from(std::slice::from_ref(&merge.source))?;
         let rows = self.rows_of(&target, &merge.target)?;

@@ -10,39 +10,39 @@ use sql_types::error::Error;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::oid;
 
-use super::privileges::Reached;
-use super::scope::{Scope, ScopeColumn};
-use super::select::expanded_record;
 use super::target::{Columns, renamed};
-use super::variables::field_of;
-use super::{Binder, Fields, Typed};
 use crate::access::Privileges;
+use crate::bind::privileges::Reached;
+use crate::bind::scope::{Scope, ScopeColumn};
+use crate::bind::select::expanded_record;
+use crate::bind::variables::field_of;
+use crate::bind::{Binder, Fields, Typed};
 use crate::catalog::Relation;
 use crate::outcome::Result;
 use crate::plan::Expr;
 
 /// One of the views between a statement and its table.
-pub(super) struct ViewLayer {
-    pub(super) view: Arc<Relation>,
+pub(in crate::bind) struct ViewLayer {
+    pub(in crate::bind) view: Arc<Relation>,
     /// The table or view that it selects from.
-    pub(super) source: Reached,
+    pub(in crate::bind) source: Reached,
     /// What it calls the source, and the source's columns.
-    pub(super) alias: String,
-    pub(super) inputs: Columns,
+    pub(in crate::bind) alias: String,
+    pub(in crate::bind) inputs: Columns,
     /// The view's own columns, as expressions over the inputs.
-    pub(super) outputs: Vec<Ast>,
-    pub(super) below: Option<Arc<Self>>,
+    pub(in crate::bind) outputs: Vec<Ast>,
+    pub(in crate::bind) below: Option<Arc<Self>>,
 }
 
 /// The columns of the table, and the view that looks at them.
 #[derive(Clone)]
-pub(super) struct ViewScope {
-    pub(super) layer: Arc<ViewLayer>,
-    pub(super) table_columns: Vec<ScopeColumn>,
+pub(in crate::bind) struct ViewScope {
+    pub(in crate::bind) layer: Arc<ViewLayer>,
+    pub(in crate::bind) table_columns: Vec<ScopeColumn>,
     /// How many of them are no system columns.
-    pub(super) width: usize,
+    pub(in crate::bind) width: usize,
     /// These show whether the statement reads its target.
-    pub(super) target_guards: Arc<[usize]>,
+    pub(in crate::bind) target_guards: Arc<[usize]>,
 }
 
 impl Binder<'_> {
@@ -55,7 +55,7 @@ impl Binder<'_> {
         Some(self.add_conditional_guard(denial, view.target_guards.clone()))
     }
 
-    pub(super) fn view_scope(&mut self, view: ViewScope) -> Scope {
+    pub(in crate::bind) fn view_scope(&mut self, view: ViewScope) -> Scope {
         let layer = &view.layer;
         let mut columns =
             renamed(view.table_columns.clone(), view.width, &layer.inputs, &layer.alias);
@@ -70,7 +70,7 @@ impl Binder<'_> {
     }
 
     /// Binds a part of a view's query as that view would.
-    pub(super) fn within<T>(
+    pub(in crate::bind) fn within<T>(
         &mut self,
         view: &Arc<Relation>,
         inside: impl FnOnce(&mut Self) -> Result<T>,
@@ -79,7 +79,7 @@ impl Binder<'_> {
     }
 
     /// A view's select list with one expression for each column.
-    pub(super) fn view_outputs(
+    pub(in crate::bind) fn view_outputs(
         &mut self,
         layer: &ViewLayer,
         items: Vec<SelectItem>,
@@ -122,7 +122,7 @@ impl Binder<'_> {
     }
 
     /// Binds a computed or repeated column, if the scope at this depth has one with the name.
-    pub(super) fn computed_view_column(
+    pub(in crate::bind) fn computed_view_column(
         &mut self,
         depth: usize,
         table: Option<&str>,
@@ -137,7 +137,11 @@ impl Binder<'_> {
     }
 
     /// The row of the lower view as one value, if the scope at this depth has such a view.
-    pub(super) fn lower_view_row(&mut self, depth: usize, table: &str) -> Result<Option<Typed>> {
+    pub(in crate::bind) fn lower_view_row(
+        &mut self,
+        depth: usize,
+        table: &str,
+    ) -> Result<Option<Typed>> {
         let view = self.scopes[depth].view.as_ref().filter(|view| view.layer.alias == table);
         let Some(layer) = view.map(|view| view.layer.clone()) else { return Ok(None) };
         let (mut fields, mut values) = (Vec::new(), Vec::new());

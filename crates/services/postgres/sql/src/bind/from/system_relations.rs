@@ -7,9 +7,9 @@ use sql_types::error::state;
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::Datum;
 
-use super::Binder;
-use super::from::Source;
-use super::scope::ScopeColumn;
+use super::Source;
+use crate::bind::Binder;
+use crate::bind::scope::ScopeColumn;
 use crate::catalog::extensions::STATEMENTS;
 use crate::catalog::system::{self, SystemRelation};
 use crate::outcome::{Result, refuse};
@@ -17,7 +17,7 @@ use crate::plan::{Expr, Node};
 
 impl Binder<'_> {
     /// A relation of a user hides the view of an extension.
-    pub(super) fn system_relation(
+    pub(in crate::bind) fn system_relation(
         &mut self,
         parts: &[&str],
     ) -> Result<Option<&'static SystemRelation>> {
@@ -33,7 +33,7 @@ impl Binder<'_> {
     }
 
     /// The view that has the rows of a call.
-    pub(super) fn snapshot_behind(&mut self, call: &Call) -> Result<Option<Name>> {
+    pub(in crate::bind) fn snapshot_behind(&mut self, call: &Call) -> Result<Option<Name>> {
         let function = call.name.last();
         let parts = match (system::behind(function), &call.arguments[..]) {
             (Some(relation), []) => vec!["pg_catalog", relation],
@@ -49,7 +49,7 @@ impl Binder<'_> {
         Ok((!is_hidden).then(|| Name::new(&parts)))
     }
 
-    pub(super) fn system_source(
+    pub(in crate::bind) fn system_source(
         &mut self,
         relation: &'static SystemRelation,
         table: &str,

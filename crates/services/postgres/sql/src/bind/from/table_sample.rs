@@ -13,10 +13,10 @@ use sql_types::value::data_type::{DataType, display_name, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::encode_row;
 
-use super::from::Source;
-use super::place::Place;
-use super::system_columns::ROW_KEY;
-use super::{Binder, Typed};
+use super::Source;
+use crate::bind::place::Place;
+use crate::bind::system_columns::ROW_KEY;
+use crate::bind::{Binder, Typed};
 use crate::catalog::Relation;
 use crate::context::Context;
 use crate::functions::{Body, Function};
@@ -36,7 +36,7 @@ static SELECTS: Function =
     Function::new("sample_selects", &[], oid::BOOL, Body::OfSession(selects)).lenient();
 
 impl Binder<'_> {
-    pub(super) fn sampled_table(
+    pub(in crate::bind) fn sampled_table(
         &mut self,
         relation: &Arc<Relation>,
         table: &str,
@@ -51,7 +51,7 @@ impl Binder<'_> {
 
     /// Filters the rows of a table. They are identified by their keys, or without keys by all their
     /// values.
-    pub(super) fn sampled(&mut self, source: Source, clause: &Sample) -> Result<Source> {
+    pub(in crate::bind) fn sampled(&mut self, source: Source, clause: &Sample) -> Result<Source> {
         let percent = percentage(clause)?;
         let percent = self.once(|binder| binder.argument(percent, oid::FLOAT4, "TABLESAMPLE"))?;
         let seed = self.once(|binder| match &clause.seed {
@@ -103,7 +103,7 @@ impl Binder<'_> {
 }
 
 /// The error for a view, a sequence or a table of WITH.
-pub(super) fn not_a_table<T>() -> Result<T> {
+pub(in crate::bind) fn not_a_table<T>() -> Result<T> {
     let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
     refuse(state::FEATURE_NOT_SUPPORTED, message)
 }

@@ -8,15 +8,15 @@ use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, display_name, element_of, oid};
 use sql_types::value::datum::Datum;
 
-use super::expression::{is_slice, is_subscript};
 use super::target::Target;
-use super::{Binder, Typed};
+use crate::bind::expression::{is_slice, is_subscript};
+use crate::bind::{Binder, Typed};
 use crate::catalog::Column;
 use crate::outcome::{Result, refuse};
 use crate::plan::Expr;
 
 /// The column, and the steps to its part. Unlike in PostgreSQL, `set t.a = 1` may name the table.
-pub(super) fn written_part<'a>(
+pub(in crate::bind) fn written_part<'a>(
     written: &'a TargetColumn,
     target: &Target,
 ) -> (&'a str, &'a [Step]) {
@@ -29,21 +29,21 @@ pub(super) fn written_part<'a>(
 }
 
 /// Whether an expression is a column with another part, so that more parts can be changed.
-pub(super) fn changes_part(value: &Expr) -> bool {
+pub(in crate::bind) fn changes_part(value: &Expr) -> bool {
     let names = [WITH_PART, WITH_SLICE, WITH_FIELD];
     matches!(value, Expr::Call(call) if names.contains(&call.function.name))
 }
 
 /// Where a value of INSERT goes.
-pub(super) struct Goal {
-    pub(super) column: usize,
+pub(in crate::bind) struct Goal {
+    pub(in crate::bind) column: usize,
     /// Subscripts, if it becomes a part of the column.
-    pub(super) part: Vec<Step>,
+    pub(in crate::bind) part: Vec<Step>,
 }
 
 impl Binder<'_> {
     /// A new value of a column, which may have got other parts already.
-    pub(super) fn inserted(
+    pub(in crate::bind) fn inserted(
         &mut self,
         goal: &Goal,
         column: &Column,
@@ -62,7 +62,7 @@ impl Binder<'_> {
     }
 
     /// The value of a column with another part.
-    pub(super) fn with_part(
+    pub(in crate::bind) fn with_part(
         &mut self,
         column: &Column,
         whole: Expr,

@@ -6,14 +6,14 @@
 use sql_syntax::tree as ast;
 use sql_types::error::{Error, state};
 
-use super::place::Place;
-use super::{Binder, Typed};
+use crate::bind::place::Place;
+use crate::bind::{Binder, Typed};
 use crate::outcome::{Result, refuse};
 use crate::plan::{AggregateCall, Expr};
 
 impl Binder<'_> {
     /// Adds the call to the query that computes it, and returns a reference to its result.
-    pub(super) fn add_aggregate(&mut self, mut call: AggregateCall) -> Result<Expr> {
+    pub(in crate::bind) fn add_aggregate(&mut self, mut call: AggregateCall) -> Result<Expr> {
         let innermost = self.scopes.len().saturating_sub(1);
         let mut inputs = call.expressions_mut();
         let nearest = self.take_level(inputs.iter().map(|input| &**input));
@@ -52,7 +52,7 @@ impl Binder<'_> {
     }
 
     /// Binds a call with WITHIN GROUP. Only its sort keys and its filter decide its level.
-    pub(super) fn ordered_set(
+    pub(in crate::bind) fn ordered_set(
         &mut self,
         call: &ast::Call,
         bind: fn(&mut Self, &ast::Call) -> Result<Typed>,
@@ -74,7 +74,7 @@ impl Binder<'_> {
     }
 
     /// A column such as `tableoid` is bound as a constant, and still decides an aggregate's level.
-    pub(super) fn note_constant_column(&mut self, scope: usize) {
+    pub(in crate::bind) fn note_constant_column(&mut self, scope: usize) {
         if self.calls.place == Place::Aggregate {
             self.calls.constant_columns = self.calls.constant_columns.max(Some(scope));
             self.reach = self.reach.min(scope);
@@ -90,7 +90,7 @@ impl Binder<'_> {
 }
 
 /// Whether the value uses an aggregate that a subquery has added to the query of scope `owner`.
-pub(super) fn has_outer_aggregate(value: &Expr, owner: usize) -> bool {
+pub(in crate::bind) fn has_outer_aggregate(value: &Expr, owner: usize) -> bool {
     value.contains(|expr, _| matches!(expr, Expr::OuterAggregate { scope, .. } if *scope == owner))
 }
 

@@ -6,12 +6,12 @@ use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, display_name, oid};
 use sql_types::value::datum::Datum;
 
-use super::{Binder, Typed, is_descending};
+use crate::bind::{Binder, Typed, is_descending};
 use crate::outcome::{Result, refuse};
 use crate::plan::{Exclusion, Expr, Frame, FrameBound, FrameLimits, FrameUnits};
 
 impl Binder<'_> {
-    pub(super) fn frame(
+    pub(in crate::bind) fn frame(
         &mut self,
         frame: Option<&ast::Frame>,
         order: &[ast::SortKey],

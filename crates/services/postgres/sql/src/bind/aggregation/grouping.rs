@@ -7,9 +7,9 @@ use sql_types::error::state;
 use sql_types::value::datum::Datum;
 
 use super::aggregate_level::has_outer_aggregate;
-use super::function_call::holds_set;
-use super::place::Place;
-use super::{Binder, Typed};
+use crate::bind::function_call::holds_set;
+use crate::bind::place::Place;
+use crate::bind::{Binder, Typed};
 use crate::functions::find_aggregate;
 use crate::limits;
 use crate::outcome::{Result, refuse};
@@ -17,7 +17,7 @@ use crate::plan::{AggregateCall, Expr, Node};
 
 /// The values of GROUP BY, each once, and which of them each grouping set keeps.
 #[derive(Default)]
-pub(super) struct Groups {
+pub(in crate::bind) struct Groups {
     values: Vec<Expr>,
     sets: Vec<Vec<usize>>,
     /// Values that are grouped by their keys in a nondeterministic collation, and what stands for
@@ -35,7 +35,7 @@ impl Groups {
     }
 
     /// Elements of GROUP BY multiply: each set so far goes with each of `sets`.
-    pub(super) fn cross(&mut self, sets: Vec<Vec<usize>>) -> Result<()> {
+    pub(in crate::bind) fn cross(&mut self, sets: Vec<Vec<usize>>) -> Result<()> {
         check_set_count(self.sets.len().max(1).saturating_mul(sets.len()))?;
         let before = match self.sets.is_empty() {
             true => vec![Vec::new()],
@@ -50,14 +50,14 @@ impl Groups {
     }
 
     /// GROUP BY DISTINCT: keeps the first of the sets that have the same values.
-    pub(super) fn drop_equal_sets(&mut self) {
+    pub(in crate::bind) fn drop_equal_sets(&mut self) {
         let mut seen = BTreeSet::new();
         self.sets.retain(|set| seen.insert(set.iter().copied().collect::<BTreeSet<usize>>()));
     }
 }
 
 /// For a value of the select list, which may be computed later than groups.
-pub(super) fn check_selected(value: &Expr) -> Result<()> {
+pub(in crate::bind) fn check_selected(value: &Expr) -> Result<()> {
     let mut refused = Ok(());
     value.walk(0, &mut |expr, depth| {
         let (code, what) = match expr {
@@ -70,7 +70,7 @@ pub(super) fn check_selected(value: &Expr) -> Result<()> {
     refused
 }
 
-pub(super) fn check_set_count(count: usize) -> Result<()> {
+pub(in crate::bind) fn check_set_count(count: usize) -> Result<()> {
     if count > limits::GROUPING_SETS {
         let message = format!("too many grouping sets present (maximum {})", limits::GROUPING_SETS);
         return refuse(state::TOO_COMPLEX, message);
@@ -80,7 +80,11 @@ pub(super) fn check_set_count(count: usize) -> Result<()> {
 
 impl Binder<'_> {
     /// Returns the value's place among the groups.
-    pub(super) fn add_group(&mut self, groups: &mut Groups, value: Typed) -> Result<usize> {
+    pub(in crate::bind) fn add_group(
+        &mut self,
+        groups: &mut Groups,
+        value: Typed,
+    ) -> Result<usize> {
         let equality = self.equality_of_values(std::slice::from_ref(&value))?;
         if equality.is_plain() {
             return Ok(groups.add(value.expr));
@@ -107,7 +111,7 @@ impl Binder<'_> {
     }
 
     /// Computes the sets of rows that GROUP BY names, as columns behind the others.
-    pub(super) fn with_grouped_sets(
+    pub(in crate::bind) fn with_grouped_sets(
         &mut self,
         node: Node,
         groups: &mut Groups,
@@ -151,7 +155,7 @@ impl Binder<'_> {
     }
 
     /// Groups the rows, and makes `expressions` refer to the result.
-    pub(super) fn grouped(
+    pub(in crate::bind) fn grouped(
         &mut self,
         node: Node,
         mut groups: Groups,

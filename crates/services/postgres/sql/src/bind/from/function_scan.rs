@@ -4,28 +4,28 @@ use sql_syntax::tree::{self as ast, Alias, ExprKind, TableFunction, TypedColumn}
 use sql_types::error::state;
 use sql_types::value::data_type::{DataType, oid};
 
-use super::from::{Source, rename};
-use super::place::Place;
-use super::program_call::NO_COLUMNS;
-use super::scope::ScopeColumn;
-use super::select::item_name;
-use super::target::plain_alias;
-use super::{Binder, Fields, Typed};
+use super::{Source, rename};
+use crate::bind::place::Place;
+use crate::bind::program_call::NO_COLUMNS;
+use crate::bind::scope::ScopeColumn;
+use crate::bind::select::item_name;
+use crate::bind::writes::target::plain_alias;
+use crate::bind::{Binder, Fields, Typed};
 use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, Node};
 
 /// A call whose results are rows.
-pub(super) struct Scanned {
-    pub(super) call: Typed,
+pub(in crate::bind) struct Scanned {
+    pub(in crate::bind) call: Typed,
     /// Its columns, if it returns records.
-    pub(super) fields: Option<Fields>,
+    pub(in crate::bind) fields: Option<Fields>,
     /// Its only column otherwise.
-    pub(super) name: String,
+    pub(in crate::bind) name: String,
 }
 
 impl Binder<'_> {
-    pub(super) fn function_scan(
+    pub(in crate::bind) fn function_scan(
         &mut self,
         functions: &[TableFunction],
         alias: Option<&Alias>,
@@ -148,7 +148,11 @@ fn result_name(call: &Expr) -> Option<&str> {
 }
 
 /// Rows of functions; one that returns records has a column per field.
-pub(super) fn functions_source(calls: Vec<Scanned>, table: &str, ordinality: bool) -> Source {
+pub(in crate::bind) fn functions_source(
+    calls: Vec<Scanned>,
+    table: &str,
+    ordinality: bool,
+) -> Source {
     let (mut columns, mut widths, mut exprs) = (Vec::new(), Vec::new(), Vec::new());
     let mut add = |name: &str, data_type| {
         columns.push(ScopeColumn::new(Some(table), name.to_owned(), data_type, (0, 0)));
