@@ -1,5 +1,10 @@
 //! ALTER TABLE.
 
+pub(super) mod identity;
+pub(super) mod partition_rules;
+pub(super) mod retyped_keys;
+pub(super) mod widening;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -12,14 +17,13 @@ use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, display_name, is_integer};
 use sql_types::value::row_encoding::encode;
 
+use self::widening::Cost;
 use super::constraints::{self, Table};
-use super::index_build::Fill;
+use super::indexes::index_build::Fill;
 use super::inheritance::{children, parents};
 use super::rebuild::{self, Work};
-use super::widening::{self, Cost};
 use super::{
-    access, create_table, drops, identity, inheritance, objects, partition_rules, partitions,
-    proofs, retyped_keys, skipping, triggers,
+    access, create_table, drops, inheritance, objects, partitions, proofs, skipping, triggers,
 };
 use crate::bind::definitions::{retyped_default, views_of_column};
 use crate::bind::{Binder, Typed, column_of};

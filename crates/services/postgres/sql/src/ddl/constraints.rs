@@ -19,10 +19,11 @@ use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, display_name, oid};
 
 use self::deferral::add_characteristics;
-use super::index_build::Fill;
+use super::indexes::index_build::Fill;
+use super::indexes::using_index;
 use super::inheritance::parents::merge_check;
 use super::rebuild::{self, Work};
-use super::{find_in, has_level_6, immutable, partitions, skipping, using_index};
+use super::{find_in, has_level_6, immutable, partitions, skipping};
 use crate::bind::definitions::{Site, stored_expression};
 use crate::bind::{Binder, bind_over, column_of, typed_over};
 use crate::catalog::definition::shown_option;

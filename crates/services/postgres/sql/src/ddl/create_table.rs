@@ -1,5 +1,7 @@
 //! CREATE TABLE.
 
+pub(super) mod table_like;
+
 use std::sync::Arc;
 
 use sql_syntax::definition::{
@@ -16,7 +18,7 @@ use sql_types::value::data_type::{
 use super::constraints::{self, Table};
 use super::inheritance::{Checks, parents};
 use super::rebuild::{Work, finish_witnesses};
-use super::{any_target, partitions, sequences, skipping, storage_options, table_like};
+use super::{any_target, partitions, sequences, skipping, storage_options};
 use crate::bind::definitions::{Site, stored_expression};
 use crate::bind::{self, Binder};
 use crate::catalog::{Catalog, Column, Identity, OnCommit, Relation, RelationKind};

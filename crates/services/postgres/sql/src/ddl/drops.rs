@@ -27,7 +27,7 @@ pub(super) fn run(context: &mut Context, statement: &DropObjects) -> Result<()> 
     let DropObjects { kind, ref names, if_exists, cascade, .. } = *statement;
     let mut each = names.iter();
     match kind {
-        ObjectKind::Domain => super::domains::drop(context, names, if_exists, cascade),
+        ObjectKind::Domain => super::user_types::domains::drop(context, names, if_exists, cascade),
         ObjectKind::Extension => super::extensions::drop(context, names, if_exists, cascade),
         ObjectKind::Changefeed => {
             each.try_for_each(|name| changefeeds::drop_named(context, name, if_exists))
@@ -617,7 +617,7 @@ fn drop_type(
         return drop_relations(context, catalog, &[relation], cascade);
     }
     if let Some(domain) = found.and_then(|oid| catalog.domains.get(&oid)).cloned() {
-        return super::domains::drop_one(context, catalog, &domain, cascade);
+        return super::user_types::domains::drop_one(context, catalog, &domain, cascade);
     }
     let Some(oid) = found.filter(|oid| catalog.enums.contains_key(oid)) else {
         let message = format!("type \"{}\" does not exist", parts.join("."));

@@ -91,7 +91,7 @@ fn drop_one(
     };
     let types: Vec<u32> = types_of(&name).collect();
     user_types::drop_users(context, catalog, &types, &format!("extension {name}"), cascade)?;
-    if let Some(index) = super::inverted::needing(catalog, &name) {
+    if let Some(index) = super::indexes::inverted::needing(catalog, &name) {
         if cascade {
             return Err(Error::unsupported("DROP EXTENSION … CASCADE of an index").into());
         }

@@ -13,7 +13,7 @@ use sql_types::error::state;
 
 use super::alter_table::{alter_column, drop_column, drop_constraint, fill_column, rename_column};
 use super::constraints::{Table, deferral, free_index_name, refuse_second_primary_key};
-use super::index_build::Fill;
+use super::indexes::index_build::Fill;
 use super::partitions::refuse_partial_key;
 use super::rebuild::{self, Work};
 use super::triggers::switch_references;

@@ -11,11 +11,12 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::derivation::{C, DEFAULT, POSIX};
 
+use super::alter_table::retyped_keys;
 use super::constraints::{Table, collated_value, plain_column};
-use super::index_build::Fill;
+use super::indexes::index_build::Fill;
 use super::inheritance::{Checks, follow, settle};
 use super::rebuild::{self, Work};
-use super::{find_in, immutable, proofs, retyped_keys};
+use super::{find_in, immutable, proofs};
 use crate::bind::{Typed, bind_over, typed_over};
 use crate::catalog::definition::shown_edge;
 use crate::catalog::{

@@ -1,6 +1,7 @@
 //! Functions and procedures: CREATE, ALTER and DROP.
 
 mod aggregates;
+pub(super) mod overloads;
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use sql_syntax::tree::TypeName;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, display_name, element_of, oid};
 
-use super::{drops, overloads, skipping, target};
+use super::{drops, skipping, target};
 use crate::access::{Access, Privileges};
 use crate::bind::definitions::{Site, stored_expression};
 use crate::bind::{Binder, is_open};

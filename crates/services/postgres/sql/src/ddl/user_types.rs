@@ -3,6 +3,7 @@
 //! Not here: enums (`objects`) and domains (`domains`).
 
 mod attributes;
+pub(super) mod domains;
 mod ranges;
 mod stored_values;
 mod users;
@@ -20,8 +21,8 @@ pub(super) use self::stored_values::stored_columns;
 pub(super) use self::users::{
     drop_users, drop_users_of_collation, drop_users_of_rows, drop_users_of_schema,
 };
-use super::domains::refuse_if_taken;
 use super::target;
+use super::user_types::domains::refuse_if_taken;
 use crate::catalog::{Catalog, Relation, RelationKind};
 use crate::context::Context;
 use crate::names::{folded, parts};

@@ -32,7 +32,7 @@ pub(crate) fn settle(context: &mut Context, before: &Catalog, after: &mut Catalo
         if old.is_none_or(|old| old.schema != new.schema || is_renamed(old)) {
             require_create(context, new)?;
             if let Some(routine) = after.routines.get(&oid) {
-                crate::ddl::overloads::refuse_if_others_call(&principal, after, routine)?;
+                crate::ddl::routines::overloads::refuse_if_others_call(&principal, after, routine)?;
             }
         }
         if !stores || oid == temporary::SCHEMA {

@@ -6,7 +6,8 @@ use sql_types::error::state;
 
 use crate::catalog::Relation;
 use crate::context::Context;
-use crate::ddl::{has_level_6, partitions, reindex, skipping};
+use crate::ddl::indexes::reindex;
+use crate::ddl::{has_level_6, partitions, skipping};
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 

@@ -10,7 +10,7 @@ use super::deferral::add_characteristics;
 use super::{Table, Use, Wanted, condition, methods, new_index};
 use crate::catalog::{Catalog, KeyRule, Structure, operator_classes};
 use crate::context::Context;
-use crate::ddl::inverted::key_type;
+use crate::ddl::indexes::inverted::key_type;
 use crate::ddl::require_level_6;
 use crate::names::folded;
 use crate::outcome::{Result, refuse};

@@ -10,7 +10,7 @@ use crate::catalog::{
     Catalog, Index, IndexKey, Relation, Structure, index_methods, operator_classes,
 };
 use crate::context::Context;
-use crate::ddl::inverted::{self, key_type};
+use crate::ddl::indexes::inverted::{self, key_type};
 use crate::ddl::{has_level_6, require_level_6};
 use crate::inverted::{LEXEME_CLASS, METHOD as GIN};
 use crate::names::folded;

@@ -10,8 +10,9 @@ use super::parents::{add_check, adopt_orphans, notice, push_column};
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
 use crate::ddl::alter_table::{change_table, drop_column, fill_column, operate};
+use crate::ddl::alter_table::{partition_rules, retyped_keys};
 use crate::ddl::constraints::Table;
-use crate::ddl::{partition_rules, partitions, retyped_keys};
+use crate::ddl::partitions;
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
 

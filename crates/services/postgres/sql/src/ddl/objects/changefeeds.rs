@@ -26,7 +26,8 @@ use crate::changefeeds::{
     Changefeed, FEED_OPTIONS_LEVEL, Progress, RowChange, Snapshot, key_columns, key_schema,
 };
 use crate::context::{Context, TableLock, TableMode};
-use crate::ddl::{find_table, rebuild, require_level, require_level_6, skipping, widening};
+use crate::ddl::alter_table::widening;
+use crate::ddl::{find_table, rebuild, require_level, require_level_6, skipping};
 use crate::execute::stored_row;
 use crate::limits::{FEED_PARTITIONS, FEED_PARTITIONS_MAX, FEEDS_PER_TABLE};
 use crate::names::{folded, parts};

@@ -16,7 +16,7 @@ use sql_types::value::range::{USER_TYPES_PER_SUBTYPE, is_user_defined, multirang
 use crate::bind::Binder;
 use crate::catalog::Domain;
 use crate::context::Context;
-use crate::ddl::domains::refuse_if_taken;
+use crate::ddl::user_types::domains::refuse_if_taken;
 use crate::ddl::{require_level_6, target};
 use crate::names::parts;
 use crate::outcome::{Result, refuse};

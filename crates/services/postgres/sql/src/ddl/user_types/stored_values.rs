@@ -16,7 +16,7 @@ use sql_types::value::range::{bound_type, range_of};
 use crate::catalog::extensions::of_type;
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
-use crate::ddl::partition_rules::is_in_key;
+use crate::ddl::alter_table::partition_rules::is_in_key;
 use crate::ddl::rebuild::{self, Work};
 use crate::ddl::{has_level_6, require_level_6};
 use crate::functions::reshape::reshaped;

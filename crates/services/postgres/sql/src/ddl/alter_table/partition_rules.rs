@@ -10,7 +10,7 @@ use crate::names::folded;
 use crate::outcome::{Result, refuse};
 
 /// Refuses a change of a partition that only its table may make.
-pub(super) fn check_partition(
+pub(in crate::ddl) fn check_partition(
     catalog: &Catalog,
     table: &Relation,
     change: &TableChange,
@@ -64,7 +64,7 @@ pub(super) fn check_partition(
 }
 
 /// Refuses a change under ONLY that the partitions of the table would have to follow.
-pub(super) fn check_only(change: &TableChange) -> Result<()> {
+pub(in crate::ddl) fn check_only(change: &TableChange) -> Result<()> {
     let message = match change {
         TableChange::AlterConstraint { .. } => {
             "constraint must be altered in child tables too".to_owned()
@@ -97,7 +97,7 @@ pub(super) fn check_only(change: &TableChange) -> Result<()> {
 }
 
 /// Refuses to drop a column that is inherited, or decides where rows lie.
-pub(super) fn check_drop(table: &Relation, position: usize) -> Result<()> {
+pub(in crate::ddl) fn check_drop(table: &Relation, position: usize) -> Result<()> {
     refuse_if_key(table, position, "drop")?;
     if table.partition.is_some() {
         let message = format!("cannot drop inherited column \"{}\"", table.columns[position].name);
@@ -107,7 +107,7 @@ pub(super) fn check_drop(table: &Relation, position: usize) -> Result<()> {
 }
 
 /// Whether a column decides in which partition of the table a row lies.
-pub(super) fn is_in_key(table: &Relation, column: &str) -> bool {
+pub(in crate::ddl) fn is_in_key(table: &Relation, column: &str) -> bool {
     let mut keys = table.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
     keys.any(|key: &PartitionKey| {
         key.column.is_some_and(|position| table.columns[position].name == column)
@@ -116,7 +116,7 @@ pub(super) fn is_in_key(table: &Relation, column: &str) -> bool {
 }
 
 /// Refuses to `verb` a column that decides where rows lie.
-pub(super) fn refuse_if_key(table: &Relation, position: usize, verb: &str) -> Result<()> {
+pub(in crate::ddl) fn refuse_if_key(table: &Relation, position: usize, verb: &str) -> Result<()> {
     let name = &table.columns[position].name;
     if !is_in_key(table, name) {
         return Ok(());

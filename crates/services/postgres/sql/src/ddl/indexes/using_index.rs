@@ -4,16 +4,16 @@ use sql_syntax::definition::TableConstraint;
 use sql_syntax::tree::Ident;
 use sql_types::error::{Error, state};
 
-use super::constraints::deferral::add_characteristics;
-use super::constraints::{Table, is_taken, refuse_second_primary_key};
-use super::rebuild;
 use crate::catalog::{Catalog, ConstraintKind, Index, IndexKey, KeyRule};
 use crate::context::Context;
+use crate::ddl::constraints::deferral::add_characteristics;
+use crate::ddl::constraints::{Table, is_taken, refuse_second_primary_key};
+use crate::ddl::rebuild;
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
 
 /// Reads no rows, unless the key is deferrable. Returns the position of the index.
-pub(super) fn add_unique(
+pub(in crate::ddl) fn add_unique(
     context: &mut Context,
     catalog: &mut Catalog,
     Table { relation: table, work }: &mut Table,
@@ -57,7 +57,7 @@ pub(super) fn add_unique(
 }
 
 /// Rewrites the table, since its rows lie in the order of the primary key.
-pub(super) fn add_primary_key(
+pub(in crate::ddl) fn add_primary_key(
     context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Table,

@@ -13,7 +13,7 @@ use crate::plan::Expr;
 const SECOND_DIGITS: i32 = 6;
 
 /// What a column's new type asks of the rows that are there.
-pub(super) enum Cost {
+pub(in crate::ddl) enum Cost {
     Nothing,
     /// They stay, and have to meet the table's checks under the new type.
     Checks,
@@ -21,7 +21,7 @@ pub(super) enum Cost {
 }
 
 /// `table` has the new type already. `value` computes the column's new values.
-pub(super) fn cost(
+pub(in crate::ddl) fn cost(
     context: &Context,
     catalog: &Catalog,
     table: &Relation,
@@ -53,7 +53,7 @@ pub(super) fn cost(
 }
 
 /// Whether a type has the same limit as another one or a wider one, and stores its values alike.
-pub(super) fn is_wider(from: DataType, to: DataType) -> bool {
+pub(in crate::ddl) fn is_wider(from: DataType, to: DataType) -> bool {
     // A shorter varchar cuts off blanks.
     let is_longer = to.modifier < 0 || (0..=to.modifier).contains(&from.modifier);
     match (from.oid, to.oid) {
@@ -76,7 +76,7 @@ pub(super) fn is_wider(from: DataType, to: DataType) -> bool {
 }
 
 /// Whether a new value is the column itself, or its cast to wider types.
-pub(super) fn is_column(value: &Expr, column: usize) -> bool {
+pub(in crate::ddl) fn is_column(value: &Expr, column: usize) -> bool {
     match value {
         Expr::Cast { value, from, to, .. } => is_wider(*from, *to) && is_column(value, column),
         value => *value == Expr::Column(column),

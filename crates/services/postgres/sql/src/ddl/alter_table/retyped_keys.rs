@@ -6,17 +6,17 @@ use sql_syntax::definition::{ColumnChange, TableChange};
 use sql_syntax::tree::{Expr, ExprKind};
 use sql_types::value::data_type::{DataType, is_integer};
 
-use super::constraints::{comparable, plain_column};
-use super::rebuild::{self, Work};
 use super::widening::is_wider;
 use crate::catalog::{Catalog, Constraint, ConstraintKind, Relation};
 use crate::context::Context;
+use crate::ddl::constraints::{comparable, plain_column};
+use crate::ddl::rebuild::{self, Work};
 use crate::names::folded;
 use crate::outcome::Result;
 use crate::partitions::{leaves, tree};
 
 /// Checks the foreign keys of a table that looked like `before`, and those that refer to it.
-pub(super) fn prove(
+pub(in crate::ddl) fn prove(
     context: &mut Context,
     before: &Relation,
     changes: &[&TableChange],
@@ -93,14 +93,14 @@ fn check_types(catalog: &Catalog, table: &Relation, constraint: &Constraint) -> 
 }
 
 /// Proves a foreign key for all rows of its table, which its partitions may hold.
-pub(super) fn prove_rows(
+pub(in crate::ddl) fn prove_rows(
     context: &mut Context,
     table: &Arc<Relation>,
     constraint: &Constraint,
 ) -> Result<()> {
     if let ConstraintKind::ForeignKey(key) = &constraint.kind {
         // The lock depends on all referred rows at once.
-        super::locked_tables::lock_with_partitions(context, key.table)?;
+        crate::ddl::locked_tables::lock_with_partitions(context, key.table)?;
     }
     for leaf in leaves(&*context.catalog()?, table) {
         let own = leaf.constraints.iter().filter(|own| own.name == constraint.name);

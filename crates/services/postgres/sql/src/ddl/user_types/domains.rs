@@ -10,17 +10,17 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::range::{multirange_of, range_of};
 
-use super::{skipping, target, user_types};
 use crate::bind::bind_over;
 use crate::bind::definitions::{Site, stored_expression};
 use crate::catalog::{Catalog, Domain, DomainCheck, Relation};
 use crate::context::Context;
+use crate::ddl::{skipping, target, user_types};
 use crate::functions::domain::VALUE;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 
-pub(super) fn create(context: &mut Context, create: &CreateDomain) -> Result<()> {
-    let (base, parent) = super::declared_type(context, &create.base)?;
+pub(in crate::ddl) fn create(context: &mut Context, create: &CreateDomain) -> Result<()> {
+    let (base, parent) = crate::ddl::declared_type(context, &create.base)?;
     let default = create.default.as_ref().map(|value| default_text(context, base, value));
     let default = default.transpose()?;
     context.change_catalog(|context, catalog| {
@@ -39,7 +39,7 @@ pub(super) fn create(context: &mut Context, create: &CreateDomain) -> Result<()>
 
 impl Domain {
     /// One without conditions.
-    pub(super) fn new(oid: u32, schema: u32, name: String, base: DataType) -> Self {
+    pub(in crate::ddl) fn new(oid: u32, schema: u32, name: String, base: DataType) -> Self {
         Self {
             oid,
             schema,
@@ -55,7 +55,7 @@ impl Domain {
     }
 }
 
-pub(super) fn refuse_if_taken(catalog: &Catalog, schema: u32, name: &str) -> Result<()> {
+pub(in crate::ddl) fn refuse_if_taken(catalog: &Catalog, schema: u32, name: &str) -> Result<()> {
     let is_taken = catalog.domain_in(schema, name).is_some()
         || catalog.enum_in(schema, name).is_some()
         || catalog.relation_in(schema, name).is_some();
@@ -108,7 +108,11 @@ fn find(context: &Context, catalog: &Catalog, name: &Name) -> Result<Arc<Domain>
     }
 }
 
-pub(super) fn alter(context: &mut Context, name: &Name, change: &DomainChange) -> Result<()> {
+pub(in crate::ddl) fn alter(
+    context: &mut Context,
+    name: &Name,
+    change: &DomainChange,
+) -> Result<()> {
     let catalog = context.catalog()?;
     let before = find(context, &catalog, name)?;
     let default = match change {
@@ -190,12 +194,12 @@ fn check_rows(context: &mut Context, domain: u32) -> Result<()> {
         return refuse(state::FEATURE_NOT_SUPPORTED, message);
     }
     for table in tables.iter().filter(|table| table.is_table()) {
-        super::rebuild::check_domains(context, table)?;
+        crate::ddl::rebuild::check_domains(context, table)?;
     }
     Ok(())
 }
 
-pub(super) fn drop(
+pub(in crate::ddl) fn drop(
     context: &mut Context,
     names: &[Name],
     if_exists: bool,
@@ -219,7 +223,7 @@ pub(super) fn drop(
 }
 
 /// Drops a domain, or a range type with its multirange.
-pub(super) fn drop_one(
+pub(in crate::ddl) fn drop_one(
     context: &mut Context,
     catalog: &mut Catalog,
     domain: &Domain,

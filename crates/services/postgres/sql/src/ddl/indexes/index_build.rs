@@ -23,10 +23,11 @@ use sql_syntax::definition::{CreateIndex, Reindex};
 use sql_transactions::{Check, Direction, Phase};
 use sql_types::error::{Error, state};
 
-use super::constraints::create_index;
-use super::{rebuild, reindex};
+use super::reindex;
 use crate::catalog::{Catalog, Index, Relation, storage_prefix};
 use crate::context::{Context, TableUse};
+use crate::ddl::constraints::create_index;
+use crate::ddl::rebuild;
 use crate::execute::{stored_row, whole_bytes};
 use crate::limits::CHUNK_BYTES;
 use crate::outcome::Result;
@@ -41,7 +42,7 @@ const CHUNK_ROWS: usize = 100;
 
 /// When a new index gets the entries of the rows that are there.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fill {
+pub(in crate::ddl) enum Fill {
     Now,
     /// It stays `building`.
     Later,
@@ -55,13 +56,13 @@ pub(crate) enum BuildStatement<'a> {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct IndexId {
-    pub(super) table: u32,
-    pub(super) index: u32,
+pub(in crate::ddl) struct IndexId {
+    pub(in crate::ddl) table: u32,
+    pub(in crate::ddl) index: u32,
 }
 
 impl IndexId {
-    pub(super) fn find(self, catalog: &Catalog) -> Option<(&Arc<Relation>, &Index)> {
+    pub(in crate::ddl) fn find(self, catalog: &Catalog) -> Option<(&Arc<Relation>, &Index)> {
         let table = catalog.relation(self.table)?;
         Some((table, table.indexes.iter().find(|index| index.oid == self.index)?))
     }

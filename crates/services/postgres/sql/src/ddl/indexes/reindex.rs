@@ -12,15 +12,15 @@ use sql_types::collation::VERSION;
 use sql_types::error::{Error, state};
 
 use super::index_build::IndexId;
-use super::rebuild::{self, Work};
 use crate::catalog::{Catalog, Index, Relation};
 use crate::context::Context;
+use crate::ddl::rebuild::{self, Work};
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 use crate::partitions::leaves;
 
 /// Runs the statement within the open transaction.
-pub(super) fn run(context: &mut Context, statement: &Reindex) -> Result<()> {
+pub(in crate::ddl) fn run(context: &mut Context, statement: &Reindex) -> Result<()> {
     let indexes = groups(context, statement)?.concat();
     // Below that level, the entries of a large index would not fit into a transaction.
     if context.transaction()?.feature_level() < STAGES_LEVEL {
@@ -30,7 +30,10 @@ pub(super) fn run(context: &mut Context, statement: &Reindex) -> Result<()> {
 }
 
 /// The indexes to build, as they are committed together: by table, or singly if concurrently.
-pub(super) fn groups(context: &mut Context, statement: &Reindex) -> Result<Vec<Vec<IndexId>>> {
+pub(in crate::ddl) fn groups(
+    context: &mut Context,
+    statement: &Reindex,
+) -> Result<Vec<Vec<IndexId>>> {
     let catalog = context.catalog()?;
     let all = catalog.relations.values().filter(|table| table.partitioning.is_none()).cloned();
     let tables: Vec<Arc<Relation>> = match &statement.object {
@@ -78,7 +81,7 @@ fn has_entries(table: &Relation, index: &Index) -> bool {
 }
 
 /// Gives indexes new storages, and fills them.
-pub(super) fn rebuild_now(context: &mut Context, indexes: &[IndexId]) -> Result<()> {
+pub(in crate::ddl) fn rebuild_now(context: &mut Context, indexes: &[IndexId]) -> Result<()> {
     let before = context.catalog()?;
     let mut indexes = indexes.to_vec();
     indexes.retain(|id| id.find(&before).is_some_and(|(table, index)| has_entries(table, index)));
@@ -128,7 +131,7 @@ pub(crate) fn reset_witnesses(context: &mut Context, table: u32) -> Result<()> {
 }
 
 /// The index with this name and its table, if the name is that of an index.
-pub(super) fn index_named<'a>(
+pub(in crate::ddl) fn index_named<'a>(
     context: &Context,
     catalog: &'a Catalog,
     name: &Name,
@@ -147,7 +150,7 @@ fn find_index<'a>(
     if let Some(found) = index_named(context, catalog, name) {
         return Ok(found);
     }
-    let other = super::find_table(context, name)?;
+    let other = crate::ddl::find_table(context, name)?;
     refuse(state::WRONG_OBJECT_TYPE, format!("\"{}\" is not an index", other.name))
 }
 
@@ -159,7 +162,7 @@ fn find_tables(
 ) -> Result<Vec<Arc<Relation>>> {
     let other = match index_named(context, catalog, name) {
         Some((_, index)) => index.name.clone(),
-        None => match super::find_table(context, name)? {
+        None => match crate::ddl::find_table(context, name)? {
             table if table.has_rows() => return Ok(leaves(catalog, &table)),
             other => other.name.clone(),
         },

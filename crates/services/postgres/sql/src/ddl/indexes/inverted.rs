@@ -20,7 +20,7 @@ const SCALARS: &str = "btree_gin";
 
 /// Refuses what GIN lacks, and leaves out the names of default classes. That of lexemes stays,
 /// because a stored value does not tell that it holds some.
-pub(super) fn settle(
+pub(in crate::ddl) fn settle(
     context: &mut Context,
     catalog: &Catalog,
     table: &Relation,
@@ -71,7 +71,11 @@ pub(super) fn settle(
     Ok(())
 }
 
-pub(super) fn key_type(context: &mut Context, table: &Relation, key: &IndexKey) -> Result<u32> {
+pub(in crate::ddl) fn key_type(
+    context: &mut Context,
+    table: &Relation,
+    key: &IndexKey,
+) -> Result<u32> {
     match &key.expression {
         Some(text) => Ok(typed_stored(context, table, text)?.data_type.oid),
         None => Ok(table.columns[key.column.unwrap_or(0)].data_type.oid),
@@ -105,7 +109,7 @@ fn is_installed(catalog: &Catalog, name: &str) -> bool {
 }
 
 /// The name of an index that uses an extension's operator classes.
-pub(super) fn needing(catalog: &Catalog, extension: &str) -> Option<String> {
+pub(in crate::ddl) fn needing(catalog: &Catalog, extension: &str) -> Option<String> {
     let uses = |table: &Relation, index: &Index| {
         let method = index_methods::named(&index.method);
         method.is_some_and(|method| method.extension == Some(extension))

@@ -5,21 +5,21 @@ use sql_syntax::tree::{Ident, Name};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::is_integer;
 
-use super::sequences::{change_sequence, set_type};
-use super::{drops, skipping};
 use crate::bind::column_of;
 use crate::catalog::{Catalog, Identity, Relation};
 use crate::context::Context;
+use crate::ddl::sequences::{change_sequence, set_type};
+use crate::ddl::{drops, skipping};
 use crate::names::folded;
 use crate::outcome::Result;
 
-pub(super) fn alter(
+pub(in crate::ddl) fn alter(
     context: &mut Context,
     table: &Name,
     column: &Ident,
     change: &IdentityChange,
 ) -> Result<()> {
-    let table = super::find_table(context, table)?;
+    let table = crate::ddl::find_table(context, table)?;
     let place = column_of(&table, &folded(column))?;
     if table.columns[place].identity.is_none() {
         let (column, table) = (&table.columns[place].name, &table.name);
@@ -57,7 +57,7 @@ pub(super) fn alter(
 }
 
 /// Gives the sequence of an identity column the type that the column has now.
-pub(super) fn follow_type(catalog: &mut Catalog, table: &Relation, place: usize) {
+pub(in crate::ddl) fn follow_type(catalog: &mut Catalog, table: &Relation, place: usize) {
     let column = &table.columns[place];
     if column.identity.is_some()
         && is_integer(column.data_type.oid)

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use sql_syntax::definition::TableLike;
 use sql_types::error::state;
 
-use super::constraints::Table;
-use super::inheritance::{add_index, parents, placed};
-use super::{find_in, sequences};
 use crate::catalog::{Catalog, Check, Column, Constraint, ConstraintKind, Relation};
 use crate::context::Context;
+use crate::ddl::constraints::Table;
+use crate::ddl::inheritance::{add_index, parents, placed};
+use crate::ddl::{find_in, sequences};
 use crate::outcome::{Result, refuse};
 use crate::partitions::Layout;
 
-pub(super) struct Like {
+pub(in crate::ddl) struct Like {
     source: Arc<Relation>,
     including: Vec<&'static str>,
 }
@@ -25,7 +25,7 @@ impl Like {
 }
 
 /// Adds the columns.
-pub(super) fn add_columns(
+pub(in crate::ddl) fn add_columns(
     context: &mut Context,
     catalog: &mut Catalog,
     relation: &mut Relation,
@@ -71,7 +71,7 @@ pub(super) fn add_columns(
 }
 
 /// Adds what concerns several columns.
-pub(super) fn finish(catalog: &mut Catalog, table: &mut Table, like: &Like) {
+pub(in crate::ddl) fn finish(catalog: &mut Catalog, table: &mut Table, like: &Like) {
     let layout = Layout::new(&like.source, &table.relation);
     if like.includes("constraints") {
         for constraint in &like.source.constraints {

@@ -4,17 +4,17 @@
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 
-use super::dependents;
 use crate::access::Principal;
 use crate::bind::definitions::bind_stored;
 use crate::catalog::{Catalog, ConstraintKind, Relation, Routine};
 use crate::context::Context;
+use crate::ddl::dependents;
 use crate::outcome::{Fail, Result};
 use crate::plan::Expr;
 
 /// Refuses a function that such an expression would call. The context knows the catalog that has
 /// the function.
-pub(super) fn refuse_if_called(
+pub(in crate::ddl) fn refuse_if_called(
     context: &mut Context,
     catalog: &Catalog,
     routine: &Routine,
@@ -43,7 +43,7 @@ pub(super) fn refuse_if_called(
 
 /// Stored SQL finds its functions by name. So a role may not overload another role's function while
 /// a definition that it does not own calls that name.
-pub(super) fn refuse_if_others_call(
+pub(in crate::ddl) fn refuse_if_others_call(
     principal: &Principal,
     catalog: &Catalog,
     routine: &Routine,
