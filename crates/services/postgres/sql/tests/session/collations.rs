@@ -1,8 +1,8 @@
 //! Collations where PostgreSQL is no model: rows read, versions, and data of earlier releases.
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
-use crate::migrations::works;
+use crate::schema_changes::migrations::works;
 
 const PEOPLE: &str = "
     create table people (name text primary key, mail varchar(40) unique, town text, n int);

@@ -7,9 +7,9 @@ use sql::{Format, Request, Step};
 use sql_types::limits::{LTREE_LABELS, LTXTQUERY_DEPTH, STORED_DEPTH, VECTOR_DIMENSIONS};
 use sql_types::value::text_form::read_hex;
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
-use crate::migrations::works;
+use crate::schema_changes::migrations::works;
 
 fn client() -> Client {
     let mut client = MemoryHost::default().connect();

@@ -1,6 +1,6 @@
 //! Several databases in one store.
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::MemoryHost;
 
 #[test]

@@ -2,7 +2,7 @@
 
 mod changefeeds;
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::MemoryHost;
 
 #[test]

@@ -3,9 +3,9 @@
 
 use sql::{Format, Request, Step};
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::Client;
-use crate::migrations::{Nodes, clients, works};
+use crate::schema_changes::migrations::{Nodes, clients, works};
 
 const SCHEMA: &str = "
     create table t (a int primary key, b int, c text);

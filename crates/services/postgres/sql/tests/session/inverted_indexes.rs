@@ -2,7 +2,7 @@
 
 use mutants::{Assertions, Bug, plant};
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
 
 #[test]

@@ -10,9 +10,9 @@ use mutants::{ShrunkThresholds, Threshold};
 use sql::{Need, Outcome, Request, Step};
 use sql_transactions::spill::{MemoryScratch, Purpose, Scratch, ScratchFile, SpillError};
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
-use crate::migrations::{Nodes, clients, works};
+use crate::schema_changes::migrations::{Nodes, clients, works};
 use crate::spilling::spill_early;
 
 const TABLE: &str = "create table t (id int primary key, x int)";

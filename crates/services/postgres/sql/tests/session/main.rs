@@ -1,7 +1,6 @@
 //! Sessions over rows in memory.
 
 mod collations;
-mod concurrency;
 mod cursors;
 mod data_types;
 mod databases;
@@ -9,28 +8,22 @@ mod effects;
 mod extended;
 mod ignored_clauses;
 mod inverted_indexes;
+mod isolation;
 mod large_writes;
 mod locks;
 mod long_rows;
 mod long_sessions;
 mod memory_host;
-mod migration_reads;
-mod migrations;
 mod notifications;
 mod online_ddl;
-mod other_changes;
 mod plans;
 mod programs;
 mod roles;
 mod rows_read;
+mod schema_changes;
 mod scripts;
 mod sizes;
-mod snapshot_isolation;
 mod spilling;
 mod statistics;
-mod storages;
 mod stored_expressions;
 mod temporary;
-mod transactions;
-mod validation;
-mod witnesses;

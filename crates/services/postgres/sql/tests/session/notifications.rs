@@ -1,6 +1,6 @@
 //! NOTIFY and LISTEN, as far as one session decides.
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::MemoryHost;
 
 #[test]

@@ -3,9 +3,9 @@
 mod constraints;
 mod index_builds;
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
-use crate::migrations::works;
+use crate::schema_changes::migrations::works;
 
 const ORDERS: &str = "
     create table customer (id serial primary key, code smallint unique,

@@ -1,6 +1,6 @@
 //! Roles where a golden script cannot reach: other sessions, plans, upgrades and limits.
 
-use crate::concurrency::fails;
+use crate::isolation::concurrency::fails;
 use crate::memory_host::{Client, MemoryHost};
 
 fn run(client: &mut Client, statements: &str) {

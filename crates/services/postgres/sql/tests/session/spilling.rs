@@ -10,7 +10,7 @@ use sql::Interrupt;
 use sql_transactions::Phase;
 use sql_transactions::spill::{Purpose, Scratch, ScratchFile, SpillError};
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
 
 /// Lets queries spill beyond so many bytes, and writes after a few rows.

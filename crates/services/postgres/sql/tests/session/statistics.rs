@@ -1,6 +1,6 @@
 //! What the views of tables and indexes count, also where statements run again.
 
-use crate::concurrency::fails;
+use crate::isolation::concurrency::fails;
 use crate::memory_host::{Client, MemoryHost};
 
 const WRITES: &str = "n_tup_ins, n_tup_upd, n_tup_del, n_live_tup";

@@ -4,7 +4,7 @@ mod earlier_releases;
 mod random_strings;
 mod renames;
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
 
 fn all(client: &mut Client, statements: &[&str]) {

@@ -5,7 +5,7 @@ use sql::{Request, Step};
 use sql_types::value::data_type::builtin_by_name;
 
 use crate::memory_host::{Client, MemoryHost};
-use crate::migrations::works;
+use crate::schema_changes::migrations::works;
 
 const SIGNATURES: &str = include_str!("../../signatures/postgresql.txt");
 const MANUAL: &str = include_str!("../../../../../../../docs/reference/postgresql-extensions.md");

@@ -4,9 +4,9 @@ use mutants::{ShrunkThresholds, Threshold};
 use serde_json::{Value, json};
 use sql::{CopyStep, Request, Step};
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
-use crate::migrations::works;
+use crate::schema_changes::migrations::works;
 
 /// A client, and the records that it has not looked at yet.
 struct Feed {

@@ -3,9 +3,9 @@
 use mutants::{ShrunkThresholds, Threshold};
 
 use super::FILLED;
-use crate::concurrency::run;
+use crate::isolation::concurrency::run;
 use crate::memory_host::MemoryHost;
-use crate::migrations::{Nodes, clients, is_done, waits, works};
+use crate::schema_changes::migrations::{Nodes, clients, is_done, waits, works};
 
 fn reserve_early() -> ShrunkThresholds {
     ShrunkThresholds::new(&[(Threshold::ReservedRows, 5)].into())

@@ -3,8 +3,8 @@
 use mutants::{ShrunkThresholds, Threshold};
 
 use super::clusters;
-use crate::concurrency::{fails, run};
-use crate::migrations::{is_done, waits, works};
+use crate::isolation::concurrency::{fails, run};
+use crate::schema_changes::migrations::{is_done, waits, works};
 
 const TAGS: &str = "
     create table tags (id int primary key, name text unique, n int);

@@ -3,8 +3,8 @@
 use mutants::{ShrunkThresholds, Threshold};
 
 use super::{clusters, nodes};
-use crate::concurrency::{fails, run};
-use crate::migrations::{is_done, works};
+use crate::isolation::concurrency::{fails, run};
+use crate::schema_changes::migrations::{is_done, works};
 
 const JOBS: &str = "
     create table jobs (id int primary key, name text unique, n int);

@@ -1,7 +1,7 @@
 //! The four modes of row locks, and rows that refer to a locked one.
 
-use crate::concurrency::{fails, run};
-use crate::migrations::{Nodes, clients, is_done, waits, works};
+use crate::isolation::concurrency::{fails, run};
+use crate::schema_changes::migrations::{Nodes, clients, is_done, waits, works};
 
 const MODES: [&str; 4] = ["key share", "share", "no key update", "update"];
 

@@ -5,7 +5,7 @@
 use mutants::{ShrunkThresholds, Threshold};
 
 use super::clusters;
-use crate::concurrency::run;
+use crate::isolation::concurrency::run;
 use crate::memory_host::Client;
 
 const SEEDS: u64 = 3;

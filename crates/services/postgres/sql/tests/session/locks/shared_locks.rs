@@ -1,6 +1,6 @@
 //! Locks that all nodes know, and when they are free.
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
 
 /// Clients of two nodes, and a table whose rows 1 to 3 have the value 0.

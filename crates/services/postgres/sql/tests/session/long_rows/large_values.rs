@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::memory_host::{Client, MemoryHost};
-use crate::migrations::works;
+use crate::schema_changes::migrations::works;
 
 const TABLE: &str = "
     create table t (id int primary key, views int check (views >= 0), body text not null,

@@ -7,7 +7,7 @@ use serde_json::Value;
 use sql::{CopyStep, Request};
 
 use crate::memory_host::{Client, MemoryHost};
-use crate::migrations::works;
+use crate::schema_changes::migrations::works;
 
 const SCHEMA: &str = "
     create table t (id int primary key, n int not null default 0 check (n < 100), name text unique,

@@ -1,8 +1,8 @@
 //! Deferrable keys, exclusion constraints and inheritance beside other writers, and index methods.
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::MemoryHost;
-use crate::migrations::{Nodes, clients, waits, works};
+use crate::schema_changes::migrations::{Nodes, clients, waits, works};
 
 const SCHEMA: &str = "
     create table keys (n int primary key deferrable);

@@ -4,9 +4,9 @@ use mutants::{Assertions, Bug, ShrunkThresholds, Threshold, plant};
 use sql::{Request, Step};
 
 use super::client;
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
-use crate::migrations::{is_done, waits, works};
+use crate::schema_changes::migrations::{is_done, waits, works};
 
 const TABLE: &str = "
     create table t (id int primary key, x int, y int, tags int[]);

@@ -1,6 +1,6 @@
 //! Searches in GIN indexes intersect their clauses before they fetch a row.
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
 
 /// Each tag, key and word is in many rows, and few rows have several.

@@ -1,7 +1,7 @@
 //! Text that earlier releases have stored, and text that the previous one has to read.
 
 use super::all;
-use crate::concurrency::fails;
+use crate::isolation::concurrency::fails;
 use crate::memory_host::MemoryHost;
 
 /// Gives a view the text of an earlier release. Returns its rows and its definition.

@@ -1,6 +1,6 @@
 //! How transactions end: what a client is told, and what its session keeps afterwards.
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::MemoryHost;
 
 #[test]

@@ -1,6 +1,6 @@
 //! REPEATABLE READ under `quorate.repeatable_read = 'snapshot'`, at one node and at two.
 
-use crate::concurrency::fails;
+use crate::isolation::concurrency::fails;
 use crate::memory_host::{Client, MemoryHost};
 
 const BEGIN: &str = "begin isolation level repeatable read; select from parent";

@@ -1,6 +1,6 @@
 //! Storages: what is dropped leaves no rows on disk.
 
-use crate::concurrency::run;
+use crate::isolation::concurrency::run;
 use crate::memory_host::MemoryHost;
 
 #[test]

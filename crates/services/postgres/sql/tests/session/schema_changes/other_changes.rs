@@ -1,8 +1,8 @@
 //! Two transactions that change the schema of one database.
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::MemoryHost;
-use crate::migrations::{Nodes, clients, is_done, waits, works};
+use crate::schema_changes::migrations::{Nodes, clients, is_done, waits, works};
 
 const SCHEMA: &str = r#"
     create schema s;

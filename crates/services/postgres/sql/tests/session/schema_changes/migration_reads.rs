@@ -1,8 +1,8 @@
 //! Schema changes read no rows where the definitions prove enough, and find bad rows elsewhere.
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
-use crate::migrations::works;
+use crate::schema_changes::migrations::works;
 
 fn client(before: &str) -> Client {
     let mut client = MemoryHost::default().connect();

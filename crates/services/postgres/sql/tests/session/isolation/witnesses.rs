@@ -1,8 +1,8 @@
 //! Witnesses: a first reference copies no keys, and holds for rows that are older than it.
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
-use crate::migrations::{Nodes, clients, waits, works};
+use crate::schema_changes::migrations::{Nodes, clients, waits, works};
 
 const USERS: &str = "
     create table users (id int primary key, boss int, name text);

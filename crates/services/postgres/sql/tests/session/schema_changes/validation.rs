@@ -1,7 +1,7 @@
 //! VALIDATE CONSTRAINT beside writers, who obey the constraint already.
 
-use crate::concurrency::{fails, run};
-use crate::migrations::{Nodes, clients, works};
+use crate::isolation::concurrency::{fails, run};
+use crate::schema_changes::migrations::{Nodes, clients, works};
 
 const CONSTRAINTS: [&str; 3] =
     ["check (a < 5)", "foreign key (a) references p", "foreign key (name) references p (name)"];

@@ -2,7 +2,7 @@
 //!
 //! The host reserves nothing, so at two nodes these tests see what is left if all waiting fails.
 
-use crate::concurrency::{fails, run};
+use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::{Client, MemoryHost};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,0 +1,7 @@
+//! Schema changes: what they read, whom they wait for, and what they leave behind.
+
+pub(crate) mod migration_reads;
+pub(crate) mod migrations;
+pub(crate) mod other_changes;
+pub(crate) mod storages;
+pub(crate) mod validation;
