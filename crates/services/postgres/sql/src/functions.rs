@@ -33,10 +33,11 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use sql_types::error::{Error, state};
+use sql_types::functions::extensions::{armor, citext, hstore, unaccent};
+use sql_types::functions::time::{date, time_arithmetic};
 use sql_types::functions::{
-    armor, array, bits, bytes, citext, date, format, hstore, json, json_change, json_path,
-    json_record, math, network, normalization, numeric, operator, padded, part, pattern, range,
-    set, text, time_arithmetic, trigonometry, unaccent,
+    array, bits, bytes, format, json, json_change, json_path, json_record, math, network,
+    normalization, numeric, operator, padded, part, pattern, range, set, text, trigonometry,
 };
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{

@@ -4,14 +4,11 @@
 //! (`sql`).
 
 pub mod aggregate;
-pub mod armor;
 pub mod array;
 pub mod bits;
 pub mod bytes;
-pub mod citext;
-pub mod date;
+pub mod extensions;
 pub mod format;
-pub mod hstore;
 pub mod json;
 pub mod json_change;
 pub mod json_path;
@@ -31,13 +28,8 @@ mod regression;
 pub mod series;
 pub mod set;
 pub mod text;
-pub mod time_arithmetic;
-mod time_format;
-mod time_parts;
-mod time_reader;
-mod time_template;
+pub mod time;
 pub mod trigonometry;
-pub mod unaccent;
 
 use std::sync::Arc;
 

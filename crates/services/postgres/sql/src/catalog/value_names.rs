@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
-use sql_types::functions::unaccent;
+use sql_types::functions::extensions::unaccent;
 use sql_types::identifier::quoted;
 use sql_types::search::dictionaries::{Configuration, Dictionary};
 use sql_types::search::{configuration_named, dictionary_named};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use sql_syntax::Parentheses;
 use sql_syntax::tree::ExprKind;
-use sql_types::functions::{armor, citext, hstore, unaccent};
+use sql_types::functions::extensions::{armor, citext, hstore, unaccent};
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::{DataType, display_name, oid::*};
 use sql_types::value::datum::Datum;

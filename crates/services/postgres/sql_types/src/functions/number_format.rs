@@ -4,7 +4,7 @@ use crate::error::{Error, state};
 use crate::value::datum::Datum;
 use crate::value::numeric::Numeric;
 
-use super::time_format::ordinal_suffix;
+use super::time::time_format::ordinal_suffix;
 
 enum Part<'a> {
     /// `0` also shows zeros that a number does not need.

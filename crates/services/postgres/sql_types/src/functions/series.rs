@@ -1,6 +1,6 @@
 //! Series: the values of `generate_series`, one after another.
 
-use super::time_arithmetic::shift;
+use super::time::time_arithmetic::shift;
 use crate::error::state;
 use crate::functions::{CallContext, refuse};
 use crate::value::data_type::oid;

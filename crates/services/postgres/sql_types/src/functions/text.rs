@@ -161,7 +161,7 @@ pub static FUNCTIONS: &[Function] = &[
     }),
     function("to_char", &[ANY, TEXT], TEXT, |c, a, s| match category(s.arguments[0].oid) {
         'N' => Ok(super::number_format::to_char(&a[0], a[1].as_text())?),
-        _ => super::time_format::to_char(c, &a[0], s.arguments[0].oid, a[1].as_text()),
+        _ => super::time::time_format::to_char(c, &a[0], s.arguments[0].oid, a[1].as_text()),
     })
     .stable(),
     function("to_number", &[TEXT, TEXT], NUMERIC, |_, a, _| {

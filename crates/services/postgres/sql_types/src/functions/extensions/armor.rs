@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use data_encoding::BASE64;
 
-use super::operator::elements;
-use super::set::record_fields;
 use crate::error::{Error, state};
+use crate::functions::operator::elements;
+use crate::functions::set::record_fields;
 use crate::functions::{CallContext, Function, Signature, function, refuse};
 use crate::value::data_type::oid::*;
 use crate::value::datum::{Datum, Record};

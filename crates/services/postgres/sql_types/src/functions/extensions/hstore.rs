@@ -12,8 +12,8 @@ use crate::value::json::Json;
 use crate::value::text_form::{input, to_text};
 use crate::work::Result;
 
-use super::operator::{as_text, elements, holds, jsonb_member, root};
-use super::set::record_fields;
+use crate::functions::operator::{as_text, elements, holds, jsonb_member, root};
+use crate::functions::set::record_fields;
 
 pub static FUNCTIONS: &[Function] = &[
     function("hstore", &[TEXT, TEXT], HSTORE, |_, a, _| {
@@ -85,7 +85,7 @@ pub static FUNCTIONS: &[Function] = &[
     }),
     function("hstore_to_jsonb_loose", &[HSTORE], JSONB, |_, a, _| Ok(Datum::json(loose(&a[0])))),
     function("subscript", &[HSTORE, TEXT], TEXT, |_, a, _| Ok(get(&a[0], a[1].as_text()))),
-    function(super::part::WITH_PART, &[HSTORE, TEXT, TEXT], HSTORE, |_, a, _| {
+    function(crate::functions::part::WITH_PART, &[HSTORE, TEXT, TEXT], HSTORE, |_, a, _| {
         Ok(of_pairs([vec![(key(&a[2])?, value(&a[1]))], pairs(&a[0])].concat()))
     })
     .lenient(),

@@ -12,14 +12,14 @@ const NAMES: [&str; 54] = [
 const WORDS: [&str; 4] = ["MONTH", "MON", "DAY", "DY"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Case {
+pub(in crate::functions) enum Case {
     Upper,
     Lower,
     Capital,
 }
 
 impl Case {
-    pub(super) fn of(self, word: &str) -> String {
+    pub(in crate::functions) fn of(self, word: &str) -> String {
         match self {
             Self::Upper => word.to_uppercase(),
             Self::Lower => word.to_lowercase(),
@@ -29,19 +29,19 @@ impl Case {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Field {
+pub(in crate::functions) struct Field {
     /// In capitals.
-    pub(super) name: &'static str,
-    pub(super) case: Case,
+    pub(in crate::functions) name: &'static str,
+    pub(in crate::functions) case: Case,
     /// `FM`: no blanks and zeros that fill.
-    pub(super) plain: bool,
+    pub(in crate::functions) plain: bool,
     /// `TH` or `th`: `ST`, `nd` or the like follows.
-    pub(super) ordinal: Option<Case>,
+    pub(in crate::functions) ordinal: Option<Case>,
 }
 
 impl Field {
     /// Whether it stands for digits.
-    pub(super) fn is_number(&self) -> bool {
+    pub(in crate::functions) fn is_number(&self) -> bool {
         const OTHERS: [&str; 22] = [
             "A.D.", "A.M.", "AD", "AM", "B.C.", "BC", "DAY", "DY", "FF1", "FF2", "FF3", "FF4",
             "FF5", "FF6", "FX", "MONTH", "MON", "OF", "P.M.", "PM", "RM", "TZH",
@@ -51,14 +51,14 @@ impl Field {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Part {
+pub(in crate::functions) enum Part {
     Field(Field),
     /// A blank or a sign, which other ones may stand for.
     Separator(char),
     Letter(char),
 }
 
-pub(super) fn is_separator(letter: char) -> bool {
+pub(in crate::functions) fn is_separator(letter: char) -> bool {
     letter.is_ascii_graphic() && !letter.is_ascii_alphanumeric()
 }
 
@@ -79,7 +79,7 @@ fn named(text: &str) -> Option<(&'static str, Case)> {
     })
 }
 
-pub(super) fn parts(template: &str) -> Vec<Part> {
+pub(in crate::functions) fn parts(template: &str) -> Vec<Part> {
     let (mut parts, mut rest) = (Vec::new(), template);
     while !rest.is_empty() {
         let strip = |text: &'_ str, words: [&str; 2]| {

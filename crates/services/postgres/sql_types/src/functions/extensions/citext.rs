@@ -4,8 +4,8 @@ use crate::functions::{Function, function};
 use crate::value::data_type::oid::*;
 use crate::value::datum::Datum;
 
-use super::operator::{like, matches};
-use super::text::translated;
+use crate::functions::operator::{like, matches};
+use crate::functions::text::translated;
 
 pub static FUNCTIONS: &[Function] = &[
     function("~~", &[CITEXT, CITEXT], BOOL, |c, a, _| {

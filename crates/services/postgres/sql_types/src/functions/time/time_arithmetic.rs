@@ -138,7 +138,7 @@ fn in_utc(time: &Datum) -> i64 {
 }
 
 /// Months first, as the calendar has them; the 31st becomes the last day of a shorter month.
-pub(super) fn shift(
+pub(in crate::functions) fn shift(
     context: &CallContext<'_>,
     arguments: &[Datum],
     sign: i64,

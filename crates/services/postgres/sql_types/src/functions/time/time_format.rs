@@ -13,7 +13,7 @@ use crate::work::Result;
 use super::time_parts::iso_week;
 use super::time_template::{Case, Field, Part, parts};
 
-pub(super) const ROMAN: [&str; 12] =
+pub(in crate::functions) const ROMAN: [&str; 12] =
     ["I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII"];
 
 /// A time as its fields.
@@ -37,7 +37,7 @@ fn is_infinite(value: &Datum, kind: u32) -> bool {
     }
 }
 
-pub(super) fn to_char(
+pub(in crate::functions) fn to_char(
     context: &CallContext<'_>,
     value: &Datum,
     kind: u32,
@@ -92,7 +92,7 @@ pub(super) fn to_char(
     Ok(Datum::text(result))
 }
 
-pub(super) fn ordinal_suffix(number: &str) -> &'static str {
+pub(in crate::functions) fn ordinal_suffix(number: &str) -> &'static str {
     let teens = number.len() > 1 && number.as_bytes()[number.len() - 2] == b'1';
     match number.as_bytes().last() {
         Some(b'1') if !teens => "st",

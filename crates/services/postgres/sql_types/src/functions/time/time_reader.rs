@@ -13,13 +13,13 @@ use super::time_format::ROMAN;
 use super::time_template::{Field, Part, is_separator, parts};
 
 /// What a text says.
-pub(super) struct Reading {
+pub(in crate::functions) struct Reading {
     /// Since 2000-01-01.
-    pub(super) days: i64,
+    pub(in crate::functions) days: i64,
     /// Microseconds since midnight, as a clock shows them.
-    pub(super) time: i64,
+    pub(in crate::functions) time: i64,
     /// Seconds east of Greenwich, if the text has them.
-    pub(super) offset: Option<i64>,
+    pub(in crate::functions) offset: Option<i64>,
 }
 
 /// Fields of one kind of date do not go together with those of the other.
@@ -88,7 +88,7 @@ fn set(place: &mut i64, value: i64, field: Field) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn read(text: &str, template: &str) -> Result<Reading> {
+pub(in crate::functions) fn read(text: &str, template: &str) -> Result<Reading> {
     let parts = parts(template);
     let found = Fields::default();
     let mut reader = Reader { text, at: 0, is_exact: false, skipped: 0, found };

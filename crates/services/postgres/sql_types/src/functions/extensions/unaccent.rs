@@ -19,7 +19,7 @@ pub static FUNCTIONS: &[Function] = &[
 
 static LETTERS: LazyLock<BTreeMap<char, &'static str>> = LazyLock::new(|| {
     let mut letters = BTreeMap::new();
-    for line in include_str!("unaccent.txt").lines() {
+    for line in include_str!("../unaccent.txt").lines() {
         if let Some((plain, accented)) = line.split_once('\t') {
             letters.extend(accented.chars().map(|letter| (letter, plain)));
         }

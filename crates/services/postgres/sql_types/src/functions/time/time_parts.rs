@@ -55,7 +55,12 @@ fn decimal(value: i64, scale: u32) -> Result<Datum> {
 
 /// A part of a date, a time of the day or a timestamp, as a numeric; an infinite one is a float.
 /// A timestamp with a zone brings the offset that this had then, in seconds.
-pub(super) fn extract(field: &str, value: &Datum, kind: u32, offset: Option<i64>) -> Result<Datum> {
+pub(in crate::functions) fn extract(
+    field: &str,
+    value: &Datum,
+    kind: u32,
+    offset: Option<i64>,
+) -> Result<Datum> {
     let field = unit(field);
     let value = value.as_int().unwrap_or(0);
     if kind != TIME
@@ -110,7 +115,7 @@ fn julian(days: i64, time: i64) -> Result<Datum> {
 }
 
 /// A part of a time of the day with its zone.
-pub(super) fn extract_zoned(field: &str, value: &Datum) -> Result<Datum> {
+pub(in crate::functions) fn extract_zoned(field: &str, value: &Datum) -> Result<Datum> {
     let ZonedTime { micros, offset } = ZonedTime::unpacked(value.as_int().unwrap_or(0));
     match field.to_ascii_lowercase().as_str() {
         "epoch" => decimal(micros - offset * MICROS_PER_SECOND, 6),
@@ -173,13 +178,13 @@ fn part_of_date(field: &str, days: i64) -> Option<i64> {
 }
 
 /// Year and week of ISO 8601: the week belongs to the year that has its Thursday.
-pub(super) fn iso_week(days: i64) -> (i64, i64) {
+pub(in crate::functions) fn iso_week(days: i64) -> (i64, i64) {
     let thursday = days - (days + 5).rem_euclid(7) + 3;
     let (year, _, _) = civil_from_days(thursday);
     (year, (thursday - days_from_civil(year, 1, 1)) / 7 + 1)
 }
 
-pub(super) fn extract_interval(field: &str, value: &Datum) -> Result<Datum> {
+pub(in crate::functions) fn extract_interval(field: &str, value: &Datum) -> Result<Datum> {
     let Datum::Interval(interval) = value else { return Ok(Datum::Null) };
     let (years, months) = (i64::from(interval.months / 12), i64::from(interval.months % 12));
     let field = unit(field);
@@ -209,7 +214,7 @@ pub(super) fn extract_interval(field: &str, value: &Datum) -> Result<Datum> {
 }
 
 /// Sets all below a unit to its first value. `kind` is for messages.
-pub(super) fn truncate(field: &str, micros: i64, kind: u32) -> Result<i64> {
+pub(in crate::functions) fn truncate(field: &str, micros: i64, kind: u32) -> Result<i64> {
     if matches!(micros, i64::MAX | i64::MIN) {
         return Ok(micros);
     }
@@ -244,7 +249,7 @@ fn clock_unit(field: &str) -> Option<i64> {
     })
 }
 
-pub(super) fn truncate_interval(field: &str, interval: Interval) -> Result<Interval> {
+pub(in crate::functions) fn truncate_interval(field: &str, interval: Interval) -> Result<Interval> {
     let field = unit(field);
     if let Some(unit) = clock_unit(&field) {
         return Ok(Interval { micros: interval.micros / unit * unit, ..interval });
