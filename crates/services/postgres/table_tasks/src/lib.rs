@@ -6,61 +6,54 @@
 #![forbid(unsafe_code)]
 
 mod attempts;
-mod balancer;
-mod changefeeds;
 mod cluster_snapshot;
 mod commit;
-mod commit_notices;
+mod effects;
 mod first_group;
 mod holds;
 mod idle;
 mod latch;
 pub mod limits;
-mod lock_leader;
-mod lock_recalls;
 mod locks;
 mod newest_readers;
-mod notifications;
 mod numbers;
-mod range_sizes;
 mod recovery;
-mod relay;
 mod repair;
 mod sequence_leader;
 mod sequences;
 mod settlement;
-mod shard_moves;
+mod sharding;
 mod silent_groups;
-mod size_balancer;
 mod snapshots;
 mod stage_cleanup;
 mod staging;
 mod table_reservations;
-mod undelivered;
 mod waiting;
-mod workflow_starts;
 
 pub use ::waiting::{WaitNotice, noticing_waits, without_waiting};
 pub use attempts::Attempts;
-pub use balancer::{Families, Family, SpreadLimits};
-pub use changefeeds::{CopyWork, NoTopic, create_feed_topic, feed_relay};
 pub use cluster_snapshot::ClusterSnapshot;
 pub use commit::{Blocked, Blocker, Ending, Refused};
-pub use commit_notices::Announcement;
+pub use effects::changefeeds::{CopyWork, NoTopic, create_feed_topic, feed_relay};
+pub use effects::notifications::{NotificationBatch, Told, is_notification};
+pub use effects::undelivered::{Undelivered, UndeliveredCounts};
 pub use first_group::FirstGroup;
 pub use holds::{HeldSnapshot, HoldLimits, SnapshotUse};
+pub use locks::commit_notices::Announcement;
 pub use locks::{LockEnding, LockOwners, LockWish};
-pub use notifications::{NotificationBatch, Told, is_notification};
 pub use outbox::{Notification, PendingCopy, last_rounds};
 pub use repair::{
     Findings, Forecast, Repair, RepairError, RepairOptions, TornTransactions, UnusedStorages,
 };
 pub use settlement::{LastWaitReason, WaitReason};
-pub use shard_moves::NotMoved;
+pub use sharding::balancer::{Families, Family, SpreadLimits};
+pub use sharding::shard_moves::NotMoved;
 pub use staging::{Staging, Unstaged};
 pub use topic_tasks::check_topic_name;
-pub use undelivered::{Undelivered, UndeliveredCounts};
 
+use self::effects::{notifications, relay};
+use self::locks::lock_leader;
+use self::sharding::balancer;
 use crate::limits::{CLUSTER_TIMEOUT, PART_BYTES};
 use clocks::{GroupId, NodeId};
 use commit::Finished;

@@ -4,6 +4,10 @@
 //! sessions have, so that a new leader can learn it. Invariant: a lock that the leader may have
 //! given, or was handed, is either known here or about to be freed there.
 
+pub(crate) mod commit_notices;
+pub(crate) mod lock_leader;
+pub(crate) mod lock_recalls;
+
 use crate::limits::{
     ASKED_BYTES_MAX, CLUSTER_TIMEOUT, DELEGATIONS_LEVEL, LOCK_BYTES_MAX, LOCK_CALL, LOCK_INTERVAL,
     LOCKS_LEVEL, RETRY_INTERVAL, WRITER_TIMEOUT,

@@ -6,8 +6,8 @@
 
 use crate::Tables;
 use crate::limits::{LOCK_INTERVAL, LOCK_SILENCE};
-use crate::lock_leader::{Leading, Reach, wake};
 use crate::locks::call_member;
+use crate::locks::lock_leader::{Leading, Reach, wake};
 use clocks::{NodeId, Term};
 use sql_transactions::{FreedLocks, Handover, LockAnswer, LockCall, Recall, Wakes};
 use std::collections::BTreeMap;

@@ -3,8 +3,8 @@
 //! Groups count bytes by storage. So rows are read only to find the key for a split, and where a
 //! group has several ranges of one storage. Nothing is read again while that count stays the same.
 
-use crate::balancer::read;
 use crate::limits::{MEASURED_BYTES, MEASUREMENT_ROUNDS};
+use crate::sharding::balancer::read;
 use bytes::Bytes;
 use clocks::GroupId;
 use sql_rows::{Reader, Span};

@@ -10,7 +10,7 @@
 //! shows what the leader looks for.
 
 use crate::limits::LOCK_CALL;
-use crate::lock_leader::{Leading, wake};
+use crate::locks::lock_leader::{Leading, wake};
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Term};

@@ -4,8 +4,9 @@
 //! Each lane works on its own. If a member still believes that it leads, two relays work at once
 //! for a while, and none of their effects takes place twice.
 
+use crate::Tables;
+use crate::effects::workflow_starts;
 use crate::limits::{DELIVERY_TIMEOUT, FEED_REST, LEAD_INTERVAL, RELAY_REST, RETRY_INTERVAL};
-use crate::{Tables, workflow_starts};
 use clocks::{GroupId, LogIndex, Monotonic, Term};
 use outbox::limits::{FEED_TIMEOUT, TIMEOUT};
 use outbox::{Action, Failures, Lane, Relay, Shipment, Topic};

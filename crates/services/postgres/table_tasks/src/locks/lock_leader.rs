@@ -7,13 +7,13 @@
 //! Not here: taking back the locks that members give by themselves (`lock_recalls`), and
 //! locks that end with a commit (`commit_notices`).
 
-use crate::commit_notices::Notices;
 use crate::limits::{
     LEAD_INTERVAL, LISTENING_INTERVAL, LOCK_CALL, LOCK_INTERVAL, LOCK_SILENCE, LOCKS_LEVEL,
     RECALL_WAIT, REFUSED_CALLS,
 };
-use crate::lock_recalls::Recalls;
 use crate::locks::call_member;
+use crate::locks::commit_notices::Notices;
+use crate::locks::lock_recalls::Recalls;
 use crate::snapshots::Own;
 use crate::waiting::remote_changes;
 use crate::{CaughtUp, Tables, lock};

@@ -7,8 +7,8 @@
 
 use crate::limits::SPREAD_INTERVAL;
 use crate::settlement::LastWaitReason;
-use crate::shard_moves::older_members;
-use crate::size_balancer::SizeBalancer;
+use crate::sharding::shard_moves::older_members;
+use crate::sharding::size_balancer::SizeBalancer;
 use crate::{Tables, found_groups};
 use clocks::GroupId;
 use sql_rows::{Reader, Span, Timestamp};

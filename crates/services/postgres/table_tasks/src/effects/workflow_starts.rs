@@ -1,7 +1,7 @@
 //! Workflow Starts: brings the group of workflows what transactions have started.
 
+use crate::effects::relay::Interrupted;
 use crate::limits::{CLUSTER_TIMEOUT, DELIVERY_TIMEOUT};
-use crate::relay::Interrupted;
 use clocks::GroupId;
 use prost::Message;
 use store::Proposal;

@@ -7,10 +7,10 @@
 //! into use, so it gets rows only [`SETTLING_ROUNDS`] later. By then, at the default interval, such
 //! snapshots have ended or are held, and nothing moves during a hold.
 
-use crate::balancer::{Balancer, Family, Seen, read};
 use crate::found_groups;
 use crate::limits::{SETTLING_ROUNDS, SIZE_SHARDS_MAX, STEPS_PER_ROUND};
-use crate::range_sizes::{RangeSizes, split_off};
+use crate::sharding::balancer::{Balancer, Family, Seen, read};
+use crate::sharding::range_sizes::{RangeSizes, split_off};
 use clocks::{GroupId, NodeId};
 use sql_rows::limits::FIXED_STORAGES;
 use sql_rows::{Place, Reader, Span, Timestamp};

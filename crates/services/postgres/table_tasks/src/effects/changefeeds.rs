@@ -2,8 +2,9 @@
 //!
 //! Not here: the copier itself, which runs SQL sessions (`sql_tasks`).
 
+use crate::Tables;
+use crate::effects::relay;
 use crate::limits::DELIVERY_TIMEOUT;
-use crate::{Tables, relay};
 use clocks::GroupId;
 use outbox::limits::FEED_RECORD_BYTES;
 use outbox::{Lane, PendingCopy, waiting_bytes, waiting_count};
