@@ -6,11 +6,11 @@ use crate::answer::Answer;
 use crate::arguments::positive;
 use crate::command::Command;
 use crate::command_table::find;
+use crate::data_types::streams::reads::{Member, Reading};
 use crate::failure::{Failure, refuse};
 use crate::key_places::Keys;
 use crate::numbers;
 use crate::program::Call;
-use crate::streams::reads::{Member, Reading};
 use bytes::Bytes;
 use std::time::Duration;
 

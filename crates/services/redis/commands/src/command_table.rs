@@ -3,12 +3,12 @@
 //! Each command has its row beside its function. A module with commands is listed here.
 
 use crate::command::Command;
+use crate::data_types::{
+    first_pops, geo, hashes, lists, random_elements, sets, sorted_sets, streams, strings,
+};
 use crate::notifications::changed_keys::TRACK;
 use crate::program::pipeline::{END_OF_TRANSACTION, START_OF_PIPELINE, START_OF_TRANSACTION};
-use crate::{
-    first_pops, geo, hashes, keys, lists, notifications, random_elements, scripts, sets, settings,
-    sorted_sets, streams, strings,
-};
+use crate::{keys, notifications, scripts, settings};
 use std::sync::LazyLock;
 
 const MODULES: &[&[Command]] = &[

@@ -2,8 +2,8 @@
 
 use crate::command::{Command, FindArgument};
 use crate::command_table::find;
+use crate::data_types::streams::reads::Reading;
 use crate::numbers;
-use crate::streams::reads::Reading;
 use bytes::Bytes;
 
 /// Where the keys are among the arguments. The command's name is argument 0.

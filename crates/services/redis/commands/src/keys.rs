@@ -12,14 +12,14 @@ use crate::arguments::{Arguments, has_word, integer};
 use crate::command::Access::{Free, Read, Write};
 use crate::command::Merging::{Reads, Refused, Writes};
 use crate::command::{Command, command};
+use crate::data_types::hashes::field_deadlines;
+use crate::data_types::streams::groups::{Group, groups, put_group};
 use crate::failure::{Failure, Result, SYNTAX, refuse};
-use crate::hashes::field_deadlines;
 use crate::key_places::Keys;
 use crate::limits::{DATABASES, RECORD_BYTES};
 use crate::records::sweep;
 use crate::scan::{self, Options};
 use crate::state::State;
-use crate::streams::groups::{Group, groups, put_group};
 use crate::value::{
     DatabaseRecord, KeyRecord, Kind, NEXT_DATABASE, NEXT_STRUCTURE, Structure, Value, key_in,
     key_place,

@@ -5,11 +5,11 @@
 
 use crate::answer::Answer;
 use crate::arguments::Arguments;
+use crate::data_types::sorted_sets::is_hidden;
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::limits::{SCAN_STEP_BYTES, SCAN_STEP_MAX};
 use crate::numbers;
 use crate::records::Records;
-use crate::sorted_sets::is_hidden;
 use crate::state::State;
 use crate::value::Structure;
 use bytes::{BufMut, Bytes};

@@ -6,6 +6,8 @@
 use crate::arguments::check_name;
 use crate::available::needs_one_order;
 use crate::budgets::{Budgets, sizes};
+use crate::data_types::streams::groups::forget_groups;
+use crate::data_types::strings::pieces::text_in;
 use crate::failure::{Failure, Result, WRONG_TYPE, refuse};
 use crate::limits::{DATABASES, SIZES_FEATURE_LEVEL};
 use crate::notifications::changed_keys::ChangedKeys;
@@ -13,8 +15,6 @@ use crate::notifications::events::{Fate, Notices, Touched};
 use crate::ranges::Scope;
 use crate::records::Records;
 use crate::scripts::ScriptRunner;
-use crate::streams::groups::forget_groups;
-use crate::strings::pieces::text_in;
 use crate::surroundings::Surroundings;
 use crate::value::{
     Counting, DatabaseRecord, FIRST_NUMBER, KeyRecord, Kind, NEXT_STRUCTURE, Structure, Value, hash,

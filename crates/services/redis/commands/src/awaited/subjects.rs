@@ -3,10 +3,10 @@
 //! Invariant: a look finds the same until one of its subjects changes, or the number of its
 //! database. Expiry counts once the leader has deleted the key.
 
+use crate::data_types::streams::reads::Reading;
+use crate::data_types::streams::stream;
 use crate::program::Call;
 use crate::state::State;
-use crate::streams::reads::Reading;
-use crate::streams::stream;
 use crate::value::{DatabaseRecord, MESSAGES, key_name};
 use store::{StoreFailure, Subject};
 use structures::{Reader, Space, subject_of};

@@ -6,16 +6,16 @@ use crate::arguments::Arguments;
 use crate::command::Access::{Read, Write};
 use crate::command::Merging::{Reads, Refused};
 use crate::command::{Command, command};
+use crate::data_types::hashes::{self, elements, field_deadlines};
+use crate::data_types::lists;
+use crate::data_types::sorted_sets::algebra;
+use crate::data_types::sorted_sets::in_order;
+use crate::data_types::streams::restored;
+use crate::data_types::strings::pieces::Text;
 use crate::failure::{Result, SYNTAX, refuse};
-use crate::hashes::{self, elements, field_deadlines};
 use crate::keys::expiry::{Moment, deadline};
 use crate::keys::payloads::{Loaded, read, write};
-use crate::lists;
-use crate::sorted_sets::algebra;
-use crate::sorted_sets::in_order;
 use crate::state::State;
-use crate::streams::restored;
-use crate::strings::pieces::Text;
 use crate::value::{Kind, Structure, Value};
 use bytes::Bytes;
 use rdb::Item;
@@ -87,7 +87,7 @@ fn put(state: &mut State<'_>, key: &Bytes, items: Vec<Item>) -> Result<()> {
     if !elements.is_empty() {
         lists::push(state, key, &elements, lists::Side::Right)?;
     } else if !members.is_empty() {
-        crate::sets::put(state, key, &members)?;
+        crate::data_types::sets::put(state, key, &members)?;
     } else if !scored.is_empty() {
         algebra::put_all(state, key, &scored)?;
     } else if !pairs.is_empty() {

@@ -7,8 +7,9 @@ use crate::budgets::sizes;
 use crate::command::Access::{Ask, Free, Read};
 use crate::command::Merging::{Reads, Touches};
 use crate::command::{Command, command};
+use crate::data_types::hashes::field_deadlines;
+use crate::data_types::strings::pieces::for_new_deadline;
 use crate::failure::{Failure, Result, refuse};
-use crate::hashes::field_deadlines;
 use crate::limits::{
     DATABASES, EXPIRED_AT_ONCE, EXPIRED_BYTES, EXPIRED_COUNT_FEATURE_LEVEL, EXPIRY_RESERVE_BYTES,
     TELLING_BYTES,
@@ -16,7 +17,6 @@ use crate::limits::{
 use crate::notifications::events;
 use crate::records::sweep;
 use crate::state::{State, deadline_name};
-use crate::strings::pieces::for_new_deadline;
 use crate::value::EXPIRED;
 use bytes::Bytes;
 use mutants::Threshold;

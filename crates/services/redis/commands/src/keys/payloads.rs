@@ -1,9 +1,9 @@
 //! The payloads of DUMP and RESTORE. The plainest form of each type is written, which all versions
 //! of Redis read. Not here: the encodings that are read (`rdb`).
 
+use crate::data_types::sorted_sets::Scored;
 use crate::failure::{Result, refuse};
 use crate::limits::RESTORED_BYTES_MAX;
-use crate::sorted_sets::Scored;
 use bytes::Bytes;
 use rdb::{Item, Payload, Problem, opcode, put_length, put_text, seal};
 use std::ops::ControlFlow;

@@ -4,12 +4,12 @@
 //! deadlines. So a sweep continues at a new leader and after a slot's move. Clients see nothing of
 //! it: the key keeps its stamp, and there is no event.
 
+use crate::data_types::sorted_sets;
+use crate::data_types::streams::groups;
 use crate::failure::Result;
 use crate::limits::{EXPIRY_RESERVE_BYTES, SWEPT_BYTES, SWEPT_RECORDS};
 use crate::records::tombstones::{self, Tombstone, behind};
-use crate::sorted_sets;
 use crate::state::State;
-use crate::streams::groups;
 use crate::value::{KeyRecord, Kind, Structure, Value};
 use bytes::Bytes;
 use mutants::Threshold;

@@ -11,15 +11,15 @@ use crate::arguments::{Arguments, CONDITIONS, find_word, float, is_word, positiv
 use crate::command::Access::{Free, Read, Write};
 use crate::command::Merging::{Reads, Refused, Writes};
 use crate::command::{Command, command};
+use crate::data_types::sorted_sets::edit::Edit;
+use crate::data_types::sorted_sets::ranks::{before, name_at, whole_order};
+use crate::data_types::sorted_sets::scores::{order_of, score_of};
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::limits::{CUT_AT_ONCE, DELETED_BYTES_MAX, RECORD_BYTES};
 use crate::notifications::events::End;
 use crate::numbers;
 use crate::records::tombstones;
 use crate::scan;
-use crate::sorted_sets::edit::Edit;
-use crate::sorted_sets::ranks::{before, name_at, whole_order};
-use crate::sorted_sets::scores::{order_of, score_of};
 use crate::state::State;
 use crate::value::{Kind, Structure};
 use bytes::{BufMut, Bytes, BytesMut};

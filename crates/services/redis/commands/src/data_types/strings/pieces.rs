@@ -3,10 +3,10 @@
 //! A string is set whole. It becomes a structure of pieces when it is first changed in place. Bytes
 //! that no piece has are zeros.
 
+use crate::data_types::strings::TOO_LONG;
 use crate::failure::{Result, WRONG_TYPE, refuse};
 use crate::limits::{LARGE_VALUES_FEATURE_LEVEL, PIECE_BYTES, STRING_BYTES_MAX, WHOLE_BYTES_MAX};
 use crate::state::State;
-use crate::strings::TOO_LONG;
 use crate::value::{KeyRecord, Kind, NEXT_STRUCTURE, Structure, Value};
 use bytes::{BufMut, Bytes};
 use std::collections::BTreeMap;

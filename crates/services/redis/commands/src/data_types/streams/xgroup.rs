@@ -6,17 +6,17 @@ use crate::command::Access::Write;
 use crate::command::Merging::Refused;
 use crate::command::{Command, command};
 use crate::command_help::{unknown_subcommand, wrong_options};
+use crate::data_types::streams::groups::{
+    Group, consumer, consumer_or_new, create_group, delete_consumer, delete_group, group,
+    put_consumer, put_group,
+};
+use crate::data_types::streams::{Id, create, marks, put_marks, stream};
 use crate::failure::{NO_INTEGER, Result, refuse};
 use crate::key_places::Keys;
 use crate::notifications::events::End;
 use crate::numbers;
 use crate::records::sweep;
 use crate::state::State;
-use crate::streams::groups::{
-    Group, consumer, consumer_or_new, create_group, delete_consumer, delete_group, group,
-    put_consumer, put_group,
-};
-use crate::streams::{Id, create, marks, put_marks, stream};
 use crate::value::{Structure, Value};
 use bytes::Bytes;
 
@@ -100,7 +100,7 @@ fn create_at(state: &mut State<'_>, key: &Bytes, name: &Bytes, start: &Start) ->
         Some(stream) => stream,
         None if start.creates => {
             let stream = create(state)?;
-            put_marks(state, &stream, crate::streams::Marks::default());
+            put_marks(state, &stream, crate::data_types::streams::Marks::default());
             stream
         }
         None => existing(state, key)?,

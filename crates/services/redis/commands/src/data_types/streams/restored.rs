@@ -1,11 +1,11 @@
 //! Builds a stream with its consumer groups from the payload of RESTORE.
 
-use crate::failure::Result;
-use crate::state::State;
-use crate::streams::groups::{
+use crate::data_types::streams::groups::{
     Group, Pending, consumer_or_new, create_group, now_ms, put_consumer, put_group, put_pending,
 };
-use crate::streams::{Id, Marks, create, entry_name, entry_record, put_marks};
+use crate::data_types::streams::{Id, Marks, create, entry_name, entry_record, put_marks};
+use crate::failure::Result;
+use crate::state::State;
 use crate::value::{Structure, Value};
 use bytes::Bytes;
 use rdb::Item;

@@ -4,6 +4,9 @@
 //! away. So a small set that has left many moves to a new structure. A large one gets counts.
 
 use crate::arguments::check_name;
+use crate::data_types::sorted_sets::ranks::{before, whole_order};
+use crate::data_types::sorted_sets::scores::order_of;
+use crate::data_types::sorted_sets::{Scored, order_name, scored};
 use crate::failure::{Failure, Result};
 use crate::limits::{
     COUNTED_MEMBERS_MIN, CUT_AT_ONCE, LARGE_VALUES_FEATURE_LEVEL, MAINTENANCE_RESERVE_BYTES,
@@ -11,9 +14,6 @@ use crate::limits::{
 };
 use crate::records::counts::{Counts, Step};
 use crate::records::tombstones::{self, Tombstone, behind};
-use crate::sorted_sets::ranks::{before, whole_order};
-use crate::sorted_sets::scores::order_of;
-use crate::sorted_sets::{Scored, order_name, scored};
 use crate::state::State;
 use crate::value::{NEXT_STRUCTURE, Structure, hash};
 use bytes::Bytes;

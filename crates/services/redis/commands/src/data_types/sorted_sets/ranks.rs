@@ -1,10 +1,10 @@
 //! Ranks in the order of a sorted set: by its counts if it has them, and then by a walk from the
 //! nearer end of what is left.
 
+use crate::data_types::sorted_sets::edit::has_counts;
 use crate::failure::Result;
 use crate::records::counts::{Counts, Span};
 use crate::records::tombstones;
-use crate::sorted_sets::edit::has_counts;
 use crate::state::State;
 use crate::value::Structure;
 use bytes::Bytes;

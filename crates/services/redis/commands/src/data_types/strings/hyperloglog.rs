@@ -10,10 +10,10 @@ use crate::arguments::check_name;
 use crate::command::Access::{Read, Write};
 use crate::command::Merging::{Reads, Refused};
 use crate::command::{Command, command};
+use crate::data_types::strings::change_text;
 use crate::failure::{Result, refuse};
 use crate::key_places::Keys;
 use crate::state::State;
-use crate::strings::change_text;
 use bytes::Bytes;
 
 pub(crate) const COMMANDS: &[Command] = &[

@@ -5,12 +5,12 @@ use crate::arguments::Arguments;
 use crate::command::Access::{Read, Write};
 use crate::command::Merging::{Reads, Refused};
 use crate::command::{Command, command};
+use crate::data_types::strings::bitmaps::bit_at;
+use crate::data_types::strings::pieces::Patched;
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::limits::STRING_BYTES_MAX;
 use crate::numbers;
 use crate::state::State;
-use crate::strings::bitmaps::bit_at;
-use crate::strings::pieces::Patched;
 use bytes::Bytes;
 
 pub(crate) const COMMANDS: &[Command] = &[

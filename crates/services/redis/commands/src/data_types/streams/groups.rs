@@ -5,10 +5,10 @@
 //! Moments are in the group's time of the cluster, and become dates only in answers.
 
 use crate::arguments::check_name;
+use crate::data_types::streams::{Id, Marks, entries, marks, stream};
 use crate::failure::{Result, refuse};
 use crate::records::tombstones::{self, Tombstone};
 use crate::state::State;
-use crate::streams::{Id, Marks, entries, marks, stream};
 use crate::value::{Kind, NEXT_STRUCTURE, Structure};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::RangeInclusive;

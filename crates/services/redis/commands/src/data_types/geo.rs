@@ -7,15 +7,18 @@ use crate::arguments::{Arguments, is_word};
 use crate::command::Access::{Read, Write};
 use crate::command::Merging::{Reads, Refused, Writes};
 use crate::command::{Command, command};
+use crate::data_types::geo::geography::{Place, Shape};
+use crate::data_types::sorted_sets::algebra::put_all;
+use crate::data_types::sorted_sets::condition_before_scores;
+use crate::data_types::sorted_sets::scores::order_of;
+use crate::data_types::sorted_sets::{
+    add as add_scores, place as order_place, score_in, scored, sorted_set,
+};
 use crate::failure::{Failure, Result, SYNTAX, refuse};
-use crate::geo::geography::{Place, Shape};
 use crate::key_places::Keys;
 use crate::keys::sort::store_option;
 use crate::numbers;
 use crate::records::tombstones;
-use crate::sorted_sets::scores::order_of;
-use crate::sorted_sets::{add as add_scores, place as order_place, score_in, scored, sorted_set};
-use crate::sorted_sets::{algebra::put_all, condition_before_scores};
 use crate::state::State;
 use bytes::Bytes;
 use structures::frame;

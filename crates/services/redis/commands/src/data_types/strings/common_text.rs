@@ -5,11 +5,11 @@ use crate::arguments::{Arguments, integer};
 use crate::command::Access::Read;
 use crate::command::Merging::Reads;
 use crate::command::{Command, command};
+use crate::data_types::strings::pieces::Text;
 use crate::failure::{Result, refuse};
 use crate::key_places::Keys;
 use crate::limits::{CELLS_PER_BYTE, COMPARED_CELLS_MAX};
 use crate::state::State;
-use crate::strings::pieces::Text;
 use bytes::Bytes;
 use structures::frame;
 

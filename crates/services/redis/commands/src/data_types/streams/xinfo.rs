@@ -6,14 +6,14 @@ use crate::command::Access::Ask;
 use crate::command::Merging::Refused;
 use crate::command::{Command, command};
 use crate::command_help::{unknown_subcommand, wrong_options};
-use crate::failure::{Result, refuse};
-use crate::key_places::Keys;
-use crate::state::State;
-use crate::streams::groups::{
+use crate::data_types::streams::groups::{
     Consumer, Counting, Group, consumers, date_ms, group, groups, ids_of, now_ms, pending,
     pending_in,
 };
-use crate::streams::{Entry, Id, entries, entry_answer, list, marks, stream};
+use crate::data_types::streams::{Entry, Id, entries, entry_answer, list, marks, stream};
+use crate::failure::{Result, refuse};
+use crate::key_places::Keys;
+use crate::state::State;
 use crate::value::Structure;
 use bytes::Bytes;
 

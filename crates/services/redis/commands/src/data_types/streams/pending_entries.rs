@@ -5,16 +5,16 @@ use crate::arguments::{Arguments, integer};
 use crate::command::Access::{Ask, Free};
 use crate::command::Merging::Refused;
 use crate::command::{Command, command};
+use crate::data_types::streams::groups::{
+    Consumer, Group, Pending, consumer, consumer_or_new, consumers, group, ids_of, known_group,
+    last_id_of, now_ms, pending, pending_in, put_consumer, put_group, put_pending, remove_pending,
+};
+use crate::data_types::streams::reads::{Room, entry};
+use crate::data_types::streams::{Entry, Id, bound, entry_answer, stream};
 use crate::failure::{Failure, Result, SYNTAX, refuse};
 use crate::limits::{CLAIM_STEPS, PENDING_READ_MAX, RECORD_BYTES};
 use crate::numbers;
 use crate::state::State;
-use crate::streams::groups::{
-    Consumer, Group, Pending, consumer, consumer_or_new, consumers, group, ids_of, known_group,
-    last_id_of, now_ms, pending, pending_in, put_consumer, put_group, put_pending, remove_pending,
-};
-use crate::streams::reads::{Room, entry};
-use crate::streams::{Entry, Id, bound, entry_answer, stream};
 use bytes::Bytes;
 use std::ops::RangeInclusive;
 use structures::frame;

@@ -9,8 +9,8 @@ use crate::arguments::{Arguments, integer};
 use crate::command::Access::{Ask, Free, Read, Write};
 use crate::command::Merging::{Reads, Refused};
 use crate::command::{Command, command};
+use crate::data_types::hashes::{hash, put, value};
 use crate::failure::{Result, refuse};
-use crate::hashes::{hash, put, value};
 use crate::keys::expiry::{Conditions, Moment, deadline};
 use crate::limits::HASH_DEADLINES_FEATURE_LEVEL;
 use crate::state::State;
@@ -506,6 +506,6 @@ fn get_delete(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let found = hash(state, key)?;
     let values = fields.iter().map(|field| value(state, found.as_ref(), field));
     let values = values.map(|value| Ok(Answer::optional(value?))).collect::<Result<Vec<_>>>()?;
-    crate::hashes::remove_elements(state, key, found, fields)?;
+    crate::data_types::hashes::remove_elements(state, key, found, fields)?;
     Ok(Answer::List(values))
 }

@@ -5,16 +5,18 @@ use crate::arguments::{Arguments, is_word};
 use crate::command::Access::{Free, Read};
 use crate::command::Merging::Refused;
 use crate::command::{Command, command};
+use crate::data_types::streams::groups::{
+    Consumer, Counting, Group, Pending, consumer_or_new, group, ids_of, known_group, now_ms,
+    pending, put_consumer, put_group, put_pending,
+};
+use crate::data_types::streams::{
+    Entry, Id, around, entries, entry_answer, list, read_entry, stream,
+};
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::key_places::Keys;
 use crate::limits::{DELIVERED_BYTES, RECORD_BYTES};
 use crate::records::tombstones;
 use crate::state::State;
-use crate::streams::groups::{
-    Consumer, Counting, Group, Pending, consumer_or_new, group, ids_of, known_group, now_ms,
-    pending, put_consumer, put_group, put_pending,
-};
-use crate::streams::{Entry, Id, around, entries, entry_answer, list, read_entry, stream};
 use crate::value::Structure;
 use bytes::Bytes;
 

@@ -7,11 +7,11 @@ use crate::awaited::{WaitedKeys, Waiting, check_timeout};
 use crate::command::Access::{Free, Write};
 use crate::command::Merging::Refused;
 use crate::command::{Command, command};
+use crate::data_types::lists::{self, Side, move_between, move_event, pop_push_event, take};
+use crate::data_types::sorted_sets::{take_ends, with_scores};
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::key_places::Keys;
-use crate::lists::{self, Side, move_between, move_event, pop_push_event, take};
 use crate::notifications::events::End;
-use crate::sorted_sets::{take_ends, with_scores};
 use crate::state::State;
 use bytes::Bytes;
 

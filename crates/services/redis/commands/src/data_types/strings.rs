@@ -12,6 +12,7 @@ use crate::arguments::{Arguments, check_name, find_word, float, has_word, intege
 use crate::command::Access::{Free, Read, Write};
 use crate::command::Merging::{Reads, Refused, Touches, Writes, WritesIf};
 use crate::command::{Command, command};
+use crate::data_types::strings::pieces::{Patched, Text, for_new_deadline, text_in};
 use crate::failure::{NO_INTEGER, Result, SYNTAX, WRONG_TYPE, refuse};
 use crate::key_places::Keys;
 use crate::keys::expiry::{Moment, deadline};
@@ -19,7 +20,6 @@ use crate::limits::STRING_BYTES_MAX;
 use crate::notifications::events::End;
 use crate::numbers;
 use crate::state::State;
-use crate::strings::pieces::{Patched, Text, for_new_deadline, text_in};
 use crate::value::Value;
 use bytes::Bytes;
 

@@ -5,17 +5,17 @@ use crate::arguments::{Arguments, integer, slice};
 use crate::command::Access::{Free, Read, Write};
 use crate::command::Merging::{Reads, Refused, Writes};
 use crate::command::{Command, command};
+use crate::data_types::sorted_sets::algebra::put_all;
+use crate::data_types::sorted_sets::edit::has_counts;
+use crate::data_types::sorted_sets::ranks::{before, count_between, name_at, whole_order};
+use crate::data_types::sorted_sets::scores::{NameBound, name_bound, order_of, score_bound};
+use crate::data_types::sorted_sets::{
+    Scored, place, remove_range, remove_scored, scored, sorted_set, with_scores,
+};
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::key_places::Keys;
 use crate::limits::SPAN_MEMBERS_MAX;
 use crate::records::tombstones;
-use crate::sorted_sets::algebra::put_all;
-use crate::sorted_sets::edit::has_counts;
-use crate::sorted_sets::ranks::{before, count_between, name_at, whole_order};
-use crate::sorted_sets::scores::{NameBound, name_bound, order_of, score_bound};
-use crate::sorted_sets::{
-    Scored, place, remove_range, remove_scored, scored, sorted_set, with_scores,
-};
 use crate::state::State;
 use crate::value::Structure;
 use bytes::{BufMut, Bytes, BytesMut};
