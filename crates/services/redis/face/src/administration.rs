@@ -7,9 +7,9 @@ pub(crate) mod maintenance;
 pub(crate) mod maxmemory;
 pub(crate) mod replica_counts;
 
-use crate::call_statistics::Called;
 use crate::command_info::{categories, in_category, unknown_subcommand};
 use crate::connection::Connection;
+use crate::monitoring::call_statistics::Called;
 use crate::own_commands::{error, text, wrong_number};
 use crate::structure_group::now;
 use bytes::Bytes;

@@ -4,10 +4,10 @@
 //! when a client comes or goes there, and when one of the key's subjects has changed
 //! (`node::Waiter`). It polls a group that this node has no copy of.
 
+use crate::blocking::waiting_line::Look;
 use crate::front_end::Shared;
 use crate::limits::{AWAITED_QUICKLY, LOOKS_INTERVAL, REMOTE_INTERVAL};
 use crate::slots::watching;
-use crate::waiting_line::Look;
 use clocks::{GroupId, LogIndex};
 use node::{Changed, NodeHandle, Waiter};
 use redis_commands::{Call, Found, database_number, database_subject, message_subject};

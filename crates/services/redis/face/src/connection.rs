@@ -7,7 +7,7 @@ pub(crate) mod pipeline;
 
 use crate::available::Written;
 use crate::available::group::has_moved;
-use crate::call_spans;
+use crate::blocking::waiting_pops::left;
 use crate::client_commands::Replies;
 use crate::clients::Entry;
 use crate::front_end::Shared;
@@ -18,6 +18,7 @@ use crate::limits::{
     UNSHARED_ANSWER_TIME,
 };
 use crate::login::{Login, NOT_LOGGED_IN};
+use crate::monitoring::call_spans;
 use crate::own_commands::unknown_command;
 use crate::sentinel::is_for_sentinel;
 use crate::slots::Redirects;
@@ -27,7 +28,6 @@ use crate::subscriptions::{Heard, Listener, Topic};
 use crate::thread_share::ThreadShare;
 use crate::tracking::{Together, Tracking};
 use crate::transaction::Transaction;
-use crate::waiting_pops::left;
 use crate::when_woken::WhenWoken;
 use crate::wire::reply_writer::{self, Protocol};
 use crate::wire::request_reader::{ReadError, Received, RequestReader};

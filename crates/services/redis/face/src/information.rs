@@ -1,8 +1,8 @@
 //! What clients ask about the server before they use it.
 
 use crate::available::OtherMember;
-use crate::call_statistics::Called;
 use crate::front_end::Shared;
+use crate::monitoring::call_statistics::Called;
 use crate::structure_group::{Stored, now};
 use crate::subscriptions::Topic;
 use crate::wire::reply_writer::Protocol;

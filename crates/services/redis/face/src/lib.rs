@@ -11,8 +11,7 @@
 
 mod administration;
 mod available;
-mod call_spans;
-mod call_statistics;
+mod blocking;
 mod change_watch;
 mod client_commands;
 mod clients;
@@ -25,26 +24,22 @@ mod group_clock;
 mod information;
 mod limits;
 mod login;
-mod long_polls;
+mod monitoring;
 mod own_commands;
 mod own_table;
 mod sentinel;
 mod service;
 mod slots;
-mod slow_log;
-mod statistics;
 mod structure_group;
 mod subscribing;
 mod subscriptions;
 mod thread_share;
 mod tracking;
 mod transaction;
-mod waiting_line;
-mod waiting_pops;
 mod when_woken;
 mod wire;
 
 pub use available::AvailableDatabases;
-pub use long_polls::LONG_POLLS;
+pub use blocking::long_polls::LONG_POLLS;
 pub use service::{PROTOCOLS, service, service_with};
 pub use slots::cluster_service;

@@ -55,7 +55,9 @@ impl Connection {
         let (begun, trace) = (Instant::now(), self.node.begin_trace(|| None));
         let answer = trace.follow(std::pin::pin!(self.own_answer(arguments))).await;
         let counted_as = known.map_or("other", |known| known.name);
-        trace.end(|| crate::call_spans::of_command(counted_as, self.session.database, &answer));
+        trace.end(|| {
+            crate::monitoring::call_spans::of_command(counted_as, self.session.database, &answer)
+        });
         self.count_own(known.map(|known| known.name), &answer);
         match known {
             Some(known) if is_right => {
@@ -72,7 +74,9 @@ impl Connection {
         let begun = ran.as_ref().map_or_else(Instant::now, |ran| ran.begun);
         let trace = self.node.begin_trace(|| None);
         let answer = trace.follow(std::pin::pin!(self.execute_queued(queued, &[], ran))).await;
-        trace.end(|| crate::call_spans::of_command("exec", self.session.database, &answer));
+        trace.end(|| {
+            crate::monitoring::call_spans::of_command("exec", self.session.database, &answer)
+        });
         self.count_own(Some("exec"), &answer);
         self.shared.calls.add("exec", begun.elapsed(), Some(&answer));
         answer

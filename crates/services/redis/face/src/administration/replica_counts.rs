@@ -4,9 +4,9 @@
 //! the count is at most that of the connected ones.
 
 use crate::administration::number;
+use crate::blocking::waiting_pops::left;
 use crate::connection::Connection;
 use crate::own_commands::error;
-use crate::waiting_pops::left;
 use bytes::Bytes;
 use clocks::NodeId;
 use redis_commands::Answer;

@@ -11,8 +11,8 @@
 
 use super::{Connection, Ended, Run};
 use crate::available::group::has_moved;
-use crate::call_spans;
 use crate::limits::JOINED_READS_MAX;
+use crate::monitoring::call_spans;
 use crate::slots::unserved;
 use crate::structure_group::{Failed, wall_ms};
 use crate::tracking::Together;

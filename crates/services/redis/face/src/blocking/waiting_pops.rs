@@ -1,11 +1,11 @@
 //! Commands that wait until a key has something to take.
 
+use crate::blocking::waiting_line::Place;
 use crate::change_watch;
 use crate::clients::Shown;
 use crate::connection::{Connection, Ended, TOO_LARGE, TOO_SLOW, hear};
 use crate::limits::{AWAITED_BYTES_MAX, AWAITED_MAX, LEFT_CLIENT};
 use crate::structure_group::wall_ms;
-use crate::waiting_line::Place;
 use bytes::Bytes;
 use node::SecureStream;
 use redis_commands::{Access, Answer, Call, Ending, Program, find};
