@@ -20,7 +20,7 @@ const OF_ALL_CRATES: [&str; 2] = ["Cargo.toml", "Cargo.lock"];
 /// The steps that run only for some changes: those that affect the crate in the first folder, or
 /// that lie at the second path.
 const NEEDED_BY: [(&str, &str, &str); 11] = [
-    ("lab", "crates/lab/lab/", "crates/tools/cli/src/commands/lab.rs"),
+    ("lab", "crates/lab/lab/", "crates/tools/cli/src/commands/testing/lab.rs"),
     ("failover", "crates/services/etcd/face/", "crates/proof/harness/"),
     ("etcdctl", "crates/services/etcd/face/", "xtask/clients/differential/"),
     ("kafka", "crates/services/kafka/face/", "xtask/clients/kafka/"),

@@ -5,39 +5,29 @@
 
 mod archive;
 mod archive_source;
-mod batch_jobs;
-mod bench;
-mod buckets;
 mod budget;
-mod chaos;
 mod clone;
 mod completions;
 mod config_directory;
 mod dev;
-mod failover;
 mod home_directory;
 mod imports;
 mod init;
 mod join;
-mod key_history;
-mod keys;
-mod lab;
 mod member;
 mod replicas;
 mod restore;
 mod role;
-mod sequence;
 mod server;
+mod services;
 mod shards;
 mod sim;
-mod slots;
 mod snapshot;
 mod start;
 mod status;
-mod topics;
+mod testing;
 mod upgrade;
 mod user;
-mod workflows;
 
 use std::fmt::Display;
 use std::io::Write;
@@ -50,6 +40,8 @@ use admin::target_cluster::TargetCluster;
 use clap::{CommandFactory, FromArgMatches};
 use local_cluster::member_process::Server;
 
+use self::services::{batch_jobs, buckets, key_history, keys, sequence, slots, topics, workflows};
+use self::testing::{bench, chaos, failover, lab};
 use crate::arguments::{self, Arguments, Contact, Task};
 use crate::{Binary, UsageError, client_variables, etcd_command_line};
 

@@ -2,10 +2,10 @@
 
 use admin::key_history::{self, Maintenance};
 
-use super::{Failure, at_cluster, say};
 use crate::arguments::{CompactOptions, Contact};
+use crate::commands::{Failure, at_cluster, say};
 
-pub(super) fn compact(options: &CompactOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn compact(options: &CompactOptions) -> Result<(), Failure> {
     let revision = at_cluster(&options.contact, async |cluster| {
         Ok(key_history::compact(cluster, options.revision).await?)
     })?;
@@ -14,7 +14,10 @@ pub(super) fn compact(options: &CompactOptions) -> Result<(), Failure> {
 }
 
 /// Goes on with the others if a member fails.
-pub(super) fn at_each_member(contact: &Contact, maintenance: Maintenance) -> Result<(), Failure> {
+pub(in crate::commands) fn at_each_member(
+    contact: &Contact,
+    maintenance: Maintenance,
+) -> Result<(), Failure> {
     let done = match maintenance {
         Maintenance::Defragment => "defragmented",
         Maintenance::Disarm => "disarmed",

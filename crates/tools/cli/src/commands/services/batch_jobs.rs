@@ -15,10 +15,10 @@ use mapreduce_batch::submission::{self, attach, cancel, init};
 use mapreduce_batch::worker::{Private, WorkerSettings};
 use node::{Node, Settings};
 
-use super::{Binary, Failure, say};
 use crate::arguments::{
     BatchContact, BatchOptions, BatchTask, MapReduceOptions, RunOptions, WorkerOptions,
 };
+use crate::commands::{Binary, Failure, say};
 
 const SORT_MIB: u32 = 64;
 /// The private node keeps only the history of one job.
@@ -36,7 +36,10 @@ impl From<BatchError> for Failure {
     }
 }
 
-pub(super) fn mapreduce(binary: &dyn Binary, options: MapReduceOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn mapreduce(
+    binary: &dyn Binary,
+    options: MapReduceOptions,
+) -> Result<(), Failure> {
     let text =
         TextOptions { normalizes: options.normalize_text, skips_header: options.skip_header };
     let MapReduceOptions { inputs, mapper, reducer, combiner, partitions, output, run, at, .. } =
@@ -45,7 +48,7 @@ pub(super) fn mapreduce(binary: &dyn Binary, options: MapReduceOptions) -> Resul
     run_job(binary, &Definition::of_mapreduce(job, job_options(&run))?, &run, &at)
 }
 
-pub(super) fn batch(
+pub(in crate::commands) fn batch(
     binary: &dyn Binary,
     BatchOptions { task, at }: BatchOptions,
 ) -> Result<(), Failure> {
@@ -60,7 +63,7 @@ pub(super) fn batch(
     said.map(say)
 }
 
-pub(super) fn worker(options: WorkerOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn worker(options: WorkerOptions) -> Result<(), Failure> {
     let no_store =
         || Failure::Usage("use --s3, or --store with a directory that all workers share".into());
     let text = |word: &OsString| word.to_string_lossy().into_owned();

@@ -7,19 +7,19 @@ use std::process::Command;
 
 use local_cluster::member_process::on_path;
 
-use super::Failure;
+use crate::commands::Failure;
 
 const PROGRAM: &str = "quorate-lab";
 
 /// Replaces this process, so signals and the exit code are the lab's.
-pub(super) fn run(arguments: &[OsString]) -> Result<(), Failure> {
+pub(in crate::commands) fn run(arguments: &[OsString]) -> Result<(), Failure> {
     let program = find()?;
     let error = Command::new(&program).args(arguments).exec();
     Err(Failure::Failed(format!("cannot start {}: {error}", program.display())))
 }
 
 /// The lab that `QUORATE_LAB` names, or the one beside this program, or one on `PATH`.
-pub(super) fn find() -> Result<PathBuf, Failure> {
+pub(in crate::commands) fn find() -> Result<PathBuf, Failure> {
     let named = std::env::var_os("QUORATE_LAB").filter(|path| !path.is_empty());
     let beside = std::env::current_exe().ok().map(|own| own.with_file_name(PROGRAM));
     let found = named.map(PathBuf::from).or(beside.filter(|path| path.is_file()));

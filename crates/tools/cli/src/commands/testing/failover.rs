@@ -9,15 +9,18 @@ use local_cluster::cluster_users;
 use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan;
 
-use super::Failure;
 use crate::Binary;
 use crate::arguments::FailoverOptions;
+use crate::commands::Failure;
 
 /// Operations that must succeed for each strike, if the run ends after a number of strikes.
 const COMPLETED_PER_STRIKE: usize = 100;
 
 /// Runs the test. A broken promise is a failure.
-pub(super) fn run(binary: &dyn Binary, options: &FailoverOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn run(
+    binary: &dyn Binary,
+    options: &FailoverOptions,
+) -> Result<(), Failure> {
     let addresses = port_plan::plan(options.nodes, options.offset).map_err(Failure::Usage)?;
     if options.data_dir.exists() {
         let path = options.data_dir.display();
@@ -30,7 +33,7 @@ pub(super) fn run(binary: &dyn Binary, options: &FailoverOptions) -> Result<(), 
     if options.no_sync {
         faults.push("--test-no-sync".to_owned());
     }
-    let mut server = super::server(options.etcd_binary.as_deref(), faults)?;
+    let mut server = crate::commands::server(options.etcd_binary.as_deref(), faults)?;
     let upgrade_to = options.upgrade.then(|| server.clone());
     if let (true, Server::Quorate { binary, options: flags }) = (options.upgrade, &mut server) {
         match &options.upgrade_from {
@@ -38,7 +41,7 @@ pub(super) fn run(binary: &dyn Binary, options: &FailoverOptions) -> Result<(), 
             None => flags.extend(["--test-feature-level".to_owned(), "2".to_owned()]),
         }
     }
-    super::warn_if_unoptimised(binary);
+    crate::commands::warn_if_unoptimised(binary);
     let mut plan = plan(options, upgrade_to);
     let mut cluster =
         LocalCluster::new(server, addresses, &options.data_dir, Output::LogFile).killed_with_us();
@@ -55,9 +58,9 @@ pub(super) fn run(binary: &dyn Binary, options: &FailoverOptions) -> Result<(), 
         cluster.be_user(cluster_users::ROOT, &password);
         plan.root_password = Some(password);
     }
-    let report = super::on_one_thread(failover_run::run(&mut cluster, &plan))?;
+    let report = crate::commands::on_one_thread(failover_run::run(&mut cluster, &plan))?;
     if options.json {
-        super::say(report.to_json());
+        crate::commands::say(report.to_json());
     } else {
         print!("{report}");
     }
@@ -66,10 +69,11 @@ pub(super) fn run(binary: &dyn Binary, options: &FailoverOptions) -> Result<(), 
     }
     let path = options.data_dir.join("history.jsonl");
     match std::fs::write(&path, report.history.to_lines()) {
-        Ok(()) => super::say(format_args!("the operations are in {}", path.display())),
-        Err(error) => {
-            super::say(format_args!("cannot keep the operations in {}: {error}", path.display()))
-        }
+        Ok(()) => crate::commands::say(format_args!("the operations are in {}", path.display())),
+        Err(error) => crate::commands::say(format_args!(
+            "cannot keep the operations in {}: {error}",
+            path.display()
+        )),
     }
     Err(Failure::Failed(format!("{} guarantees were violated", report.complaints.len())))
 }

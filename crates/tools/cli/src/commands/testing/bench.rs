@@ -2,14 +2,14 @@
 
 use load::bench::Progress;
 
-use super::Failure;
 use crate::Binary;
 use crate::arguments::BenchOptions;
+use crate::commands::Failure;
 
 /// Runs the benchmark and prints the result. If no request succeeded, that is a failure.
-pub(super) fn run(binary: &dyn Binary, options: &BenchOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn run(binary: &dyn Binary, options: &BenchOptions) -> Result<(), Failure> {
     let plan = options.plan()?;
-    super::warn_if_unoptimised(binary);
+    crate::commands::warn_if_unoptimised(binary);
     let tell = |progress: Progress| {
         eprintln!(
             "{:>4.0} s  {} answered, {} failed",
@@ -20,9 +20,9 @@ pub(super) fn run(binary: &dyn Binary, options: &BenchOptions) -> Result<(), Fai
     };
     let report = load::bench::run(&plan, Box::new(tell)).map_err(Failure::Failed)?;
     if options.json {
-        super::say(report.to_json());
+        crate::commands::say(report.to_json());
     } else {
-        super::say(&report);
+        crate::commands::say(&report);
     }
     if report.latency.count == 0 {
         return Err(Failure::Failed("no request was answered".to_owned()));

@@ -10,15 +10,15 @@ use local_cluster::port_plan;
 use local_cluster::regions::{Regions, WantedRegions};
 use local_cluster::shell_word;
 
-use super::Failure;
 use crate::Binary;
 use crate::arguments::ChaosOptions;
+use crate::commands::Failure;
 
 /// Default directory of the report; a number is added if it exists.
 const REPORT: &str = "chaos-report";
 
 /// Runs the test. A broken promise is a failure.
-pub(super) fn run(binary: &dyn Binary, options: &ChaosOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn run(binary: &dyn Binary, options: &ChaosOptions) -> Result<(), Failure> {
     let target = target(options)?;
     let wanted = WantedRegions { count: options.regions, round_trip: options.region_delay };
     let regions = wanted.of_new(options.nodes).map_err(|why| Failure::Usage(why.to_string()))?;
@@ -38,12 +38,13 @@ pub(super) fn run(binary: &dyn Binary, options: &ChaosOptions) -> Result<(), Fai
     };
     plan.validate().map_err(Failure::Usage)?;
     chaos_run::refuse_directory(&plan.directory).map_err(Failure::Usage)?;
-    let outcome =
-        super::on_one_thread(chaos_run::run(&plan, &|line| super::say(format_args!("{line}"))))?;
-    super::say(&outcome.summary);
-    super::say(format_args!("the report is {}", outcome.report.display()));
+    let outcome = crate::commands::on_one_thread(chaos_run::run(&plan, &|line| {
+        crate::commands::say(format_args!("{line}"))
+    }))?;
+    crate::commands::say(&outcome.summary);
+    crate::commands::say(format_args!("the report is {}", outcome.report.display()));
     if let Some(conclusion) = &outcome.conclusion {
-        super::say(conclusion);
+        crate::commands::say(conclusion);
     }
     match outcome.green {
         true => Ok(()),

@@ -3,11 +3,11 @@
 use admin::buckets::{self, size};
 use admin::target_cluster::TargetCluster;
 
-use super::{Failure, at_cluster, exists_already, say};
 use crate::arguments::{AccessKeyOptions, AccessKeyTask, BucketOptions, BucketTask, Quota};
+use crate::commands::{Failure, at_cluster, exists_already, say};
 use crate::password_input;
 
-pub(super) fn run(options: &BucketOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn run(options: &BucketOptions) -> Result<(), Failure> {
     at_cluster(&options.contact, async |cluster| {
         match &options.task {
             None => say(buckets::list(cluster).await?.trim_end()),
@@ -43,7 +43,7 @@ async fn check(cluster: TargetCluster<'_>, bucket: &str) -> Result<(), Failure> 
     if damaged == 0 { Ok(()) } else { Err(Failure::Told) }
 }
 
-pub(super) fn access_key(options: &AccessKeyOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn access_key(options: &AccessKeyOptions) -> Result<(), Failure> {
     at_cluster(&options.contact, async |cluster| {
         match &options.task {
             AccessKeyTask::Add { name } => {

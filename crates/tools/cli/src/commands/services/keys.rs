@@ -4,10 +4,10 @@ use std::io::{Read, Write};
 
 use admin::keys::{self, Selection};
 
-use super::{Failure, on_one_thread, say};
 use crate::arguments::{GetOptions, KeyOptions, PutOptions};
+use crate::commands::{Failure, on_one_thread, say};
 
-pub(super) fn put(options: PutOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn put(options: PutOptions) -> Result<(), Failure> {
     let value = match options.value {
         Some(value) => value.into_bytes(),
         None => {
@@ -25,7 +25,7 @@ pub(super) fn put(options: PutOptions) -> Result<(), Failure> {
 }
 
 /// Prints keys and their values. Prints nothing if there are none.
-pub(super) fn get(options: GetOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn get(options: GetOptions) -> Result<(), Failure> {
     let GetOptions { keys, keys_only, print_value_only } = options;
     let (access, selection) = (keys.contact.access.access()?, selection(&keys));
     let mut print = |(key, value): keys::Found| {
@@ -35,7 +35,7 @@ pub(super) fn get(options: GetOptions) -> Result<(), Failure> {
 }
 
 /// Deletes keys, and prints their number.
-pub(super) fn delete(options: &KeyOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn delete(options: &KeyOptions) -> Result<(), Failure> {
     let access = options.contact.access.access()?;
     let selection = selection(options);
     say(on_one_thread(keys::delete(&access, &options.contact.endpoints, &selection))?);
@@ -43,7 +43,7 @@ pub(super) fn delete(options: &KeyOptions) -> Result<(), Failure> {
 }
 
 /// Prints every change: its type, the key and the value.
-pub(super) fn watch(options: &KeyOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn watch(options: &KeyOptions) -> Result<(), Failure> {
     let (access, selection) = (options.contact.access.access()?, selection(options));
     let mut print = |(key, value): keys::Found| {
         let kind: &[u8] = if value.is_some() { b"PUT" } else { b"DELETE" };

@@ -4,13 +4,13 @@ use admin::target_cluster::TargetCluster;
 use admin::workflow_lists::{self, Limits};
 use clients::client_access::ClientAccess;
 
-use super::{Failure, on_one_thread, say};
 use crate::arguments::{QueueOptions, QueueTask, TemporalContact, WorkflowOptions};
+use crate::commands::{Failure, on_one_thread, say};
 
 /// Those of `quorate dev`. `quorate server start-dev` has the first, and no standard port for etcd.
 const STANDARD_ADDRESSES: [&str; 3] = ["127.0.0.1:7233", "127.0.0.1:17233", "127.0.0.1:27233"];
 
-pub(super) fn list(options: &WorkflowOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn list(options: &WorkflowOptions) -> Result<(), Failure> {
     let (at, stuck) = (&options.at, options.stuck);
     let access = at.contact.access.access()?;
     let addresses = addresses(at, &access)?;
@@ -19,7 +19,7 @@ pub(super) fn list(options: &WorkflowOptions) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) fn queue(options: &QueueOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn queue(options: &QueueOptions) -> Result<(), Failure> {
     let at = &options.at;
     let access = at.contact.access.access()?;
     let addresses = addresses(at, &access)?;

@@ -10,13 +10,13 @@ use admin::topic_contact::Whereabouts;
 use admin::{group_offsets, shard_lists, topic_lists};
 use clients::client_access::ClientAccess;
 
-use super::{Failure, exists_already, on_one_thread, say};
 use crate::arguments::{
     AlterOptions, ConsumeOptions, CreateOptions, DeleteOptions, GroupOptions, GroupTask, ListTask,
     ProduceOptions, ResetOptions, TopicOptions, TopicTask, ViewOptions,
 };
+use crate::commands::{Failure, exists_already, on_one_thread, say};
 
-pub(super) fn topics(options: &TopicOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn topics(options: &TopicOptions) -> Result<(), Failure> {
     let view = &options.view;
     let (access, endpoints) = (view.contact.access.access()?, &view.contact.endpoints);
     let shown = match &options.task {
@@ -119,7 +119,7 @@ fn consume(at: Whereabouts<'_>, options: &ConsumeOptions) -> Result<(), Failure>
     on_one_thread(line_consumer::consume(at, &options.topic, begin, &mut show))
 }
 
-pub(super) fn groups(options: &GroupOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn groups(options: &GroupOptions) -> Result<(), Failure> {
     let view = &options.view;
     let (access, endpoints) = (view.contact.access.access()?, &view.contact.endpoints);
     let shown = match &options.task {

@@ -2,10 +2,10 @@
 
 use admin::slot_lists::{self, SlotContact};
 
-use super::{Failure, on_one_thread, say};
 use crate::arguments::{SlotTask, SlotsOptions};
+use crate::commands::{Failure, on_one_thread, say};
 
-pub(super) fn run(options: &SlotsOptions) -> Result<(), Failure> {
+pub(in crate::commands) fn run(options: &SlotsOptions) -> Result<(), Failure> {
     let access = options.contact.access.access()?;
     let open = SlotContact::open(&access, &options.contact.endpoints, &options.redis_cluster);
     say(on_one_thread(async {
