@@ -1,7 +1,7 @@
 //! The arguments of `cargo xtask bench`.
 
-use super::comparisons::{COMPARISONS, Comparison};
-use super::rows::{self, ROWS, Row};
+use super::etcd::comparisons::{COMPARISONS, Comparison};
+use super::etcd::rows::{self, ROWS, Row};
 
 /// Rounds of a run whose results are saved.
 const ROUNDS: usize = 5;

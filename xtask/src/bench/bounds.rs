@@ -14,7 +14,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use super::contestant::{Contestant, Programs, Servers};
+use super::etcd::contestant::{Contestant, Programs, Servers};
 use super::machine::{self, Machine};
 use super::{Binaries, bound_to_us, kept_figures, programs};
 use crate::suites::Context;

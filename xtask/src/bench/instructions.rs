@@ -13,10 +13,11 @@ mod table;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
+use super::etcd::contestant;
 use super::other_server::{OtherServer, wait_until};
+use super::postgres;
 use super::redis_client::RedisClient;
 use super::turns::fresh_directory;
-use super::{contestant, postgres};
 use crate::suites::Context;
 use crate::suites::shell::{ensure_installed, listen, output};
 use table::Counts;

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::contestant::Programs;
+use super::etcd::contestant::Programs;
 use crate::suites::Context;
 use crate::suites::shell::output;
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::comparisons::Side;
+use super::etcd::comparisons::Side;
 use crate::suites::Context;
 use crate::suites::shell::{output, run_to_end};
 

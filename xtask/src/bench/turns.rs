@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::etcd::contestant;
 use super::statistics::{Summary, summarize};
-use super::{contestant, kept_figures, machine, processor_time};
+use super::{kept_figures, machine, processor_time};
 use crate::suites::Context;
 use crate::suites::client_cluster::ClientCluster;
 use crate::suites::shell::{ensure_installed, run_to_end};

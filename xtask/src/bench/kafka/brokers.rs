@@ -7,7 +7,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::loads::Tools;
-use crate::bench::contestant;
+use crate::bench::etcd::contestant;
 use crate::suites::client_cluster::ClientCluster;
 use crate::suites::shell::output;
 

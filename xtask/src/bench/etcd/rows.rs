@@ -4,7 +4,7 @@ use super::targets::Target;
 
 /// The state of the servers before a row, since it affects the speed of reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum State {
+pub(in crate::bench) enum State {
     /// As the previous rows left it.
     Any,
     /// After a burst of writes.
@@ -15,16 +15,16 @@ pub(super) enum State {
 
 /// One load.
 #[derive(Debug)]
-pub(super) struct Row {
+pub(in crate::bench) struct Row {
     /// The name for `--only`.
-    pub(super) name: &'static str,
+    pub(in crate::bench) name: &'static str,
     /// Arguments of `quorate bench`.
-    pub(super) words: &'static [&'static str],
-    pub(super) state: State,
+    pub(in crate::bench) words: &'static [&'static str],
+    pub(in crate::bench) state: State,
     /// Rows with the same word here share one measurement of the null baseline.
-    pub(super) null: Option<&'static str>,
+    pub(in crate::bench) null: Option<&'static str>,
     /// The targets for three nodes.
-    pub(super) targets: &'static [Target],
+    pub(in crate::bench) targets: &'static [Target],
 }
 
 const PUT: Target = Target::PerCpuSecond { times: 4.0, of_null: 0.5 };
@@ -32,7 +32,7 @@ const OF_NULL: Target = Target::OfNull(0.5);
 const HALF_P99: Target = Target::P99(0.5);
 
 /// All of them, in the order of measurement.
-pub(super) const ROWS: [Row; 10] = [
+pub(in crate::bench) const ROWS: [Row; 10] = [
     Row {
         name: "put-1",
         words: &["put", "--clients", "1", "--connections", "1"],
@@ -106,7 +106,7 @@ pub(super) const ROWS: [Row; 10] = [
 ];
 
 /// Finds a row by its name.
-pub(super) fn named(name: &str) -> Result<&'static Row, String> {
+pub(in crate::bench) fn named(name: &str) -> Result<&'static Row, String> {
     ROWS.iter().find(|row| row.name == name).ok_or_else(|| {
         let names: Vec<&str> = ROWS.iter().map(|row| row.name).collect();
         format!("there is no row {name:?}; there are {}", names.join(", "))
@@ -114,7 +114,7 @@ pub(super) fn named(name: &str) -> Result<&'static Row, String> {
 }
 
 /// The rows to measure with the null baseline: one of each kind.
-pub(super) fn of_null(rows: &[&'static Row]) -> Vec<&'static Row> {
+pub(in crate::bench) fn of_null(rows: &[&'static Row]) -> Vec<&'static Row> {
     let mut chosen: Vec<&'static Row> = Vec::new();
     for row in rows {
         if row.null.is_some() && !chosen.iter().any(|other| other.null == row.null) {

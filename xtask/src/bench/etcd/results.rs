@@ -8,20 +8,20 @@ use serde_json::{Value, json};
 use super::contestant::Contestant;
 use super::measurement::Measurement;
 use super::rows::Row;
-use super::statistics::{Summary, summarize};
+use crate::bench::statistics::{Summary, summarize};
 
 /// Identifies a measurement, which is repeated in every round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(in crate::bench) struct Place {
     /// Name of the row. For the null baseline, the name that its rows share.
-    pub(super) row: &'static str,
-    pub(super) contestant: Contestant,
+    pub(in crate::bench) row: &'static str,
+    pub(in crate::bench) contestant: Contestant,
     /// Number of nodes; 1 for the null baseline.
-    pub(super) nodes: usize,
+    pub(in crate::bench) nodes: usize,
 }
 
 impl Place {
-    pub(super) fn of(row: &'static Row, contestant: Contestant, nodes: usize) -> Place {
+    pub(in crate::bench) fn of(row: &'static Row, contestant: Contestant, nodes: usize) -> Place {
         let shared = row.null.filter(|_| contestant.is_null());
         Place { row: shared.unwrap_or(row.name), contestant, nodes }
     }
@@ -29,14 +29,14 @@ impl Place {
 
 /// The results of each measurement, in the order of rounds.
 #[derive(Debug, Default)]
-pub(super) struct Results {
+pub(in crate::bench) struct Results {
     measured: BTreeMap<Place, Vec<Measurement>>,
     failures: Vec<String>,
 }
 
 impl Results {
     /// Adds a result and saves its JSON in `cells`. Returns a line for the log.
-    pub(super) fn add(
+    pub(in crate::bench) fn add(
         &mut self,
         round: usize,
         place: Place,
@@ -74,22 +74,22 @@ impl Results {
     }
 
     /// Adds a failure.
-    pub(super) fn complain(&mut self, what: String) {
+    pub(in crate::bench) fn complain(&mut self, what: String) {
         self.failures.push(what);
     }
 
     /// All failures, in order.
-    pub(super) fn failures(&self) -> &[String] {
+    pub(in crate::bench) fn failures(&self) -> &[String] {
         &self.failures
     }
 
     /// Number of rounds with a result.
-    pub(super) fn rounds(&self, place: Place) -> usize {
+    pub(in crate::bench) fn rounds(&self, place: Place) -> usize {
         self.measured.get(&place).map_or(0, Vec::len)
     }
 
     /// The values of all rounds with a result.
-    pub(super) fn summary(
+    pub(in crate::bench) fn summary(
         &self,
         place: Place,
         value: impl Fn(&Measurement) -> f64,
@@ -98,7 +98,7 @@ impl Results {
     }
 
     /// The null baseline of a row: the variant that needs less processor time.
-    pub(super) fn null(&self, row: &'static Row) -> Option<Place> {
+    pub(in crate::bench) fn null(&self, row: &'static Row) -> Option<Place> {
         let runtimes = [Contestant::NullCurrentThread, Contestant::NullMultiThread];
         let places = runtimes.map(|contestant| Place::of(row, contestant, 1));
         let measured = places.into_iter().filter_map(|place| {

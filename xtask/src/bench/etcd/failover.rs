@@ -20,14 +20,14 @@ const TIMEOUT_SECONDS: &str = "180";
 
 /// The faults of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Strikes {
+pub(in crate::bench) struct Strikes {
     /// The option of `quorate failover` for this kind of fault. None: leaders are killed.
-    pub(super) kind: Option<&'static str>,
-    pub(super) count: usize,
+    pub(in crate::bench) kind: Option<&'static str>,
+    pub(in crate::bench) count: usize,
 }
 
 /// Returns the milliseconds from each fault to the next successful write.
-pub(super) fn measure(
+pub(in crate::bench) fn measure(
     programs: &Programs,
     data: &Path,
     side: Side,
@@ -36,7 +36,7 @@ pub(super) fn measure(
     if data.exists() {
         std::fs::remove_dir_all(data).map_err(|error| format!("{}: {error}", data.display()))?;
     }
-    let mut command = super::bound_to_us("TERM", Path::new("timeout"));
+    let mut command = crate::bench::bound_to_us("TERM", Path::new("timeout"));
     command.args(["--kill-after=5", TIMEOUT_SECONDS]).arg(&programs.quorate);
     command.args(["failover", "--json", "--every", EVERY, "--seconds", SECONDS]).args(strikes.kind);
     command.args(["--strikes", &strikes.count.to_string(), "--offset", &OFFSET.to_string()]);

@@ -8,12 +8,12 @@ use crate::suites::client_cluster::ClientCluster;
 
 /// Keeps the ports (9879, 19879, 29879) apart from those of other steps and of a developer's own
 /// cluster.
-pub(super) const OFFSET: u16 = 3_500;
+pub(in crate::bench) const OFFSET: u16 = 3_500;
 /// It keeps the ports of three nodes below 65,536.
 const OFFSET_MAX: u16 = 9_000;
 
 /// Takes `--offset N` out of `words`. `None` if that is no offset.
-pub(super) fn take_offset(words: &mut Vec<&str>) -> Option<u16> {
+pub(in crate::bench) fn take_offset(words: &mut Vec<&str>) -> Option<u16> {
     let given = crate::take_option(words, "--offset");
     given.map_or(Some(OFFSET), |given| given.parse().ok().filter(|given| *given <= OFFSET_MAX))
 }
@@ -23,7 +23,7 @@ const ETCD_QUOTA_BYTES: &str = "8589934592";
 
 /// A kind of server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Contestant {
+pub(in crate::bench) enum Contestant {
     Quorate,
     Etcd,
     /// The null baseline: the protocol library alone, on one runtime per core.
@@ -34,7 +34,7 @@ pub(super) enum Contestant {
 
 impl Contestant {
     /// Its name in reports.
-    pub(super) fn name(self) -> &'static str {
+    pub(in crate::bench) fn name(self) -> &'static str {
         match self {
             Contestant::Quorate => "Quorate",
             Contestant::Etcd => "etcd",
@@ -43,24 +43,24 @@ impl Contestant {
         }
     }
 
-    pub(super) fn is_null(self) -> bool {
+    pub(in crate::bench) fn is_null(self) -> bool {
         matches!(self, Contestant::NullCurrentThread | Contestant::NullMultiThread)
     }
 }
 
 /// The programs.
 #[derive(Debug)]
-pub(super) struct Programs {
-    pub(super) quorate: PathBuf,
-    pub(super) etcd: PathBuf,
+pub(in crate::bench) struct Programs {
+    pub(in crate::bench) quorate: PathBuf,
+    pub(in crate::bench) etcd: PathBuf,
     /// `crates/services/etcd/face/examples/null_etcd.rs`.
-    pub(super) null: PathBuf,
+    pub(in crate::bench) null: PathBuf,
     /// `xtask/peers/raft`, if the run measures the Raft core.
-    pub(super) raft_cores: Option<PathBuf>,
+    pub(in crate::bench) raft_cores: Option<PathBuf>,
 }
 
 /// Running servers of one kind. They end when this is dropped.
-pub(super) struct Servers {
+pub(in crate::bench) struct Servers {
     contestant: Contestant,
     nodes: usize,
     data: PathBuf,
@@ -76,7 +76,7 @@ enum Running {
 
 impl Servers {
     /// Starts them with an empty `data`, and waits until they serve.
-    pub(super) fn start(
+    pub(in crate::bench) fn start(
         programs: &Programs,
         contestant: Contestant,
         nodes: usize,
@@ -93,22 +93,22 @@ impl Servers {
     }
 
     /// Restarts them with their data.
-    pub(super) fn restart(&mut self, programs: &Programs) -> Result<(), String> {
+    pub(in crate::bench) fn restart(&mut self, programs: &Programs) -> Result<(), String> {
         self.end().map_err(|why| format!("the servers did not end well: {why}"))?;
         self.run(programs).map_err(|why| format!("the servers did not start again: {why}"))
     }
 
     /// Stops them gracefully.
-    pub(super) fn stop(mut self) -> Result<(), String> {
+    pub(in crate::bench) fn stop(mut self) -> Result<(), String> {
         self.end()
     }
 
-    pub(super) fn contestant(&self) -> Contestant {
+    pub(in crate::bench) fn contestant(&self) -> Contestant {
         self.contestant
     }
 
     /// Addresses for clients.
-    pub(super) fn endpoints(&self) -> Vec<String> {
+    pub(in crate::bench) fn endpoints(&self) -> Vec<String> {
         match &self.running {
             Running::Cluster(cluster) => {
                 cluster.endpoints().into_iter().map(str::to_owned).collect()
@@ -119,7 +119,7 @@ impl Servers {
     }
 
     /// Process ids, to measure processor time and memory.
-    pub(super) fn process_ids(&self) -> Vec<String> {
+    pub(in crate::bench) fn process_ids(&self) -> Vec<String> {
         match &self.running {
             Running::Cluster(cluster) => {
                 cluster.members.iter().map(|member| member.process_id.clone()).collect()
@@ -130,7 +130,7 @@ impl Servers {
     }
 
     /// Starts them with their data.
-    pub(super) fn run(&mut self, programs: &Programs) -> Result<(), String> {
+    pub(in crate::bench) fn run(&mut self, programs: &Programs) -> Result<(), String> {
         let runtime = match self.contestant {
             Contestant::NullCurrentThread => "current-thread",
             Contestant::NullMultiThread => "multi-thread",
@@ -145,7 +145,7 @@ impl Servers {
 
     fn cluster(&self, programs: &Programs) -> Result<ClientCluster, String> {
         // It stops its members in order, and theirs is what is measured, not its own time.
-        let mut command = super::bound_to_us("INT", &programs.quorate);
+        let mut command = crate::bench::bound_to_us("INT", &programs.quorate);
         command.args(["dev", "--json", "--offset", &OFFSET.to_string()]);
         command.args(["--nodes", &self.nodes.to_string()]);
         command.arg("--data-dir").arg(&self.data);
@@ -157,7 +157,7 @@ impl Servers {
     }
 
     /// Stops them gracefully, so that they can be started again.
-    pub(super) fn end(&mut self) -> Result<(), String> {
+    pub(in crate::bench) fn end(&mut self) -> Result<(), String> {
         match std::mem::replace(&mut self.running, Running::Nothing) {
             // Its members, stock ones too, end with the one that started them.
             Running::Cluster(cluster) => cluster.stop(),
@@ -175,7 +175,7 @@ struct NullServer {
 
 impl NullServer {
     fn start(program: &Path, runtime: &str) -> Result<NullServer, String> {
-        let mut command: Command = super::bound_to_us("KILL", program);
+        let mut command: Command = crate::bench::bound_to_us("KILL", program);
         let child = command.arg(runtime).stdout(Stdio::piped()).spawn();
         let mut child =
             child.map_err(|error| format!("cannot run {}: {error}", program.display()))?;

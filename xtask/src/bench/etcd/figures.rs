@@ -6,18 +6,18 @@ use std::io::Write;
 use serde_json::{Value, json};
 
 use super::comparisons::{Comparison, Side};
-use super::statistics::{Summary, ratio, summarize};
+use crate::bench::statistics::{Summary, ratio, summarize};
 
 /// The values of both servers in all rounds.
 #[derive(Debug, Default)]
-pub(super) struct Figures {
+pub(in crate::bench) struct Figures {
     found: BTreeMap<(&'static str, Side), Vec<f64>>,
 }
 
 impl Figures {
     /// Measures both servers. The one that is first in one round is second in the next. Saves the
     /// results in `cells` too. Returns the failures.
-    pub(super) fn round(
+    pub(in crate::bench) fn round(
         &mut self,
         round: usize,
         comparison: &'static Comparison,
@@ -53,7 +53,7 @@ impl Figures {
     }
 
     /// The table: a line for each comparison.
-    pub(super) fn table(&self, comparisons: &[&'static Comparison]) -> String {
+    pub(in crate::bench) fn table(&self, comparisons: &[&'static Comparison]) -> String {
         let titles = ["Name", "What", "Quorate", "Beside it", "Ratio", "Wanted", "Met"];
         let mut text = format!("| {} |\n|{}\n", titles.join(" | "), "---|".repeat(titles.len()));
         for comparison in comparisons {
@@ -81,7 +81,7 @@ impl Figures {
     }
 
     /// The results as JSON, with an object for each server.
-    pub(super) fn to_json(&self, comparisons: &[&'static Comparison]) -> Value {
+    pub(in crate::bench) fn to_json(&self, comparisons: &[&'static Comparison]) -> Value {
         let sides = comparisons.iter().flat_map(|comparison| {
             [Side::Quorate, Side::Peer].map(|side| {
                 let found = self.found(comparison, side);

@@ -4,14 +4,14 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use super::arguments::{Options, Scale};
 use super::contestant::Contestant;
 use super::figures::Figures;
-use super::machine::Machine;
 use super::measurement::{Measurement, command_line};
 use super::results::{Place, Results};
 use super::rows::State;
-use super::statistics::{Summary, ratio};
+use crate::bench::arguments::{Options, Scale};
+use crate::bench::machine::Machine;
+use crate::bench::statistics::{Summary, ratio};
 
 /// The size of clusters that the targets apply to.
 const TARGET_NODES: usize = 3;
@@ -28,7 +28,7 @@ const COLUMNS: [Column; 5] = [
 ];
 
 /// The whole report as Markdown.
-pub(super) fn tables(
+pub(in crate::bench) fn tables(
     results: &Results,
     figures: &Figures,
     machine: &Machine,
@@ -75,7 +75,7 @@ pub(super) fn tables(
 }
 
 /// Median, minimum and maximum of all measurements as JSON.
-pub(super) fn figures(
+pub(in crate::bench) fn figures(
     results: &Results,
     figures: &Figures,
     machine: &Machine,
@@ -232,10 +232,10 @@ fn targets(results: &Results, options: &Options) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::arguments;
     use super::super::measurement::tests::json;
     use super::super::rows;
     use super::*;
+    use crate::bench::arguments;
 
     fn machine() -> Machine {
         Machine {

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::arguments::Options;
 use super::contestant::Servers;
 use super::rows::{Row, State};
+use crate::bench::arguments::Options;
 use crate::suites::shell::listen;
 
 /// Size of values in every row. The null baseline answers with values of this size.
@@ -24,21 +24,21 @@ const BURST_SECONDS: u64 = 3;
 
 /// The result of one row in one round.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Measurement {
+pub(in crate::bench) struct Measurement {
     /// Requests, or events of watches.
-    pub(super) per_second: f64,
-    pub(super) p50_ms: f64,
-    pub(super) p99_ms: f64,
-    pub(super) per_cpu_second: f64,
+    pub(in crate::bench) per_second: f64,
+    pub(in crate::bench) p50_ms: f64,
+    pub(in crate::bench) p99_ms: f64,
+    pub(in crate::bench) per_cpu_second: f64,
     /// Resident memory of the largest server in MiB.
-    pub(super) memory_mib: f64,
+    pub(in crate::bench) memory_mib: f64,
     /// Number of failed requests, and the first error.
-    pub(super) failed: Option<(u64, String)>,
+    pub(in crate::bench) failed: Option<(u64, String)>,
 }
 
 impl Measurement {
     /// Parses the output of `quorate bench --json`.
-    pub(super) fn parse(json: &str) -> Result<Measurement, String> {
+    pub(in crate::bench) fn parse(json: &str) -> Result<Measurement, String> {
         let report: Value = serde_json::from_str(json)
             .map_err(|error| format!("quorate bench printed no JSON: {error}: {json}"))?;
         let number = |path: &str| {
@@ -64,15 +64,15 @@ impl Measurement {
 }
 
 /// The client of a measurement.
-pub(super) struct Load<'a> {
-    pub(super) options: &'a Options,
+pub(in crate::bench) struct Load<'a> {
+    pub(in crate::bench) options: &'a Options,
     /// `quorate`.
-    pub(super) program: &'a Path,
+    pub(in crate::bench) program: &'a Path,
 }
 
 impl Load<'_> {
     /// Measures a row. The servers must be in its state. Returns the JSON.
-    pub(super) fn measure(&self, servers: &Servers, row: &Row) -> Result<String, String> {
+    pub(in crate::bench) fn measure(&self, servers: &Servers, row: &Row) -> Result<String, String> {
         let is_as_left = row.state == State::Restarted || servers.contestant().is_null();
         let filling: &[&str] = if is_as_left { &["--skip-fill"] } else { &[] };
         let words = [row.words, filling].concat();
@@ -80,14 +80,14 @@ impl Load<'_> {
     }
 
     /// Writes for a while with many clients.
-    pub(super) fn burst(&self, servers: &Servers) -> Result<(), String> {
+    pub(in crate::bench) fn burst(&self, servers: &Servers) -> Result<(), String> {
         let words = ["put", "--clients", "256", "--connections", "9"];
         let wrote = self.bench(servers, &words, BURST_SECONDS.min(self.options.seconds), 0);
         wrote.map(drop).map_err(|why| format!("the writes before it: {why}"))
     }
 
     /// Writes all keys.
-    pub(super) fn fill(&self, servers: &Servers) -> Result<(), String> {
+    pub(in crate::bench) fn fill(&self, servers: &Servers) -> Result<(), String> {
         let filled = self.bench(servers, &["get"], 1, 0);
         filled.map(drop).map_err(|why| format!("writing its keys: {why}"))
     }
@@ -106,7 +106,7 @@ impl Load<'_> {
 
 /// Runs `quorate bench` with these arguments and durations, and returns its JSON. It may take up to
 /// `timeout` seconds more.
-pub(super) fn bench(
+pub(in crate::bench) fn bench(
     program: &Path,
     servers: &Servers,
     words: &[&str],
@@ -114,7 +114,7 @@ pub(super) fn bench(
     timeout: u64,
 ) -> Result<String, String> {
     let limit = (seconds + warm_up + timeout).to_string();
-    let mut command = super::bound_to_us("TERM", Path::new("timeout"));
+    let mut command = crate::bench::bound_to_us("TERM", Path::new("timeout"));
     command.args(["--kill-after=5", &limit]).arg(program).arg("bench").args(words);
     command.args(["--json", "--value-size", VALUE_BYTES]);
     command.args(["--duration", &seconds.to_string(), "--warm-up", &warm_up.to_string()]);
@@ -129,7 +129,7 @@ pub(super) fn bench(
 }
 
 /// The command of a row, as a user would type it.
-pub(super) fn command_line(row: &Row, options: &Options) -> String {
+pub(in crate::bench) fn command_line(row: &Row, options: &Options) -> String {
     let filling = if row.state == State::Restarted { " --skip-fill" } else { "" };
     format!(
         "quorate bench {}{filling} --value-size {VALUE_BYTES} --keys {KEYS} --duration {} \
@@ -141,7 +141,7 @@ pub(super) fn command_line(row: &Row, options: &Options) -> String {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(in crate::bench) mod tests {
     use super::*;
 
     /// An output of `quorate bench`.

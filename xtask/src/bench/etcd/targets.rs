@@ -4,11 +4,11 @@ use super::contestant::Contestant;
 use super::measurement::Measurement;
 use super::results::{Place, Results};
 use super::rows::Row;
-use super::statistics::ratio;
+use crate::bench::statistics::ratio;
 
 /// A target for Quorate's medians, relative to etcd's or to the null baseline's.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Target {
+pub(in crate::bench) enum Target {
     /// Requests per processor second of the servers: at least this multiple of etcd's or this share
     /// of the null baseline's, whichever is lower.
     PerCpuSecond { times: f64, of_null: f64 },
@@ -22,17 +22,22 @@ pub(super) enum Target {
 
 /// A target, and the measured value.
 #[derive(Debug, PartialEq)]
-pub(super) struct Verdict {
-    pub(super) what: &'static str,
-    pub(super) wanted: String,
-    pub(super) measured: String,
+pub(in crate::bench) struct Verdict {
+    pub(in crate::bench) what: &'static str,
+    pub(in crate::bench) wanted: String,
+    pub(in crate::bench) measured: String,
     /// Whether it was reached; `None` if a value is missing.
-    pub(super) met: Option<bool>,
+    pub(in crate::bench) met: Option<bool>,
 }
 
 impl Target {
     /// Checks the targets of a row.
-    pub(super) fn judge(self, results: &Results, row: &'static Row, nodes: usize) -> Verdict {
+    pub(in crate::bench) fn judge(
+        self,
+        results: &Results,
+        row: &'static Row,
+        nodes: usize,
+    ) -> Verdict {
         let ours = Place::of(row, Contestant::Quorate, nodes);
         let theirs = Place::of(row, Contestant::Etcd, nodes);
         let over = |other: Option<Place>, value: fn(&Measurement) -> f64| {

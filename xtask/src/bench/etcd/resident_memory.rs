@@ -9,7 +9,7 @@ use super::measurement::{Measurement, bench};
 
 /// What the servers hold, and how many.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kept {
+pub(in crate::bench) enum Kept {
     /// Keys with values of the usual size, each written once.
     Keys(u32),
     /// Watchers of one key, which is written once a second.
@@ -27,7 +27,7 @@ impl Kept {
     }
 
     /// A hundredth, to test the benchmark itself.
-    pub(super) fn for_trial(self) -> Kept {
+    pub(in crate::bench) fn for_trial(self) -> Kept {
         match self {
             Kept::Keys(count) => Kept::Keys(count / 100),
             Kept::Watchers(count) => Kept::Watchers(count / 100),
@@ -44,7 +44,7 @@ const SECONDS: u64 = 3;
 const TIMEOUT_SECONDS: u64 = 900;
 
 /// Returns the resident memory of the largest server in MiB.
-pub(super) fn measure(
+pub(in crate::bench) fn measure(
     programs: &Programs,
     data: &Path,
     side: Side,

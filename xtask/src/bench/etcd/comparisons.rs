@@ -7,14 +7,14 @@ use super::resident_memory::Kept;
 
 /// The server that a figure belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Side {
+pub(in crate::bench) enum Side {
     Quorate,
     Peer,
 }
 
 /// What a comparison measures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Subject {
+pub(in crate::bench) enum Subject {
     /// Entries that the core replicates in a second of processor time, with this many in a batch.
     RaftCore { batch: u32 },
     /// Milliseconds from each fault to the next successful write.
@@ -25,28 +25,28 @@ pub(super) enum Subject {
 
 /// Limits for Quorate's median divided by the other's.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Wanted {
+pub(in crate::bench) enum Wanted {
     AtLeast(f64),
     AtMost(f64),
 }
 
 /// One line of the table.
 #[derive(Debug)]
-pub(super) struct Comparison {
+pub(in crate::bench) struct Comparison {
     /// The name for `--only`.
-    pub(super) name: &'static str,
+    pub(in crate::bench) name: &'static str,
     /// The description of the figure, with its unit.
-    pub(super) what: &'static str,
-    pub(super) subject: Subject,
-    pub(super) wanted: Wanted,
+    pub(in crate::bench) what: &'static str,
+    pub(in crate::bench) subject: Subject,
+    pub(in crate::bench) wanted: Wanted,
     /// The number of rounds in which it is measured.
-    pub(super) rounds: usize,
+    pub(in crate::bench) rounds: usize,
     /// Estimated seconds for both servers in a round.
-    pub(super) seconds: u64,
+    pub(in crate::bench) seconds: u64,
 }
 
 /// All of them, in the order of measurement.
-pub(super) const COMPARISONS: [Comparison; 8] = [
+pub(in crate::bench) const COMPARISONS: [Comparison; 8] = [
     raft("raft-1", "entries a CPU second, Raft core in memory, commands one by one", 1),
     raft("raft-64", "entries a CPU second, Raft core in memory, 64 commands at once", 64),
     raft("raft-1024", "entries a CPU second, Raft core in memory, 1024 commands at once", 1024),
@@ -99,7 +99,7 @@ const fn raft(name: &'static str, what: &'static str, batch: u32) -> Comparison 
 
 impl Comparison {
     /// The name for `--only` that selects all comparisons of this kind.
-    pub(super) fn group(&self) -> &'static str {
+    pub(in crate::bench) fn group(&self) -> &'static str {
         match self.subject {
             Subject::RaftCore { .. } => "raft",
             Subject::Failover(_) => "failover",
@@ -108,12 +108,12 @@ impl Comparison {
     }
 
     /// Whether `--only word` selects it.
-    pub(super) fn is_called(&self, word: &str) -> bool {
+    pub(in crate::bench) fn is_called(&self, word: &str) -> bool {
         [self.name, self.group()].contains(&word)
     }
 
     /// The server that Quorate is compared with.
-    pub(super) fn peer(&self) -> &'static str {
+    pub(in crate::bench) fn peer(&self) -> &'static str {
         match self.subject {
             Subject::RaftCore { .. } => "raft-rs",
             Subject::Failover(_) | Subject::Memory(_) => "etcd",
@@ -123,7 +123,7 @@ impl Comparison {
 
 impl Subject {
     /// A brief version, to test the benchmark itself.
-    pub(super) fn for_trial(self) -> Subject {
+    pub(in crate::bench) fn for_trial(self) -> Subject {
         match self {
             Subject::RaftCore { .. } => self,
             Subject::Failover(strikes) => Subject::Failover(Strikes { count: 1, ..strikes }),
@@ -134,14 +134,14 @@ impl Subject {
 
 impl Wanted {
     /// The limit as text.
-    pub(super) fn said(self) -> String {
+    pub(in crate::bench) fn said(self) -> String {
         match self {
             Wanted::AtLeast(times) => format!("≥ {times}×"),
             Wanted::AtMost(times) => format!("≤ {times}×"),
         }
     }
 
-    pub(super) fn is_met(self, ratio: f64) -> bool {
+    pub(in crate::bench) fn is_met(self, ratio: f64) -> bool {
         match self {
             Wanted::AtLeast(times) => ratio >= times,
             Wanted::AtMost(times) => ratio <= times,
