@@ -5,14 +5,17 @@
 pub(crate) mod all;
 pub(crate) mod needed;
 
+use super::faults::{
+    backup_steps, chaos_steps, failover_steps, healing_steps, outbox_steps, shard_steps,
+};
 use super::gate::no_planted_bugs;
+use super::manual::{page_samples, readme_session};
 use super::shell::run_to_end;
 use super::tally::Tally;
 use super::{
-    Context, Step, application_steps, available_steps, backup_steps, batch_steps, chaos_steps,
-    client_suites, differential, etcdctl_suite, failover_steps, healing_steps, kafka_clients,
-    lab_steps, outbox_steps, package_steps, page_samples, postgres_clients, postgres_steps,
-    readme_session, redis_clients, shard_steps, shop_steps, simulation_steps, temporal_clients,
+    Context, Step, application_steps, available_steps, batch_steps, client_suites, differential,
+    etcdctl_suite, kafka_clients, lab_steps, package_steps, postgres_clients, postgres_steps,
+    redis_clients, shop_steps, simulation_steps, temporal_clients,
 };
 
 /// Consensus, log, state machines and the simulator.

@@ -11,11 +11,13 @@ pub(super) use tiers::Tier;
 use std::path::Path;
 use std::process::Command;
 
+use super::faults::failover_steps;
+use super::manual::{page_samples, readme_session};
 use super::shell::{ensure_installed, output, run_to_end};
 use super::tally::Tally;
 use super::{
-    Context, Lane, Priority, Step, etcdctl_suite, failover_steps, kafka_clients, linters,
-    page_samples, postgres_steps, readme_session, redis_clients, temporal_clients,
+    Context, Lane, Priority, Step, etcdctl_suite, kafka_clients, linters, postgres_steps,
+    redis_clients, temporal_clients,
 };
 
 pub(super) const STEPS: &[Step] = &[

@@ -5,9 +5,10 @@
 //! divides its sizes.
 
 use crate::suites::client_suites::{python_program, told};
+use crate::suites::faults::chaos_steps;
 use crate::suites::shell::ensure_installed;
 use crate::suites::tally::Tally;
-use crate::suites::{Context, Step, chaos_steps, deep};
+use crate::suites::{Context, Step, deep};
 
 /// Each node takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "4700";

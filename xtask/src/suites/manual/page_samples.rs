@@ -6,17 +6,17 @@
 
 use std::path::Path;
 
-use super::Context;
 use super::sample_terminal::{SampleTerminal, needs_packages};
-use super::tally::Tally;
 use crate::code_samples::{self, Kind, Sample};
+use crate::suites::Context;
+use crate::suites::tally::Tally;
 
 /// The pages whose samples the gate runs.
 const GATE_PAGES: [&str; 4] =
     ["docs/use/kafka.md", "docs/use/postgresql.md", "docs/use/redis.md", "docs/use/recipes.md"];
 
 /// All samples of all pages.
-pub(super) fn all(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn all(context: &Context, tally: &mut Tally) {
     let mut pages = vec!["README.md".to_owned()];
     tally.check("the pages can be listed", || list(&context.root, "docs", &mut pages));
     pages.sort();
@@ -26,7 +26,7 @@ pub(super) fn all(context: &Context, tally: &mut Tally) {
 }
 
 /// Those of the pages about clients that need no packages of Python or Java.
-pub(super) fn quick(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn quick(context: &Context, tally: &mut Tally) {
     for page in GATE_PAGES {
         run_page(context, tally, page, |sample| !needs_packages(sample));
     }

@@ -4,41 +4,41 @@
 //! The programs are in `xtask/clients/healing`. They start the nodes themselves, on small disks if
 //! need be, which takes root and the right to mount.
 
-use super::Context;
-use super::client_suites::{python_program, python_program_within, told};
-use super::tally::Tally;
+use crate::suites::Context;
+use crate::suites::client_suites::{python_program, python_program_within, told};
+use crate::suites::tally::Tally;
 use std::ffi::OsStr;
 
 /// Each node takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "5800";
 
 /// Keys, rows and records fill the disks in turn, and are deleted.
-pub(super) fn full_disk(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn full_disk(context: &Context, tally: &mut Tally) {
     run(context, tally, "full-disk");
 }
 
 /// A member misses more than the log of the others keeps.
-pub(super) fn absence(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn absence(context: &Context, tally: &mut Tally) {
     run(context, tally, "absence");
 }
 
 /// A member misses what the log of the others keeps for it.
-pub(super) fn moment(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn moment(context: &Context, tally: &mut Tally) {
     run(context, tally, "moment");
 }
 
 /// Two of five members are removed, one after the other.
-pub(super) fn removals(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn removals(context: &Context, tally: &mut Tally) {
     run(context, tally, "removals");
 }
 
 /// Two of the three members that have a table are lost for good.
-pub(super) fn last_copy(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn last_copy(context: &Context, tally: &mut Tally) {
     run(context, tally, "last-copy");
 }
 
 /// Groups of tables lose their majority amid transactions.
-pub(super) fn revive(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn revive(context: &Context, tally: &mut Tally) {
     let checks =
         ["rollback", "first-group", "rebuild", "sequences", "lost-table", "two-survivors", "copy"];
     for check in checks {
@@ -49,7 +49,7 @@ pub(super) fn revive(context: &Context, tally: &mut Tally) {
 }
 
 /// A database grows on six nodes, and shrinks again.
-pub(super) fn spreading(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn spreading(context: &Context, tally: &mut Tally) {
     let told = python_program(context, "postgres", "spreading.py").and_then(|mut checks| {
         checks.arg(context.binary()).arg(context.scratch("spreading")?).arg(FIRST_PORT);
         told(tally, "spreading", &mut checks)
@@ -60,29 +60,29 @@ pub(super) fn spreading(context: &Context, tally: &mut Tally) {
 }
 
 /// A member starts on an older copy of its directory.
-pub(super) fn set_back(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn set_back(context: &Context, tally: &mut Tally) {
     run(context, tally, "set-back");
 }
 
 /// A backup comes from a member that was paused, and Kafka's clients run on.
-pub(super) fn backup(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn backup(context: &Context, tally: &mut Tally) {
     run(context, tally, "backup");
 }
 
 /// Many Redis structures are made and deleted.
-pub(super) fn short_lived(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn short_lived(context: &Context, tally: &mut Tally) {
     run(context, tally, "short-lived");
 }
 
 /// What docs/operate/troubleshooting.md says to do when something goes wrong.
-pub(super) fn troubles(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn troubles(context: &Context, tally: &mut Tally) {
     if let Err(why) = run_program(context, tally, "troubles.py", "troubles", "all".as_ref()) {
         tally.fail("healing: the table of troubles is tried to its end", &why);
     }
 }
 
 /// Gigabytes of records, and a member that misses some of them while clients go on.
-pub(super) fn size(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn size(context: &Context, tally: &mut Tally) {
     const SECONDS: &str = "1800";
     let run =
         python_program_within(context, "healing", "size.py", SECONDS).and_then(|mut checks| {
@@ -95,7 +95,7 @@ pub(super) fn size(context: &Context, tally: &mut Tally) {
 }
 
 /// One step of `large_tables.py`: millions of rows on three nodes with little memory.
-pub(super) fn large_tables(context: &Context, tally: &mut Tally, step: &str) {
+pub(in crate::suites) fn large_tables(context: &Context, tally: &mut Tally, step: &str) {
     const SECONDS: &str = "5400";
     let run = python_program_within(context, "healing", "large_tables.py", SECONDS);
     let run = run.and_then(|mut checks| {
@@ -110,20 +110,20 @@ pub(super) fn large_tables(context: &Context, tally: &mut Tally, step: &str) {
 }
 
 /// Clients that ask for too much, on a node with little memory. Takes root, for a control group.
-pub(super) fn neighbours(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn neighbours(context: &Context, tally: &mut Tally) {
     neighbour(context, tally, "checks", None);
     neighbour(context, tally, "workflow_calls", None);
 }
 
 /// A flood of each service beside small requests of the others, and bursts of large writes.
-pub(super) fn floods(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn floods(context: &Context, tally: &mut Tally) {
     for limit in ["bursts", "disk", "link"] {
         neighbour(context, tally, "floods", Some(limit.to_owned()));
     }
 }
 
 /// The largest call of each of Redis' commands, on such a node.
-pub(super) fn largest_calls(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn largest_calls(context: &Context, tally: &mut Tally) {
     /// They take longer than one program may.
     const PARTS: usize = 12;
     for part in 1..=PARTS {

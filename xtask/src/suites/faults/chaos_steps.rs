@@ -6,9 +6,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use super::Context;
-use super::shell::{Said, listen};
-use super::tally::Tally;
+use crate::suites::Context;
+use crate::suites::shell::{Said, listen};
+use crate::suites::tally::Tally;
 
 /// Away from a cluster that a developer keeps, and below the ports of outgoing connections.
 const OFFSET: &str = "3600";
@@ -16,7 +16,7 @@ const OFFSET: &str = "3600";
 /// What the page of a run in which every promise held says.
 const GREEN: &str = "every guarantee held";
 
-pub(super) fn run(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn run(context: &Context, tally: &mut Tally) {
     tally.check("chaos: every fault, and every promise held", || {
         keeps_promises(context, "green", &["--for", "60s"])
     });
@@ -37,42 +37,42 @@ pub(super) fn run(context: &Context, tally: &mut Tally) {
 }
 
 /// With clients of Redis besides.
-pub(super) fn structures(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn structures(context: &Context, tally: &mut Tally) {
     tally.check("chaos: every fault, and counters and queues are right", || {
         keeps_promises(context, "structures", &["--for", "60s", "--workload", "structures"])
     });
 }
 
 /// With clients of Redis Cluster besides, whose slots keep moving.
-pub(super) fn slots(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn slots(context: &Context, tally: &mut Tally) {
     tally.check("chaos: every fault, and counters and queues in moving slots are right", || {
         keeps_promises(context, "slots", &["--for", "90s", "--workload", "slots"])
     });
 }
 
 /// With clients of an available database besides.
-pub(super) fn available(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn available(context: &Context, tally: &mut Tally) {
     tally.check("chaos: nearly every fault, and what nodes took alone is everywhere", || {
         keeps_promises(context, "available", &["--for", "90s", "--workload", "available"])
     });
 }
 
 /// With transactions of SQL besides.
-pub(super) fn tables(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn tables(context: &Context, tally: &mut Tally) {
     tally.check("chaos: every fault, and each transfer counts once and whole", || {
         keeps_promises(context, "tables", &["--for", "60s", "--workload", "tables"])
     });
 }
 
 /// With callers and workers of workflows besides.
-pub(super) fn workflows(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn workflows(context: &Context, tally: &mut Tally) {
     tally.check("chaos: every fault, and each workflow runs once", || {
         keeps_promises(context, "workflows", &["--for", "60s", "--workload", "workflows"])
     });
 }
 
 /// Loses regions that are 80 ms apart.
-pub(super) fn regions(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn regions(context: &Context, tally: &mut Tally) {
     for (nodes, name) in [("3", "regions-of-3"), ("5", "regions-of-5")] {
         tally.check(&format!("chaos: {nodes} nodes lose a region within its RPO and RTO"), || {
             let loss = ["--regions", "3", "--faults", "region-loss", "--for", "30s"];
@@ -113,7 +113,7 @@ fn page_says(context: &Context, name: &str, words: &str) -> Result<(), String> {
 }
 
 /// With writers and readers of files besides.
-pub(super) fn files(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn files(context: &Context, tally: &mut Tally) {
     tally.check("chaos: every fault, and files stay whole", || {
         keeps_promises(context, "files", &["--for", "60s", "--workload", "files"])
     });

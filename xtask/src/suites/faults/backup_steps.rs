@@ -5,11 +5,11 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::Context;
-use super::client_cluster::{AnnouncedMember, ClientCluster, signal};
-use super::postgres_steps::{ask, bench};
-use super::shell::{ensure_installed, listen, output};
-use super::tally::Tally;
+use crate::suites::Context;
+use crate::suites::client_cluster::{AnnouncedMember, ClientCluster, signal};
+use crate::suites::postgres_steps::{ask, bench};
+use crate::suites::shell::{ensure_installed, listen, output};
+use crate::suites::tally::Tally;
 
 const BACKUPS: usize = 5;
 const SECONDS: &str = "8";
@@ -24,7 +24,7 @@ select quorate.put('effects/' || :id, 'x');
 commit;
 ";
 
-pub(super) fn run(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn run(context: &Context, tally: &mut Tally) {
     if let Err(why) = save_and_restore(context, tally) {
         tally.fail("backups: the suite runs to its end", &why);
     }

@@ -9,14 +9,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use super::client_cluster::{ClientCluster, signal};
-use super::client_suites::python_environment;
-use super::shell::{ensure_installed, installed, listen};
-use super::{Context, java_programs};
 use crate::code_samples::{Kind, Sample};
+use crate::suites::client_cluster::{ClientCluster, signal};
+use crate::suites::client_suites::python_environment;
+use crate::suites::shell::{ensure_installed, installed, listen};
+use crate::suites::{Context, java_programs};
 
 /// Away from a cluster that a developer keeps; samples use ports up to 202 above `dev`'s.
-pub(super) const OFFSET: u16 = 3_250;
+pub(in crate::suites) const OFFSET: u16 = 3_250;
 
 /// How long one sample may take.
 const TIMEOUT_SECONDS: &str = "120";
@@ -55,7 +55,7 @@ const ONLY_CHECK: &str =
 const SERVES: &str = "serves etcd clients";
 
 /// Whether a sample needs packages of Python or Java.
-pub(super) fn needs_packages(sample: &Sample) -> bool {
+pub(in crate::suites) fn needs_packages(sample: &Sample) -> bool {
     needs_python(sample) || needs_java(sample)
 }
 
@@ -67,7 +67,7 @@ fn needs_java(sample: &Sample) -> bool {
     sample.text.contains("kafka-configs")
 }
 
-pub(super) struct SampleTerminal {
+pub(in crate::suites) struct SampleTerminal {
     /// The current directory. Its folder `bin` comes first on the path.
     directory: PathBuf,
     path: String,
@@ -77,7 +77,10 @@ pub(super) struct SampleTerminal {
 
 impl SampleTerminal {
     /// Installs what these samples need, and starts a cluster.
-    pub(super) fn open(context: &Context, samples: &[Sample]) -> Result<SampleTerminal, String> {
+    pub(in crate::suites) fn open(
+        context: &Context,
+        samples: &[Sample],
+    ) -> Result<SampleTerminal, String> {
         let directory = context.scratch("samples")?;
         let bin = context.scratch("samples/bin")?;
         write_programs(context, &bin, samples)?;
@@ -94,12 +97,12 @@ impl SampleTerminal {
         Ok(SampleTerminal { directory, path, cluster })
     }
 
-    pub(super) fn close(self) -> Result<(), String> {
+    pub(in crate::suites) fn close(self) -> Result<(), String> {
         self.cluster.map_or(Ok(()), ClientCluster::stop)
     }
 
     /// Saves a sample as a file, and runs that.
-    pub(super) fn run(&self, sample: &Sample) -> Result<(), String> {
+    pub(in crate::suites) fn run(&self, sample: &Sample) -> Result<(), String> {
         let text = STAND_INS.iter().fold(sample.text.clone(), |text, (a, b)| text.replace(a, b));
         let text = text.replace("/var/lib/quorate", &format!("data-{}", sample.line));
         let text = moved(&text, OFFSET);
@@ -163,7 +166,10 @@ fn finish(mut command: Command) -> Result<(), String> {
 }
 
 /// Starts `quorate dev` at exactly the moved ports.
-pub(super) fn start_cluster(context: &Context, data_dir: &Path) -> Result<ClientCluster, String> {
+pub(in crate::suites) fn start_cluster(
+    context: &Context,
+    data_dir: &Path,
+) -> Result<ClientCluster, String> {
     let mut dev = Command::new(context.binary());
     dev.args(["dev", "--json", "--restart", "--enable-faults", "--offset", &OFFSET.to_string()]);
     let cluster = ClientCluster::from_command(dev.arg("--data-dir").arg(data_dir), data_dir)?;
@@ -216,7 +222,7 @@ fn write_script(path: &Path, text: &str) -> Result<(), String> {
 
 /// The same text, with every number moved that is a standard port of the first three members, or
 /// an etcd port of a further node.
-pub(super) fn moved(text: &str, offset: u16) -> String {
+pub(in crate::suites) fn moved(text: &str, offset: u16) -> String {
     let is_port = |port: &u16| {
         *port < 30_000
             && matches!(

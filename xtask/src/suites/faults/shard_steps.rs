@@ -3,11 +3,11 @@
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::Context;
-use super::client_cluster::{ClientCluster, signal};
-use super::postgres_steps::{ask, begin, bench, judge, said, sums_agree};
-use super::shell::{ensure_installed, output};
-use super::tally::Tally;
+use crate::suites::Context;
+use crate::suites::client_cluster::{ClientCluster, signal};
+use crate::suites::postgres_steps::{ask, begin, bench, judge, said, sums_agree};
+use crate::suites::shell::{ensure_installed, output};
+use crate::suites::tally::Tally;
 
 const SCALE: &str = "10";
 const SECONDS: &str = "30";
@@ -29,7 +29,7 @@ const SIXTH: [(&str, &str); 4] = [
 /// How long votes may take to move.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn shards(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn shards(context: &Context, tally: &mut Tally) {
     let run = |tally: &mut Tally| {
         ensure_installed("psql", "postgresql-client")?;
         ensure_installed("pgbench", "postgresql-contrib")?;
@@ -69,7 +69,7 @@ pub(super) fn shards(context: &Context, tally: &mut Tally) {
 
 /// Five nodes, of which three vote in each group: a node that leads is drained and removed, and
 /// another one takes its place.
-pub(super) fn nodes(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn nodes(context: &Context, tally: &mut Tally) {
     let run = |tally: &mut Tally| {
         ensure_installed("pgbench", "postgresql-contrib")?;
         let cluster = ClientCluster::start_five(context, "nodes-data")?;

@@ -1,16 +1,16 @@
 //! Effects of SQL transactions on topics, keys and workflows, while nodes are killed.
 
-use super::Context;
-use super::client_cluster::{AnnouncedMember, ClientCluster};
-use super::client_suites::{python_program, told};
-use super::tally::Tally;
+use crate::suites::Context;
+use crate::suites::client_cluster::{AnnouncedMember, ClientCluster};
+use crate::suites::client_suites::{python_program, told};
+use crate::suites::tally::Tally;
 
 const TRANSACTIONS: &str = "10000";
 const MESSAGES: &str = "200000";
 /// Each node takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "5800";
 
-pub(super) fn run(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn run(context: &Context, tally: &mut Tally) {
     let mut run = || {
         let mut checks = python_program(context, "postgres", "with_outbox.py")?;
         let cluster = ClientCluster::start(context, "outbox-data")?;
@@ -28,7 +28,7 @@ pub(super) fn run(context: &Context, tally: &mut Tally) {
 }
 
 /// Messages of mixed sizes, and ten kills of the leader while more wait than a relay reads at once.
-pub(super) fn kills(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn kills(context: &Context, tally: &mut Tally) {
     let mut run = || {
         let mut checks = python_program(context, "healing", "outbox_kills.py")?;
         let directory = context.scratch("outbox-kills")?;

@@ -8,12 +8,12 @@
 use std::path::Path;
 use std::process::Command;
 
-use super::Context;
-use super::client_cluster::ClientCluster;
 use super::sample_terminal::{OFFSET, moved, start_cluster};
-use super::shell::{ensure_installed, listen, output};
-use super::tally::Tally;
 use crate::code_samples::{self, Kind, SESSION_PAGES};
+use crate::suites::Context;
+use crate::suites::client_cluster::ClientCluster;
+use crate::suites::shell::{ensure_installed, listen, output};
+use crate::suites::tally::Tally;
 
 /// How long all of it may take.
 const TIMEOUT_SECONDS: &str = "120";
@@ -25,7 +25,7 @@ const MASK: &str = r"s/\b[0-9a-f]{13,16}\b/ID/g
     s/^(holds +[a-z-]+: )[0-9]+ records, [0-9]+ bytes$/\1N records, N bytes/
     s/^(taken at +)[0-9-]{10}T[0-9:]{8}Z$/\1DATE/";
 
-pub(super) fn run(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn run(context: &Context, tally: &mut Tally) {
     tally.check("README and backup: the commands print what the pages say", || session(context));
 }
 

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use super::Context;
-use super::shell::{Said, listen};
-use super::tally::Tally;
+use crate::suites::Context;
+use crate::suites::shell::{Said, listen};
+use crate::suites::tally::Tally;
 
 /// Away from a cluster that a developer keeps, and below the ports that the system hands out.
 const OFFSET: &str = "7000";
@@ -30,7 +30,7 @@ const FORMS: [Form; 6] = [
     ("a rolling upgrade, then killed leaders", &["--seconds", "60", "--upgrade"], "600"),
 ];
 
-pub(super) fn run(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn run(context: &Context, tally: &mut Tally) {
     FORMS.iter().for_each(|form| check(context, tally, form));
     tally.check("failover: without syncs, acknowledged writes are lost and found missing", || {
         let said = failover(context, &["--seconds", "30", "--power-loss", "--no-sync"])?;
@@ -46,7 +46,7 @@ pub(super) fn run(context: &Context, tally: &mut Tally) {
 }
 
 /// The one form of the gate, which may run on a busy machine and so limits no time.
-pub(super) fn smoke(context: &Context, tally: &mut Tally) {
+pub(in crate::suites) fn smoke(context: &Context, tally: &mut Tally) {
     tally.check("failover: killed leaders under power loss", || {
         let said = failover(context, &["--seconds", "45", "--power-loss"])?;
         print!("{}", said.stdout);
