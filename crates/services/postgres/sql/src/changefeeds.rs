@@ -8,7 +8,7 @@
 //! that has one record. A later snapshot sends each row again, between its changes.
 //!
 //! Each partition of a table has a feed of its own, with the name and the topic of the table's.
-//! Not here: the statements (`ddl::objects::changefeeds`).
+//! Not here: the statements (`ddl::changefeeds`).
 
 pub(crate) mod capture;
 mod connect_schema;

@@ -6,6 +6,8 @@
 
 pub(crate) mod access;
 mod alter_table;
+mod changefeeds;
+mod collations;
 mod comments;
 mod constraints;
 mod create_table;
@@ -17,8 +19,6 @@ mod immutable;
 mod indexes;
 mod inheritance;
 mod locked_tables;
-mod materialized;
-mod objects;
 mod partitions;
 mod proofs;
 mod rebuild;
@@ -29,6 +29,7 @@ mod sequences;
 mod shards;
 mod triggers;
 mod user_types;
+mod views;
 
 use std::sync::Arc;
 
@@ -40,15 +41,15 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::Row;
 
+pub(crate) use changefeeds::{check_changefeeds, follow_partitions};
+pub(crate) use collations::collated::settle_collations;
+pub(crate) use collations::warn_of_ignored_collation;
 pub(crate) use constraints::deferral::set_constraints;
 pub(crate) use databases::template::{DatabaseCopy, register_copy};
 pub(crate) use drops::drop_temporary;
 pub(crate) use indexes::index_build::{BuildStatement, IndexBuild};
 pub(crate) use indexes::reindex::reset_witnesses;
 pub(crate) use locked_tables::{lock_changed, lock_referring, lock_tables};
-pub(crate) use objects::changefeeds::{check_changefeeds, follow_partitions};
-pub(crate) use objects::collated::settle_collations;
-pub(crate) use objects::collations::warn_of_ignored_collation;
 pub(crate) use renames::follow_renames;
 pub(crate) use user_types::follow_type_changes;
 
@@ -96,7 +97,7 @@ pub(crate) fn run(context: &mut Context, definition: &Definition) -> Result<Stri
 fn define(context: &mut Context, definition: &Definition) -> Result<Option<usize>> {
     match definition {
         Definition::CreateTableAs(create) if create.is_materialized => {
-            return materialized::create(context, create);
+            return views::materialized::create(context, create);
         }
         Definition::CreateTableAs(create) => return create_table::create_as(context, create),
         Definition::CreateTable(create) => create_table::run(context, create),
@@ -108,8 +109,8 @@ fn define(context: &mut Context, definition: &Definition) -> Result<Option<usize
             constraints::alter_index::run(context, name, *if_exists, change)
         }
         Definition::Truncate(truncate) => drops::truncate(context, truncate),
-        Definition::CreateView(create) => objects::create_view(context, create),
-        Definition::Refresh(refresh) => materialized::refresh(context, refresh),
+        Definition::CreateView(create) => views::create_view(context, create),
+        Definition::Refresh(refresh) => views::materialized::refresh(context, refresh),
         Definition::CreateSequence(create) => sequences::create(context, create),
         Definition::AlterSequence { name, if_exists, options } => {
             sequences::alter(context, name, *if_exists, options)
@@ -127,8 +128,8 @@ fn define(context: &mut Context, definition: &Definition) -> Result<Option<usize
             drops::drop_missing(context, kind, name, *if_exists)
         }
         Definition::Comment { object, comment } => comments::run(context, object, comment.clone()),
-        Definition::CreateChangefeed(create) => objects::changefeeds::create(context, create),
-        Definition::SnapshotChangefeed(name) => objects::changefeeds::snapshot(context, name),
+        Definition::CreateChangefeed(create) => changefeeds::create(context, create),
+        Definition::SnapshotChangefeed(name) => changefeeds::snapshot(context, name),
         Definition::Statistics { table, .. } => {
             table.iter().try_for_each(|table| find_table(context, table).map(drop))
         }
@@ -143,17 +144,15 @@ fn define_type_or_code(context: &mut Context, definition: &Definition) -> Result
             extensions::create(context, name, *if_not_exists, schema.as_ref())
         }
         Definition::CreateType { name, definition } => {
-            objects::create_type(context, name, definition)
+            user_types::create_type(context, name, definition)
         }
-        Definition::AlterType { name, change } => objects::alter_type(context, name, change),
+        Definition::AlterType { name, change } => user_types::alter_type(context, name, change),
         Definition::CreateDomain(create) => domains::create(context, create),
         Definition::AlterDomain { name, change } => domains::alter(context, name, change),
         Definition::CreateCollation { name, if_not_exists, source } => {
-            objects::collations::create(context, name, *if_not_exists, source)
+            collations::create(context, name, *if_not_exists, source)
         }
-        Definition::AlterCollation { name, change } => {
-            objects::collations::alter(context, name, change)
-        }
+        Definition::AlterCollation { name, change } => collations::alter(context, name, change),
         Definition::CreateRoutine(create) => routines::create(context, create),
         Definition::AlterRoutine { kind, routine, change } => {
             routines::alter(context, *kind, routine, change)

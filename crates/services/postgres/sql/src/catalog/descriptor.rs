@@ -60,7 +60,7 @@ pub(crate) struct Relation {
     pub(crate) columns: Vec<Column>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) indexes: Vec<Index>,
-    /// Some of the indexes once more, in the order of a language: see `ddl::objects::collated`.
+    /// Some of the indexes once more, in the order of a language: see `ddl::collations::collated`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) collated_copies: Vec<Index>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -23,7 +23,8 @@ use super::indexes::index_build::Fill;
 use super::inheritance::{children, parents};
 use super::rebuild::{self, Work};
 use super::{
-    access, create_table, drops, inheritance, objects, partitions, proofs, skipping, triggers,
+    access, collations, create_table, drops, inheritance, partitions, proofs, skipping, triggers,
+    views,
 };
 use crate::bind::definitions::{retyped_default, views_of_column};
 use crate::bind::{Binder, Typed, column_of};
@@ -226,10 +227,10 @@ pub(super) fn operate(
         }
         TableChange::Owner(role) => access::set_table_owner(context, catalog, relation, role),
         TableChange::SetParameters(given) if relation.is_view() => {
-            objects::set_view_options(context, relation, given, given)
+            views::set_view_options(context, relation, given, given)
         }
         TableChange::ResetParameters(given) if relation.is_view() => {
-            objects::set_view_options(context, relation, given, &[])
+            views::set_view_options(context, relation, given, &[])
         }
         // Those of tables have no effect.
         TableChange::SetParameters(_) | TableChange::ResetParameters(_) => Ok(()),
@@ -627,7 +628,7 @@ fn set_type(
             Binder::new(context, Vec::new()).coerce(typed, to, Strictness::Assignment)?
         }
     };
-    objects::collated::follow_type(&mut table.relation, position, to);
+    collations::collated::follow_type(&mut table.relation, position, to);
     table.relation.columns[position].data_type = to;
     let column = &table.relation.columns[position];
     if let Some(default) = &column.default

@@ -4,8 +4,8 @@ use sql_syntax::definition::{Commented, ObjectKind};
 use sql_syntax::tree::Name;
 use sql_types::error::{Error, state};
 
+use super::collations;
 use super::indexes::reindex;
-use super::objects::collations;
 use super::{constraints, extensions, find_in, routines, triggers, user_types};
 use crate::bind::column_of;
 use crate::catalog::{Catalog, Relation};

@@ -289,7 +289,7 @@ pub(super) fn create_as(context: &mut Context, create: &CreateTableAs) -> Result
         else {
             return Ok(None);
         };
-        relation.columns = super::objects::columns_of_query(&create.columns, &bound.columns)?;
+        relation.columns = super::views::columns_of_query(&create.columns, &bound.columns)?;
         refuse_unstorable_rows(context, &relation.columns)?;
         let oid = relation.oid;
         catalog.put_relation(relation);

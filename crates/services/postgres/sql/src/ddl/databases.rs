@@ -28,7 +28,7 @@ pub(super) fn run(context: &mut Context, change: &DatabaseChange) -> Result<()> 
         DatabaseChange::Create { name, options } => {
             require_creator(context, "create")?;
             refuse_if_taken(&databases, name)?;
-            let locale = super::objects::collations::database_locale(context, &options.locale)?;
+            let locale = super::collations::database_locale(context, &options.locale)?;
             let next_oid = context.catalog()?.next_oid;
             let oid = databases.add(name, locale, next_oid);
             catalog::create(context.transaction()?, oid);

@@ -10,7 +10,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{relation_of_rows, row_type};
 
 use super::inheritance::children;
-use super::objects::{changefeeds, collations};
+use super::{changefeeds, collations};
 use super::{dependents, find_in, rebuild, sequences, skipping};
 use crate::bind::definitions::{views_of, views_of_column};
 use crate::catalog::temporary;

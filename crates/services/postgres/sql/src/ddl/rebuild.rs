@@ -17,7 +17,7 @@ use sql_transactions::{Check, Direction, Phase, RowSorter};
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 
-use super::objects::changefeeds;
+use super::changefeeds;
 use crate::catalog::temporary;
 use crate::catalog::{
     ABANDONED_STORAGE, Catalog, Constraint, ConstraintKind, Index, Relation, Structure,

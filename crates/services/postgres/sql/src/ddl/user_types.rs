@@ -1,8 +1,7 @@
-//! Composite and range types, and what holds for all types that columns can have.
-//!
-//! Not here: enums (`objects`) and domains (`domains`).
+//! Types that users define, and what holds for all of them.
 
 mod attributes;
+mod definition;
 pub(super) mod domains;
 mod ranges;
 mod stored_values;
@@ -14,15 +13,16 @@ use sql_syntax::tree::{Ident, Name};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::relation_of_rows;
 
-pub(super) use self::attributes::alter_composite;
-pub(super) use self::ranges::create_range;
+use self::attributes::alter_composite;
+pub(super) use self::definition::{alter_type, create_type};
+use self::domains::refuse_if_taken;
+use self::ranges::create_range;
 pub(crate) use self::stored_values::follow_type_changes;
 pub(super) use self::stored_values::stored_columns;
 pub(super) use self::users::{
     drop_users, drop_users_of_collation, drop_users_of_rows, drop_users_of_schema,
 };
 use super::target;
-use super::user_types::domains::refuse_if_taken;
 use crate::catalog::{Catalog, Relation, RelationKind};
 use crate::context::Context;
 use crate::names::{folded, parts};

@@ -214,7 +214,7 @@ pub(super) fn drop(context: &mut Context, roles: &[RoleName], cascade: bool) -> 
             object.schema.map(|oid| before.schema_name(oid)).into_iter().chain([object.name]);
         let name = Name(parts.map(Ident::new).collect());
         if before.collations.contains_key(&object.oid) {
-            crate::ddl::objects::collations::drop(context, &name, false, cascade)?;
+            crate::ddl::collations::drop(context, &name, false, cascade)?;
         } else if context.catalog()?.securable(object.oid).is_some() {
             drops::drop(context, kind, &[name], false, cascade)?;
         }

@@ -25,7 +25,7 @@ use crate::catalog::databases::Databases;
 use crate::catalog::origin::{Origin, TEMPLATES_LEVEL};
 use crate::catalog::{self, Catalog, Relation, Root, root_key, storage_prefix};
 use crate::context::Context;
-use crate::ddl::objects::collations::database_locale;
+use crate::ddl::collations::database_locale;
 use crate::execute::large_value;
 use crate::outcome::{Fail, Pause, Result, refuse};
 use crate::sequences::put_own;

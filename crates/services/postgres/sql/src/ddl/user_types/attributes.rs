@@ -5,12 +5,12 @@ use sql_syntax::tree::Name;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::row_type;
 
+use super::definition::attribute;
 use super::stored_columns;
 use crate::bind::column_of;
 use crate::catalog::stored_text::selects_field;
 use crate::catalog::{Catalog, Column, Relation, RelationKind};
 use crate::context::Context;
-use crate::ddl::objects::attribute;
 use crate::ddl::{dependents, find_table, skipping};
 use crate::names::folded;
 use crate::outcome::{Result, refuse};

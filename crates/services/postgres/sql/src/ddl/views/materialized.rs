@@ -5,17 +5,20 @@ use std::sync::Arc;
 use sql_syntax::definition::{CreateTableAs, Refresh};
 use sql_types::error::{Error, state};
 
-use super::create_table::{empty, fill, refuse_unstorable_rows};
-use super::objects::columns_of_query;
-use super::rebuild;
+use super::columns_of_query;
 use crate::bind::Binder;
 use crate::bind::definitions::stored_query;
 use crate::catalog::{Relation, RelationKind};
 use crate::context::Context;
+use crate::ddl::create_table::{empty, fill, refuse_unstorable_rows};
+use crate::ddl::rebuild;
 use crate::outcome::{Result, refuse};
 
 /// Returns the number of rows, if the query has run.
-pub(super) fn create(context: &mut Context, create: &CreateTableAs) -> Result<Option<usize>> {
+pub(in crate::ddl) fn create(
+    context: &mut Context,
+    create: &CreateTableAs,
+) -> Result<Option<usize>> {
     let bound = Binder::of_kept(context).settled_query(&create.query)?;
     let query = stored_query(context, &create.query)?;
     let created = context.change_catalog(|context, catalog| {
@@ -32,8 +35,8 @@ pub(super) fn create(context: &mut Context, create: &CreateTableAs) -> Result<Op
     view.filter(|_| create.with_data).map(|view| fill(context, &view, bound.node)).transpose()
 }
 
-pub(super) fn refresh(context: &mut Context, refresh: &Refresh) -> Result<()> {
-    let view = super::find_table(context, &refresh.name)?;
+pub(in crate::ddl) fn refresh(context: &mut Context, refresh: &Refresh) -> Result<()> {
+    let view = crate::ddl::find_table(context, &refresh.name)?;
     if view.kind != RelationKind::MaterializedView {
         let message = format!("\"{}\" is not a materialized view", view.name);
         return refuse(state::FEATURE_NOT_SUPPORTED, message);

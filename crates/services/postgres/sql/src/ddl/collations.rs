@@ -2,6 +2,8 @@
 //!
 //! Not here: what a collation means for the tables that use it (`collated`).
 
+pub(super) mod collated;
+
 use std::sync::Arc;
 
 use sql_syntax::definition::{CollationChange, CollationSource, LocaleOptions};
