@@ -27,13 +27,29 @@ const PREFIXED_CRATES: [(&str, &str); 4] = [
     ("s3_", "file_tasks"),
 ];
 
+/// Modules that log, with their paths in 0.7.0 and now. Filters may name either.
+const MOVED_MODULES: [(&str, &str); 11] = [
+    ("kafka::upkeep", "kafka::maintenance"),
+    ("node::peers::distant_reads", "node::peers::remote_reads"),
+    ("table_tasks::balancer", "table_tasks::sharding::balancer"),
+    ("table_tasks::lock_leader", "table_tasks::locks::lock_leader"),
+    ("table_tasks::notifications", "table_tasks::effects::notifications"),
+    ("table_tasks::relay", "table_tasks::effects::relay"),
+    ("table_tasks::shard_moves", "table_tasks::sharding::shard_moves"),
+    ("table_tasks::size_balancer", "table_tasks::sharding::size_balancer"),
+    ("table_tasks::stage_care", "table_tasks::stage_cleanup"),
+    ("table_tasks::undelivered", "table_tasks::effects::undelivered"),
+    ("temporal::news", "temporal::events"),
+];
+
 /// Starts logging. The filter is `QUORATE_LOG`, or else the configured level. It does not apply to
 /// audit events.
 pub(crate) fn start(config: &LogConfig, level: Option<&str>) -> Result<(), String> {
     let filter = std::env::var("QUORATE_LOG");
     let filter = filter.unwrap_or_else(|_| level.unwrap_or("info").to_owned());
     let audited = if config.audit_outputs.is_empty() { "off" } else { "info" };
-    let full = format!("{},{}={audited}", with_full_crate_names(&filter), audit::TARGET);
+    let full = with_full_crate_names(&with_moved_modules(&filter));
+    let full = format!("{full},{}={audited}", audit::TARGET);
     let filter = EnvFilter::try_new(full.trim_start_matches(','))
         .map_err(|error| format!("QUORATE_LOG is {filter:?}: {error}"))?;
     let terminal = config.outputs.iter().chain(&config.audit_outputs).all(|output| match output {
@@ -59,6 +75,23 @@ fn with_full_crate_names(filter: &str) -> String {
         let selected = PREFIXED_CRATES.iter().find(|(_, name)| name.starts_with(start));
         if let Some((prefix, _)) = selected.filter(|_| !start.is_empty()) {
             full.push_str(&format!(",{prefix}{directive}"));
+        }
+    }
+    full
+}
+
+/// Repeats each directive that selects one of [`MOVED_MODULES`] only by its former path.
+fn with_moved_modules(filter: &str) -> String {
+    let mut full = filter.to_owned();
+    for directive in filter.split(',').map(str::trim) {
+        let (target, rest) =
+            directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
+        for (former, now) in MOVED_MODULES {
+            if let Some(inner) = target.strip_prefix(former) {
+                full.push_str(&format!(",{now}{inner}{rest}"));
+            } else if former.starts_with(target) && !now.starts_with(target) {
+                full.push_str(&format!(",{now}{rest}"));
+            }
         }
     }
     full
@@ -155,6 +188,18 @@ mod tests {
     #[test]
     fn an_event_is_one_line() {
         assert_eq!(as_one_line("a\nb\rc\u{2028}é\n".as_bytes()), "a\\nb\\u000dc\\u2028é\n");
+    }
+
+    #[test]
+    fn a_filter_may_name_the_former_path_of_a_module() {
+        for (filter, added) in [
+            ("warn,table_tasks::relay=debug", ",table_tasks::effects::relay=debug"),
+            ("node::peers::distant_reads::line", ",node::peers::remote_reads::line"),
+            ("kafka::up=off", ",kafka::maintenance=off"),
+            ("info,table_tasks=debug,node::peers,[span]=trace,", ""),
+        ] {
+            assert_eq!(with_moved_modules(filter), format!("{filter}{added}"));
+        }
     }
 
     #[test]
