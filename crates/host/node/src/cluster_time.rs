@@ -12,7 +12,7 @@ mod majority;
 
 use crate::runtime::boot_clock::{machine_wall_now, real_monotonic_now};
 use crate::task_host::CallKind;
-use crate::{LabelledGauge, NodeHandle, wall_now};
+use crate::{MetricFamily, NodeHandle, wall_now};
 use bytes::Bytes;
 use clocks::{NodeId, WallTime};
 use diagnosis::ClockReport;
@@ -92,7 +92,7 @@ impl NodeHandle {
 
     pub(crate) fn render_clock(&self, text: &mut String) {
         let help = "How far this machine's wall clock is ahead of the majority's time.";
-        let mut offset = LabelledGauge::begin(text, "quorate_clock_offset_seconds", help);
+        let mut offset = MetricFamily::gauge(text, "quorate_clock_offset_seconds", help);
         offset.sample(&[], offset_ms().unwrap_or(0) as f64 / 1000.0);
     }
 

@@ -21,8 +21,7 @@ use crdt_documents::{
     DocumentId, Event, Host, Job, JobFailure, JobKind, JobOutput, Rooms, StartTask,
 };
 use memory::Pool;
-use node::{CallMeters, Counter, LabelledGauge, LogThrottle, NodeHandle, Pending, monotonic_now};
-use std::fmt::Write;
+use node::{CallMeters, Counter, LogThrottle, MetricFamily, NodeHandle, Pending, monotonic_now};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -75,14 +74,14 @@ impl Documents {
     pub(crate) fn render(&self, text: &mut String) {
         let help = "Shared documents that clients of this node have open.";
         let open = self.rooms.get().map_or(0, |rooms| rooms.count());
-        LabelledGauge::begin(text, "quorate_documents_open", help).sample(&[], open as f64);
+        MetricFamily::gauge(text, "quorate_documents_open", help).sample(&[], open as f64);
         let Shared { children, skipped, .. } = &*self.shared;
         for (name, help, counter) in [
             ("skipped_fields", "Reads of a document's field that holds no update.", skipped),
             ("fatal_jobs", "Jobs on updates that ended their child process.", &children.fatal),
         ] {
-            let (name, count) = (format!("quorate_documents_{name}_total"), counter.get());
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {count}");
+            let name = format!("quorate_documents_{name}_total");
+            MetricFamily::counter(text, &name, help).sample(&[], counter.get());
         }
     }
 }

@@ -5,7 +5,7 @@
 use crate::handle::Shared;
 use crate::leaderless_state::leaderless;
 use crate::service::all_kinds;
-use crate::{ArchiveConfig, LabelledGauge, NodeHandle, monotonic_now};
+use crate::{ArchiveConfig, MetricFamily, NodeHandle, monotonic_now};
 use archive::{Archive, Archiver, Damage, Error, Extent, Limits, Note, ObjectStore, Settings};
 use archive_store::Location;
 use diagnosis::ArchiveReport;
@@ -132,14 +132,14 @@ impl NodeHandle {
 
     pub(crate) fn render_archive(&self, text: &mut String) {
         let help = "The archive has all writes that are older. No sample without an archive.";
-        let mut age = LabelledGauge::begin(text, "quorate_archive_age_seconds", help);
+        let mut age = MetricFamily::gauge(text, "quorate_archive_age_seconds", help);
         let health = self.archiver().map(|archiver| archiver.health(self));
         health.iter().for_each(|health| age.sample(&[], health.age.as_secs_f64()));
         let help = "Problems of the archive that quorate status names.";
-        let mut problems = LabelledGauge::begin(text, "quorate_archive_problems", help);
+        let mut problems = MetricFamily::gauge(text, "quorate_archive_problems", help);
         health.iter().for_each(|health| problems.sample(&[], health.problems.len() as f64));
         let help = "1 while the newest cuts may not be restorable: run quorate archive repair.";
-        let mut damaged = LabelledGauge::begin(text, "quorate_archive_damaged", help);
+        let mut damaged = MetricFamily::gauge(text, "quorate_archive_damaged", help);
         health.iter().for_each(|health| damaged.sample(&[], f64::from(health.is_damaged())));
         super::standby::render_metrics(None, text);
     }

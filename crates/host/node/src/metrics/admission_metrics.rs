@@ -1,11 +1,12 @@
 //! Metrics of admission control: the writes of this member's clients that wait, by group and cause.
 
 use crate::NodeHandle;
+use crate::metrics::metric_family::{MetricFamily, MetricKind};
 use replica::{AdmissionStatus, Bottleneck, NodeStatus};
-use std::fmt::Write;
 
-/// Further labels, each with a leading comma, and the value.
-type Sample = (String, f64);
+/// Labels beside those of the group.
+type OwnLabels = Vec<(&'static str, String)>;
+type Sample = (OwnLabels, f64);
 
 struct Family {
     /// After `quorate_admission_`. Counters end in `_total`.
@@ -40,7 +41,7 @@ const FAMILIES: [Family; 7] = [
         help: "Writes that were rejected and changed nothing.",
         samples: |status| {
             let counts = [("deadline", status.expired), ("queue_full", status.overflowed)];
-            counts.map(|(reason, count)| (format!(",reason=\"{reason}\""), count as f64)).into()
+            counts.map(|(reason, count)| (vec![("reason", reason.to_owned())], count as f64)).into()
         },
     },
     Family {
@@ -51,7 +52,9 @@ const FAMILIES: [Family; 7] = [
     Family {
         name: "unpaced",
         help: "1 for a replica that is so slow that bulk writes no longer wait for it.",
-        samples: |status| status.unpaced.iter().map(|id| (format!(",To=\"{id}\""), 1.0)).collect(),
+        samples: |status| {
+            status.unpaced.iter().map(|id| (vec![("To", id.to_string())], 1.0)).collect()
+        },
     },
 ];
 
@@ -60,14 +63,17 @@ impl NodeHandle {
         // If the engine fails, the node is stopping.
         let founded = self.cluster().and_then(|core| core.groups()).unwrap_or_default();
         for Family { name, help, samples } in FAMILIES {
-            let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+            let kind =
+                if name.ends_with("_total") { MetricKind::Counter } else { MetricKind::Gauge };
             let name = format!("quorate_admission_{name}");
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+            let mut family = MetricFamily::new(text, kind, &name, help);
             for group in &status.groups {
                 let service = self.service_of(group.group, founded.get(&group.group));
-                let labels = format!("group=\"{}\",service=\"{service}\"", group.group.0);
+                let id = group.group.0.to_string();
                 for (more, value) in samples(&group.admission) {
-                    let _ = writeln!(text, "{name}{{{labels}{more}}} {value}");
+                    let mut labels = vec![("group", id.as_str()), ("service", service)];
+                    labels.extend(more.iter().map(|(name, value)| (*name, value.as_str())));
+                    family.sample(&labels, value);
                 }
             }
         }
@@ -75,14 +81,14 @@ impl NodeHandle {
 }
 
 fn only(value: f64) -> Vec<Sample> {
-    vec![(String::new(), value)]
+    vec![(Vec::new(), value)]
 }
 
-fn cause(bottleneck: Option<Bottleneck>) -> String {
+fn cause(bottleneck: Option<Bottleneck>) -> OwnLabels {
     match bottleneck {
         Some(Bottleneck { member, stage }) => {
-            format!(",cause=\"{}\",To=\"{member}\"", stage.name())
+            vec![("cause", stage.name().to_owned()), ("To", member.to_string())]
         }
-        None => ",cause=\"majority\"".to_owned(),
+        None => vec![("cause", "majority".to_owned())],
     }
 }

@@ -1,8 +1,9 @@
 //! What the calls of each protocol cost: their number, duration and failures.
 
 use crate::metrics::meters::{Counter, Histogram};
+use crate::metrics::metric_family::MetricFamily;
 use std::collections::BTreeMap;
-use std::fmt::{Debug, Write};
+use std::fmt::Debug;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -87,10 +88,10 @@ impl CallMeters {
     }
 
     /// Those that were called, with their labels.
-    fn used(&self) -> impl Iterator<Item = (String, &Cost)> {
+    fn used(&self) -> impl Iterator<Item = ([(&str, &str); 2], &Cost)> {
         let protocol = self.protocol;
         let used = self.by_name().filter(|(_, cost)| cost.took.count() > 0);
-        used.map(move |(name, cost)| (format!("protocol=\"{protocol}\",call=\"{name}\","), cost))
+        used.map(move |(name, cost)| ([("protocol", protocol), ("call", name)], cost))
     }
 }
 
@@ -137,15 +138,14 @@ impl Protocols {
     pub(crate) fn render(&self, text: &mut String) {
         let known = self.rendered.lock().unwrap_or_else(PoisonError::into_inner);
         let name = "quorate_call_duration_seconds";
-        let _ = writeln!(text, "# HELP {name} Client requests.\n# TYPE {name} histogram");
+        let mut durations = MetricFamily::histogram(text, name, "Client requests.");
         for (labels, cost) in known.iter().flat_map(|calls| calls.used()) {
-            cost.took.render_series(name, &labels, text);
+            cost.took.render(&mut durations, &labels);
         }
         let name = "quorate_call_errors_total";
-        let _ = writeln!(text, "# HELP {name} Requests that failed.\n# TYPE {name} counter");
+        let mut errors = MetricFamily::counter(text, name, "Requests that failed.");
         for (labels, cost) in known.iter().flat_map(|calls| calls.used()) {
-            let labels = labels.trim_end_matches(',');
-            let _ = writeln!(text, "{name}{{{labels}}} {}", cost.failed.get());
+            errors.sample(&labels, cost.failed.get());
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::NodeHandle;
 use crate::clients::tls::Purpose;
-use crate::metrics::labelled_gauges::LabelledGauge;
+use crate::metrics::metric_family::MetricFamily;
 use certificates::der::{Element, element, expect, tag};
 
 /// Tags of the two forms of a time (X.680).
@@ -14,7 +14,7 @@ impl NodeHandle {
     pub(super) fn render_certificates(&self, text: &mut String) {
         let name = "quorate_certificate_expiry_timestamp_seconds";
         let help = "When the first certificate of the port's own chain expires.";
-        let mut gauge = LabelledGauge::begin(text, name, help);
+        let mut gauge = MetricFamily::gauge(text, name, help);
         for rotation in &self.shared.certificates {
             let port = match rotation.port().purpose {
                 Purpose::Clients => "clients",

@@ -3,8 +3,8 @@
 //! etcd's metrics say this about the keyspace only, and keep members that were removed.
 
 use crate::NodeHandle;
-use crate::metrics::labelled_gauges::LabelledGauge;
 use crate::metrics::member_report::SILENT_AFTER;
+use crate::metrics::metric_family::MetricFamily;
 use consensus::Role;
 use replica::{GroupStatus, NodeStatus};
 
@@ -26,7 +26,7 @@ impl NodeHandle {
         // If the engine fails, the node is stopping.
         let founded = self.cluster().and_then(|core| core.groups()).unwrap_or_default();
         for (name, help, pick) in FAMILIES {
-            let mut gauge = LabelledGauge::begin(text, name, help);
+            let mut gauge = MetricFamily::gauge(text, name, help);
             for group in status.groups.iter().filter(|group| group.has_copy) {
                 let holds = self.contents_of(group.group, founded.get(&group.group));
                 let id = group.group.0.to_string();
@@ -37,14 +37,14 @@ impl NodeHandle {
 
     pub(super) fn render_reachable(&self, text: &mut String) {
         let help = "Whether the node's messages have arrived in the last three seconds.";
-        let mut gauge = LabelledGauge::begin(text, "quorate_peer_reachable", help);
+        let mut gauge = MetricFamily::gauge(text, "quorate_peer_reachable", help);
         for member in self.other_member_ids() {
             let id = member.to_string();
             let name = self.shared.member_list.borrow().member(member).map(|it| it.name.clone());
             // A member that was added has no name until it starts.
             let name = name.filter(|name| !name.is_empty()).unwrap_or_else(|| id.clone());
             let is_heard = self.meters().peer(&id).silence().is_some_and(|it| it < SILENT_AFTER);
-            gauge.sample(&[("To", &id), ("peer", &name)], u8::from(is_heard).into());
+            gauge.sample(&[("To", &id), ("peer", &name)], u8::from(is_heard));
         }
     }
 }

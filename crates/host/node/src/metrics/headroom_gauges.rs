@@ -1,8 +1,8 @@
 //! Gauges of what runs out: disk space, memory, and the time since the last backup.
 
 use crate::NodeHandle;
-use crate::metrics::labelled_gauges::LabelledGauge;
 use crate::metrics::meters::Gauge;
+use crate::metrics::metric_family::MetricFamily;
 use replica::NodeStatus;
 use std::sync::atomic::Ordering;
 use store::Shortage;
@@ -35,16 +35,16 @@ impl NodeHandle {
 
     pub(super) fn render_space(&self, status: &NodeStatus, text: &mut String) {
         let help = "Free disk space that is left until writes of the kind are refused.";
-        let mut gauge = LabelledGauge::begin(text, "quorate_disk_free_bytes", help);
+        let mut gauge = MetricFamily::gauge(text, "quorate_disk_free_bytes", help);
         for (kind, shortage) in KINDS {
             gauge.sample(&[("kind", kind)], self.shared.state.room_before(shortage) as f64);
         }
         let help = "Whether this node lacks the space for writes of the kind.";
-        let mut gauge = LabelledGauge::begin(text, "quorate_writes_refused", help);
+        let mut gauge = MetricFamily::gauge(text, "quorate_writes_refused", help);
         let now = self.space_shortage(status);
         for (kind, shortage) in KINDS {
             let is_full = shortage == Shortage::Keys && self.is_keyspace_full();
-            gauge.sample(&[("kind", kind)], u8::from(now >= shortage || is_full).into());
+            gauge.sample(&[("kind", kind)], u8::from(now >= shortage || is_full));
         }
     }
 

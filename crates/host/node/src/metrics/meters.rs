@@ -5,13 +5,13 @@
 //! itself (`replica::NodeStatus`). Callers of [`Meters::render`] pass them as gauges.
 
 use crate::metrics::call_meters::Protocols;
+use crate::metrics::metric_family::{Labels, MetricFamily};
 use crate::metrics::panic_log::PanicLog;
 use crate::metrics::size_histogram::SizeHistogram;
 use crate::runtime::boot_clock::real_monotonic_now;
 use crate::storage::damage::DamageLog;
 use clocks::Monotonic;
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -112,25 +112,12 @@ impl Histogram {
         Duration::ZERO
     }
 
-    fn render(&self, name: &str, help: &str, text: &mut String) {
-        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} histogram");
-        self.render_series(name, "", text);
-    }
-
-    /// Renders one series. `labels` is empty or ends with a comma.
-    pub fn render_series(&self, name: &str, labels: &str, text: &mut String) {
-        let mut counted = 0;
-        for (bucket, count) in self.buckets[..BUCKETS].iter().enumerate() {
-            counted += count.load(Ordering::Relaxed);
-            let bound = upper_bound(bucket).as_secs_f64();
-            let _ = writeln!(text, "{name}_bucket{{{labels}le=\"{bound}\"}} {counted}");
-        }
-        counted += self.buckets[BUCKETS].load(Ordering::Relaxed);
-        let seconds = self.total_nanos.load(Ordering::Relaxed) as f64 / 1e9;
-        let _ = writeln!(text, "{name}_bucket{{{labels}le=\"+Inf\"}} {counted}");
-        let labels = labels.trim_end_matches(',');
-        let labels = if labels.is_empty() { String::new() } else { format!("{{{labels}}}") };
-        let _ = writeln!(text, "{name}_sum{labels} {seconds}\n{name}_count{labels} {counted}");
+    /// Appends itself as one series of a histogram, in seconds.
+    pub fn render(&self, family: &mut MetricFamily, labels: &Labels) {
+        let in_seconds = |(bound, count): (Duration, u64)| (bound.as_secs_f64(), count);
+        let mut buckets: Vec<_> = self.buckets().map(in_seconds).collect();
+        buckets[BUCKETS].0 = f64::INFINITY;
+        family.series(labels, &buckets, self.total_nanos.load(Ordering::Relaxed) as f64 / 1e9);
     }
 }
 
@@ -272,23 +259,20 @@ impl Meters {
     #[must_use]
     pub fn render(&self, gauges: &[Gauge]) -> String {
         let mut text = String::with_capacity(16 << 10);
-        for gauge in gauges {
-            let Gauge { name, help, value } = gauge;
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}");
+        for Gauge { name, help, value } in gauges {
+            MetricFamily::gauge(&mut text, name, help).sample(&[], value);
         }
         for (name, help, counter) in self.counters() {
-            let value = counter.get();
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {value}");
+            MetricFamily::counter(&mut text, name, help).sample(&[], counter.get());
         }
         self.damage.render(&mut text);
         self.panics.render(&mut text);
         self.render_peers(&mut text);
         for (name, help, histogram) in self.histograms() {
-            histogram.render(name, help, &mut text);
+            histogram.render(&mut MetricFamily::histogram(&mut text, name, help), &[]);
         }
         for (name, help, sizes) in self.sizes() {
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} histogram");
-            sizes.render_series(name, &mut text);
+            sizes.render(&mut MetricFamily::histogram(&mut text, name, help));
         }
         text
     }
@@ -431,22 +415,21 @@ impl Meters {
         ];
         let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         for (name, help, label, pick) in rows {
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
+            let mut counter = MetricFamily::counter(text, name, help);
             for (peer, meters) in &*peers {
-                let _ = writeln!(text, "{name}{{{label}=\"{peer}\"}} {}", pick(meters).get());
+                counter.sample(&[(label, peer)], pick(meters).get());
             }
         }
-        let name = "etcd_network_active_peers";
-        let _ = writeln!(text, "# HELP {name} Peers with a connection.\n# TYPE {name} gauge");
+        let help = "Peers with a connection.";
+        let mut gauge = MetricFamily::gauge(text, "etcd_network_active_peers", help);
         for (peer, meters) in &*peers {
-            let connected = u8::from(meters.connected_for().is_some());
-            let _ = writeln!(text, "{name}{{Remote=\"{peer}\"}} {connected}");
+            gauge.sample(&[("Remote", peer)], u8::from(meters.connected_for().is_some()));
         }
         let name = "etcd_network_peer_round_trip_time_seconds";
         let help = "From a heartbeat to its answer, while this node leads.";
-        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} histogram");
+        let mut histogram = MetricFamily::histogram(text, name, help);
         for (peer, meters) in &*peers {
-            meters.round_trip.render_series(name, &format!("To=\"{peer}\","), text);
+            meters.round_trip.render(&mut histogram, &[("To", peer)]);
         }
     }
 }

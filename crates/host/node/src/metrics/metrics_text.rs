@@ -7,11 +7,11 @@
 
 use crate::NodeHandle;
 use crate::metrics::meters::Gauge;
+use crate::metrics::metric_family::MetricFamily;
 use crate::metrics::process_gauges::process_gauges;
 use clocks::GroupId;
 use consensus::{PeerProgress, ProgressState};
 use replica::{GroupStatus, NodeStatus};
-use std::fmt::Write;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -155,38 +155,30 @@ impl NodeHandle {
 
     fn render_queues(&self, text: &mut String) {
         let shared = &*self.shared;
-        let name = "quorate_queue_items";
-        begin(text, name, "What waits in each queue between the node's threads.");
+        let help = "What waits in each queue between the node's threads.";
+        let mut gauge = MetricFamily::gauge(text, "quorate_queue_items", help);
         for (queue, items) in [
             ("log", shared.log.len() as u64),
             ("log_disk", shared.meters.log_disk_operations.get()),
             ("applier", shared.appliers.len() as u64),
             ("watch", shared.watches.queue_len() as u64),
         ] {
-            let _ = writeln!(text, "{name}{{queue=\"{queue}\"}} {items}");
+            gauge.sample(&[("queue", queue)], items);
         }
     }
 
     fn render_traces(&self, text: &mut String) {
         let meters = &self.shared.meters;
-        let mut begin = |name: &str, help: &str, samples: &[(&str, u64)]| {
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
-            for (labels, count) in samples {
-                let _ = writeln!(text, "{name}{labels} {count}");
-            }
-        };
-        let exported = meters.traces_exported.get();
         let name = "quorate_traced_calls_exported_total";
-        begin(name, "Traced requests that the collector took.", &[("", exported)]);
-        let dropped = [
-            ("{reason=\"queue\"}", meters.traces_not_queued.get()),
-            ("{reason=\"collector\"}", meters.traces_not_taken.get()),
-        ];
-        let name = "quorate_traced_calls_dropped_total";
-        begin(name, "Traced requests that no collector will hear of.", &dropped);
-        let rejected = meters.spans_rejected.get();
+        MetricFamily::counter(text, name, "Traced requests that the collector took.")
+            .sample(&[], meters.traces_exported.get());
+        let help = "Traced requests that no collector will hear of.";
+        let mut dropped = MetricFamily::counter(text, "quorate_traced_calls_dropped_total", help);
+        dropped.sample(&[("reason", "queue")], meters.traces_not_queued.get());
+        dropped.sample(&[("reason", "collector")], meters.traces_not_taken.get());
         let name = "quorate_trace_spans_rejected_total";
-        begin(name, "Spans that the collector took and rejected.", &[("", rejected)]);
+        MetricFamily::counter(text, name, "Spans that the collector took and rejected.")
+            .sample(&[], meters.spans_rejected.get());
     }
 
     fn render_memory(&self, status: &NodeStatus, text: &mut String) {
@@ -194,8 +186,8 @@ impl NodeHandle {
         let groups = |bytes: fn(&GroupStatus) -> usize| -> u64 {
             status.groups.iter().map(|group| bytes(group) as u64).sum()
         };
-        let name = "quorate_memory_bytes";
-        begin(text, name, "Memory that each part of the node holds, as far as it is counted.");
+        let help = "Memory that each part of the node holds, as far as it is counted.";
+        let mut gauge = MetricFamily::gauge(text, "quorate_memory_bytes", help);
         for (part, bytes) in [
             ("entry_cache", groups(|group| group.cache_bytes)),
             ("waiting_writes", groups(|group| group.waiting_bytes)),
@@ -205,12 +197,12 @@ impl NodeHandle {
             ("watch_backlog", self.shared.watches.stats().outstanding_bytes as u64),
             ("clients", self.shared.memory.taken() as u64),
         ] {
-            let _ = writeln!(text, "{name}{{part=\"{part}\"}} {bytes}");
+            gauge.sample(&[("part", part)], bytes);
         }
-        let name = "quorate_waiting_requests";
-        begin(text, name, "Requests of this node's clients that have no outcome yet.");
+        let help = "Requests of this node's clients that have no outcome yet.";
+        let mut gauge = MetricFamily::gauge(text, "quorate_waiting_requests", help);
         for group in &status.groups {
-            let _ = writeln!(text, "{name}{{group=\"{}\"}} {}", group.group.0, group.waiting);
+            gauge.sample(&[("group", &group.group.0.to_string())], group.waiting);
         }
     }
 }
@@ -234,24 +226,19 @@ fn render_peers(status: &NodeStatus, text: &mut String) {
     let peers =
         || status.groups.iter().flat_map(|group| group.peers.iter().map(move |peer| (group, peer)));
     for (name, help, pick) in families {
-        begin(text, name, help);
+        let mut gauge = MetricFamily::gauge(text, name, help);
         for (group, peer) in peers() {
-            let (id, value) = (group.group.0, pick(group, peer));
-            let _ = writeln!(text, "{name}{{group=\"{id}\",To=\"{}\"}} {value}", peer.node);
+            let (id, to) = (group.group.0.to_string(), peer.node.to_string());
+            gauge.sample(&[("group", &id), ("To", &to)], pick(group, peer));
         }
     }
-    let name = "quorate_peer_state";
-    begin(text, name, "1 for the way in which the leader sends to the node.");
+    let help = "1 for the way in which the leader sends to the node.";
+    let mut gauge = MetricFamily::gauge(text, "quorate_peer_state", help);
     for (group, peer) in peers() {
+        let (id, to) = (group.group.0.to_string(), peer.node.to_string());
         for (state, label) in STATES {
-            let (id, is) = (group.group.0, u8::from(peer.state == state));
-            let labels = format!("group=\"{id}\",To=\"{}\",state=\"{label}\"", peer.node);
-            let _ = writeln!(text, "{name}{{{labels}}} {is}");
+            let labels = [("group", id.as_str()), ("To", &to), ("state", label)];
+            gauge.sample(&labels, u8::from(peer.state == state));
         }
     }
-}
-
-/// Writes the HELP and TYPE lines of a gauge.
-fn begin(text: &mut String, name: &str, help: &str) {
-    let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge");
 }

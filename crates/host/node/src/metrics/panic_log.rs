@@ -2,11 +2,10 @@
 //!
 //! Not here: surviving them (`runtime::parking`, `runtime::supervisor`).
 
-use crate::metrics::labelled_gauges::LabelledGauge;
+use crate::metrics::metric_family::MetricFamily;
 use clocks::GroupId;
 use diagnosis::{Panics, ParkedApplier, TaskPanics};
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -86,12 +85,12 @@ impl PanicLog {
     pub(crate) fn render(&self, text: &mut String) {
         let help = "Groups that this node does not apply, since their applier has panicked.";
         let parked = self.parked_groups().len();
-        LabelledGauge::begin(text, "quorate_parked_groups", help).sample(&[], parked as f64);
+        MetricFamily::gauge(text, "quorate_parked_groups", help).sample(&[], parked as f64);
         let name = "quorate_task_panics_total";
         let help = "Panics in background tasks.";
-        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
+        let mut counter = MetricFamily::counter(text, name, help);
         for (service, counted) in &self.lock().tasks {
-            let _ = writeln!(text, "{name}{{service=\"{service}\"}} {}", counted.count);
+            counter.sample(&[("service", service)], counted.count);
         }
     }
 

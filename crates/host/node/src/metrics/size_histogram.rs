@@ -3,7 +3,7 @@
 //! The counterpart of [`crate::Histogram`], which records durations. Each bucket is one atomic.
 
 use crate::metrics::meters::Counter;
-use std::fmt::Write;
+use crate::metrics::metric_family::MetricFamily;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Bucket bounds are 1, 2, 4 … up to 4 Mi. A last bucket counts larger sizes.
@@ -24,17 +24,11 @@ impl SizeHistogram {
         self.total.add(size);
     }
 
-    /// Renders the samples of a metric without labels, as Prometheus text.
-    pub(crate) fn render_series(&self, name: &str, text: &mut String) {
-        let mut counted = 0;
-        for (power, count) in self.buckets[..BUCKETS].iter().enumerate() {
-            counted += count.load(Ordering::Relaxed);
-            let _ = writeln!(text, "{name}_bucket{{le=\"{}\"}} {counted}", 1_u64 << power);
-        }
-        counted += self.buckets[BUCKETS].load(Ordering::Relaxed);
-        let total = self.total.get();
-        let _ = writeln!(text, "{name}_bucket{{le=\"+Inf\"}} {counted}");
-        let _ = writeln!(text, "{name}_sum {total}\n{name}_count {counted}");
+    /// Appends itself as the only series of a histogram.
+    pub(crate) fn render(&self, family: &mut MetricFamily) {
+        let bounds = (0..BUCKETS).map(|power| f64::from(1_u32 << power)).chain([f64::INFINITY]);
+        let counts = self.buckets.iter().map(|count| count.load(Ordering::Relaxed));
+        family.series(&[], &bounds.zip(counts).collect::<Vec<_>>(), self.total.get());
     }
 }
 
@@ -49,7 +43,7 @@ mod tests {
             sizes.record(size);
         }
         let mut text = String::new();
-        sizes.render_series("x", &mut text);
+        sizes.render(&mut MetricFamily::histogram(&mut text, "x", "Help."));
         for line in [
             "x_bucket{le=\"1\"} 2\n",
             "x_bucket{le=\"2\"} 3\n",

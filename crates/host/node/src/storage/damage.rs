@@ -7,8 +7,9 @@
 
 use crate::metrics::log_throttle::LogThrottle;
 use crate::metrics::meters::Counter;
+use crate::metrics::metric_family::{MetricFamily, MetricKind};
 use std::collections::BTreeMap;
-use std::fmt::{self, Write};
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -220,9 +221,9 @@ impl DamageLog {
     pub(crate) fn render(&self, text: &mut String) {
         let name = "quorate_damage_found_total";
         let help = "Corrupt locations that were found in stored files.";
-        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
+        let mut counter = MetricFamily::counter(text, name, help);
         for (kind, found) in FileKind::ALL.iter().zip(&self.found) {
-            let _ = writeln!(text, "{name}{{kind=\"{}\"}} {}", kind.label(), found.get());
+            counter.sample(&[("kind", kind.label())], found.get());
         }
         let places = self.lock();
         let is_copying = self.is_copying.load(Ordering::Acquire);
@@ -238,8 +239,9 @@ impl DamageLog {
             ),
             ("quorate_scrub_timestamp_seconds", "End of the last scrub.", scrubbed_at),
         ] {
-            let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}");
+            let kind =
+                if name.ends_with("_total") { MetricKind::Counter } else { MetricKind::Gauge };
+            MetricFamily::new(text, kind, name, help).sample(&[], value);
         }
     }
 

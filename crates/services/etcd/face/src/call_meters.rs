@@ -5,8 +5,7 @@
 use crate::users::access_guard::GUARDS;
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
-use node::{CallCounts, CallTotals, Histogram};
-use std::fmt::Write;
+use node::{CallCounts, CallTotals, Histogram, MetricFamily};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -147,38 +146,34 @@ impl CallMeters {
     /// Renders the metrics as Prometheus text. Codes that never occurred are left out.
     pub(super) fn render(&self, text: &mut String) {
         let name = "grpc_server_started_total";
-        let _ = writeln!(text, "# HELP {name} Requests that began.\n# TYPE {name} counter");
+        let mut started = MetricFamily::counter(text, name, "Requests that began.");
         for ((path, _), meters) in GUARDS.iter().zip(&self.methods) {
-            let count = meters.started.load(Ordering::Relaxed);
-            let _ = writeln!(text, "{name}{{{}}} {count}", labels(path));
+            started.sample(&labels(path), meters.started.load(Ordering::Relaxed));
         }
         let name = "grpc_server_handled_total";
-        let _ =
-            writeln!(text, "# HELP {name} Requests that ended, by code.\n# TYPE {name} counter");
+        let mut handled = MetricFamily::counter(text, name, "Requests that ended, by code.");
         for ((path, _), meters) in GUARDS.iter().zip(&self.methods) {
             for (code, count) in CODES.iter().zip(&meters.handled) {
                 let count = count.load(Ordering::Relaxed);
                 if count > 0 || *code == "OK" {
-                    let labels = labels(path);
-                    let _ = writeln!(text, "{name}{{{labels},grpc_code=\"{code}\"}} {count}");
+                    handled.sample(&[&labels(path)[..], &[("grpc_code", code)]].concat(), count);
                 }
             }
         }
         let name = "grpc_server_handling_seconds";
-        let _ = writeln!(text, "# HELP {name} Request durations.\n# TYPE {name} histogram");
+        let mut durations = MetricFamily::histogram(text, name, "Request durations.");
         for ((path, _), meters) in GUARDS.iter().zip(&self.methods) {
             // The duration of a stream says nothing about the server. Methods without calls are
             // left out.
             if CallKind::of(path) == CallKind::Unary && meters.handling.count() > 0 {
-                meters.handling.render_series(name, &format!("{},", labels(path)), text);
+                meters.handling.render(&mut durations, &labels(path));
             }
         }
         for (name, help, path) in [
             ("etcd_mvcc_range_total", "Ranges read for clients.", "/etcdserverpb.KV/Range"),
             ("etcd_mvcc_txn_total", "Transactions made for clients.", "/etcdserverpb.KV/Txn"),
         ] {
-            let count = self.done(path);
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {count}");
+            MetricFamily::counter(text, name, help).sample(&[], self.done(path));
         }
     }
 }
@@ -264,10 +259,10 @@ impl Body for CountedBody {
     }
 }
 
-fn labels(path: &str) -> String {
+fn labels(path: &str) -> [(&str, &str); 3] {
     let (service, method) = path[1..].split_once('/').expect("a path has a service and a method");
     let kind = CallKind::of(path).label();
-    format!("grpc_method=\"{method}\",grpc_service=\"{service}\",grpc_type=\"{kind}\"")
+    [("grpc_method", method), ("grpc_service", service), ("grpc_type", kind)]
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use clocks::GroupId;
-use node::NodeHandle;
+use node::{MetricFamily, NodeHandle};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::sync::Arc;
@@ -84,18 +84,18 @@ async fn member_report(State(endpoints): State<Endpoints>) -> Response {
 async fn metrics(State(endpoints): State<Endpoints>) -> Response {
     let mut text = endpoints.handle.metrics_text().await;
     endpoints.calls.render(&mut text);
-    let member = endpoints.handle.member_id();
+    let member = endpoints.handle.member_id().to_string();
     let (cluster, _) = SERVED_CLUSTER_VERSION.rsplit_once('.').expect("a version has three parts");
     for (name, help, label) in [
-        ("etcd_cluster_version", "What all nodes serve.", format!("cluster_version=\"{cluster}\"")),
+        ("etcd_cluster_version", "What all nodes serve.", ("cluster_version", cluster)),
         (
             "etcd_server_version",
             "The release of etcd that this node serves as.",
-            format!("server_version=\"{SERVED_VERSION}\""),
+            ("server_version", SERVED_VERSION),
         ),
-        ("etcd_server_id", "This node.", format!("server_id=\"{member}\"")),
+        ("etcd_server_id", "This node.", ("server_id", &member)),
     ] {
-        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name}{{{label}}} 1");
+        MetricFamily::gauge(&mut text, name, help).sample(&[label], 1);
     }
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }

@@ -4,9 +4,8 @@
 //! same. What was read is counted by the member that served it. Names are labels, and clients
 //! choose them; so their number is bounded, and the rest is summed up.
 
-use node::{NodeHandle, wall_now};
+use node::{MetricFamily, MetricKind, NodeHandle, wall_now};
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use store::StoreFailure;
@@ -74,7 +73,8 @@ impl LagCache {
 }
 
 /// A metric: its name, type and help, and its samples by labels.
-type Family = (&'static str, &'static str, &'static str, Vec<(String, f64)>);
+type Family = (&'static str, MetricKind, &'static str, Vec<Sample>);
+type Sample = (Vec<(&'static str, String)>, f64);
 
 /// Appends the metrics as Prometheus text.
 pub(crate) fn render(node: &NodeHandle, reads: &TopicReads, cache: &LagCache, text: &mut String) {
@@ -83,61 +83,63 @@ pub(crate) fn render(node: &NodeHandle, reads: &TopicReads, cache: &LagCache, te
     let reads = reads.amounts.lock();
     let reads = reads.unwrap_or_else(PoisonError::into_inner).clone();
     let of_topics = |sum: fn(&PartitionReport) -> u64| by_topic(&topics, sum);
-    let of_reads = |pick: fn(&Amount) -> u64| -> Vec<(String, f64)> {
+    let of_reads = |pick: fn(&Amount) -> u64| -> Vec<Sample> {
         reads.iter().map(|(topic, amount)| (label(topic), pick(amount) as f64)).collect()
     };
     let count = |is: fn(&PartitionReport) -> bool| {
         let partitions = topics.iter().flat_map(|topic| &topic.partitions);
-        vec![(String::new(), partitions.filter(|partition| is(partition)).count() as f64)]
+        vec![(Vec::new(), partitions.filter(|partition| is(partition)).count() as f64)]
     };
     let families: [Family; 7] = [
         (
             "quorate_topic_appended_records_total",
-            "counter",
+            MetricKind::Counter,
             "Records appended to the topic.",
             of_topics(|partition| partition.end),
         ),
         (
             "quorate_topic_appended_bytes_total",
-            "counter",
+            MetricKind::Counter,
             "Bytes appended to the topic.",
             of_topics(|partition| partition.appended_bytes),
         ),
         (
             "quorate_topic_read_records_total",
-            "counter",
+            MetricKind::Counter,
             "Records that this node sent to consumers.",
             of_reads(|amount| amount.records),
         ),
         (
             "quorate_topic_read_bytes_total",
-            "counter",
+            MetricKind::Counter,
             "Bytes of these.",
             of_reads(|amount| amount.bytes),
         ),
         (
             "quorate_topic_bytes",
-            "gauge",
+            MetricKind::Gauge,
             "Bytes of the topic's records.",
             of_topics(|partition| partition.bytes),
         ),
         (
             "quorate_topic_under_replicated_partitions",
-            "gauge",
+            MetricKind::Gauge,
             "Partitions with a replica that does not keep up.",
             count(PartitionReport::is_under_replicated),
         ),
         (
             "quorate_topic_leaderless_partitions",
-            "gauge",
+            MetricKind::Gauge,
             "Partitions whose leader this node does not know.",
             count(|partition| partition.leader.is_none()),
         ),
     ];
     for (name, kind, help, samples) in families.into_iter().chain(consumer_families(&consumers)) {
-        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+        let mut family = MetricFamily::new(text, kind, name, help);
         for (labels, value) in samples {
-            let _ = writeln!(text, "{name}{labels} {value}");
+            let labels: Vec<_> =
+                labels.iter().map(|(name, value)| (*name, value.as_str())).collect();
+            family.sample(&labels, value);
         }
     }
 }
@@ -159,18 +161,20 @@ fn inspect(
 
 fn consumer_families(consumers: &[ConsumerLag]) -> [Family; 2] {
     let samples = |pick: fn(&ConsumerLag) -> f64| {
-        consumers.iter().map(|lag| (lag.labels.clone(), pick(lag))).collect()
+        let labels =
+            |lag: &ConsumerLag| vec![("group", lag.group.clone()), ("topic", lag.topic.clone())];
+        consumers.iter().map(|lag| (labels(lag), pick(lag))).collect()
     };
     [
         (
             "quorate_consumer_lag_records",
-            "gauge",
+            MetricKind::Gauge,
             "Records that the consumer group has not read.",
             samples(|lag| lag.records as f64),
         ),
         (
             "quorate_consumer_lag_seconds",
-            "gauge",
+            MetricKind::Gauge,
             "Age of the oldest of them.",
             samples(|lag| lag.ms as f64 / 1000.0),
         ),
@@ -178,7 +182,7 @@ fn consumer_families(consumers: &[ConsumerLag]) -> [Family; 2] {
 }
 
 /// Sums up a figure for each topic.
-fn by_topic(topics: &[TopicReport], of: fn(&PartitionReport) -> u64) -> Vec<(String, f64)> {
+fn by_topic(topics: &[TopicReport], of: fn(&PartitionReport) -> u64) -> Vec<Sample> {
     let sum = |topic: &TopicReport| topic.partitions.iter().map(of).sum::<u64>() as f64;
     let (named, others) = topics.split_at(topics.len().min(TOPICS_MAX));
     let mut sums: Vec<_> = named.iter().map(|topic| (label(&topic.name), sum(topic))).collect();
@@ -188,14 +192,15 @@ fn by_topic(topics: &[TopicReport], of: fn(&PartitionReport) -> u64) -> Vec<(Str
     sums
 }
 
-fn label(topic: &str) -> String {
-    format!("{{topic=\"{topic}\"}}")
+fn label(topic: &str) -> Vec<(&'static str, String)> {
+    vec![("topic", topic.to_owned())]
 }
 
 /// The lag of a consumer group in a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ConsumerLag {
-    labels: String,
+    group: String,
+    topic: String,
     records: u64,
     ms: u64,
 }
@@ -211,10 +216,11 @@ fn lags<'a>(positions: impl Iterator<Item = (&'a str, &'a ConsumerPosition)>) ->
     let mut sums: Vec<_> = sums.into_iter().collect();
     sums.sort_by_key(|(_, lag)| std::cmp::Reverse(*lag));
     sums.truncate(CONSUMERS_MAX);
-    let lag = |((group, topic), (ms, records)): ((&str, &str), (u64, u64))| {
-        // Unlike topics, consumer groups may have any name.
-        let group = group.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-        ConsumerLag { labels: format!("{{group=\"{group}\",topic=\"{topic}\"}}"), records, ms }
+    let lag = |((group, topic), (ms, records)): ((&str, &str), (u64, u64))| ConsumerLag {
+        group: group.to_owned(),
+        topic: topic.to_owned(),
+        records,
+        ms,
     };
     sums.into_iter().map(lag).collect()
 }
@@ -239,7 +245,8 @@ mod tests {
     fn only_the_lags_of_many_groups_are_cached_and_they_expire() {
         let (cache, begun) = (LagCache::default(), Instant::now());
         let computed_at = |second, groups| {
-            let lag = ConsumerLag { labels: String::new(), records: second, ms: 0 };
+            let lag =
+                ConsumerLag { group: String::new(), topic: String::new(), records: second, ms: 0 };
             let lags = cache.get(begun + Duration::from_secs(second), || Ok((vec![lag], groups)));
             lags.expect("nothing fails")[0].records
         };
@@ -258,6 +265,6 @@ mod tests {
         let lags = lags(names.iter().map(String::as_str).zip(&positions));
         assert_eq!(lags.len(), CONSUMERS_MAX);
         assert_eq!(lags[0].records, 2 * CONSUMERS_MAX as u64 - 1);
-        assert_eq!(lags[0].labels, "{group=\"\\\"999\\\"\\n\",topic=\"orders\"}");
+        assert_eq!((&*lags[0].group, &*lags[0].topic), ("\"999\"\n", "orders"));
     }
 }

@@ -4,10 +4,9 @@
 use crate::connection::now_micros;
 use crate::front_end::Shared;
 use clocks::GroupId;
-use node::{LabelledGauge, NodeHandle, monotonic_now};
+use node::{MetricFamily, NodeHandle, monotonic_now};
 use outbox::{DeadLetter, Lane, LaneWatch, WaitingEffects};
 use sql::Activity;
-use std::fmt::Write;
 use std::sync::{Mutex, PoisonError};
 use store::StoreFailure;
 
@@ -74,7 +73,7 @@ pub(crate) fn state_of(session: &Activity) -> &'static str {
 /// Appends the metrics as Prometheus text.
 pub(crate) fn render(node: &NodeHandle, shared: &Shared, text: &mut String) {
     let sessions = shared.sessions.activity();
-    let mut gauge = LabelledGauge::begin(text, "quorate_sql_sessions", "Sessions of this node.");
+    let mut gauge = MetricFamily::gauge(text, "quorate_sql_sessions", "Sessions of this node.");
     for state in STATES {
         let count = sessions.iter().filter(|session| state_of(session) == state).count();
         gauge.sample(&[("state", state)], count as f64);
@@ -82,21 +81,21 @@ pub(crate) fn render(node: &NodeHandle, shared: &Shared, text: &mut String) {
     let oldest = sessions.iter().filter_map(|session| session.transaction_since).min();
     let micros = oldest.map_or(0, |since| (now_micros() - since).max(0));
     let help = "Age of the oldest transaction that is open at this node.";
-    LabelledGauge::begin(text, "quorate_sql_oldest_transaction_seconds", help)
+    MetricFamily::gauge(text, "quorate_sql_oldest_transaction_seconds", help)
         .sample(&[], micros as f64 / 1e6);
     let help = "Size of the temporary files of large transactions and queries.";
-    LabelledGauge::begin(text, "quorate_sql_temporary_bytes", help)
+    MetricFamily::gauge(text, "quorate_sql_temporary_bytes", help)
         .sample(&[], node.temporary_bytes() as f64);
 
     // A node whose engine fails stops by itself.
     let effects = shared.outbox.look(node).unwrap_or_default();
     let help = "Outbox messages of committed transactions that are not delivered yet.";
-    let mut gauge = LabelledGauge::begin(text, "quorate_effects_waiting", help);
+    let mut gauge = MetricFamily::gauge(text, "quorate_effects_waiting", help);
     for (target, waiting) in &effects {
         gauge.sample(&[("target", target)], waiting.count as f64);
     }
     let help = "How long this node has seen one of them wait.";
-    let mut gauge = LabelledGauge::begin(text, "quorate_effects_oldest_seconds", help);
+    let mut gauge = MetricFamily::gauge(text, "quorate_effects_oldest_seconds", help);
     for (target, waiting) in &effects {
         gauge.sample(&[("target", target)], waiting.oldest.as_secs_f64());
     }
@@ -105,19 +104,19 @@ pub(crate) fn render(node: &NodeHandle, shared: &Shared, text: &mut String) {
 
 fn render_failures(node: &NodeHandle, shared: &Shared, text: &mut String) {
     let help = "Undeliverable outbox messages that wait to be retried or discarded.";
-    let mut gauge = LabelledGauge::begin(text, "quorate_effects_dead_letters", help);
+    let mut gauge = MetricFamily::gauge(text, "quorate_effects_dead_letters", help);
     if let Ok(Some(count)) = dead_letters(node) {
         gauge.sample(&[], count as f64);
     }
     let name = "quorate_effects_failed_total";
     let help = "Outbox messages that this node could not deliver.";
-    let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter");
+    let mut counter = MetricFamily::counter(text, name, help);
     // The keyspace refuses no message permanently.
     for lane in [Lane::Topics, Lane::Workflows, Lane::Feeds] {
         let (target, counts) = (target(lane), shared.tables.undelivered().of(lane));
         for (outcome, count) in [("dead_letter", counts.dead_letters), ("dropped", counts.dropped)]
         {
-            let _ = writeln!(text, "{name}{{target=\"{target}\",outcome=\"{outcome}\"}} {count}");
+            counter.sample(&[("target", target), ("outcome", outcome)], count);
         }
     }
 }

@@ -3,11 +3,10 @@
 
 use crate::front_end::Shared;
 use crate::limits::{CENSUS_INTERVAL, METERED_BUCKETS, RECLAIMED_BYTES};
-use node::{Counter, LabelledGauge, NodeHandle};
+use node::{Counter, MetricFamily, NodeHandle};
 use s3_file_tasks::Blocks;
 use s3_files::{Bucket, Reader};
 use std::cmp::Reverse;
-use std::fmt::Write;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 #[derive(Default)]
@@ -63,7 +62,7 @@ pub(crate) fn render(meters: &FileMeters, text: &mut String) {
     let census = meters.census();
     let (named, others) = census.buckets.split_at(census.buckets.len().min(METERED_BUCKETS));
     let mut of_buckets = |name, help, pick: fn(&Bucket) -> Option<u64>, has_sum: bool| {
-        let mut gauge = LabelledGauge::begin(text, name, help);
+        let mut gauge = MetricFamily::gauge(text, name, help);
         let samples = named.iter().filter_map(|bucket| Some((&*bucket.name, pick(bucket)?)));
         let rest = (has_sum && !others.is_empty())
             .then(|| ("(others)", others.iter().filter_map(pick).sum()));
@@ -78,13 +77,13 @@ pub(crate) fn render(meters: &FileMeters, text: &mut String) {
     let help = "Multipart uploads that have not ended.";
     of_buckets("quorate_bucket_uploads", help, |one| Some(one.uploads), true);
     let help = "Bytes of objects in this node's replicas, with garbage.";
-    LabelledGauge::begin(text, "quorate_file_stored_bytes", help)
+    MetricFamily::gauge(text, "quorate_file_stored_bytes", help)
         .sample(&[], census.stored_bytes as f64);
     let name = "quorate_file_written_bytes_total";
-    let _ = writeln!(text, "# HELP {name} Bytes that clients have sent.\n# TYPE {name} counter");
-    let _ = writeln!(text, "{name} {}", meters.written.get());
+    MetricFamily::counter(text, name, "Bytes that clients have sent.")
+        .sample(&[], meters.written.get());
     let name = "quorate_file_read_bytes_total";
-    let _ = writeln!(text, "# HELP {name} Bytes read for clients.\n# TYPE {name} counter");
-    let _ = writeln!(text, "{name}{{copy=\"local\"}} {}", meters.read_here.get());
-    let _ = writeln!(text, "{name}{{copy=\"remote\"}} {}", meters.read_elsewhere.get());
+    let mut read = MetricFamily::counter(text, name, "Bytes read for clients.");
+    read.sample(&[("copy", "local")], meters.read_here.get());
+    read.sample(&[("copy", "remote")], meters.read_elsewhere.get());
 }

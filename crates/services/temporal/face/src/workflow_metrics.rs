@@ -3,7 +3,7 @@
 
 use crate::census::Counted;
 use crate::limits::{METERED_NAMESPACES, METERED_QUEUES};
-use node::LabelledGauge;
+use node::MetricFamily;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ struct QueueSums {
 pub(crate) fn render(latest: &BTreeMap<String, Arc<Counted>>, text: &mut String) {
     let (namespaces, queues) = (namespace_sums(latest), queue_sums(latest));
     let mut of_namespaces = |name, help, pick: fn(&NamespaceSums) -> u64| {
-        let mut gauge = LabelledGauge::begin(text, name, help);
+        let mut gauge = MetricFamily::gauge(text, name, help);
         for (namespace, sums) in &namespaces {
             gauge.sample(&[("namespace", namespace)], pick(sums) as f64);
         }
@@ -35,7 +35,7 @@ pub(crate) fn render(latest: &BTreeMap<String, Arc<Counted>>, text: &mut String)
     of_namespaces("quorate_workflows_open", "Open workflows.", |sums| sums.open);
     of_namespaces("quorate_workflows_stuck", "Open workflows that are stuck.", |sums| sums.stuck);
     let mut of_queues = |name, help, pick: fn(&QueueSums) -> u64| {
-        let mut gauge = LabelledGauge::begin(text, name, help);
+        let mut gauge = MetricFamily::gauge(text, name, help);
         for ((namespace, queue), sums) in &queues {
             gauge.sample(&[("namespace", namespace), ("queue", queue)], pick(sums) as f64);
         }
@@ -47,7 +47,7 @@ pub(crate) fn render(latest: &BTreeMap<String, Arc<Counted>>, text: &mut String)
     let help = "Activity types whose circuit breaker is open.";
     of_queues("quorate_workflow_breakers_open", help, |sums| sums.open_breakers);
     let help = "Time since the oldest of these counts began.";
-    let mut gauge = LabelledGauge::begin(text, "quorate_workflow_census_age_seconds", help);
+    let mut gauge = MetricFamily::gauge(text, "quorate_workflow_census_age_seconds", help);
     if let Some(begun) = latest.values().map(|counted| counted.begun).min() {
         gauge.sample(&[], begun.elapsed().as_secs_f64());
     }

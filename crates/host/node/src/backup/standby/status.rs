@@ -4,7 +4,7 @@
 use crate::clients::tls::CertificateRotation;
 use crate::metrics::admin::accept;
 use crate::peers::tls_client;
-use crate::{LabelledGauge, NodeConfig, monotonic_now, wall_now};
+use crate::{MetricFamily, NodeConfig, monotonic_now, wall_now};
 use archive::{CutName, Standby, Step};
 use archive_store::Location;
 use axum::Router;
@@ -225,7 +225,7 @@ async fn metrics(State(status): State<Status>) -> String {
 /// Nodes that are no standby have no samples.
 pub(crate) fn render_metrics(report: Option<&StandbyReport>, text: &mut String) {
     let mut gauge = |name, help, value: Option<f64>| {
-        let mut gauge = LabelledGauge::begin(text, name, help);
+        let mut gauge = MetricFamily::gauge(text, name, help);
         value.into_iter().for_each(|value| gauge.sample(&[], value));
     };
     let help = "This standby has all that the archive had this long ago.";

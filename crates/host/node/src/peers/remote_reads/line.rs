@@ -2,6 +2,7 @@
 
 use super::{ANSWERED_WITHIN, OPENED_WITHIN};
 use crate::clients::tls::SecureStream;
+use crate::metrics::metric_family::MetricFamily;
 use crate::peers::PeerNetwork;
 use crate::runtime::FRONT_END;
 use crate::runtime::boot_clock::real_monotonic_now;
@@ -11,7 +12,6 @@ use clocks::NodeId;
 use peer::{Awaited, Found, Read, ReadAnswer, ReadRequest, decode_frame};
 use std::backtrace::Backtrace;
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -98,8 +98,7 @@ impl RemoteReads {
                 on_front_ends,
             ),
         ] {
-            let count = count.load(Ordering::Relaxed);
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} counter\n{name} {count}");
+            MetricFamily::counter(text, name, help).sample(&[], count.load(Ordering::Relaxed));
         }
     }
 

@@ -3,7 +3,7 @@
 use super::Available;
 use crdt_merging::KeyCount;
 use crdt_merging::limits::LOG_BYTES_MAX;
-use node::{LabelledGauge, NodeHandle, monotonic_now};
+use node::{MetricFamily, NodeHandle, monotonic_now};
 use std::time::Duration;
 use store::StoreFailure;
 
@@ -29,18 +29,18 @@ impl Available {
         let log = crdt_merging::Backup::open(node.own_engine()).ok().flatten();
         let log_bytes = log.map_or(0, |log| log.log_bytes());
         let help = "Keys of active-active databases.";
-        let mut gauge = LabelledGauge::begin(text, "quorate_available_keys", help);
+        let mut gauge = MetricFamily::gauge(text, "quorate_available_keys", help);
         for (index, count) in keys {
             gauge.sample(&[("database", &index.to_string())], count.keys as f64);
         }
         let help = "Changes of these databases that are kept for other nodes.";
-        LabelledGauge::begin(text, "quorate_available_log_bytes", help)
+        MetricFamily::gauge(text, "quorate_available_log_bytes", help)
             .sample(&[], log_bytes as f64);
         let help = "Most that is kept. A node that lacks older changes compares all keys.";
-        LabelledGauge::begin(text, "quorate_available_log_limit_bytes", help)
+        MetricFamily::gauge(text, "quorate_available_log_limit_bytes", help)
             .sample(&[], LOG_BYTES_MAX as f64);
         let help = "Time since another node last answered about these databases.";
-        let mut gauge = LabelledGauge::begin(text, "quorate_available_silence_seconds", help);
+        let mut gauge = MetricFamily::gauge(text, "quorate_available_silence_seconds", help);
         for (name, silence) in self.silences(node) {
             gauge.sample(&[("peer", &name)], silence.as_secs_f64());
         }

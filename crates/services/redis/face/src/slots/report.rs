@@ -5,7 +5,7 @@ use super::topology::listed;
 use crate::limits::REPORTED_WITHIN;
 use clocks::GroupId;
 use cluster::{RangePlace, SlotMap};
-use node::{LabelledGauge, NodeHandle, shown_name};
+use node::{MetricFamily, NodeHandle, shown_name};
 use redis_commands::ranges::{self, Counts};
 use redis_slot_tasks::{Unserved, slot_groups};
 use serde_json::{Value, json};
@@ -120,7 +120,7 @@ pub(super) fn render(node: &NodeHandle, text: &mut String) {
     // A node whose engine fails stops by itself.
     let map = node.cluster().and_then(|core| core.slot_map()).ok().flatten();
     let help = "Keys of Redis Cluster's slots in the groups that this node keeps.";
-    let mut gauge = LabelledGauge::begin(text, "quorate_slots_keys", help);
+    let mut gauge = MetricFamily::gauge(text, "quorate_slots_keys", help);
     for group in slot_groups(node).unwrap_or_default() {
         let keys = Reader::open(node.own_engine(), group).and_then(|reader| keys_of(&reader));
         if let Some(keys) = keys.ok().filter(|_| node.engine().holds(group)) {
@@ -131,9 +131,9 @@ pub(super) fn render(node: &NodeHandle, text: &mut String) {
         map.as_ref().map_or(0.0, |map| ranges_where(map, is_so).len() as f64)
     };
     let help = "Ranges of slots that have yet to reach their group.";
-    LabelledGauge::begin(text, "quorate_slots_moving_ranges", help)
+    MetricFamily::gauge(text, "quorate_slots_moving_ranges", help)
         .sample(&[], count(|place| !place.is_at_rest()));
     let help = "Ranges of slots whose keys were lost with their group.";
-    LabelledGauge::begin(text, "quorate_slots_lost_ranges", help)
+    MetricFamily::gauge(text, "quorate_slots_lost_ranges", help)
         .sample(&[], count(|place| place.is_lost));
 }
