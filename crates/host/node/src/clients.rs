@@ -10,6 +10,7 @@ pub(crate) mod foreign_pages;
 pub(crate) mod leased_reads;
 pub(crate) mod mailbox;
 pub(crate) mod pending_replies;
+pub(crate) mod request_budget;
 pub(crate) mod scram;
 pub(crate) mod seal;
 mod submission;

@@ -48,6 +48,7 @@ pub use clients::access::{Access, NoVerifier, user_name};
 pub use clients::client_port::{ClientConnection, ClientPort, tune};
 pub use clients::connection_limit::ConnectionLimit;
 pub use clients::foreign_pages::{Surroundings, foreign_page_objection};
+pub use clients::request_budget::RequestBudget;
 pub use clients::scram::{
     ChannelBinding, Mechanism, ScramError, ScramExchange, ScramProof, ScramVerifier,
     verifiers as scram_verifiers,

@@ -218,11 +218,11 @@ impl Connection {
             return Err(refused(format!("a request of {length} bytes; at most {most} are taken")));
         }
         let max_wait = STALLED_CLIENT + Duration::from_secs((length / SLOWEST_CLIENT) as u64);
-        let budget = &self.shared.request_budget;
-        let receiving = budget.receive(stream, &mut self.received, 4 + length);
+        let reader = &self.shared.request_reader;
+        let receiving = reader.receive(stream, &mut self.received, 4 + length);
         let memory = timeout(max_wait, receiving).await;
         let memory = memory.map_err(|_| refused("a request took too long to arrive"))??;
-        Ok(Some((budget.split(&mut self.received, 4 + length).slice(4..), memory)))
+        Ok(Some((reader.split(&mut self.received, 4 + length).slice(4..), memory)))
     }
 
     /// Largest request with records of a client that has logged in.

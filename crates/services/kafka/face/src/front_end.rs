@@ -12,7 +12,7 @@ use crate::limits::{
 };
 use crate::maintenance;
 use crate::records::first_batches::FirstBatches;
-use crate::request_budget::RequestBudget;
+use crate::request_reader::RequestReader;
 use crate::settings::cluster_settings::LatestSettings;
 use crate::settings::quotas::Consumption;
 use crate::topic_metrics::TopicReads;
@@ -43,7 +43,7 @@ pub(crate) struct Shared {
     pub(crate) first_batches: FirstBatches,
     pub(crate) settings: LatestSettings,
     pub(crate) consumption: Consumption,
-    pub(crate) request_budget: RequestBudget,
+    pub(crate) request_reader: RequestReader,
     /// Memory for records on their way to clients, in units.
     pub(crate) fetch_budget: Arc<Semaphore>,
     /// Partitions that fetch sessions may still remember.
@@ -63,7 +63,7 @@ impl Default for KafkaFace {
             first_batches: FirstBatches::default(),
             settings: LatestSettings::default(),
             consumption: Consumption::default(),
-            request_budget: RequestBudget::default(),
+            request_reader: RequestReader::default(),
             session_room: Arc::new(Semaphore::new(SESSIONS_PARTITIONS_MAX)),
             watch_room: Arc::new(Semaphore::new(WATCHED_PARTITIONS_MAX)),
             fetch_budget: budget(buffer_bytes(FETCH_BYTES_MAX, FETCH_BUDGET_BYTES)),

@@ -33,7 +33,7 @@ mod maintenance;
 mod metadata_service;
 mod operator_service;
 mod records;
-mod request_budget;
+mod request_reader;
 mod sasl;
 mod service;
 mod settings;

@@ -16,15 +16,11 @@ pub(crate) const BUDGET_UNIT_BYTES: usize = 1 << 10;
 /// … and all connections together at most so much; further requests wait.
 pub(crate) const REQUEST_BUDGET_BYTES: usize = 256 << 20;
 /// Requests up to this size …
-pub(crate) const SMALL_REQUEST_BYTES: usize = 1 << 20;
+pub(crate) const SMALL_REQUEST_BYTES: usize = node::RequestBudget::SMALL_REQUEST_BYTES;
 /// … have memory of their own.
 pub(crate) const SMALL_BUDGET_BYTES: usize = 32 << 20;
 /// Of that memory, so many buffers of the largest such request are kept for reuse.
 pub(crate) const KEPT_BUFFERS: usize = 6;
-/// While other requests wait for memory, one that holds some must go on arriving. In this time …
-pub(crate) const ARRIVAL_CHECK: Duration = Duration::from_secs(3);
-/// … at least so much has to come.
-pub(crate) const ARRIVAL_BYTES: usize = 64 << 10;
 /// Records that one answer carries, whatever the client allows.
 pub(crate) const FETCH_BYTES_MAX: usize = 8 << 20;
 /// Records on their way to all clients together.

@@ -6,7 +6,7 @@ use crate::cancellation::{InterruptsAll, Sessions};
 use crate::connection::{Connection, Ended, now_micros};
 use crate::console;
 use crate::limits::{LOGIN_TIMEOUT, SESSION_PART, WRITTEN_BYTES_MAX, WRITTEN_PART};
-use crate::message_budget::MessageBudget;
+use crate::message_reader::message_budget;
 use crate::notifications::{self, Notifications};
 use crate::scratch::NodeScratch;
 use crate::session_calls::{self, SessionCall};
@@ -17,7 +17,7 @@ use crate::table_metrics::OutboxWatch;
 use memory::{Account, Pool, Share};
 use node::{
     Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question,
-    Reporting, SecureStream, Serving,
+    Reporting, RequestBudget, SecureStream, Serving,
 };
 use sql::{PostgresVersion, Session, SharedCatalogs, StatementCosts, Statistics, state};
 use sql_tasks::{FeedCopier, SharedLocks};
@@ -49,7 +49,7 @@ pub(crate) struct Shared {
     pub(crate) catalogs: Arc<SharedCatalogs>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) notifications: Arc<Notifications>,
-    pub(crate) budget: Arc<MessageBudget>,
+    pub(crate) budget: Arc<RequestBudget>,
     pub(crate) pool: StatementPool,
     pub(crate) remote_pool: StatementPool,
     pub(crate) statistics: Arc<Statistics>,
@@ -135,7 +135,7 @@ impl PostgresFace {
             catalogs: Arc::default(),
             sessions,
             notifications: Arc::default(),
-            budget: Arc::default(),
+            budget: Arc::new(message_budget()),
             pool: StatementPool::new(threads),
             remote_pool: StatementPool::for_remote_reads(),
             costs: Arc::clone(&statistics.statements),

@@ -19,7 +19,6 @@ mod database_sizes;
 mod fair_queue;
 mod front_end;
 mod limits;
-mod message_budget;
 mod message_reader;
 mod notifications;
 mod outside;

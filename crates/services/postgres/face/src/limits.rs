@@ -11,18 +11,10 @@ pub(crate) const LOGIN_BYTES_MAX: usize = 64 << 10;
 pub(crate) const MESSAGE_BYTES_MAX: usize = 130 << 20;
 /// Largest message on any machine.
 pub(crate) const MESSAGE_BYTES_LEAST: usize = 64 << 20;
-/// Messages of all connections take memory in units of this size …
-pub(crate) const BUDGET_UNIT_BYTES: usize = 4 << 10;
-/// … and together at most so much. Further messages wait.
+/// Memory of the large messages of all connections. Further ones wait.
 pub(crate) const MESSAGE_BUDGET_BYTES: usize = 256 << 20;
-/// Messages up to this size …
-pub(crate) const SMALL_MESSAGE_BYTES: usize = 1 << 20;
-/// … have memory of their own.
+/// Small messages have memory of their own.
 pub(crate) const SMALL_BUDGET_BYTES: usize = 32 << 20;
-/// While other messages wait for memory, one that holds some must go on arriving. In this time …
-pub(crate) const ARRIVAL_CHECK: Duration = Duration::from_secs(3);
-/// … at least so much has to come.
-pub(crate) const ARRIVAL_BYTES: usize = 48 << 10;
 /// Room for what a client sends next.
 pub(crate) const READ_BYTES: usize = 16 << 10;
 /// Data of a COPY that a session gets at once.
@@ -61,7 +53,6 @@ pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 const _: () = assert!(MESSAGE_BYTES_LEAST <= MESSAGE_BYTES_MAX);
 const _: () = assert!(MESSAGE_BYTES_MAX <= MESSAGE_BUDGET_BYTES);
 const _: () = assert!(MESSAGE_BYTES_MAX <= sql::limits::QUERY_BYTES);
-const _: () = assert!(SMALL_MESSAGE_BYTES <= SMALL_BUDGET_BYTES);
 
 /// For one change of a user.
 pub(crate) const ACCOUNTS_TIMEOUT: Duration = Duration::from_secs(10);

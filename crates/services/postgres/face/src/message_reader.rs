@@ -3,12 +3,12 @@
 //! ends.
 
 use crate::limits::{
-    AHEAD_BYTES, ARRIVAL_BYTES, ARRIVAL_CHECK, COPY_BYTES, KEPT_BYTES, READ_BYTES, SLOWEST_CLIENT,
-    STALLED_CLIENT,
+    AHEAD_BYTES, COPY_BYTES, KEPT_BYTES, MESSAGE_BUDGET_BYTES, MESSAGE_BYTES_LEAST,
+    MESSAGE_BYTES_MAX, READ_BYTES, SLOWEST_CLIENT, SMALL_BUDGET_BYTES, STALLED_CLIENT,
 };
-use crate::message_budget::MessageBudget;
 use crate::wire::frontend::{FrontendMessage, Malformed};
 use bytes::{Buf, Bytes, BytesMut};
+use node::RequestBudget;
 use sql::Request;
 use std::io;
 use std::sync::Arc;
@@ -19,10 +19,11 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// The type, and the length of what follows the type.
 const HEAD: usize = 5;
+const ARRIVAL_CHECK: Duration = RequestBudget::ARRIVAL_CHECK;
 
 pub(crate) struct MessageReader {
     received: BytesMut,
-    budget: Arc<MessageBudget>,
+    budget: Arc<RequestBudget>,
 }
 
 /// A message with its share of the memory.
@@ -49,8 +50,19 @@ impl From<Malformed> for ReadError {
     }
 }
 
+/// The memory for the messages of all connections.
+pub(crate) fn message_budget() -> RequestBudget {
+    let large_bytes = memory::buffer_bytes(MESSAGE_BYTES_LEAST, MESSAGE_BUDGET_BYTES);
+    RequestBudget::new(SMALL_BUDGET_BYTES, large_bytes)
+}
+
+/// The largest message that a client may send after its login.
+pub(crate) fn message_bytes_max(budget: &RequestBudget) -> usize {
+    MESSAGE_BYTES_MAX.min(budget.largest_request_bytes())
+}
+
 impl MessageReader {
-    pub(crate) fn new(budget: Arc<MessageBudget>) -> MessageReader {
+    pub(crate) fn new(budget: Arc<RequestBudget>) -> MessageReader {
         MessageReader { received: BytesMut::new(), budget }
     }
 
@@ -120,14 +132,13 @@ impl MessageReader {
         length: usize,
     ) -> Result<Option<Option<OwnedSemaphorePermit>>, ReadError> {
         let budget = Arc::clone(&self.budget);
-        let part = budget.part(length);
         let timeout = STALLED_CLIENT + Duration::from_secs((length / SLOWEST_CLIENT) as u64);
         let mut give_up_at = Instant::now() + timeout;
         let mut memory = None;
         let (mut check_at, mut checked) = (Instant::now() + ARRIVAL_CHECK, self.received.len());
         while self.received.len() < 1 + length {
             if memory.is_none() && self.received.len() >= AHEAD_BYTES {
-                let reserved = timeout_at(give_up_at, part.reserve(length)).await;
+                let reserved = timeout_at(give_up_at, budget.reserve(length)).await;
                 memory = Some(reserved.map_err(|_| {
                     Malformed("the server has had no memory for a large message for too long")
                 })?);
@@ -144,7 +155,7 @@ impl MessageReader {
                 () = sleep_until(check_at) => {}
             }
             let arrived = self.received.len() - checked;
-            if memory.is_some() && arrived < ARRIVAL_BYTES && part.is_short() {
+            if memory.is_some() && budget.has_stalled(length, arrived) {
                 return Err(Malformed("a message stopped arriving while others waited").into());
             }
             // libpq sends a COPY in blocks, so it waits for its own input in the middle of a row.
@@ -226,7 +237,6 @@ fn length_of(received: &[u8], most: usize) -> Result<usize, Malformed> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::SMALL_MESSAGE_BYTES;
     use tokio::io::AsyncWriteExt;
 
     fn message(kind: u8, body: &[u8]) -> Vec<u8> {
@@ -245,7 +255,7 @@ mod tests {
         ];
         let sent = sent.concat();
         let mut stream = &sent[..];
-        let mut reader = MessageReader::new(Arc::default());
+        let mut reader = MessageReader::new(Arc::new(message_budget()));
         let first = reader.next(&mut stream, 99).await.expect("it is right").expect("one came");
         let FrontendMessage::CopyData(first) = first.message else { panic!("it is data") };
         assert_eq!(reader.more_copy_data(first), "1\n2\n3\n");
@@ -261,7 +271,7 @@ mod tests {
     #[tokio::test]
     async fn small_messages_share_a_buffer_while_they_are_kept() {
         let sent = message(b'd', b"kept");
-        let mut reader = MessageReader::new(Arc::default());
+        let mut reader = MessageReader::new(Arc::new(message_budget()));
         let mut kept = Vec::new();
         for _ in 0..2 {
             let next =
@@ -275,7 +285,7 @@ mod tests {
     #[tokio::test]
     async fn a_length_beyond_the_limit_ends_the_connection() {
         for sent in [message(b'Q', &[b'a'; 99]), vec![b'Q', 0, 0, 0, 3], vec![b'Q', 255, 0, 0, 0]] {
-            let mut reader = MessageReader::new(Arc::default());
+            let mut reader = MessageReader::new(Arc::new(message_budget()));
             let next = reader.next(&mut &sent[..], 99).await;
             assert!(matches!(next, Err(ReadError::Malformed(_))));
         }
@@ -286,7 +296,7 @@ mod tests {
     async fn a_message_that_stops_arriving_holds_up_no_others() {
         let most = 9 << 20;
         // There is memory for one large message.
-        let budget = Arc::new(MessageBudget::new(1 << 20, 3 << 20));
+        let budget = Arc::new(RequestBudget::new(1 << 20, 3 << 20));
         let large = message(b'd', &vec![b'a'; 2 << 20]);
         let (mut client, mut stream) = tokio::io::duplex(4 << 20);
         client.write_all(&large[..1 << 20]).await.expect("there is room");
@@ -301,7 +311,7 @@ mod tests {
             let mut reader = MessageReader::new(Arc::clone(&budget));
             let next = reader.next(&mut &sent[..], most).await.expect("it is right");
             assert!(next.is_some());
-            let is_small = length <= SMALL_MESSAGE_BYTES;
+            let is_small = length <= RequestBudget::SMALL_REQUEST_BYTES;
             assert!(!is_small || !stalled.is_finished(), "it waited for the stalled one");
         }
         assert!(begun.elapsed() < costs::time_limit(2 * ARRIVAL_CHECK), "{:?}", begun.elapsed());

@@ -8,6 +8,7 @@ use super::{Connection, Ended};
 use crate::connection::turns::{left, now_micros};
 use crate::database_sizes::budget_error;
 use crate::limits::OUTPUT_BYTES;
+use crate::message_reader::message_bytes_max;
 use crate::service::NAME;
 use crate::turn;
 use crate::wire::backend::{self, Severity};
@@ -161,7 +162,7 @@ impl Client for Connection {
             () = termination.told() => return Err(self.terminate().await),
             () = cancelled.notified() => return Ok(()),
             () = passed(&*host, ends_at) => return Ok(()),
-            received = self.receive(self.shared.budget.most) => received?,
+            received = self.receive(message_bytes_max(&self.shared.budget)) => received?,
         };
         let Some(received) = received else {
             return Err(Ended("the client left during a COPY".to_owned()));

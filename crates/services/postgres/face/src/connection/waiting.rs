@@ -6,7 +6,7 @@
 use super::idle_timeout::IdleTimeout;
 use super::rare_event::RareEvent;
 use super::{Connection, Ended};
-use crate::message_reader::Received;
+use crate::message_reader::{Received, message_bytes_max};
 use sql_tasks::SessionRunner;
 use std::pin::pin;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ impl Connection {
             return Err(self.terminate().await);
         }
         if self.reader.has_message() {
-            return self.receive(self.shared.budget.most).await;
+            return self.receive(message_bytes_max(&self.shared.budget)).await;
         }
         if idle_timeout.is_idle {
             runner.drop_snapshot();
@@ -68,7 +68,7 @@ impl Connection {
         tokio::select! {
             biased;
             () = termination.told() => Err(self.terminate().await),
-            received = self.receive(self.shared.budget.most) => received,
+            received = self.receive(message_bytes_max(&self.shared.budget)) => received,
         }
     }
 
@@ -88,7 +88,7 @@ impl Connection {
             };
             let alarm = tokio::select! {
                 biased;
-                received = self.receive(self.shared.budget.most) => return received,
+                received = self.receive(message_bytes_max(&self.shared.budget)) => return received,
                 (code, why) = &mut over => return Err(self.dismiss(code, why).await),
                 alarm = &mut alarms.others => alarm,
                 () = rest, if !snapshots.is_empty() => {

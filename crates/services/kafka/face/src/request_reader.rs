@@ -1,55 +1,44 @@
-//! Request Budget: the node's memory for requests on their way in.
-//!
-//! Small requests have memory of their own, which large ones cannot take. A request reserves its
-//! whole length at once, so none waits for memory that another waiting request holds. While others
-//! wait, a request that stops arriving loses its share, and its connection ends.
+//! Reads requests within the [`RequestBudget`] that all connections share. The connection of a
+//! request that stalls while others wait ends.
 //!
 //! A request is read into a buffer that has room for all of it. Those of full record batches are
 //! reused, and an idle connection keeps none.
 
 use crate::connection::refused;
 use crate::limits::{
-    ARRIVAL_BYTES, ARRIVAL_CHECK, BUDGET_UNIT_BYTES, FREE_REQUEST_BYTES, KEPT_BUFFERS,
-    REQUEST_BUDGET_BYTES, REQUEST_BYTES_MAX, SMALL_BUDGET_BYTES, SMALL_REQUEST_BYTES,
+    FREE_REQUEST_BYTES, KEPT_BUFFERS, REQUEST_BUDGET_BYTES, REQUEST_BYTES_MAX, SMALL_BUDGET_BYTES,
+    SMALL_REQUEST_BYTES,
 };
 use bytes::{Bytes, BytesMut};
+use node::RequestBudget;
 use std::io;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until};
 
-pub(crate) struct RequestBudget {
-    small: Part,
-    large: Part,
+const ARRIVAL_CHECK: Duration = RequestBudget::ARRIVAL_CHECK;
+
+pub(crate) struct RequestReader {
+    budget: RequestBudget,
     /// The empty ends of buffers. Each can take its buffer back once the request has ended.
     kept: Mutex<Vec<BytesMut>>,
 }
 
-struct Part {
-    units: Arc<Semaphore>,
-    /// Requests that wait for memory.
-    waiting: AtomicUsize,
-}
-
-/// Counts a request as waiting until this is dropped.
-struct Waiting<'a>(&'a AtomicUsize);
-
-impl Default for RequestBudget {
-    fn default() -> RequestBudget {
+impl Default for RequestReader {
+    fn default() -> RequestReader {
         let large = memory::buffer_bytes(REQUEST_BYTES_MAX, REQUEST_BUDGET_BYTES);
-        RequestBudget::new(SMALL_BUDGET_BYTES - KEPT_BUFFERS * SMALL_REQUEST_BYTES, large)
+        RequestReader::new(SMALL_BUDGET_BYTES - KEPT_BUFFERS * SMALL_REQUEST_BYTES, large)
     }
 }
 
-impl RequestBudget {
-    fn new(small_bytes: usize, large_bytes: usize) -> RequestBudget {
-        let part = |bytes| Part {
-            units: Arc::new(Semaphore::new(bytes / BUDGET_UNIT_BYTES)),
-            waiting: AtomicUsize::new(0),
-        };
-        RequestBudget { small: part(small_bytes), large: part(large_bytes), kept: Mutex::default() }
+impl RequestReader {
+    fn new(small_bytes: usize, large_bytes: usize) -> RequestReader {
+        RequestReader {
+            budget: RequestBudget::new(small_bytes, large_bytes),
+            kept: Mutex::default(),
+        }
     }
 
     /// Reads on until there are `length` bytes. Requests up to a small size are free, so that they
@@ -67,9 +56,8 @@ impl RequestBudget {
         if length <= FREE_REQUEST_BYTES {
             return Ok(None);
         }
-        let part = if length <= SMALL_REQUEST_BYTES { &self.small } else { &self.large };
         let capacity = if is_reusable(length) { SMALL_REQUEST_BYTES } else { length };
-        let memory = part.reserve(capacity).await;
+        let memory = self.budget.reserve(capacity).await;
         if received.capacity() < length {
             let reused = is_reusable(length).then(|| self.free_buffer()).flatten();
             let mut buffer = reused.unwrap_or_else(|| BytesMut::with_capacity(capacity));
@@ -86,7 +74,7 @@ impl RequestBudget {
                 }
                 () = sleep_until(check_at) => {}
             }
-            if received.len() - checked < ARRIVAL_BYTES && part.is_short() {
+            if self.budget.has_stalled(length, received.len() - checked) {
                 return Err(refused("a request stopped arriving while others waited"));
             }
             (check_at, checked) = (Instant::now() + ARRIVAL_CHECK, received.len());
@@ -131,47 +119,20 @@ async fn more(stream: &mut (impl AsyncRead + Unpin), received: &mut BytesMut) ->
     }
 }
 
-impl Part {
-    /// Reserves the memory. Requests that wait are served in their order.
-    async fn reserve(&self, bytes: usize) -> OwnedSemaphorePermit {
-        let _waiting = Waiting::new(&self.waiting);
-        let units = bytes.div_ceil(BUDGET_UNIT_BYTES) as u32;
-        let reserved = Arc::clone(&self.units).acquire_many_owned(units).await;
-        reserved.expect("it is never closed")
-    }
-
-    fn is_short(&self) -> bool {
-        self.waiting.load(Ordering::Relaxed) > 0
-    }
-}
-
-impl Waiting<'_> {
-    fn new(count: &AtomicUsize) -> Waiting<'_> {
-        count.fetch_add(1, Ordering::Relaxed);
-        Waiting(count)
-    }
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
+    use std::sync::Arc;
     use tokio::io::AsyncWriteExt;
 
     #[tokio::test]
     #[ignore = "processes"]
     async fn a_request_that_stops_arriving_holds_up_no_others() {
         // There is memory for one large request.
-        let budget = Arc::new(RequestBudget::new(1 << 20, 3 << 20));
+        let reader = Arc::new(RequestReader::new(1 << 20, 3 << 20));
         let (mut client, mut stream) = tokio::io::duplex(4 << 20);
         client.write_all(&vec![0; 1 << 20]).await.expect("there is room");
-        let own = Arc::clone(&budget);
+        let own = Arc::clone(&reader);
         let stalled = tokio::spawn(async move {
             own.receive(&mut stream, &mut BytesMut::new(), 2 << 20).await.err()
         });
@@ -181,7 +142,7 @@ mod tests {
         let begun = Instant::now();
         for length in [40 << 10, 900 << 10, 2 << 20] {
             let (sent, mut received) = (vec![0; length], BytesMut::new());
-            let memory = budget.receive(&mut &sent[..], &mut received, length).await;
+            let memory = reader.receive(&mut &sent[..], &mut received, length).await;
             let memory = memory.expect("it arrives");
             assert_eq!((received.len(), memory.is_some()), (length, length > FREE_REQUEST_BYTES));
             let is_small = length <= SMALL_REQUEST_BYTES;
@@ -195,12 +156,12 @@ mod tests {
     #[tokio::test]
     async fn a_buffer_is_reused_only_after_its_request_has_ended() {
         const LENGTH: usize = 900 << 10;
-        let (budget, mut received) = (RequestBudget::default(), BytesMut::new());
+        let (reader, mut received) = (RequestReader::default(), BytesMut::new());
         let sent = (0..10).map(|number| vec![number; LENGTH]).collect::<Vec<_>>().concat();
         let mut stream = &sent[..];
         let mut next = async || {
-            budget.receive(&mut stream, &mut received, LENGTH).await.expect("it arrives");
-            let request = budget.split(&mut received, LENGTH);
+            reader.receive(&mut stream, &mut received, LENGTH).await.expect("it arrives");
+            let request = reader.split(&mut received, LENGTH);
             assert_eq!(received.capacity(), 0, "the connection keeps no buffer");
             request
         };
@@ -211,6 +172,6 @@ mod tests {
         }
         assert_eq!(requests[0].as_ptr(), address);
         assert!(requests.concat() == sent[LENGTH..]);
-        assert_eq!(budget.kept().len(), KEPT_BUFFERS);
+        assert_eq!(reader.kept().len(), KEPT_BUFFERS);
     }
 }
