@@ -1,7 +1,7 @@
 """CPU time of the busiest node for each request, on 3, 6 and 9 nodes.
 
 Usage: bench_scale.py BINARY DIRECTORY FIRST_PORT [SHARE], with xtask/clients/shared in PYTHONPATH.
-Writes figures.json and scale.svg into DIRECTORY. SHARE scales the number of requests. Needs psql, pgbench and
+Writes figures.json into DIRECTORY. SHARE scales the number of requests. Needs psql, pgbench and
 redis-benchmark. With a machine for each node, the busiest one limits throughput, so its CPU time shows the capacity
 that a single machine hides. Clients are spread evenly over the nodes, and an idle cluster's time is subtracted.
 """
@@ -18,7 +18,6 @@ from pathlib import Path
 
 from confluent_kafka import KafkaError, Message, Producer
 from nodes import FACES, Cluster, Node, until
-from scale_chart import chart
 
 SHARE = float(sys.argv[4]) if len(sys.argv) > 4 else 1.0
 SIZES = (3, 6, 9)
@@ -181,7 +180,6 @@ def main() -> None:
                     figures.setdefault(name, {})[size] = round(busiest_microseconds(cluster.nodes, load), 1)
                     print(f"{size} nodes, {name}: {figures[name][size]} µs", flush=True)
     (Path(sys.argv[2]) / "figures.json").write_text(json.dumps({"busiest_node_microseconds": figures}))
-    (Path(sys.argv[2]) / "scale.svg").write_text(chart(figures))
 
 
 if __name__ == "__main__":

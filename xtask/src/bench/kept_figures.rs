@@ -1,7 +1,7 @@
 //! The file with the results of complete runs (JSON), which is committed.
 //!
 //! Each benchmark has one entry, which a new run replaces. Not here: docs/reference/benchmarks.md,
-//! which is written by hand from these results, and its chart (`chart`).
+//! which is written by hand from these results, and its charts (`chart`).
 
 use std::io::ErrorKind;
 use std::path::Path;

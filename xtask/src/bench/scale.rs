@@ -6,13 +6,12 @@ use std::process::{Command, ExitCode};
 
 use serde_json::Value;
 
-use super::{kept_figures, machine};
+use super::{chart, kept_figures, machine};
 use crate::suites::Context;
 use crate::suites::client_suites::python_environment_in;
 use crate::suites::shell::{ensure_installed, run_to_end};
 
 const FIRST_PORT: &str = "28600";
-const CHART: &str = "docs/images/scale.svg";
 
 /// Runs it; words are those after `scale`.
 pub(super) fn run(context: &Context, words: &[&str]) -> ExitCode {
@@ -49,10 +48,9 @@ fn measure(context: &Context, binary: Option<PathBuf>, is_quick: bool) -> Result
     if is_quick {
         return Ok(());
     }
-    std::fs::copy(directory.join("scale.svg"), context.root.join(CHART))
-        .map_err(|error| format!("{CHART}: {error}"))?;
     let text = super::read(&directory.join("figures.json"))?;
     let mut figures: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     figures["load_before"] = load_before.into();
-    kept_figures::keep(&context.root, "scale", figures)
+    kept_figures::keep(&context.root, "scale", figures)?;
+    chart::draw_all(context)
 }
