@@ -32,3 +32,4 @@ pub use crate::client_environment::chaos_variables;
 pub use crate::dev_guide::shell_word;
 pub use crate::local_cluster::LocalCluster;
 pub use crate::outside_listeners::OutsideListeners;
+pub use rustix::process::Signal;

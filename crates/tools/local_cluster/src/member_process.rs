@@ -11,7 +11,7 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use clients::local_certificates::LocalCertificates;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tokio::process::{Child, Command};
 
 use crate::clone_directory::is_clone;
@@ -280,14 +280,18 @@ impl MemberProcess {
         }
     }
 
-    /// Sends it a signal, if it still runs.
+    /// Sends it a signal, if it still runs. After `STOP`, returns once all its threads have
+    /// stopped: until then, they may still answer.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         // `Child::id` is `None` once the child was reaped, so a reused id never gets the signal.
         let id = self.child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-        match id {
-            Some(id) => Ok(kill_process(id, signal)?),
-            None => Ok(()),
+        let Some(id) = id else { return Ok(()) };
+        kill_process(id, signal)?;
+        if signal == Signal::STOP {
+            let until = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            rustix::io::retry_on_intr(|| waitid(WaitId::Pid(id), until))?;
         }
+        Ok(())
     }
 }
 

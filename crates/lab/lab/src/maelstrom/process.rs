@@ -17,7 +17,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use protocol::NodeId;
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use serde::{Deserialize, Serialize};
 
 /// The longest line that a program may print.
@@ -167,7 +167,12 @@ impl Process {
     pub(super) fn signal(&self, signal: Signal) {
         // Once the child was waited for, its number may be another's.
         if self.status.is_none() {
-            let _gone = kill_process_group(Pid::from_child(&self.child), signal);
+            let id = Pid::from_child(&self.child);
+            if kill_process_group(id, signal).is_ok() && signal == Signal::STOP {
+                // Until all its threads have stopped, the program may still answer.
+                let until = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+                let _gone = waitid(WaitId::Pid(id), until);
+            }
         }
     }
 
