@@ -1,6 +1,7 @@
 //! Users, roles and authentication are managed by `quorate` alone, and every client command logs
 //! in.
 
+use crate::ports::free_offset;
 use crate::running::{Running, Scratch};
 use crate::terminal::Terminal;
 
@@ -8,7 +9,10 @@ use crate::terminal::Terminal;
 #[ignore = "processes"]
 fn an_open_cluster_gets_users_and_is_opened_again() {
     let scratch = Scratch::new("accounts");
-    let mut dev = Running::start(&["dev", "--json", "--nodes", "1", "--offset", "910"], &scratch.0);
+    let mut dev = Running::start(
+        &["dev", "--json", "--nodes", "1", "--offset", &free_offset(1).to_string()],
+        &scratch.0,
+    );
     let anonymous = Terminal::at(&dev.members()[0].etcd);
     anonymous.eventually("role add app");
     anonymous.refused("auth enable", "quorate user add root");
@@ -70,7 +74,7 @@ fn client_commands_log_in_to_a_secure_cluster_by_variables() {
     // `dev` passes over the variables of clients.
     let mut dev = Terminal::at("127.0.0.1:1")
         .as_user("ann", "other")
-        .command("dev --secure --json --nodes 1 --offset 850 --data-dir");
+        .command(&format!("dev --secure --json --nodes 1 --offset {} --data-dir", free_offset(1)));
     let mut dev = Running::spawn(dev.arg(&scratch.0));
     let root = Terminal::secure(&dev.members()[0].etcd, &scratch.0);
     let save = format!("snapshot save {}", scratch.0.join("backup").display());

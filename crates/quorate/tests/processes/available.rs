@@ -2,15 +2,19 @@
 
 use std::io::Write;
 use std::net::TcpStream;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use crate::plain_clients::ask_redis_in;
+use crate::ports::free_ports;
 use crate::running::{Running, Scratch, TIMEOUT};
+
+static FIRST_PORT: LazyLock<u16> = LazyLock::new(|| free_ports(30));
 
 const NODES: u16 = 3;
 
 fn port(node: u16, listener: u16) -> String {
-    format!("127.0.0.1:{}", 26_200 + 10 * node + listener)
+    format!("127.0.0.1:{}", *FIRST_PORT + 10 * node + listener)
 }
 
 fn start(node: u16, scratch: &Scratch) -> Running {

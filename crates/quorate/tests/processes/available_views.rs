@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use clients::member_client::MemberClient;
 
 use crate::plain_clients::ask_redis_in;
+use crate::ports::free_ports;
 use crate::running::{Running, Scratch, TIMEOUT};
 
 const FOUNDERS: u16 = 3;
@@ -21,8 +22,8 @@ struct World {
 }
 
 impl World {
-    fn new(name: &str, first_port: u16) -> World {
-        World { scratch: Scratch::new(name), first_port }
+    fn new(name: &str) -> World {
+        World { scratch: Scratch::new(name), first_port: free_ports(60) }
     }
 
     fn port(&self, node: u16, listener: u16) -> String {
@@ -112,7 +113,7 @@ impl World {
 #[test]
 #[ignore = "processes"]
 fn a_quorum_view_shows_every_node_the_last_write_or_refuses() {
-    let world = World::new("available-view", 26_300);
+    let world = World::new("available-view");
     let nodes = world.found();
     let say = |node: u16, command: &str| world.ask(node, (9, command)).expect("it answers");
     for turn in 0..30_u16 {
@@ -152,7 +153,7 @@ fn a_quorum_view_shows_every_node_the_last_write_or_refuses() {
 #[test]
 #[ignore = "processes"]
 fn nodes_that_reach_each_other_only_through_a_third_are_up() {
-    let world = World::new("available-detour", 26_500);
+    let world = World::new("available-detour");
     let _nodes = world.found();
     world.until_state("n1", "up");
     world.cut(0, &["n1"]);
@@ -171,7 +172,7 @@ fn nodes_that_reach_each_other_only_through_a_third_are_up() {
 #[test]
 #[ignore = "processes"]
 fn a_node_that_is_cut_off_counts_no_copy_of_its_deletion() {
-    let world = World::new("available-cut", 26_540);
+    let world = World::new("available-cut");
     let _nodes = world.found();
     let say = |node: u16, command: &str| world.ask(node, (8, command)).expect("it answers");
     assert_eq!(say(2, "set token valid"), "OK");
@@ -211,7 +212,7 @@ fn count(address: &str, stop: &AtomicBool, unknown: &AtomicU64) -> u64 {
 #[test]
 #[ignore = "processes"]
 fn members_join_and_leave_under_load_and_no_acknowledged_write_is_lost() {
-    let world = World::new("available-members", 26_400);
+    let world = World::new("available-members");
     let nodes = world.found();
     let (stop, unknown) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let counting: Vec<_> = (0..FOUNDERS)

@@ -16,6 +16,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use crate::plain_clients::{ask_postgres, ask_redis, ask_redis_in};
+use crate::ports::free_offset;
 use crate::running::{Running, Scratch, TIMEOUT, send};
 use crate::status::{Cluster, POSTGRES, REDIS, REDIS_CLUSTER};
 use crate::terminal::Terminal;
@@ -71,7 +72,10 @@ fn files(directory: &Path) -> Vec<String> {
 #[ignore = "processes"]
 fn a_backup_replaces_the_last_one_only_if_it_is_whole() {
     let (scratch, backups) = (Scratch::new("backups-data"), Scratch::new("backups"));
-    let mut dev = Running::start(&["dev", "--json", "--nodes", "1", "--offset", "930"], &scratch.0);
+    let mut dev = Running::start(
+        &["dev", "--json", "--nodes", "1", "--offset", &free_offset(1).to_string()],
+        &scratch.0,
+    );
     let etcd = dev.members()[0].etcd.clone();
     let (terminal, file) = (Terminal::at(&etcd), backups.0.join("backup"));
     let save = format!("snapshot save {}", file.display());
@@ -111,7 +115,7 @@ fn a_backup_replaces_the_last_one_only_if_it_is_whole() {
 #[test]
 #[ignore = "processes"]
 fn a_stale_backup_is_named_as_one_and_strict_keeps_the_last_good_file() {
-    let mut cluster = Cluster::start_serving("backups-stale", 26_700);
+    let mut cluster = Cluster::start_serving("backups-stale");
     let rows = "create table t as select generate_series(1, 100) as id";
     ask_postgres(&cluster.port(0, POSTGRES), rows);
     let (terminal, file) = (cluster.terminal(1), cluster.scratch.0.join("backup"));
@@ -165,7 +169,7 @@ fn ask_slots(cluster: &Cluster, command: &str) -> String {
 #[ignore = "processes"]
 fn keys_that_have_expired_since_the_backup_stay_expired_at_all_restored_members() {
     const HOUR_MS: u64 = 3_600_000;
-    let mut cluster = Cluster::start_serving("backups-ttl", 26_800);
+    let mut cluster = Cluster::start_serving("backups-ttl");
     // With the date two hours back, the backup is that old when it is restored.
     cluster.shift_all_clocks(-2 * HOUR_MS as i64);
     let writes = ["set token old ex 3600", "set session old ex 10800"];

@@ -36,7 +36,7 @@ async fn every_kind_of_load_is_measured() {
     drop(std::fs::remove_dir_all(&path));
     let binary = PathBuf::from(env!("CARGO_BIN_EXE_quorate"));
     let server = Server::Quorate { binary, options: Vec::new() };
-    let addresses = port_plan::plan(1, 8700).expect("one member fits");
+    let addresses = port_plan::plan(1, crate::ports::free_offset(1)).expect("one member fits");
     let mut cluster = LocalCluster::new(server, addresses, &path, Output::LogFile);
     cluster.start_all().expect("it starts");
     cluster.await_all_ready(READY).await.expect("it serves");

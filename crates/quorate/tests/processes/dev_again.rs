@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use clients::member_client::MemberClient;
 
+use crate::ports::{free_offset, loopback};
 use crate::running::{Running, Scratch, TIMEOUT, client, send, talk, until_all_answer};
 
 /// Runs `dev` with text output, errors included.
@@ -47,13 +48,15 @@ async fn until_it_has_the_key(address: &str) {
 fn dev_brings_back_whatever_became_of_its_members() {
     let scratch = Scratch::new("dev-history");
     let Scratch(root) = &scratch;
-    let mut first = Running::start(&["dev", "--json", "--offset", "2800"], root);
+    let offset = free_offset(3);
+    let mut first = Running::start(&["dev", "--json", "--offset", &offset.to_string()], root);
     let members = first.members();
     talk(async { client(&members[0].etcd).await.put(b"k", b"v").await }).expect("a put");
     // A replacement gets the name and the addresses of n2, and a directory of another name.
     send("-KILL", &members[1].process_id);
     let from = format!("{},{}", members[0].etcd, members[2].etcd);
-    let places = ["127.0.0.1:15179", "127.0.0.1:15180", "127.0.0.1:15181"];
+    let places = [12_379, 12_380, 12_381].map(|port| loopback(port + offset));
+    let places = places.each_ref().map(String::as_str);
     let join = ["join", "--from", &from, "--replace", "n2", "--name", "n2", "--etcd", places[0]];
     let join = [&join[..], &["--peer", places[1], "--admin", places[2]]].concat();
     let mut joined = Running::start(&join, &root.join("spare"));
@@ -71,12 +74,15 @@ fn dev_brings_back_whatever_became_of_its_members() {
     dev.line_with("has lost its log");
     let n2 = process_id(&dev.line_with("n2  pid"));
     let addresses = dev.line_with("postgres  ");
-    assert!(addresses.contains("127.0.0.1:8233") && addresses.len() <= 100, "{addresses}");
+    assert!(addresses.contains(&loopback(5433 + offset)) && addresses.len() <= 100, "{addresses}");
     let kill = dev.line_with("kill -9 ");
     assert!(kill.contains("1 of 3 nodes are no majority"), "{kill}");
     assert!(dev.line_with(" join ").contains(" --replace n3 --name n4 "));
     let consoles = dev.line_with("console: ");
-    assert!(consoles.contains(":5185") && consoles.contains(":25185"), "{consoles}");
+    assert!(
+        [2385, 22_385].iter().all(|port| consoles.contains(&format!(":{}", port + offset))),
+        "{consoles}"
+    );
     talk(until_it_has_the_key(places[0]));
 
     // A member that was started by hand keeps `dev` from reporting that all have ended.
@@ -98,7 +104,7 @@ fn dev_brings_back_whatever_became_of_its_members() {
 fn a_member_of_dev_that_is_started_by_hand_is_who_it_was() {
     let scratch = Scratch::new("dev-by-hand");
     let Scratch(root) = &scratch;
-    let arguments = ["dev", "--json", "--nodes", "1", "--offset", "23600"];
+    let arguments = ["dev", "--json", "--nodes", "1", "--offset", &free_offset(1).to_string()];
     let mut first = Running::start(&arguments, root);
     let etcd = first.members()[0].etcd.clone();
     talk(async { client(&etcd).await.put(b"k", b"v").await }).expect("a put");

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use clients::member_client::{CallError, MemberClient};
 
+use crate::ports::{free_ports, loopback};
 use crate::running::{Running, Scratch, TIMEOUT, talk, until_all_answer};
 
 const PAUSE: Duration = Duration::from_millis(50);
@@ -46,13 +47,14 @@ async fn clients(port: u16) -> Vec<MemberClient> {
 #[ignore = "processes"]
 fn several_members_of_one_machine_start_with_etcds_flags_alone() {
     let scratch = Scratch::new("etcd-flags");
-    let _members = members(13_200, &scratch.0, &[]);
+    let port = free_ports(30);
+    let _members = members(port, &scratch.0, &[]);
     talk(async {
-        for client in clients(13_200).await {
+        for client in clients(port).await {
             client.put(b"k", b"v").await.expect("it serves");
         }
     });
-    until_all_answer("127.0.0.1:13210");
+    until_all_answer(&loopback(port + 10));
 }
 
 #[test]
@@ -60,10 +62,11 @@ fn several_members_of_one_machine_start_with_etcds_flags_alone() {
 fn etcds_file_says_all_that_its_flags_could() {
     let scratch = Scratch::new("etcd-file");
     let (file, log) = (scratch.0.join("etcd.yml"), scratch.0.join("etcd.log"));
-    let url = "http://127.0.0.1:13400";
+    let port = free_ports(2);
+    let [url, peer] = [port, port + 1].map(|port| format!("http://{}", loopback(port)));
     let text = format!(
         "name: from the file\ndata-dir: {}\nlisten-client-urls: {url}\n\
-         advertise-client-urls: {url}\nlisten-peer-urls: http://127.0.0.1:13401\n\
+         advertise-client-urls: {url}\nlisten-peer-urls: {peer}\n\
          log-outputs: [stderr, {}]\n",
         scratch.0.join("data").display(),
         log.display()
@@ -80,7 +83,7 @@ fn etcds_file_says_all_that_its_flags_could() {
     }
     assert!(said().contains("--name: as with etcd, what "), "{}", said());
     let mut status = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    let status = status.args(["status", "--endpoints", url]).output().expect("it runs");
+    let status = status.args(["status", "--endpoints", &url]).output().expect("it runs");
     let table = String::from_utf8_lossy(&status.stdout);
     assert!(table.contains("from the file"), "{table}");
 }
@@ -94,13 +97,13 @@ async fn held(client: &MemberClient, key: &[u8]) -> Option<Vec<u8>> {
 #[test]
 #[ignore = "processes"]
 fn a_large_request_is_taken_where_it_is_allowed_and_kept_by_all() {
-    const PORT: u16 = 13_300;
+    let port = free_ports(30);
     let scratch = Scratch::new("max-request-bytes");
     let value = vec![b'v'; 9 << 20];
     let allowed = ["--max-request-bytes", "10485760"];
-    let running = members(PORT, &scratch.0, &allowed);
+    let running = members(port, &scratch.0, &allowed);
     talk(async {
-        for (member, client) in clients(PORT).await.into_iter().enumerate() {
+        for (member, client) in clients(port).await.into_iter().enumerate() {
             let key = format!("k{member}");
             let give_up = Instant::now() + TIMEOUT;
             // A new cluster accepts it only once all members are known to support it.
@@ -113,9 +116,9 @@ fn a_large_request_is_taken_where_it_is_allowed_and_kept_by_all() {
     });
     drop(running);
     // A member with a lower limit stores it too.
-    let _running = members(PORT, &scratch.0, &[]);
+    let _running = members(port, &scratch.0, &[]);
     talk(async {
-        for client in clients(PORT).await {
+        for client in clients(port).await {
             client.put(b"other", b"small").await.expect("it serves");
             for key in [b"k0", b"k1", b"k2"] {
                 assert!(held(&client, key).await.as_ref() == Some(&value), "{key:?}");

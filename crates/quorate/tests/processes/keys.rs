@@ -1,5 +1,6 @@
 //! Keys at a terminal, without etcdctl.
 
+use crate::ports::free_offset;
 use crate::running::{Running, Scratch, send, until_all_answer};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Output, Stdio};
@@ -18,8 +19,10 @@ fn said(output: Output) -> String {
 #[test]
 fn keys_are_written_read_watched_and_deleted_from_a_terminal() {
     let scratch = Scratch::new("keys");
-    let mut dev =
-        Running::start(&["dev", "--json", "--nodes", "1", "--offset", "22700"], &scratch.0);
+    let mut dev = Running::start(
+        &["dev", "--json", "--nodes", "1", "--offset", &free_offset(1).to_string()],
+        &scratch.0,
+    );
     let etcd = dev.members()[0].etcd.clone();
     let ask = |arguments: &[&str]| said(command(&etcd, arguments).output().expect("it runs"));
     let mut watcher = command(&etcd, &["watch", "app/", "--prefix"]);
@@ -63,8 +66,10 @@ fn keys_are_written_read_watched_and_deleted_from_a_terminal() {
 #[ignore = "processes"]
 fn a_write_without_a_majority_names_the_cause_and_the_remedy() {
     let scratch = Scratch::new("keys-alone");
-    let mut dev =
-        Running::start(&["dev", "--json", "--nodes", "2", "--offset", "2600"], &scratch.0);
+    let mut dev = Running::start(
+        &["dev", "--json", "--nodes", "2", "--offset", &free_offset(2).to_string()],
+        &scratch.0,
+    );
     let members = dev.members();
     // Members know each other's names from then on.
     until_all_answer(&members[0].etcd);

@@ -1,6 +1,6 @@
 //! Tests of the built binary: processes, signals, ports and directories.
 //!
-//! Each test has ports and a directory of its own.
+//! Each test has free ports (`ports`) and a directory of its own.
 
 mod accounts;
 mod available;
@@ -18,6 +18,7 @@ mod membership;
 mod monitoring;
 mod operations;
 mod plain_clients;
+mod ports;
 mod real_processes;
 mod running;
 mod sql;

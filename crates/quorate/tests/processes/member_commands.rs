@@ -1,5 +1,6 @@
 //! Members are added, promoted, moved and removed by `quorate` alone.
 
+use crate::ports::{free_offset, free_ports, loopback};
 use crate::running::{Running, Scratch, client, send, talk};
 use crate::terminal::Terminal;
 
@@ -13,19 +14,24 @@ fn listed(terminal: &Terminal, name: &str) -> Option<String> {
 #[test]
 #[ignore = "processes"]
 fn a_learner_is_added_promoted_made_leader_moved_and_removed() {
+    let port = free_ports(3);
+    let [etcd, peer, moved] = [0, 1, 2].map(|above| loopback(port + above));
     let scratch = Scratch::new("member-commands");
-    let mut dev = Running::start(&["dev", "--json", "--nodes", "2", "--offset", "940"], &scratch.0);
+    let mut dev = Running::start(
+        &["dev", "--json", "--nodes", "2", "--offset", &free_offset(2).to_string()],
+        &scratch.0,
+    );
     let terminal = Terminal::at(&dev.members()[0].etcd);
     terminal.eventually("status");
     terminal.refused("member remove n7", "the nodes are n");
-    terminal.refused("member add n2 --peer 127.0.0.1:3351", "is in the cluster already");
-    terminal.refused("member add n3 --peer https://127.0.0.1:3351", "by http://");
+    terminal.refused(&format!("member add n2 --peer {peer}"), "is in the cluster already");
+    terminal.refused(&format!("member add n3 --peer https://{peer}"), "by http://");
 
-    let added = terminal.done("member add n3 --learner --peer 127.0.0.1:3351");
+    let added = terminal.done(&format!("member add n3 --learner --peer {peer}"));
     assert!(listed(&terminal, "(not started)").is_some_and(|line| line.contains(" learner ")));
     terminal.refused("member promote n3", "(not started)");
     let start = added.lines().find_map(|line| line.strip_prefix("quorate ")).expect("a command");
-    let start = format!("{start} --etcd 127.0.0.1:3350 --admin 127.0.0.1:0");
+    let start = format!("{start} --etcd {etcd} --admin 127.0.0.1:0");
     let directory = Scratch::new("member-commands-n3");
     let mut third = Running::start(&start.split(' ').collect::<Vec<_>>(), &directory.0);
     assert_eq!(terminal.eventually("member promote n3"), "n3 is a voter\n");
@@ -38,14 +44,15 @@ fn a_learner_is_added_promoted_made_leader_moved_and_removed() {
         assert!(status.contains(&format!("leader {name}")), "{status}");
     }
 
-    terminal.done("member update n3 --peer 127.0.0.1:3352");
-    assert!(listed(&terminal, "n3").is_some_and(|line| line.contains(" http://127.0.0.1:3352 ")));
+    terminal.done(&format!("member update n3 --peer {moved}"));
+    assert!(
+        listed(&terminal, "n3").is_some_and(|line| line.contains(&format!(" http://{moved} ")))
+    );
     third.signal("-TERM");
     assert!(third.wait().success());
-    let again = ["start", "--name", "n3", "--etcd", "127.0.0.1:3350", "--admin", "127.0.0.1:0"];
-    let mut third =
-        Running::start(&[&again[..], &["--peer", "127.0.0.1:3352"]].concat(), &directory.0);
-    let at_third = Terminal::at("127.0.0.1:3350");
+    let again = ["start", "--name", "n3", "--etcd", &etcd, "--admin", "127.0.0.1:0"];
+    let mut third = Running::start(&[&again[..], &["--peer", &moved]].concat(), &directory.0);
+    let at_third = Terminal::at(&etcd);
     at_third.eventually("put moved yes");
 
     // The member that is asked removes itself.
@@ -60,7 +67,8 @@ fn a_learner_is_added_promoted_made_leader_moved_and_removed() {
 #[ignore = "processes"]
 fn the_history_is_compacted_and_each_member_defragmented() {
     let scratch = Scratch::new("member-maintenance");
-    let mut dev = Running::start(&["dev", "--json", "--offset", "880"], &scratch.0);
+    let mut dev =
+        Running::start(&["dev", "--json", "--offset", &free_offset(3).to_string()], &scratch.0);
     let members = dev.members();
     let terminal = Terminal::at(&members[0].etcd);
     terminal.eventually("status");

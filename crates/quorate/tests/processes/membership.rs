@@ -14,6 +14,8 @@ use admin::status_report;
 use clients::client_access::ClientAccess;
 use clients::member_client::{CallError, MemberClient};
 
+use crate::ports::free_ports;
+
 /// How long anything may take on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
 const CALL: Duration = Duration::from_secs(10);
@@ -41,12 +43,12 @@ impl Drop for Running {
 }
 
 impl World {
-    fn new(name: &str, first_port: u16) -> World {
+    fn new(name: &str) -> World {
         let root = std::env::temp_dir().join(format!("quorate-{name}-{}", std::process::id()));
         // A run that failed may have had the same process id.
         drop(std::fs::remove_dir_all(&root));
         std::fs::create_dir_all(&root).expect("the temporary directory is writable");
-        World { root, first_port }
+        World { root, first_port: free_ports(100) }
     }
 
     fn port(&self, member: u16, which: u16) -> String {
@@ -218,7 +220,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 #[test]
 #[ignore = "processes"]
 fn members_come_and_go_for_good_and_nothing_acknowledged_is_lost() {
-    let world = World::new("membership", 27_100);
+    let world = World::new("membership");
     let list = world.list(&[1, 2, 3]);
     let found = ["start", "--initial-cluster", &list];
     let _n1 = world.run(1, &found);
@@ -280,7 +282,7 @@ fn members_come_and_go_for_good_and_nothing_acknowledged_is_lost() {
 #[test]
 #[ignore = "processes"]
 fn a_member_that_was_added_by_hand_finds_its_id_and_strangers_are_refused() {
-    let world = World::new("added", 27_200);
+    let world = World::new("added");
     let _n1 = world.run(1, &["start", "--initial-cluster", &world.list(&[1])]);
     block_on(async {
         until_it_serves(&world, 1).await;
@@ -289,7 +291,10 @@ fn a_member_that_was_added_by_hand_finds_its_id_and_strangers_are_refused() {
         let mut stranger = world.run(2, &existing);
         assert_eq!(ended(&world, 2, &mut stranger).await.code(), Some(1));
         let said = world.said(2);
-        assert!(said.contains("knows no node with the peer address 127.0.0.1:27221"), "{said}");
+        assert!(
+            said.contains(&format!("knows no node with the peer address {}", world.peer(2))),
+            "{said}"
+        );
 
         let first = client(&world.etcd(1)).await;
         let (id, _) = until("n2 is added", async || {
@@ -359,7 +364,7 @@ async fn move_the_lead(world: &World, members: &[u16]) {
 #[test]
 #[ignore = "processes"]
 fn a_join_that_cannot_work_says_so_in_one_line() {
-    let world = World::new("join-refused", 27_300);
+    let world = World::new("join-refused");
     let refused = |words: &[&str], code: i32| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
         command.arg("join").args(words).arg("--data-dir").arg(world.data(9));
@@ -371,7 +376,8 @@ fn a_join_that_cannot_work_says_so_in_one_line() {
     let said = refused(&["--name", "n9"], 2);
     assert!(said.contains("--from"), "{said}");
     let from = world.etcd(1);
-    let said = refused(&["--from", &from, "--peer", "0.0.0.0:27391"], 2);
+    let said =
+        refused(&["--from", &from, "--peer", &world.peer(9).replace("127.0.0.1", "0.0.0.0")], 2);
     assert!(said.contains("at which no other machine can reach this node"), "{said}");
     let list = world.list(&[1, 9]);
     let said = refused(&["--from", &from, "--initial-cluster", &list], 2);

@@ -13,21 +13,19 @@ use std::time::{Duration, Instant};
 
 use clients::member_client::{CallError, MemberClient};
 use local_cluster::LocalCluster;
+use local_cluster::Signal;
 use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan;
+
+use crate::ports::free_offset;
 
 /// How long anything may take on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Runs one member with these options and has `conversation` talk to it.
-fn with_one_member(
-    name: &str,
-    offset: u16,
-    options: &[&str],
-    conversation: impl AsyncFnOnce(MemberClient),
-) {
-    with_members(1, name, offset, options, async |cluster| {
+fn with_one_member(name: &str, options: &[&str], conversation: impl AsyncFnOnce(MemberClient)) {
+    with_members(1, name, options, async |cluster| {
         let address = &cluster.endpoints()[0];
         conversation(MemberClient::connect(address, TIMEOUT).await.expect("it listens")).await;
     });
@@ -37,7 +35,6 @@ fn with_one_member(
 fn with_members(
     members: usize,
     name: &str,
-    offset: u16,
     options: &[&str],
     operator: impl AsyncFnOnce(&mut LocalCluster),
 ) {
@@ -49,7 +46,7 @@ fn with_members(
         options: options.iter().map(|option| (*option).to_owned()).collect(),
     };
     std::fs::create_dir_all(&path).expect("the temporary directory is writable");
-    let addresses = port_plan::plan(members, offset).expect("they fit");
+    let addresses = port_plan::plan(members, free_offset(members)).expect("they fit");
     let mut cluster = LocalCluster::new(server, addresses, &path, Output::LogFile);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(async {
@@ -75,10 +72,22 @@ fn noise(seed: u64) -> Vec<u8> {
 }
 
 #[test]
+fn a_pause_returns_only_once_all_threads_have_stopped() {
+    with_members(1, "paused", &[], async |cluster| {
+        let id = cluster.process_ids()[0].expect("it runs").to_string();
+        for _ in 0..50 {
+            cluster.signal(0, Signal::STOP).expect("our child");
+            assert!(crate::running::is_stopped(&id));
+            cluster.signal(0, Signal::CONT).expect("our child");
+        }
+    });
+}
+
+#[test]
 #[ignore = "processes"]
 fn above_the_quota_puts_are_refused_and_come_back_by_themselves() {
     let options = ["--quota-backend-bytes", "6000000"];
-    with_one_member("quota", 7800, &options, async |client| {
+    with_one_member("quota", &options, async |client| {
         let give_up = Instant::now() + TIMEOUT;
         let mut written = 0_u64;
         let refusal = loop {
@@ -112,7 +121,7 @@ fn above_the_quota_puts_are_refused_and_come_back_by_themselves() {
 #[ignore = "processes"]
 fn auto_compaction_forgets_what_is_old_enough() {
     let options = ["--auto-compaction-mode", "periodic", "--auto-compaction-retention", "1s"];
-    with_one_member("auto-compaction", 7900, &options, async |client| {
+    with_one_member("auto-compaction", &options, async |client| {
         let old = client.put(b"k", b"old").await.expect("a put");
         client.put(b"k", b"new").await.expect("a put");
         let give_up = Instant::now() + TIMEOUT;
@@ -159,7 +168,7 @@ async fn another_put(acknowledged: &AtomicU64) {
 #[test]
 #[ignore = "processes"]
 fn members_that_are_restarted_in_turn_answer_all_that_they_were_asked() {
-    with_members(3, "restarts", 2300, &[], async |cluster| {
+    with_members(3, "restarts", &[], async |cluster| {
         let done = Arc::new(AtomicBool::new(false));
         let (mut putting, mut acknowledged) = (Vec::new(), Vec::new());
         for address in cluster.endpoints() {

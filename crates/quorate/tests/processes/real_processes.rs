@@ -9,6 +9,7 @@ use admin::status_report;
 use clients::client_access::ClientAccess;
 use clients::member_client::MemberClient;
 
+use crate::ports::{free_offset, free_ports, loopback};
 use crate::running::{Announced, Running, Scratch, TIMEOUT, client, send, talk};
 
 /// Retries until a put succeeds; the cluster may be between leaders.
@@ -30,12 +31,13 @@ async fn put_within_timeout(address: &str, key: &[u8]) {
 #[test]
 #[ignore = "processes"]
 fn dev_serves_stops_in_order_and_comes_back_with_everything() {
+    let offset = free_offset(1);
     let scratch = Scratch::new("dev-one");
-    let arguments = ["dev", "--json", "--nodes", "1", "--offset", "23100"];
+    let arguments = ["dev", "--json", "--nodes", "1", "--offset", &offset.to_string()];
     let mut dev = Running::start(&arguments, &scratch.0);
     let members = dev.members();
     assert_eq!((members.len(), members[0].name.as_str()), (1, "n1"));
-    assert_eq!(members[0].etcd, "127.0.0.1:25479");
+    assert_eq!(members[0].etcd, loopback(2379 + offset));
     let revision = talk(async { client(&members[0].etcd).await.put(b"k", b"v").await });
     let revision = revision.expect("a put");
     dev.signal("-INT");
@@ -53,7 +55,7 @@ fn dev_serves_stops_in_order_and_comes_back_with_everything() {
 #[test]
 fn three_nodes_serve_survive_their_leader_and_restart_it() {
     let scratch = Scratch::new("dev-three");
-    let arguments = ["dev", "--json", "--restart", "--offset", "1200"];
+    let arguments = ["dev", "--json", "--restart", "--offset", &free_offset(3).to_string()];
     let mut dev = Running::start(&arguments, &scratch.0);
     let members = dev.members();
     let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
@@ -79,14 +81,15 @@ fn three_nodes_serve_survive_their_leader_and_restart_it() {
 #[test]
 #[ignore = "processes"]
 fn commands_for_workflows_log_in() {
+    let offset = free_offset(1);
     let scratch = Scratch::new("dev-workflows");
-    let arguments = ["dev", "--json", "--secure", "--nodes", "1", "--offset", "23700"];
+    let arguments = ["dev", "--json", "--secure", "--nodes", "1", "--offset", &offset.to_string()];
     let mut dev = Running::start(&arguments, &scratch.0);
     dev.members();
     let password = std::fs::read_to_string(scratch.0.join("root-password")).expect("dev wrote it");
     let list = |authority: Option<std::path::PathBuf>| {
         let mut list = std::process::Command::new(env!("CARGO_BIN_EXE_quorate"));
-        list.args(["workflows", "--temporal", "127.0.0.1:30933", "--user", "root"]);
+        list.args(["workflows", "--temporal", &loopback(7233 + offset), "--user", "root"]);
         list.envs(authority.map(|path| ("QUORATE_CACERT", path)));
         list.env("QUORATE_PASSWORD", password.trim()).output().expect("it runs")
     };
@@ -99,7 +102,7 @@ fn commands_for_workflows_log_in() {
 #[ignore = "processes"]
 fn a_secure_cluster_serves_under_tls_those_who_say_who_they_are() {
     let scratch = Scratch::new("dev-secure");
-    let arguments = ["dev", "--json", "--secure", "--offset", "1400"];
+    let arguments = ["dev", "--json", "--secure", "--offset", &free_offset(3).to_string()];
     let mut dev = Running::start(&arguments, &scratch.0);
     let members = dev.members();
     let authority = scratch.0.join("tls/ca.pem");
@@ -150,19 +153,23 @@ fn a_secure_cluster_serves_under_tls_those_who_say_who_they_are() {
 #[test]
 #[ignore = "processes"]
 fn a_node_that_joined_comes_back_with_dev_and_one_that_was_removed_does_not() {
+    let offset = free_offset(2);
+    let [first, second] = [2379, 12_379].map(|port| loopback(port + offset));
     let scratch = Scratch::new("dev-again");
-    let mut dev =
-        Running::start(&["dev", "--secure", "--nodes", "1", "--offset", "7600"], &scratch.0);
+    let mut dev = Running::start(
+        &["dev", "--secure", "--nodes", "1", "--offset", &offset.to_string()],
+        &scratch.0,
+    );
     let join = dev.line_with(" join ");
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("exec {} 2>&1", join.trim())]);
     let mut joined = Running::spawn(&mut shell);
-    joined.line_with("serves etcd clients on 127.0.0.1:19979");
+    joined.line_with(&format!("serves etcd clients on {second}"));
     let authority = scratch.0.join("tls/ca.pem");
     let password = std::fs::read_to_string(scratch.0.join("root-password")).expect("a password");
     let access = ClientAccess::read(Some(&authority), None, None).expect("an authority");
     let access = access.as_user("root", password.trim());
-    talk(two_members(&access, "127.0.0.1:9979"));
+    talk(two_members(&access, &first));
     joined.signal("-TERM");
     assert!(joined.wait().success());
     dev.signal("-INT");
@@ -171,7 +178,7 @@ fn a_node_that_joined_comes_back_with_dev_and_one_that_was_removed_does_not() {
     let mut dev = Running::start(&["dev", "--json"], &scratch.0);
     let places = |members: Vec<Announced>| members.into_iter().map(|one| one.etcd).collect();
     let both: Vec<String> = places(dev.members());
-    assert_eq!(both, ["127.0.0.1:9979", "127.0.0.1:19979"]);
+    assert_eq!(both, [first, second]);
     talk(async {
         let client = MemberClient::connect_by(&access, &both[1], TIMEOUT).await.expect("TLS");
         let members = client.members().await.expect("members");
@@ -249,13 +256,17 @@ fn a_unit_file_of_etcd_starts_a_node() {
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), &program).expect("a link");
     let manager = std::os::unix::net::UnixDatagram::bind(scratch.0.join("notify")).expect("bound");
     manager.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
-    let arguments = "--name=infra0 --initial-advertise-peer-urls http://127.0.0.1:25981 \
-        --listen-peer-urls http://127.0.0.1:25981 \
-        --listen-client-urls http://127.0.0.1:25980,http://127.0.0.2:25980 \
-        --advertise-client-urls http://127.0.0.1:25980 --initial-cluster-token etcd-cluster-1 \
-        --initial-cluster infra0=http://127.0.0.1:25981 --initial-cluster-state new \
-        --listen-metrics-urls=http://127.0.0.1:25982 --snapshot-count 10000 --logger=zap \
-        --log-outputs=stderr --log-level info --enable-pprof -heartbeat-interval=100";
+    let port = free_ports(3);
+    let (peer, metrics) = (port + 1, port + 2);
+    let arguments = format!(
+        "--name=infra0 --initial-advertise-peer-urls http://127.0.0.1:{peer} \
+        --listen-peer-urls http://127.0.0.1:{peer} \
+        --listen-client-urls http://127.0.0.1:{port},http://127.0.0.2:{port} \
+        --advertise-client-urls http://127.0.0.1:{port} --initial-cluster-token etcd-cluster-1 \
+        --initial-cluster infra0=http://127.0.0.1:{peer} --initial-cluster-state new \
+        --listen-metrics-urls=http://127.0.0.1:{metrics} --snapshot-count 10000 --logger=zap \
+        --log-outputs=stderr --log-level info --enable-pprof -heartbeat-interval=100"
+    );
     let mut command = Command::new(program);
     command.args(arguments.split_whitespace());
     command.env("ETCD_DATA_DIR", scratch.0.join("data")).env("ETCD_ELECTION_TIMEOUT", "1000");
@@ -266,8 +277,8 @@ fn a_unit_file_of_etcd_starts_a_node() {
     let length = manager.recv(&mut told).expect("it says that it is ready");
     assert_eq!(&told[..length], b"READY=1");
     talk(async {
-        client("127.0.0.1:25980").await.put(b"k", b"v").await.expect("a put");
-        let (_, found) = client("127.0.0.2:25980").await.get(b"k").await.expect("a get");
+        client(&loopback(port)).await.put(b"k", b"v").await.expect("a put");
+        let (_, found) = client(&format!("127.0.0.2:{port}")).await.get(b"k").await.expect("a get");
         assert!(found.is_some());
     });
     etcd.signal("-TERM");
@@ -283,7 +294,7 @@ fn a_unit_file_of_etcd_starts_a_node() {
 #[ignore = "processes"]
 fn nodes_end_with_a_parent_that_is_killed() {
     let scratch = Scratch::new("dev-orphan");
-    let arguments = ["dev", "--json", "--nodes", "1", "--offset", "23300"];
+    let arguments = ["dev", "--json", "--nodes", "1", "--offset", &free_offset(1).to_string()];
     let mut dev = Running::start(&arguments, &scratch.0);
     let address = dev.members()[0].etcd.clone();
     dev.signal("-KILL");
@@ -298,26 +309,27 @@ fn nodes_end_with_a_parent_that_is_killed() {
 #[test]
 #[ignore = "processes"]
 fn a_directory_in_use_and_a_port_in_use_are_said_plainly() {
+    let offset = free_offset(1);
     let scratch = Scratch::new("in-use");
-    let arguments = ["dev", "--json", "--nodes", "1", "--offset", "23400"];
+    let arguments = ["dev", "--json", "--nodes", "1", "--offset", &offset.to_string()];
     let mut dev = Running::start(&arguments, &scratch.0);
     dev.members();
     // The same directory, other ports.
-    let said = refused_start(&scratch.0.join("n1"), 29001);
+    let said = refused_start(&scratch.0.join("n1"), offset, free_ports(1));
     assert!(said.contains(&scratch.0.display().to_string()), "{said}");
     // The same ports, another directory.
     let other = Scratch::new("in-use-other");
-    let said = refused_start(&other.0.join("n1"), 25779);
-    assert!(said.contains("127.0.0.1:25779"), "{said}");
+    let said = refused_start(&other.0.join("n1"), offset, 2379 + offset);
+    assert!(said.contains(&loopback(2379 + offset)), "{said}");
 }
 
 /// `start` must fail by itself, in one sentence.
-fn refused_start(data_dir: &Path, etcd_port: u16) -> String {
-    let address = |port: u16| format!("127.0.0.1:{port}");
+fn refused_start(data_dir: &Path, offset: u16, etcd_port: u16) -> String {
+    let (peer, founder) = (free_ports(2), format!("n1={}", loopback(2380 + offset)));
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.args(["start", "--name", "n1", "--etcd", &address(etcd_port)]);
-    command.args(["--initial-cluster", "n1=127.0.0.1:25780", "--peer", &address(29002)]);
-    command.args(["--admin", &address(29003)]).arg("--data-dir").arg(data_dir);
+    command.args(["start", "--name", "n1", "--etcd", &loopback(etcd_port)]);
+    command.args(["--initial-cluster", &founder, "--peer", &loopback(peer)]);
+    command.args(["--admin", &loopback(peer + 1)]).arg("--data-dir").arg(data_dir);
     let mut child = command.stderr(Stdio::piped()).spawn().expect("the binary runs");
     let mut said = String::new();
     child.stderr.take().expect("a pipe").read_to_string(&mut said).expect("text");
@@ -330,7 +342,7 @@ fn refused_start(data_dir: &Path, etcd_port: u16) -> String {
 #[ignore = "processes"]
 fn each_number_of_a_sequence_is_given_to_one_caller() {
     let scratch = Scratch::new("sequence");
-    let arguments = ["dev", "--json", "--nodes", "1", "--offset", "23500"];
+    let arguments = ["dev", "--json", "--nodes", "1", "--offset", &free_offset(1).to_string()];
     let mut dev = Running::start(&arguments, &scratch.0);
     let etcd = dev.members()[0].etcd.clone();
     let ask = || {

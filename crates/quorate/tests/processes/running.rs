@@ -149,7 +149,7 @@ pub(crate) fn send(signal: &str, process_id: &str) {
 }
 
 /// Whether all threads have stopped. One that has just ended counts as running.
-fn is_stopped(process_id: &str) -> bool {
+pub(crate) fn is_stopped(process_id: &str) -> bool {
     let threads = std::fs::read_dir(format!("/proc/{process_id}/task")).expect("the process");
     threads.flatten().all(|thread| {
         std::fs::read_to_string(thread.path().join("status"))

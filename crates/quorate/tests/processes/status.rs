@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::plain_clients::ask_redis_in;
+use crate::ports::free_ports;
 use crate::running::{Running, Scratch, TIMEOUT};
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
@@ -45,27 +46,27 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    fn start(name: &str, size: usize, first_port: u16) -> Cluster {
-        Cluster::start_with(name, size, first_port, &LISTENERS[..=REDIS as usize], &[])
+    fn start(name: &str, size: usize) -> Cluster {
+        Cluster::start_with(name, size, &LISTENERS[..=REDIS as usize], &[])
     }
 
     /// Three nodes that serve tables, topics and slots too.
-    pub(crate) fn start_serving(name: &str, first_port: u16) -> Cluster {
-        Cluster::start_serving_with(name, first_port, &[])
+    pub(crate) fn start_serving(name: &str) -> Cluster {
+        Cluster::start_serving_with(name, &[])
     }
 
-    pub(crate) fn start_serving_with(name: &str, first_port: u16, options: &[&str]) -> Cluster {
-        Cluster::start_with(name, 3, first_port, &LISTENERS, options)
+    pub(crate) fn start_serving_with(name: &str, options: &[&str]) -> Cluster {
+        Cluster::start_with(name, 3, &LISTENERS, options)
     }
 
     fn start_with(
         name: &str,
         size: usize,
-        first_port: u16,
         listeners: &'static [(&'static str, u16)],
         options: &[&str],
     ) -> Cluster {
         let options = options.iter().map(ToString::to_string).collect();
+        let first_port = free_ports(10 * size as u16 + 10);
         let (nodes, scratch) = (Vec::new(), Scratch::new(name));
         let mut cluster = Cluster { nodes, size, first_port, listeners, options, scratch };
         cluster.nodes = (0..size).map(|node| cluster.run(node)).collect();
@@ -213,7 +214,7 @@ fn leader_by_check(cluster: &Cluster, service: &str, old: Option<usize>) -> usiz
 #[test]
 #[ignore = "processes"]
 fn a_health_check_follows_the_leader_of_tables() {
-    let cluster = Cluster::start_serving("status-leader", 22_400);
+    let cluster = Cluster::start_serving("status-leader");
     let unused = cluster.http(0, "GET /readyz/leader/tables", "");
     assert!(unused.contains(" 503 ") && unused.contains("no client has used"), "{unused}");
     assert!(cluster.http(0, "GET /readyz/leader/table", "").contains(" 404 "));
@@ -238,7 +239,7 @@ fn drain(cluster: &Cluster, name: &str) {
 #[test]
 #[ignore = "processes"]
 fn a_slow_or_full_disk_is_named_and_only_its_member_may_be_restarted() {
-    let cluster = Cluster::start("status-disk", 3, 27_600);
+    let cluster = Cluster::start("status-disk", 3);
     drain(&cluster, "n2");
     cluster.inject(2, json!({ "disk_delay_ms": 15_000 }));
     cluster.set(0, 0, "set key value");
@@ -261,7 +262,7 @@ fn a_slow_or_full_disk_is_named_and_only_its_member_may_be_restarted() {
 #[test]
 #[ignore = "processes"]
 fn links_that_are_down_are_named_also_between_followers() {
-    let cluster = Cluster::start("status-links", 3, 27_700);
+    let cluster = Cluster::start("status-links", 3);
     drain(&cluster, "n1");
     drain(&cluster, "n2");
     let status = cluster.until_healthy();
@@ -286,7 +287,7 @@ fn links_that_are_down_are_named_also_between_followers() {
 #[test]
 #[ignore = "processes"]
 fn a_stopped_member_forbids_the_restart_of_those_that_share_a_group_with_it() {
-    let cluster = Cluster::start("status-stopped", 5, 27_800);
+    let cluster = Cluster::start("status-stopped", 5);
     let voters = |status: &Value| -> Vec<usize> {
         let voters = copies(status, "redis").into_iter().filter(|copy| copy["voter"] == true);
         voters.filter_map(|copy| copy["name"].as_str()?[1..].parse().ok()).collect()

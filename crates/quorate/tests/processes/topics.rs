@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::ports::{free_offset, free_ports, loopback};
 use crate::running::{Running, Scratch, TIMEOUT};
 use crate::terminal::Terminal;
 
@@ -18,8 +19,10 @@ fn topics(etcd: &str, arguments: &[&str]) -> Output {
 #[ignore = "processes"]
 fn topics_are_created_changed_and_deleted_by_command() {
     let scratch = Scratch::new("topics");
-    let mut dev =
-        Running::start(&["dev", "--json", "--nodes", "1", "--offset", "2750"], &scratch.0);
+    let mut dev = Running::start(
+        &["dev", "--json", "--nodes", "1", "--offset", &free_offset(1).to_string()],
+        &scratch.0,
+    );
     let etcd = dev.members()[0].etcd.clone();
     let done = |arguments: &[&str]| {
         let output = topics(&etcd, arguments);
@@ -77,7 +80,8 @@ fn topics_are_created_changed_and_deleted_by_command() {
 #[ignore = "processes"]
 fn a_topic_that_needs_more_replicas_than_it_has_says_so() {
     let scratch = Scratch::new("topics-in-sync");
-    let mut dev = Running::start(&["dev", "--json", "--offset", "860"], &scratch.0);
+    let mut dev =
+        Running::start(&["dev", "--json", "--offset", &free_offset(3).to_string()], &scratch.0);
     let terminal = Terminal::at(&dev.members()[0].etcd);
     let warning = |line: &str| {
         let output = terminal.run(line, "");
@@ -147,13 +151,14 @@ fn describe_producers(port: u16) -> i16 {
 #[test]
 #[ignore = "processes"]
 fn every_replica_describes_the_producers_of_a_partition() {
+    let offset = free_offset(3);
     let scratch = Scratch::new("topics-producers");
-    let mut dev = Running::start(&["dev", "--json", "--offset", "2760"], &scratch.0);
+    let mut dev = Running::start(&["dev", "--json", "--offset", &offset.to_string()], &scratch.0);
     let etcd = dev.members()[0].etcd.clone();
     assert!(topics(&etcd, &["create", "t"]).status.success());
     let give_up = Instant::now() + TIMEOUT;
     // A follower may not know the topic yet.
-    while [11_852, 21_852, 31_852].map(describe_producers) != [0; 3] {
+    while [9092, 19_092, 29_092].map(|port| describe_producers(port + offset)) != [0; 3] {
         assert!(Instant::now() < give_up, "a replica refuses");
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -164,9 +169,10 @@ fn every_replica_describes_the_producers_of_a_partition() {
 #[test]
 #[ignore = "processes"]
 fn a_node_that_joins_leads_its_share_of_an_existing_topic() {
+    let first_port = free_ports(30);
     let scratch = Scratch::new("topics-spread");
     let node = |number: u16, command: &str| {
-        let port = |which: u16| format!("127.0.0.1:{}", 27_500 + 10 * number + which);
+        let port = |which: u16| format!("127.0.0.1:{}", first_port + 10 * number + which);
         let (etcd, peer, admin, kafka) = (port(0), port(1), port(2), port(3));
         let line = format!(
             "{command} --name n{number} --etcd {etcd} --peer {peer} --admin {admin} \
@@ -175,7 +181,7 @@ fn a_node_that_joins_leads_its_share_of_an_existing_topic() {
         Running::start(&line.split(' ').collect::<Vec<_>>(), &scratch.0.join(number.to_string()))
     };
     let _first = node(1, "start");
-    let terminal = Terminal::at("127.0.0.1:27510");
+    let terminal = Terminal::at(&loopback(first_port + 10));
     terminal.eventually("topics list");
     terminal.done("topics create orders --partitions 4");
     let produce = |round: u32| {
@@ -184,7 +190,7 @@ fn a_node_that_joins_leads_its_share_of_an_existing_topic() {
         }
     };
     produce(0);
-    let _second = node(2, "join --from 127.0.0.1:27510");
+    let _second = node(2, &format!("join --from {}", loopback(first_port + 10)));
     let give_up = Instant::now() + TIMEOUT;
     loop {
         let described = terminal.eventually("topics describe orders");

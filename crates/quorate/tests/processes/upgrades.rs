@@ -3,19 +3,22 @@
 
 mod released_data;
 
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::ports::{free_ports, loopback};
 use crate::running::{Running, Scratch, TIMEOUT};
 use crate::terminal::Terminal;
 
-const FIRST_PORT: usize = 27_610;
+static FIRST_PORT: LazyLock<u16> = LazyLock::new(|| free_ports(4));
+
 const OLD: &str = " --test-feature-level 7";
 const NEW: &str = "";
 
 fn start(member: usize, build: &str, scratch: &Scratch) -> Running {
-    let at = |member: usize, above: usize| format!("127.0.0.1:{}", FIRST_PORT + 2 * member + above);
+    let at = |member: usize, above: u16| loopback(*FIRST_PORT + 2 * member as u16 + above);
     let line = format!(
         "start --name n{member} --etcd {} --admin 127.0.0.1:0 --log-level error \
          --initial-cluster n0={},n1={}{build}",
@@ -45,7 +48,7 @@ fn await_upgrade(terminal: &Terminal, is_expected: impl Fn(&Value) -> bool) {
 #[ignore = "processes"]
 fn the_level_waits_for_finalize_and_the_old_build_runs_until_then() {
     let scratch = Scratch::new("finalize");
-    let terminal = Terminal::at(&format!("127.0.0.1:{FIRST_PORT}"));
+    let terminal = Terminal::at(&loopback(*FIRST_PORT));
     let is_held = |can_finalize: bool| {
         move |upgrade: &Value| upgrade["in_force"] == 7 && upgrade["can_finalize"] == can_finalize
     };

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::plain_clients::{ask_postgres, ask_redis, ask_redis_in};
+use crate::ports::{free_ports, loopback};
 use crate::running::{Running, Scratch, TIMEOUT};
 use crate::status::{Cluster, POSTGRES, REDIS};
 use crate::terminal::Terminal;
@@ -44,7 +45,7 @@ fn a_mark_and_an_encrypted_file_are_each_one_instant_of_all_services() {
         ["key", "archive", "file"].map(|it| store.0.join(it).display().to_string());
     Terminal::at("unused:1").done(&format!("archive keygen {key}"));
     let options = ["--archive", &archive, "--archive-key", &key];
-    let mut cluster = Cluster::start_serving_with("archives", 28_300, &options);
+    let mut cluster = Cluster::start_serving_with("archives", &options);
     ask_postgres(&cluster.port(0, POSTGRES), "create table results (job int primary key)");
     cluster.set(2, 8, "set cart full ex 3600");
     let marked = under_load(&cluster, 0, "archive mark before");
@@ -97,7 +98,7 @@ fn first_file(folder: &Path) -> PathBuf {
 #[test]
 #[ignore = "processes"]
 fn a_restore_that_fails_names_the_cause_and_leaves_no_directory() {
-    let (scratch, etcd) = (Scratch::new("archives-failures"), "127.0.0.1:28350");
+    let (scratch, etcd) = (Scratch::new("archives-failures"), &*loopback(free_ports(1)));
     let (terminal, [key, other, archive, restored]) = (
         Terminal::at(etcd),
         ["key", "other", "archive", "restored"].map(|it| scratch.0.join(it).display().to_string()),

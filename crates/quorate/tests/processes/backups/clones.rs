@@ -9,6 +9,7 @@ use clients::s3_connection::{AccessKey, S3Connection, S3Request};
 use local_cluster::local_member;
 
 use crate::plain_clients::{ask_postgres, ask_redis, ask_redis_in};
+use crate::ports::free_offset;
 use crate::running::{Announced, Running, Scratch, TIMEOUT, client, send, talk};
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
@@ -19,6 +20,10 @@ struct Dev {
     node: Announced,
     terminal: Terminal,
     data_dir: PathBuf,
+}
+
+fn source_options() -> String {
+    format!("--nodes 1 --offset {} --archive archive", free_offset(1))
 }
 
 impl Dev {
@@ -81,7 +86,7 @@ fn until(what: &str, holds: impl Fn() -> bool) {
 fn a_clone_expires_nothing_until_it_is_thawed() {
     let scratch = Scratch::new("clone-frozen");
     let root = &scratch.0;
-    let source = Dev::start(root, "source", "--nodes 1 --offset 14140 --archive archive");
+    let source = Dev::start(root, "source", &source_options());
     source.declare_active_active();
     source.terminal.eventually("archive mark first");
     assert_eq!(source.ask_each_redis("set token alive ex 5"), ["OK"; 3]);
@@ -186,7 +191,7 @@ const EVENTS: [&str; 16] = [
 #[ignore = "processes"]
 fn destructive_operations_are_recorded_once_they_take_effect() {
     let scratch = Scratch::new("clone-events");
-    let dev = Dev::start(&scratch.0, "source", "--nodes 1 --offset 14180 --archive archive");
+    let dev = Dev::start(&scratch.0, "source", &source_options());
     let mut session = SqlSession::open(&dev.node.postgres).expect("a login");
     for statement in STATEMENTS {
         session.ask(statement).expect("it answers").expect(statement);

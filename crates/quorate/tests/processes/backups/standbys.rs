@@ -4,6 +4,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use crate::plain_clients::ask_redis;
+use crate::ports::{free_ports, loopback};
 use crate::running::{Running, Scratch, TIMEOUT};
 use crate::terminal::Terminal;
 
@@ -12,31 +13,37 @@ fn stop(mut node: Running) {
     assert!(node.wait().success());
 }
 
+/// The option for the admin port of the node with this etcd port.
+fn admin_of(port: u16) -> String {
+    format!("--admin {}", loopback(port + 1))
+}
+
 #[test]
 #[ignore = "processes"]
 fn a_planned_promotion_moves_all_writes_and_fences_the_old_node() {
     let scratch = Scratch::new("standbys");
     let [key, archive, east_data, west_data] =
         ["key", "archive", "east", "west"].map(|it| scratch.0.join(it).display().to_string());
-    let (east, west) = (Terminal::at("127.0.0.1:28360"), Terminal::at("127.0.0.1:28362"));
+    let (east_port, west_port) = (free_ports(2), free_ports(2));
+    let [east, west] = [east_port, west_port].map(|port| Terminal::at(&loopback(port)));
     let start = |port: u16, data: &str, options: &str| {
         let ports = format!("--etcd 127.0.0.1:{port} --admin 127.0.0.1:{}", port + 1);
         format!("start {ports} --peer 127.0.0.1:0 --data-dir {data} --archive-key {key}{options}")
     };
     let run = |line: String| Running::spawn(&mut east.command(&line));
-    let (following, admin) = (format!(" --standby-of {archive}"), "--admin 127.0.0.1:28363");
+    let (following, admin) = (format!(" --standby-of {archive}"), admin_of(west_port));
     east.done(&format!("archive keygen {key}"));
-    let primary = run(start(28_360, &east_data, &format!(" --archive {archive}")));
-    let standby = run(start(28_362, &west_data, &following));
+    let primary = run(start(east_port, &east_data, &format!(" --archive {archive}")));
+    let standby = run(start(west_port, &west_data, &following));
     east.eventually("put first 1");
     west.eventually(&format!("standby status {admin}"));
     drop(standby);
-    west.refused(&start(28_362, &west_data, ""), "belongs to a standby");
-    let _standby = run(start(28_362, &west_data, &following));
+    west.refused(&start(west_port, &west_data, ""), "belongs to a standby");
+    let _standby = run(start(west_port, &west_data, &following));
     west.eventually(&format!("standby status {admin}"));
 
     west.refused(&format!("promote {admin}"), "wrong archive key");
-    west.refused("promote --admin 127.0.0.1:28361", "is no standby");
+    west.refused(&format!("promote {}", admin_of(east_port)), "is no standby");
     east.done("put last acknowledged");
     let said = west.done(&format!("promote --planned {admin} --archive-key {key}"));
     assert!(said.contains("no acknowledged write is lost"), "{said}");
@@ -44,8 +51,8 @@ fn a_planned_promotion_moves_all_writes_and_fences_the_old_node() {
     west.done("put new 1");
 
     drop(primary);
-    east.refused(&start(28_360, &east_data, &following), "holds other data");
-    let _without_archive = run(start(28_360, &east_data, ""));
+    east.refused(&start(east_port, &east_data, &following), "holds other data");
+    let _without_archive = run(start(east_port, &east_data, ""));
     east.eventually("get last");
     east.refused("put late 1", "read-only");
 }
@@ -55,7 +62,7 @@ fn a_planned_promotion_moves_all_writes_and_fences_the_old_node() {
 fn standbys_get_the_last_writes_and_a_new_key_and_take_over_with_or_without_the_store() {
     let scratch = Scratch::new("standbys-second-faults");
     let path = |name: &str| scratch.0.join(name).display().to_string();
-    let (archive, ports) = (path("archive"), [28_364, 28_366, 28_368]);
+    let (archive, ports) = (path("archive"), [2; 3].map(free_ports));
     let [east, west, north] = ports.map(|port| Terminal::at(&format!("127.0.0.1:{port}")));
     let start = |node: usize, key: &str, options: &str| {
         let (port, key) = (ports[node], path(key));
@@ -75,7 +82,7 @@ fn standbys_get_the_last_writes_and_a_new_key_and_take_over_with_or_without_the_
     let primary = start(0, "standby-key", &archiving);
     let _promoted = start(1, "standby-key", &following);
     east.eventually("put first 1");
-    west.eventually("standby status --admin 127.0.0.1:28367");
+    west.eventually(&format!("standby status {}", admin_of(ports[1])));
     stop(primary);
     std::fs::write(path("key"), new + &old).unwrap();
     let primary = start(0, "key", &archiving);
@@ -84,11 +91,11 @@ fn standbys_get_the_last_writes_and_a_new_key_and_take_over_with_or_without_the_
     stop(primary);
 
     let forced = start(2, "key", &following);
-    north.eventually("standby status --admin 127.0.0.1:28369");
+    north.eventually(&format!("standby status {}", admin_of(ports[2])));
     stop(forced);
     std::fs::copy(path("key"), path("standby-key")).unwrap();
-    west.eventually("standby status --admin 127.0.0.1:28367");
-    west.done(&format!("promote --admin 127.0.0.1:28367 --archive-key {}", path("key")));
+    west.eventually(&format!("standby status {}", admin_of(ports[1])));
+    west.done(&format!("promote {} --archive-key {}", admin_of(ports[1]), path("key")));
     assert!(west.done("get last").contains("acknowledged"));
 
     let (_returned, begun) = (start(0, "key", &archiving), Instant::now());
@@ -112,7 +119,8 @@ fn a_standby_keeps_its_copy_if_the_archive_is_set_back() {
     let scratch = Scratch::new("standbys-set-back");
     let path = |name: &str| scratch.0.join(name).display().to_string();
     let (archive, older, key) = (path("archive"), path("older"), path("key"));
-    let (east, west) = (Terminal::at("127.0.0.1:28440"), Terminal::at("127.0.0.1:28442"));
+    let (east_port, west_port) = (free_ports(2), free_ports(2));
+    let [east, west] = [east_port, west_port].map(|port| Terminal::at(&loopback(port)));
     let start = |port: u16, options: &str| {
         Running::spawn(&mut east.command(&format!(
             "start --etcd 127.0.0.1:{port} --admin 127.0.0.1:{} --peer 127.0.0.1:0 --data-dir {} \
@@ -122,29 +130,29 @@ fn a_standby_keeps_its_copy_if_the_archive_is_set_back() {
         )))
     };
     let write = |value: &str| {
-        let primary = start(28_440, &format!("--archive {archive}"));
+        let primary = start(east_port, &format!("--archive {archive}"));
         east.eventually(&format!("archive mark {value}"));
         east.done(&format!("put last {value}"));
         stop(primary);
     };
     let (following, status) =
-        (format!("--standby-of {archive}"), "standby status --admin 127.0.0.1:28443");
+        (format!("--standby-of {archive}"), &format!("standby status {}", admin_of(west_port)));
     east.done(&format!("archive keygen {key}"));
     write("older");
     assert!(Command::new("cp").args(["-a", &archive, &older]).status().unwrap().success());
     write("newer");
-    let standby = start(28_442, &following);
+    let standby = start(west_port, &following);
     west.eventually(status);
     stop(standby);
 
     std::fs::remove_dir_all(&archive).unwrap();
     std::fs::rename(&older, &archive).unwrap();
-    let (standby, begun) = (start(28_442, &following), Instant::now());
+    let (standby, begun) = (start(west_port, &following), Instant::now());
     while !String::from_utf8_lossy(&west.run(status, "").stdout).contains("lost its newest cuts") {
         assert!(begun.elapsed() < TIMEOUT, "it does not notice");
     }
     stop(standby);
-    let _forced = start(28_442, &format!("{following} --force-new-cluster"));
+    let _forced = start(west_port, &format!("{following} --force-new-cluster"));
     assert!(west.eventually("get last").contains("newer"));
 }
 
@@ -154,7 +162,8 @@ fn a_spread_standby_at_two_cuts_takes_over_with_the_nodes_of_the_newer_one() {
     let scratch = Scratch::new("standbys-spread");
     let path = |name: &str| scratch.0.join(name).display().to_string();
     let (archive, key) = (path("archive"), path("key"));
-    let at = |node: u16, port: u16| format!("127.0.0.1:{}", 28_420 + 4 * node + port);
+    let first_port = free_ports(20);
+    let at = |node: u16, port: u16| loopback(first_port + 4 * node + port);
     let (east, west) = (Terminal::at(&at(4, 0)), Terminal::at(&at(0, 0)));
     let line = |node: u16, options: &str| {
         let [etcd, peer, admin, redis] = [0, 1, 2, 3].map(|port| at(node, port));

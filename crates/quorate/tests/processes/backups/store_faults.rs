@@ -4,6 +4,7 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use super::bucket::Bucket;
+use crate::ports::{free_ports, loopback};
 use crate::running::{Running, Scratch, TIMEOUT};
 use crate::terminal::Terminal;
 
@@ -17,8 +18,8 @@ struct Scene {
 }
 
 impl Scene {
-    fn new(name: &str, port: u16) -> Scene {
-        let (bucket, etcd) = (Bucket::start(), format!("127.0.0.1:{port}"));
+    fn new(name: &str) -> Scene {
+        let (bucket, etcd) = (Bucket::start(), loopback(free_ports(1)));
         let location = format!("s3://backups/shop?endpoint={}&env=OWN", bucket.url);
         Scene { bucket, location, terminal: Terminal::at(&etcd), etcd, scratch: Scratch::new(name) }
     }
@@ -77,7 +78,7 @@ impl Scene {
 #[test]
 #[ignore = "processes"]
 fn commands_outlast_an_outage_and_read_a_locked_bucket_once() {
-    let scene = Scene::new("store-away", 28_380);
+    let scene = Scene::new("store-away");
     let node = scene.start("test");
     scene.terminal.eventually("archive mark empty");
     scene.put("small", 100_000);
@@ -121,7 +122,7 @@ fn commands_outlast_an_outage_and_read_a_locked_bucket_once() {
 #[test]
 #[ignore = "processes"]
 fn a_damaged_and_then_full_archive_is_mended_by_the_named_commands() {
-    let scene = Scene::new("store-mended", 28_390);
+    let scene = Scene::new("store-mended");
     let _node = scene.start("test");
     scene.terminal.eventually("archive mark empty");
     scene.put("lost", 200_000);

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use super::job_folder::JobFolder;
+use crate::ports::free_offset;
 use crate::running::Running;
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
@@ -33,7 +34,7 @@ fn start(mut command: Command) -> Running {
 #[ignore = "processes"]
 fn a_graph_joins_a_topic_and_a_table_and_writes_each_row_and_record_once() {
     let folder = JobFolder::new("graph");
-    let arguments = ["dev", "--json", "--nodes", "1", "--offset", "2330"];
+    let arguments = ["dev", "--json", "--nodes", "1", "--offset", &free_offset(1).to_string()];
     let mut dev = Running::start(&arguments, &folder.path("data"));
     let member = dev.members().remove(0);
     let (terminal, at) = (Terminal::at(&member.etcd), format!("--endpoints {}", member.etcd));
@@ -96,7 +97,7 @@ fn a_graph_joins_a_topic_and_a_table_and_writes_each_row_and_record_once() {
 #[ignore = "processes"]
 fn what_an_earlier_command_has_left_is_checked_before_it_counts() {
     let folder = JobFolder::new("left-over");
-    let arguments = ["dev", "--json", "--nodes", "1", "--offset", "2310"];
+    let arguments = ["dev", "--json", "--nodes", "1", "--offset", &free_offset(1).to_string()];
     let mut dev = Running::start(&arguments, &folder.path("data"));
     let member = dev.members().remove(0);
     let mut sql = SqlSession::open(&member.postgres).expect("it serves");
@@ -146,9 +147,9 @@ fn what_an_earlier_command_has_left_is_checked_before_it_counts() {
 #[ignore = "processes"]
 fn a_job_goes_on_only_with_the_cluster_and_the_topic_that_it_began_with() {
     let folder = JobFolder::new("other-cluster");
-    let mut devs = ["2370", "2390"].map(|offset| {
-        let arguments = ["dev", "--json", "--nodes", "1", "--offset", offset];
-        Running::start(&arguments, &folder.path(offset))
+    let mut devs = ["first", "second"].map(|name| {
+        let arguments = ["dev", "--json", "--nodes", "1", "--offset", &free_offset(1).to_string()];
+        Running::start(&arguments, &folder.path(name))
     });
     let [first, second] = devs.each_mut().map(|dev| dev.members().remove(0).etcd);
     let terminal = Terminal::at(&first);
@@ -175,7 +176,8 @@ fn a_job_goes_on_only_with_the_cluster_and_the_topic_that_it_began_with() {
 #[ignore = "processes"]
 fn only_users_with_the_right_submit_and_commands_get_no_credentials() {
     let folder = JobFolder::new("batch-rights");
-    let arguments = ["dev", "--secure", "--json", "--nodes", "1", "--offset", "2350"];
+    let arguments =
+        ["dev", "--secure", "--json", "--nodes", "1", "--offset", &free_offset(1).to_string()];
     let mut dev = Running::start(&arguments, &folder.path("data"));
     let etcd = dev.members().remove(0).etcd;
     let root = Terminal::secure(&etcd, &folder.path("data"));

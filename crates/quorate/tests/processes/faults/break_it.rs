@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
+use crate::ports::free_offset;
 use crate::running::{Running, Scratch, TIMEOUT};
 
 struct Page {
@@ -21,7 +22,15 @@ impl Page {
     /// The page of a cluster of one node.
     fn start() -> Page {
         let scratch = Scratch::new("break-it");
-        let arguments = ["dev", "--json", "--enable-faults", "--nodes", "1", "--offset", "2530"];
+        let arguments = [
+            "dev",
+            "--json",
+            "--enable-faults",
+            "--nodes",
+            "1",
+            "--offset",
+            &free_offset(1).to_string(),
+        ];
         let mut dev = Running::start(&arguments, &scratch.0);
         let url = dev.members().remove(0).break_it;
         let (address, key) = url.trim_start_matches("http://").split_once("/#").expect("a URL");

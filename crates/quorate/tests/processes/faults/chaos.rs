@@ -7,6 +7,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::ports::{free_offset, free_ports, loopback};
 use crate::running::Scratch;
 
 /// Time limit for a process to end.
@@ -35,8 +36,10 @@ fn ports_are_free(ports: &[u16]) -> bool {
 #[test]
 #[ignore = "processes"]
 fn cut_links_and_rot_break_no_promise() {
+    let offset = free_offset(3);
     let scratch = Scratch::new("chaos");
-    let arguments = ["--for", "12s", "--faults", "partition,corrupt", "--offset", "3150"];
+    let arguments =
+        ["--for", "12s", "--faults", "partition,corrupt", "--offset", &offset.to_string()];
     let output = chaos(&scratch, &arguments).output().expect("the binary runs");
     let said = said(&output);
     assert_eq!(output.status.code(), Some(0), "{said}");
@@ -48,14 +51,17 @@ fn cut_links_and_rot_break_no_promise() {
     }
     assert!(read(&scratch, "report.html").contains("every guarantee held"));
     assert!(!scratch.0.join("report/members").exists(), "data of a green run is of no use");
-    assert!(ports_are_free(&[5529, 15_529, 25_529, 5532]), "something was left running");
+    assert!(
+        ports_are_free(&[2379, 12_379, 22_379, 2382].map(|port| port + offset)),
+        "something was left running"
+    );
 }
 
 #[test]
 #[ignore = "processes"]
 fn a_member_names_and_repairs_rot_in_every_kind_of_file() {
     let scratch = Scratch::new("chaos-rot");
-    let arguments = ["--for", "5s", "--faults", "rot", "--offset", "2950"];
+    let arguments = ["--for", "5s", "--faults", "rot", "--offset", &free_offset(3).to_string()];
     let output = chaos(&scratch, &arguments).output().expect("the binary runs");
     let said = said(&output);
     assert_eq!(output.status.code(), Some(0), "{said}");
@@ -68,7 +74,16 @@ fn a_member_names_and_repairs_rot_in_every_kind_of_file() {
 #[ignore = "processes"]
 fn topics_keep_their_records_while_a_node_is_killed() {
     let scratch = Scratch::new("chaos-topics");
-    let arguments = ["--for", "6s", "--faults", "kill", "--workload", "topics", "--offset", "3550"];
+    let arguments = [
+        "--for",
+        "6s",
+        "--faults",
+        "kill",
+        "--workload",
+        "topics",
+        "--offset",
+        &free_offset(3).to_string(),
+    ];
     let output = chaos(&scratch, &arguments).output().expect("the binary runs");
     let said = said(&output);
     assert_eq!(output.status.code(), Some(0), "{said}");
@@ -84,7 +99,9 @@ fn a_pipeline_that_is_answered_early_makes_the_report_red() {
     let scratch = Scratch::new("chaos-pipelines");
     let arguments = ["--for", "5s", "--faults", "kill", "--workload", "structures"];
     let mut command = chaos(&scratch, &arguments);
-    command.args(["--offset", "3050"]).env("PLANTED_BUG", "PipelineAnsweredEarly");
+    command
+        .args(["--offset", &free_offset(3).to_string()])
+        .env("PLANTED_BUG", "PipelineAnsweredEarly");
     let said = said(&command.output().expect("the binary runs"));
     for verdict in ["BROKEN     pipelines", "held       counters", "held       wake-ups"] {
         assert!(said.contains(verdict), "{verdict} is missing: {said}");
@@ -94,13 +111,15 @@ fn a_pipeline_that_is_answered_early_makes_the_report_red() {
 #[test]
 #[ignore = "processes"]
 fn a_lost_region_is_measured_and_an_own_check_decides() {
+    let offset = free_offset(3);
+    let all = |port: u16| [0, 10_000, 20_000].map(|node| loopback(node + port + offset)).join(",");
     let scratch = Scratch::new("chaos-own");
     let load = r#"(while :; do echo '{"service": "beat", "ok": true}'; sleep 0.1; done) & cat"#;
     let check = r#"echo $CHAOS_REDIS $CHAOS_REDIS_CLUSTER $CHAOS_WEB
         echo '{"service": "beat", "doubled": 7}'"#;
     let arguments = ["--for", "5s", "--regions", "3", "--faults", "region-loss"];
     let mut command = chaos(&scratch, &arguments);
-    command.args(["--load", load, "--check", check, "--offset", "3650"]);
+    command.args(["--load", load, "--check", check, "--offset", &offset.to_string()]);
     let output = command.output().expect("the binary runs");
     let said = said(&output);
     assert_eq!(output.status.code(), Some(1), "{said}");
@@ -108,9 +127,9 @@ fn a_lost_region_is_measured_and_an_own_check_decides() {
     for part in [
         "held       regions",
         "BROKEN     own check",
-        "127.0.0.1:10029,127.0.0.1:20029,127.0.0.1:30029",
-        "127.0.0.1:10650,127.0.0.1:20650,127.0.0.1:30650",
-        "127.0.0.1:6035,127.0.0.1:16035,127.0.0.1:26035",
+        &all(6379),
+        &all(7000),
+        &all(2385),
         "0 lost, 1 doubled",
     ] {
         assert!(said.contains(part), "{part} is missing: {said}");
@@ -127,7 +146,15 @@ fn a_lost_region_is_measured_and_an_own_check_decides() {
 #[ignore = "processes"]
 fn without_syncs_a_power_loss_makes_the_report_red() {
     let scratch = Scratch::new("chaos-no-sync");
-    let arguments = ["--for", "6s", "--faults", "power-loss", "--no-sync", "--offset", "3250"];
+    let arguments = [
+        "--for",
+        "6s",
+        "--faults",
+        "power-loss",
+        "--no-sync",
+        "--offset",
+        &free_offset(3).to_string(),
+    ];
     let output = chaos(&scratch, &arguments).output().expect("the binary runs");
     let said = said(&output);
     assert_eq!(output.status.code(), Some(1), "{said}");
@@ -142,10 +169,11 @@ fn without_syncs_a_power_loss_makes_the_report_red() {
 #[test]
 #[ignore = "processes"]
 fn a_run_that_is_interrupted_or_killed_leaves_nothing_running() {
+    let offset = free_offset(3);
     for signal in ["-INT", "-KILL"] {
         let scratch = Scratch::new(&format!("chaos{signal}"));
         // Paused processes could not stop by themselves.
-        let arguments = ["--for", "60s", "--faults", "pause", "--offset", "3350"];
+        let arguments = ["--for", "60s", "--faults", "pause", "--offset", &offset.to_string()];
         let mut command = chaos(&scratch, &arguments);
         command.stdout(Stdio::piped()).stderr(Stdio::null());
         let mut run = command.spawn().expect("the binary runs");
@@ -156,7 +184,7 @@ fn a_run_that_is_interrupted_or_killed_leaves_nothing_running() {
         let status = run.wait().expect("our child");
         assert!(!status.success());
         let give_up = Instant::now() + TIMEOUT;
-        while !ports_are_free(&[5729, 15_729, 25_729]) {
+        while !ports_are_free(&[2379, 12_379, 22_379].map(|port| port + offset)) {
             assert!(Instant::now() < give_up, "{signal} left something running");
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -170,13 +198,15 @@ fn send(signal: &str, to: &Child) {
 #[test]
 #[ignore = "processes"]
 fn what_is_in_the_way_is_said_in_one_line() {
+    let offset = free_offset(3);
+    let link = loopback(2382 + offset);
     let scratch = Scratch::new("chaos-refused");
-    let taken = std::net::TcpListener::bind("127.0.0.1:5832").expect("the port is free");
-    let arguments = ["--for", "6s", "--faults", "kill", "--offset", "3450"];
+    let taken = std::net::TcpListener::bind(&link).expect("the port is free");
+    let arguments = ["--for", "6s", "--faults", "kill", "--offset", &offset.to_string()];
     let output = chaos(&scratch, &arguments).output().expect("the binary runs");
     let port = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!((output.status.code(), port.lines().count()), (Some(1), 1), "{port}");
-    assert!(port.contains("127.0.0.1:5832 is in use"), "{port}");
+    assert!(port.contains(&format!("{link} is in use")), "{port}");
     drop(taken);
 
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
@@ -185,7 +215,10 @@ fn what_is_in_the_way_is_said_in_one_line() {
     let directory = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!((output.status.code(), directory.lines().count()), (Some(1), 1), "{directory}");
     assert!(directory.contains("cannot make /proc/self/report"), "{directory}");
-    assert!(ports_are_free(&[5829, 15_829, 25_829]), "something was left running");
+    assert!(
+        ports_are_free(&[2379, 12_379, 22_379].map(|port| port + offset)),
+        "something was left running"
+    );
 }
 
 /// One that takes faults, with its operators' address two ports further; it stops with its input.
@@ -216,9 +249,10 @@ fn pretended(admin: &str) -> String {
 #[test]
 #[ignore = "processes"]
 fn a_fault_of_a_run_that_was_killed_lapses() {
+    let port = free_ports(3);
     let scratch = Scratch::new("chaos-lapse");
-    let mut node = lone_node(&scratch, 8979);
-    let (here, admin) = ("127.0.0.1:8979", "127.0.0.1:8981");
+    let mut node = lone_node(&scratch, port);
+    let (here, admin) = (&*loopback(port), &*loopback(port + 2));
     let arguments =
         ["--endpoints", here, "--admin", admin, "--for", "10s", "--faults", "full-disk"];
     let mut command = chaos(&scratch, &arguments);
@@ -246,10 +280,12 @@ fn a_fault_of_a_run_that_was_killed_lapses() {
 #[test]
 #[ignore = "processes"]
 fn a_running_cluster_is_used_and_left_as_it_was() {
+    let port = free_ports(3);
+    let (etcd, admin) = (loopback(port), loopback(port + 2));
     let scratch = Scratch::new("chaos-attached");
-    let mut node = lone_node(&scratch, 8879);
-    let here = ["--endpoints", "127.0.0.1:8879"];
-    let arguments = [&here[..], &["--admin", "127.0.0.1:8881", "--for", "6s", "--faults", "clock"]];
+    let mut node = lone_node(&scratch, port);
+    let here = ["--endpoints", &etcd];
+    let arguments = [&here[..], &["--admin", &admin, "--for", "6s", "--faults", "clock"]];
     let output = chaos(&scratch, &arguments.concat()).output().expect("the binary runs");
     assert_eq!(output.status.code(), Some(0), "{}", said(&output));
     assert!(read(&scratch, "journal.json").contains("\"target\": \"attached\""));
@@ -268,5 +304,5 @@ fn a_running_cluster_is_used_and_left_as_it_was() {
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{said}");
     assert_eq!(said.lines().count(), 1, "{said}");
-    assert!(said.contains("127.0.0.1:8879") && said.contains("given up"), "{said}");
+    assert!(said.contains(&etcd) && said.contains("given up"), "{said}");
 }

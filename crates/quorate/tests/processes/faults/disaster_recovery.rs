@@ -10,6 +10,7 @@ use local_cluster::LocalCluster;
 use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan;
 
+use crate::ports::free_offset;
 use crate::running::{Scratch, TIMEOUT, talk};
 
 /// How long to check that a member without a quorum does nothing.
@@ -78,7 +79,7 @@ fn refused(arguments: &[&str]) -> String {
 #[ignore = "processes"]
 fn a_lone_survivor_goes_on_and_the_old_cluster_is_fenced_off() {
     let scratch = Scratch::new("force-new-cluster");
-    let mut cluster = three(1400, &scratch.0);
+    let mut cluster = three(free_offset(3), &scratch.0);
     talk(async {
         cluster.start_all().expect("started");
         cluster.await_all_ready(TIMEOUT).await.expect("ready");
@@ -149,7 +150,8 @@ fn restore_all(cluster: &LocalCluster, file: &str, options: &[&str]) -> Vec<Stri
 #[ignore = "processes"]
 fn a_backup_becomes_a_new_cluster_and_zombies_stay_out() {
     let scratch = Scratch::new("restore");
-    let mut old = three(1500, &scratch.0.join("old"));
+    let offset = free_offset(3);
+    let mut old = three(offset, &scratch.0.join("old"));
     let file = scratch.0.join("backup").display().to_string();
     let old_id = talk(async {
         old.start_all().expect("started");
@@ -170,7 +172,7 @@ fn a_backup_becomes_a_new_cluster_and_zombies_stay_out() {
     assert!(status.contains(&format!("\"cluster\":\"{old_id:x}\"")), "{status}");
     assert!(done(&["snapshot", "status", &file]).contains("keys      30"));
 
-    let mut new = three(1500, &scratch.0.join("new"));
+    let mut new = three(offset, &scratch.0.join("new"));
     let said = restore_all(&new, &file, &["--bump-revision", "1000", "--mark-compacted"]);
     assert!(said[0].contains("restored 30 keys at revision 1031"), "{}", said[0]);
     let advice = "--initial-cluster-token";

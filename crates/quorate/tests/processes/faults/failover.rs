@@ -13,6 +13,8 @@ use local_cluster::cluster_users;
 use local_cluster::member_process::{Output, Server};
 use local_cluster::port_plan;
 
+use crate::ports::free_offset;
+
 /// How long anything may take on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -28,7 +30,6 @@ enum Protection {
 /// The log of a member that ended unexpectedly.
 fn lose_power(
     name: &str,
-    offset: u16,
     options: &[&str],
     protection: Protection,
 ) -> Result<FailoverReport, String> {
@@ -47,7 +48,7 @@ fn lose_power(
         completed_min: 100,
         ..FailoverPlan::default()
     };
-    let addresses = port_plan::plan(3, offset).expect("three members fit");
+    let addresses = port_plan::plan(3, free_offset(3)).expect("three members fit");
     let mut cluster = LocalCluster::new(server, addresses, &path, Output::LogFile);
     if protection == Protection::Secure {
         let certificates = LocalCertificates::make(&path.join("tls")).expect("certificates");
@@ -77,7 +78,7 @@ fn a_founder_that_never_started_holds_nothing_back() {
         binary: PathBuf::from(env!("CARGO_BIN_EXE_quorate")),
         options: Vec::new(),
     };
-    let addresses = port_plan::plan(3, 1800).expect("three members fit");
+    let addresses = port_plan::plan(3, free_offset(3)).expect("three members fit");
     let mut cluster = LocalCluster::new(server, addresses, &path, Output::LogFile);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(async {
@@ -96,7 +97,7 @@ fn a_founder_that_never_started_holds_nothing_back() {
 #[test]
 #[ignore = "processes"]
 fn power_losses_break_no_promise() {
-    let report = lose_power("failover", 1900, &["--test-power-loss"], Protection::None)
+    let report = lose_power("failover", &["--test-power-loss"], Protection::None)
         .expect("the run comes to its end");
     assert!(report.is_green(), "{report}");
     assert!(report.leader_strikes > 0 && report.cluster_kills > 0, "{report}");
@@ -105,7 +106,7 @@ fn power_losses_break_no_promise() {
 #[test]
 #[ignore = "processes"]
 fn power_losses_break_no_promise_under_tls_and_with_authentication_on() {
-    let report = lose_power("failover-tls", 2000, &["--test-power-loss"], Protection::Secure)
+    let report = lose_power("failover-tls", &["--test-power-loss"], Protection::Secure)
         .expect("the run comes to its end");
     assert!(report.is_green(), "{report}");
     assert!(report.leader_strikes > 0 && report.cluster_kills > 0, "{report}");
@@ -115,7 +116,7 @@ fn power_losses_break_no_promise_under_tls_and_with_authentication_on() {
 #[ignore = "processes"]
 fn without_syncs_acknowledged_writes_are_lost_and_found_missing() {
     let options = ["--test-power-loss", "--test-no-sync"];
-    match lose_power("failover-no-sync", 2100, &options, Protection::None) {
+    match lose_power("failover-no-sync", &options, Protection::None) {
         Ok(report) => {
             let lost = |complaint: &String| complaint.starts_with("acknowledged write lost");
             assert!(report.complaints.iter().any(lost), "{report}");

@@ -3,14 +3,18 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use crate::ports::free_ports;
 use crate::running::{Running, Scratch, TIMEOUT, until_all_answer};
+
+static FIRST_PORT: LazyLock<u16> = LazyLock::new(|| free_ports(30));
 
 const NODES: u16 = 3;
 
 fn port(node: u16, listener: u16) -> String {
-    format!("127.0.0.1:{}", 26_900 + 10 * node + listener)
+    format!("127.0.0.1:{}", *FIRST_PORT + 10 * node + listener)
 }
 
 fn start(node: u16, scratch: &Scratch) -> Running {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::plain_clients::ask_postgres;
+use crate::ports::{free_offset, free_ports, loopback};
 use crate::running::{Running, Scratch, TIMEOUT, send};
 use crate::terminal::Terminal;
 
@@ -93,6 +94,11 @@ fn members(list: &Value) -> Vec<&str> {
 }
 
 /// A node outside `dev`. Its peer port is five below its web port.
+/// A free web port, with the ports below it that [`start`] takes.
+fn free_web_port() -> u16 {
+    free_ports(7) + 6
+}
+
 fn start(name: &str, web: u16, options: &str, scratch: &Scratch) -> Running {
     let [etcd, peer, postgres] = [6, 5, 1].map(|below| format!("127.0.0.1:{}", web - below));
     let line = format!(
@@ -105,9 +111,10 @@ fn start(name: &str, web: u16, options: &str, scratch: &Scratch) -> Running {
 #[test]
 #[ignore = "processes"]
 fn foreign_pages_and_bad_requests_are_refused() {
+    let web = free_web_port();
     let scratch = Scratch::new("console-guard");
-    let _node = start("n1", 4765, "--advertise-web console.example:443", &scratch);
-    let tab = Tab::at(4765);
+    let _node = start("n1", web, "--advertise-web console.example:443", &scratch);
+    let tab = Tab::at(web);
     let session = tab.until("GET /api/session", "", |status, _| status == 200);
     assert_eq!((&session["guarded"], &session["user"]), (&json!(false), &Value::Null));
     let modules = session["pages"].as_array().into_iter().flatten().map(|page| &page["module"]);
@@ -118,7 +125,7 @@ fn foreign_pages_and_bad_requests_are_refused() {
         let head = tab.request(line, "").expect("it answers").head;
         assert!(head.contains("content-security-policy: default-src 'none';"), "{head}");
         assert!(!head.contains("access-control-allow") && !head.contains("cookie"), "{head}");
-        assert_eq!(tab.with("Host", "rebound.example:4765").status(line), 403, "{line}");
+        assert_eq!(tab.with("Host", &format!("rebound.example:{web}")).status(line), 403, "{line}");
         assert_eq!(tab.with("Origin", "http://other.example").status(line), 403, "{line}");
     }
     assert_eq!(tab.with("Host", "console.example").status("GET /api/session"), 200);
@@ -146,11 +153,12 @@ fn foreign_pages_and_bad_requests_are_refused() {
 #[test]
 #[ignore = "processes"]
 fn users_log_in_and_see_only_what_their_rights_cover() {
+    let web = free_web_port();
     let scratch = Scratch::new("console-rights");
-    let mut node = start("n1", 14_765, "--slow-request-ms 100 --bcrypt-cost 4", &scratch);
-    let (tab, open) = (Tab::at(14_765), Terminal::at("127.0.0.1:14759"));
+    let mut node = start("n1", web, "--slow-request-ms 100 --bcrypt-cost 4", &scratch);
+    let (tab, open) = (Tab::at(web), Terminal::at(&loopback(web - 6)));
     open.eventually("put ready yes");
-    ask_postgres("127.0.0.1:14764", "select pg_sleep(0.15) as wages");
+    ask_postgres(&loopback(web - 1), "select pg_sleep(0.15) as wages");
     for line in ["user add root:r", "user add ann:a", "auth enable"] {
         open.done(line);
     }
@@ -190,7 +198,7 @@ fn users_log_in_and_see_only_what_their_rights_cover() {
     }
     node.signal("-KILL");
     node.wait();
-    let _node = start("n1", 14_765, "--bcrypt-cost 4", &scratch);
+    let _node = start("n1", web, "--bcrypt-cost 4", &scratch);
     tab.logged_in("root", "r").report("history", has_statement);
     assert!(!has_statement(&tab.logged_in("eve", "e").report("history", |_| true)));
 }
@@ -198,16 +206,18 @@ fn users_log_in_and_see_only_what_their_rights_cover() {
 #[test]
 #[ignore = "processes"]
 fn a_node_asks_the_others_and_answers_without_a_majority() {
+    let offset = free_offset(3);
     let scratch = Scratch::new("console-members");
-    let mut dev = Running::start(&["dev", "--json", "--offset", "2360"], &scratch.0);
+    let mut dev = Running::start(&["dev", "--json", "--offset", &offset.to_string()], &scratch.0);
     let nodes = dev.members();
-    let (tab, open) = (Tab::at(4745), Terminal::at(&nodes[0].etcd));
+    let (tab, open) = (Tab::at(2385 + offset), Terminal::at(&nodes[0].etcd));
     tab.verdict(|verdict| verdict.starts_with("healthy: 3 of 3"));
     tab.report("history", |reply| members(&reply["answers"]) == ["n1", "n2", "n3"]);
     for line in ["user add root:r", "auth enable"] {
         open.eventually(line);
     }
-    let elsewhere = Tab { address: tab.address.clone(), ..Tab::at(14_745).logged_in("root", "r") };
+    let elsewhere =
+        Tab { address: tab.address.clone(), ..Tab::at(12_385 + offset).logged_in("root", "r") };
 
     send("-KILL", &nodes[2].process_id);
     elsewhere.verdict(|verdict| {
@@ -229,11 +239,12 @@ fn a_node_asks_the_others_and_answers_without_a_majority() {
 #[test]
 #[ignore = "processes"]
 fn below_feature_level_5_a_node_shows_itself_and_says_so() {
+    let (new, old) = (free_web_port(), free_web_port());
     let scratch = Scratch::new("console-level");
-    let founders = "--initial-cluster n1=127.0.0.1:4770,n2=127.0.0.1:14770";
-    let _new = start("n1", 4775, founders, &scratch);
-    let _old = start("n2", 14_775, &format!("{founders} --test-feature-level 4"), &scratch);
-    let reply = Tab::at(4775).report("disk", |reply| {
+    let founders = &format!("--initial-cluster n1={},n2={}", loopback(new - 5), loopback(old - 5));
+    let _new = start("n1", new, founders, &scratch);
+    let _old = start("n2", old, &format!("{founders} --test-feature-level 4"), &scratch);
+    let reply = Tab::at(new).report("disk", |reply| {
         reply["missing"][0]["reason"] == "the cluster is below feature level 5"
     });
     assert_eq!(members(&reply["answers"]), ["n1"]);

@@ -245,7 +245,7 @@ fn a_scrape_is_well_formed_and_has_what_is_documented() {
     std::fs::create_dir_all(&path).expect("the temporary directory is writable");
     let options = vec!["--lease-ms".to_owned(), "0".to_owned()];
     let server = Server::Quorate { binary: PathBuf::from(env!("CARGO_BIN_EXE_quorate")), options };
-    let addresses = port_plan::plan(3, 1_700).expect("three members fit");
+    let addresses = port_plan::plan(3, crate::ports::free_offset(3)).expect("three members fit");
     let admin = addresses[0].admin.clone();
     let mut cluster = LocalCluster::new(server, addresses, &path, Output::LogFile);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

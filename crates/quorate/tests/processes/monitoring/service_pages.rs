@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::plain_clients::{ask_postgres, ask_redis, ask_redis_in};
+use crate::ports::free_offset;
 use crate::running::{Announced, Running, Scratch, TIMEOUT, until_all_answer};
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
@@ -28,7 +29,8 @@ struct Viewer {
 }
 
 impl Site {
-    fn start(nodes: &str, offset: u16) -> Site {
+    fn start(nodes: &str) -> Site {
+        let offset = free_offset(nodes.parse().expect("a number"));
         let scratch = Scratch::new(&format!("service-pages-{offset}"));
         let arguments = ["dev", "--json", "--nodes", nodes, "--offset", &offset.to_string()];
         let mut dev = Running::start(&arguments, &scratch.0);
@@ -123,7 +125,7 @@ impl Viewer {
 #[test]
 #[ignore = "processes"]
 fn data_comes_in_bounded_pages_that_together_have_everything_once() {
-    let site = Site::start("1", 2410);
+    let site = Site::start("1");
     looking_founds_no_group(&site);
     site.terminal.done("topics create events --partitions 2");
     site.sql(
@@ -248,7 +250,7 @@ const QUESTIONS: [&str; 8] = [
 #[test]
 #[ignore = "processes"]
 fn a_user_sees_only_what_the_rights_cover() {
-    let site = Site::start("1", 2420);
+    let site = Site::start("1");
     for team in ["mine", "theirs"] {
         site.terminal.done(&format!("topics create {team}"));
         site.terminal.done(&format!("budget set topic:{team} 1GiB"));
@@ -306,7 +308,7 @@ fn a_user_sees_only_what_the_rights_cover() {
 #[test]
 #[ignore = "processes"]
 fn a_statement_sent_to_one_member_is_shown_by_another() {
-    let site = Site::start("3", 2430);
+    let site = Site::start("3");
     let third = &site.members[2];
     ask_postgres(&third.postgres, "select pg_sleep(0.2)");
     site.viewer.reply_when("sql", |_, reply| {

@@ -38,7 +38,7 @@ fn a_slow_put_says_which_stage_was_slow_and_nothing_of_what_was_put() {
         binary: PathBuf::from(env!("CARGO_BIN_EXE_quorate")),
         options: options.map(ToOwned::to_owned).to_vec(),
     };
-    let addresses = port_plan::plan(1, 8_400).expect("one member fits");
+    let addresses = port_plan::plan(1, crate::ports::free_offset(1)).expect("one member fits");
     let mut cluster = LocalCluster::new(server, addresses, &path, Output::LogFile);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(async {

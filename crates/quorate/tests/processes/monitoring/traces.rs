@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::process::Command;
+use std::sync::LazyLock;
 use std::sync::mpsc;
 
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
@@ -17,9 +18,10 @@ use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
 use crate::plain_clients::{ask_postgres, ask_redis};
+use crate::ports::free_offset;
 use crate::running::{Running, Scratch, TIMEOUT, talk};
 
-const OFFSET: u16 = 2_170;
+static OFFSET: LazyLock<u16> = LazyLock::new(|| free_offset(1));
 const TRACE: u128 = 0x0af7_6519_16cd_43dd_8448_eb21_1c80_319c;
 
 struct Collector(mpsc::Sender<Span>);
@@ -53,7 +55,7 @@ fn collector() -> (SocketAddr, mpsc::Receiver<Span>) {
 /// Runs a client's command at the member.
 fn quorate(arguments: &[&str], (option, standard_port): (&str, u16)) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    let address = format!("127.0.0.1:{}", standard_port + OFFSET);
+    let address = format!("127.0.0.1:{}", standard_port + *OFFSET);
     let output = command.args(arguments).args([option, &address]).output();
     let output = output.expect("it runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -12,6 +12,7 @@ use tonic::transport::Endpoint;
 use tonic_prost::ProstCodec;
 
 use crate::plain_clients::{ask_postgres, ask_redis};
+use crate::ports::free_ports;
 use crate::running::{Running, Scratch, TIMEOUT, talk};
 use crate::terminal::Terminal;
 
@@ -39,7 +40,8 @@ struct Node {
 
 impl Node {
     /// With the user root, and authentication off.
-    fn start(name: &str, first_port: u16) -> Node {
+    fn start(name: &str) -> Node {
+        let first_port = free_ports(PORTS.len() as u16);
         let scratch = Scratch::new(name);
         let mut start = Command::new(env!("CARGO_BIN_EXE_quorate"));
         start.args("start --log-level error --log-format json --bcrypt-cost 4".split(' '));
@@ -127,7 +129,7 @@ fn text<'a>(event: &'a Value, field: &str) -> &'a str {
 #[test]
 #[ignore = "processes"]
 fn each_administrative_call_in_the_table_of_permissions_has_an_event() {
-    let mut node = Node::start("audit-table", 24_500);
+    let mut node = Node::start("audit-table");
     node.terminal().done("auth enable");
     let name = |path: &'static str| path.rsplit_once('.').expect("a package").1;
     let is_ordinary = |path| ORDINARY.split_whitespace().any(|known| known == name(path));
@@ -160,7 +162,7 @@ fn each_administrative_call_in_the_table_of_permissions_has_an_event() {
 #[test]
 #[ignore = "processes"]
 fn changes_logins_and_denials_of_all_protocols_have_events() {
-    let node = Node::start("audit-protocols", 24_510);
+    let node = Node::start("audit-protocols");
     changes_have_events(&node);
     let (root, ann) = (node.terminal().as_user("root", "hidden-root"), "hidden-ann");
     root.done(&format!("user add ann:{ann}"));

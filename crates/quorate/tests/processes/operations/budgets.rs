@@ -15,34 +15,33 @@ use temporal_api::workflowservice::v1::{
 };
 
 use crate::plain_clients::ask_redis_in;
+use crate::ports::free_ports;
 use crate::running::{Running, Scratch, TIMEOUT, talk};
 use crate::sql_session::SqlSession;
 use crate::terminal::Terminal;
 
-/// Below the ports of all local clusters, whatever their offsets.
-const FIRST_PORT: usize = 2_200;
 const PORTS: [&str; 8] = ["etcd", "peer", "admin", "kafka", "postgres", "redis", "temporal", "s3"];
 const NO_SPACE: &str = "database space exceeded";
 
 /// A cluster of one node.
 struct Node {
-    number: usize,
+    first_port: u16,
     terminal: Terminal,
     process: Running,
     scratch: Scratch,
 }
 
-fn address(number: usize, protocol: &str) -> String {
+fn address(first_port: u16, protocol: &str) -> String {
     let place = PORTS.iter().position(|port| *port == protocol).expect("it is served");
-    format!("127.0.0.1:{}", FIRST_PORT + PORTS.len() * number + place)
+    format!("127.0.0.1:{}", usize::from(first_port) + place)
 }
 
-fn run(number: usize, data_dir: &Path, options: &str) -> Running {
-    let ports = PORTS.map(|port| format!("--{port} {}", address(number, port))).join(" ");
+fn run(first_port: u16, data_dir: &Path, options: &str) -> Running {
+    let ports = PORTS.map(|port| format!("--{port} {}", address(first_port, port))).join(" ");
     let free = data_dir.with_file_name("free").display().to_string();
     let line = format!("start --log-level error --test-free-space-file {free} {ports} {options}");
     let process = Running::start(&line.split_whitespace().collect::<Vec<_>>(), data_dir);
-    Terminal::at(&address(number, "etcd")).eventually("budget");
+    Terminal::at(&address(first_port, "etcd")).eventually("budget");
     process
 }
 
@@ -55,16 +54,17 @@ fn until(mut is_done: impl FnMut() -> bool) {
 }
 
 impl Node {
-    fn start(number: usize, options: &str) -> Node {
-        let scratch = Scratch::new(&format!("budgets-{number}"));
-        let process = run(number, &scratch.0.join("data"), options);
-        Node { number, terminal: Terminal::at(&address(number, "etcd")), process, scratch }
+    fn start(options: &str) -> Node {
+        let first_port = free_ports(PORTS.len() as u16);
+        let scratch = Scratch::new(&format!("budgets-{first_port}"));
+        let process = run(first_port, &scratch.0.join("data"), options);
+        Node { first_port, terminal: Terminal::at(&address(first_port, "etcd")), process, scratch }
     }
 
     fn restart(&mut self, directory: &str, options: &str) {
         self.process.signal("-TERM");
         self.process.wait();
-        self.process = run(self.number, &self.scratch.0.join(directory), options);
+        self.process = run(self.first_port, &self.scratch.0.join(directory), options);
     }
 
     /// A row of `quorate budget`, which also has the node measure now.
@@ -87,17 +87,18 @@ impl Node {
 
     /// The code of the error, or `ok`.
     fn sql(&self, database: &str, text: &str) -> String {
-        let session = SqlSession::open_in(&address(self.number, "postgres"), database);
+        let session = SqlSession::open_in(&address(self.first_port, "postgres"), database);
         let answer = session.and_then(|mut session| session.ask(text)).expect("the node responds");
         answer.err().unwrap_or("ok".to_owned())
     }
 
     fn redis(&self, database: u8, command: &str) -> String {
-        ask_redis_in(database, &address(self.number, "redis"), command).expect("the node responds")
+        ask_redis_in(database, &address(self.first_port, "redis"), command)
+            .expect("the node responds")
     }
 
     fn http(&self, protocol: &str, line: &str, bytes: usize) -> String {
-        let (host, body) = (address(self.number, protocol), "x".repeat(bytes));
+        let (host, body) = (address(self.first_port, protocol), "x".repeat(bytes));
         let mut stream = TcpStream::connect(&host).expect("the node listens");
         stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
         let headers = format!("Host: {host}\r\nConnection: close\r\nContent-Length: {bytes}");
@@ -109,7 +110,7 @@ impl Node {
     }
 
     fn temporal(&self, call: impl Call) -> Result<(), tonic::Status> {
-        let (access, address) = (ClientAccess::default(), address(self.number, "temporal"));
+        let (access, address) = (ClientAccess::default(), address(self.first_port, "temporal"));
         talk(async {
             let connection = TemporalConnection::open(&access, &address, TIMEOUT).await;
             connection.expect("the node listens").call(call, TIMEOUT).await.map(drop)
@@ -120,7 +121,7 @@ impl Node {
 #[test]
 #[ignore = "processes"]
 fn the_history_of_keys_counts_and_a_backup_keeps_the_budget() {
-    let mut node = Node::start(0, "");
+    let mut node = Node::start("");
     let terminal = node.terminal.clone();
     assert_eq!(terminal.done("budget set keys 30KiB"), "keys may hold 30.0 KiB\n");
     node.until_refused(&format!("put same {}", "x".repeat(10_000)), NO_SPACE);
@@ -140,7 +141,7 @@ fn the_history_of_keys_counts_and_a_backup_keeps_the_budget() {
 #[test]
 #[ignore = "processes"]
 fn only_root_sets_budgets_and_mistakes_are_named() {
-    let node = Node::start(1, "");
+    let node = Node::start("");
     let terminal = &node.terminal;
     for name in ["kafka", "topic:", "topic:a*", "group:a"] {
         terminal.refused(&format!("budget set {name} 1MB"), "cannot have a budget; use keys");
@@ -165,7 +166,7 @@ fn only_root_sets_budgets_and_mistakes_are_named() {
 #[test]
 #[ignore = "processes"]
 fn a_topic_and_all_topics_have_budgets_and_leave_the_quota_to_keys() {
-    let node = Node::start(2, "--quota-backend-bytes 50000");
+    let node = Node::start("--quota-backend-bytes 50000");
     let terminal = &node.terminal;
     node.produce("big", 200);
     terminal.done("budget set topic:big 100kB");
@@ -185,7 +186,7 @@ fn a_topic_and_all_topics_have_budgets_and_leave_the_quota_to_keys() {
 #[test]
 #[ignore = "processes"]
 fn a_full_sql_database_takes_what_does_not_add_to_it() {
-    let node = Node::start(3, "");
+    let node = Node::start("");
     let insert = |ids| format!("insert into t select generate_series({ids}), repeat('x', 1000)");
     assert_eq!(node.sql("postgres", "create database shop"), "ok");
     for database in ["postgres", "shop"] {
@@ -211,7 +212,7 @@ fn a_full_sql_database_takes_what_does_not_add_to_it() {
 
 #[test]
 fn the_budget_of_a_bucket_is_exact() {
-    let node = Node::start(4, "");
+    let node = Node::start("");
     let expect = |line, bytes, text| {
         let response = node.http("s3", line, bytes);
         assert!(response.contains(text), "{line}: {response}");
@@ -233,7 +234,7 @@ fn the_budget_of_a_bucket_is_exact() {
 #[test]
 #[ignore = "processes"]
 fn a_full_namespace_starts_no_workflow() {
-    let node = Node::start(5, "");
+    let node = Node::start("");
     let start = |id: &str| {
         node.temporal(StartWorkflowExecutionRequest {
             namespace: "default".to_owned(),
@@ -271,7 +272,7 @@ fn fill_and_empty_redis(node: &Node, database: u8) {
 #[test]
 #[ignore = "processes"]
 fn a_full_redis_database_responds_with_oom_or_evicts() {
-    let node = Node::start(6, "");
+    let node = Node::start("");
     until(|| node.redis(0, "config set database-8 \"available w=1\"") == "OK");
     fill_and_empty_redis(&node, 8);
     fill_and_empty_redis(&node, 1);
@@ -289,7 +290,7 @@ fn a_full_redis_database_responds_with_oom_or_evicts() {
 #[test]
 #[ignore = "processes"]
 fn on_a_short_disk_the_largest_service_stops_and_can_still_shrink() {
-    let node = Node::start(7, "--reserve-mib 100");
+    let node = Node::start("--reserve-mib 100");
     let leave_free =
         |mib: u64| std::fs::write(node.scratch.0.join("free"), (mib << 20).to_string());
     let sql = |text| node.sql("postgres", text);
@@ -318,7 +319,7 @@ fn on_a_short_disk_the_largest_service_stops_and_can_still_shrink() {
 #[ignore = "processes"]
 fn an_upgraded_cluster_keeps_its_quota_over_all_services_as_a_budget() {
     const QUOTA: &str = "--quota-backend-bytes 10485760";
-    let mut node = Node::start(8, &format!("{QUOTA} --test-feature-level 5"));
+    let mut node = Node::start(&format!("{QUOTA} --test-feature-level 5"));
     let terminal = node.terminal.clone();
     node.produce("orders", 1);
     node.restart("data", QUOTA);
@@ -336,7 +337,7 @@ fn an_upgraded_cluster_keeps_its_quota_over_all_services_as_a_budget() {
 #[ignore = "processes"]
 fn before_finalization_the_quota_covers_redis() {
     const QUOTA: &str = "--quota-backend-bytes 100000";
-    let mut node = Node::start(9, &format!("{QUOTA} --test-feature-level 5"));
+    let mut node = Node::start(&format!("{QUOTA} --test-feature-level 5"));
     // The quota counts compressed files, and `defrag` writes them.
     for key in 1..=10_u64 {
         let page: String = (0..2_000_u64).map(|at| (key * at).pow(4).to_string()).collect();

@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use crate::ports::free_offset;
 use crate::running::{Running, Scratch};
 use crate::terminal::Terminal;
 
@@ -78,17 +79,19 @@ fn keys_are_private_and_never_overwritten_and_certificates_are_strict() {
 #[test]
 #[ignore = "processes"]
 fn a_cluster_begins_closed_keeps_a_new_password_and_tells_its_status_without_a_majority() {
+    let offset = free_offset(1);
+    let [etcd, redis] = [2379, 6379].map(|port| format!("127.0.8.1:{}", port + offset));
     let scratch = Scratch::new("init-cluster");
     let here = scratch.0.as_path();
-    init(here, &format!("--offset 1711 {HOSTS}"));
+    init(here, &format!("--offset {offset} {HOSTS}"));
     let start = |name: &str| {
         start(&["--config", &here.join(name).join("quorate.toml").display().to_string()])
     };
     let access = format!("--cacert {}", here.join("operator/ca.pem").display());
-    let (anonymous, status) = (Terminal::at("127.0.8.1:4090"), format!("status {access}"));
+    let (anonymous, status) = (Terminal::at(&etcd), format!("status {access}"));
     let password = std::fs::read_to_string(here.join("operator/root-password")).expect("a file");
     let first = start("n1");
-    let mut early = ping_from_the_start("127.0.8.1:8090");
+    let mut early = ping_from_the_start(&redis);
     let others = [start("n2"), start("n3")];
     assert!(early.line_with("").starts_with("-NOAUTH"));
     let root = anonymous.as_user("root", password.trim_end());
@@ -109,7 +112,7 @@ fn a_cluster_begins_closed_keeps_a_new_password_and_tells_its_status_without_a_m
 
     // The password may have changed since, so this login is good for nothing else.
     let post = |path: &str, header: &str, body: &str| {
-        let url = format!("https://127.0.8.1:4090/v3/{path}");
+        let url = format!("https://{etcd}/v3/{path}");
         let line = format!("-s --cacert operator/ca.pem -H {header} -d {body} {url}");
         run("curl", here, &line).1
     };
@@ -125,9 +128,10 @@ fn a_cluster_begins_closed_keeps_a_new_password_and_tells_its_status_without_a_m
 #[test]
 #[ignore = "processes"]
 fn a_secure_dev_cluster_that_listens_on_the_network_begins_closed() {
+    let offset = free_offset(1);
     let scratch = Scratch::new("init-dev");
-    let mut early = ping_from_the_start("127.0.8.4:8869");
-    let line = "dev --secure --nodes=1 --offset=2490 --listen=127.0.8.4";
+    let mut early = ping_from_the_start(&format!("127.0.8.4:{}", 6379 + offset));
+    let line = format!("dev --secure --nodes=1 --offset={offset} --listen=127.0.8.4");
     let mut dev = Running::start(&line.split(' ').collect::<Vec<_>>(), &scratch.0);
     assert!(early.line_with("").starts_with("-NOAUTH"));
     dev.signal("-INT");

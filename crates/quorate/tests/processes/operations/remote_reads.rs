@@ -157,7 +157,7 @@ fn a_node_without_a_copy_reads_in_batches_and_off_its_front_ends() {
         let options = OPTIONS.iter().chain(&ports).map(|option| (*option).to_owned()).collect();
         Server::Quorate { binary: env!("CARGO_BIN_EXE_quorate").into(), options }
     };
-    let addresses = port_plan::plan(4, 3_750).expect("four members fit");
+    let addresses = port_plan::plan(4, crate::ports::free_offset(4)).expect("four members fit");
     let members: Vec<Node> = addresses.iter().zip(1..).map(Node::of).collect();
     let mut cluster =
         LocalCluster::new(server(&members[0]), addresses, &scratch.0, Output::LogFile);

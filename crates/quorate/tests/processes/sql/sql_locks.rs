@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::ports::free_offset;
 use crate::running::{Running, Scratch, TIMEOUT, send};
 use crate::sql_session::SqlSession;
 
@@ -75,7 +76,8 @@ impl Ledger {
 #[ignore = "processes"]
 fn a_queue_hands_out_each_job_once_though_a_node_is_killed() {
     let scratch = Scratch::new("sql-queue");
-    let mut dev = Running::start(&["dev", "--json", "--offset", "2890"], &scratch.0);
+    let mut dev =
+        Running::start(&["dev", "--json", "--offset", &free_offset(3).to_string()], &scratch.0);
     let members = dev.members();
     let mut first = SqlSession::open(&members[0].postgres).expect("it listens");
     let made = first.ask(&format!(
@@ -125,7 +127,8 @@ fn ask(session: &mut SqlSession, text: &str) -> Result<Vec<String>, String> {
 #[ignore = "processes"]
 fn all_nodes_know_the_locks_of_clients() {
     let scratch = Scratch::new("sql-locks");
-    let mut dev = Running::start(&["dev", "--json", "--offset", "1700"], &scratch.0);
+    let mut dev =
+        Running::start(&["dev", "--json", "--offset", &free_offset(3).to_string()], &scratch.0);
     let members = dev.members();
     let open = |node: usize| SqlSession::open(&members[node].postgres).expect("it listens");
     let (mut one, mut other, mut third) = (open(0), open(1), open(2));

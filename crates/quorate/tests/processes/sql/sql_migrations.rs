@@ -4,6 +4,7 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use crate::ports::free_offset;
 use crate::running::{Announced, Running, Scratch, TIMEOUT, send};
 use crate::sql_session::{Answer, SqlSession};
 
@@ -46,7 +47,8 @@ fn waiting(
 #[ignore = "processes"]
 fn writers_of_other_nodes_wait_for_a_migration() {
     let scratch = Scratch::new("sql-migrations");
-    let mut dev = Running::start(&["dev", "--json", "--offset", "2920"], &scratch.0);
+    let mut dev =
+        Running::start(&["dev", "--json", "--offset", &free_offset(3).to_string()], &scratch.0);
     let members = dev.members();
     let (mut migration, mut writer) = (open(&members[0]), open(&members[1]));
     works(&mut migration, "create table t (id serial primary key, x int)");
@@ -114,7 +116,8 @@ fn writers_of_other_nodes_wait_for_a_migration() {
 #[ignore = "processes"]
 fn a_writer_waits_for_one_of_another_node_and_a_third_node_names_that() {
     let scratch = Scratch::new("sql-blockers");
-    let mut dev = Running::start(&["dev", "--json", "--offset", "2980"], &scratch.0);
+    let mut dev =
+        Running::start(&["dev", "--json", "--offset", &free_offset(3).to_string()], &scratch.0);
     let members = dev.members();
     let [mut holder, mut writer, mut operator] = [0, 1, 2].map(|node| open(&members[node]));
     works(&mut holder, "create table t (id int primary key, n int); insert into t values (1, 0)");

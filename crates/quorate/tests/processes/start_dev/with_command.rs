@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::ports::free_offset;
 use crate::running::{Running, Scratch, TIMEOUT, send};
 
 /// `quorate dev` with its temporary directories in `scratch`, for a line of the shell.
@@ -108,11 +109,12 @@ fn three_nodes_start_thawed_from_a_backup_and_lose_a_leader() {
 #[ignore = "processes"]
 fn a_service_container_is_seeded_once_and_warns_that_it_is_open() {
     let scratch = Scratch::new("with-listen");
+    let offset = format!("--offset={}", free_offset(1));
     std::fs::create_dir_all(&scratch.0).expect("made");
     let start = || {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
         let init = "echo run >> runs; test $(wc -l < runs) -gt 1; quorate put seed kept";
-        command.args(["dev", "--json", "--nodes=1", "--offset=2470", "--init", init]);
+        command.args(["dev", "--json", "--nodes=1", &offset, "--init", init]);
         command.args(["--listen=0.0.0.0", "--advertise-host=localhost"]).current_dir(&scratch.0);
         let errors = std::fs::File::create(scratch.0.join("errors")).expect("made");
         Running::spawn(command.stderr(errors))

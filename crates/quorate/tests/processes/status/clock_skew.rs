@@ -51,7 +51,7 @@ impl Cluster {
 #[test]
 #[ignore = "processes"]
 fn the_later_write_wins_in_a_partition_whatever_one_clock_shows() {
-    let cluster = Cluster::start("status-clock", 3, 24_520);
+    let cluster = Cluster::start("status-clock", 3);
     cluster.until_clocks_are_compared();
     let others = [0, 1].map(|node| cluster.json(node, "GET /status")["member_id"].clone());
     for (offset_ms, side) in [(HOUR_MS, "ahead of"), (-HOUR_MS, "behind")] {
@@ -84,7 +84,7 @@ fn the_later_write_wins_in_a_partition_whatever_one_clock_shows() {
 fn a_leader_whose_clock_is_ahead_expires_nothing_early() {
     const LISTENERS: [(&str, u16); 5] =
         [("--etcd", ETCD), ("--peer", PEER), ("--admin", ADMIN), ("--redis", REDIS), ("--s3", S3)];
-    let cluster = Cluster::start_with("status-expiry", 3, 24_550, &LISTENERS, &[]);
+    let cluster = Cluster::start_with("status-expiry", 3, &LISTENERS, &[]);
     until(|| cluster.s3("PUT /web", ""));
     ["PUT /web/b-due", "PUT /web/a-young"].iter().for_each(|put| until(|| cluster.s3(put, "x")));
     ["n0", "n1"].iter().for_each(|name| drain(&cluster, name));

@@ -13,7 +13,7 @@ fn keeper(status: &Value, service: &str) -> Option<usize> {
 #[test]
 #[ignore = "processes"]
 fn a_node_without_a_vote_reads_its_own_copy_while_that_fits() {
-    let cluster = Cluster::start_with("status-copies", 4, 27_850, &LISTENERS, &[]);
+    let cluster = Cluster::start_with("status-copies", 4, &LISTENERS, &[]);
     let sql = |node, statement| ask_postgres(&cluster.port(node, POSTGRES), statement);
     sql(0, "create table t (id int primary key); insert into t values (1)");
     cluster.set(0, 0, "set key value");

@@ -26,7 +26,7 @@ fn keys_and_tables_are_served(cluster: &Cluster, node: usize, row: usize) {
 #[test]
 #[ignore = "processes"]
 fn panics_of_the_topics_applier_and_of_background_tasks_end_no_other_service() {
-    let mut cluster = Cluster::start_serving("panics", 26_600);
+    let mut cluster = Cluster::start_serving("panics");
     ask_postgres(&cluster.port(0, POSTGRES), "create table t (id int primary key)");
     cluster.terminal(0).eventually("topics create orders --partitions 1");
     cluster.terminal(0).eventually("topics produce orders first");

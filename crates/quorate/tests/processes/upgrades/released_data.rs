@@ -7,17 +7,13 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use clients::member_client::MemberClient;
 
 use crate::plain_clients::{ask_postgres, ask_redis, ask_redis_in};
+use crate::ports::{free_ports, loopback, released_ports};
 use crate::running::{Announced, Running, Scratch, TIMEOUT, client, talk};
-
-// The ports stand in the archives: those of `dev --offset 8100` in `ddd843f`, and of `dev --offset
-// 1300` in the later ones, which therefore take turns.
-static PORTS: Mutex<()> = Mutex::new(());
 
 /// Keys in the data of `ddd843f`. The next release has one more, written by SQL.
 const KEYS: usize = 61;
@@ -147,7 +143,7 @@ fn has_level_4(postgres: &str, redis: &str, temporal: &str) {
 /// Starts the released cluster, and looks at each member. `first` and `last` are the first values
 /// of the keys `k001` and `k059`.
 fn opens_whole(version: &str, keys: usize, [first, last]: [&str; 2], look: impl Fn(&Announced)) {
-    let _turn = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn = released_ports();
     let released = released(version);
     let lease = std::fs::read_to_string(released.join("lease.txt")).expect("a lease");
     let lease = i64::from_str_radix(lease.trim(), 16).expect("an id");
@@ -178,42 +174,47 @@ fn opens_whole(version: &str, keys: usize, [first, last]: [&str; 2], look: impl 
 
 #[test]
 fn the_backup_of_ddd843f_is_restored_whole() {
-    let (node, _scratch) = restored("ddd843f", KEYS, "v59", 27400);
+    let port = free_ports(6);
+    let (node, _scratch) = restored("ddd843f", KEYS, "v59", port);
     ends(node);
 }
 
 #[test]
 #[ignore = "processes"]
 fn the_backup_of_853ce32_is_restored_whole() {
-    let (node, _scratch) = restored("853ce32", KEYS + 1, "v059", 27410);
+    let port = free_ports(6);
+    let (node, _scratch) = restored("853ce32", KEYS + 1, "v059", port);
     let totals = "select count(*), sum(amount) from orders";
-    assert_eq!(ask_postgres("127.0.0.1:27413", totals), ["995|621881.25"]);
-    assert_eq!(ask_redis("127.0.0.1:27414", "get greeting"), "hello");
+    assert_eq!(ask_postgres(&loopback(port + 3), totals), ["995|621881.25"]);
+    assert_eq!(ask_redis(&loopback(port + 4), "get greeting"), "hello");
     ends(node);
 }
 
 #[test]
 #[ignore = "processes"]
 fn the_backup_of_15caa472_is_restored_whole() {
-    let (node, _scratch) = restored("15caa472", KEYS + 1, "v059", 27420);
-    has_level_4("127.0.0.1:27423", "127.0.0.1:27424", "127.0.0.1:27425");
+    let port = free_ports(6);
+    let (node, _scratch) = restored("15caa472", KEYS + 1, "v059", port);
+    has_level_4(&loopback(port + 3), &loopback(port + 4), &loopback(port + 5));
     ends(node);
 }
 
 #[test]
 #[ignore = "processes"]
 fn the_backup_of_b1fc0fd3_is_restored_whole() {
-    let (node, _scratch) = restored("b1fc0fd3", KEYS + 1, "v059", 27430);
-    has_level_5("127.0.0.1:27433", "127.0.0.1:27434");
+    let port = free_ports(6);
+    let (node, _scratch) = restored("b1fc0fd3", KEYS + 1, "v059", port);
+    has_level_5(&loopback(port + 3), &loopback(port + 4));
     ends(node);
 }
 
 #[test]
 #[ignore = "processes"]
 fn the_backup_of_2f0e9b57_is_restored_whole() {
-    let (node, _scratch) = restored("2f0e9b57", KEYS + 1, "v059", 27440);
-    let postgres = "127.0.0.1:27443";
-    has_level_5(postgres, "127.0.0.1:27444");
+    let port = free_ports(6);
+    let (node, _scratch) = restored("2f0e9b57", KEYS + 1, "v059", port);
+    let postgres = &loopback(port + 3);
+    has_level_5(postgres, &loopback(port + 4));
     let collated = "select string_agg(id::text, ',' order by word) from words";
     assert_eq!(ask_postgres(postgres, collated), ["2,3,1"]);
     assert_eq!(ask_postgres(postgres, "select count(*) from staged"), ["70000"]);
@@ -223,9 +224,10 @@ fn the_backup_of_2f0e9b57_is_restored_whole() {
 #[test]
 #[ignore = "processes"]
 fn the_backup_of_4208a728_is_restored_whole() {
-    let (node, _scratch) = restored("4208a728", KEYS + 1, "v059", 27450);
-    let postgres = "127.0.0.1:27453";
-    has_level_5(postgres, "127.0.0.1:27454");
+    let port = free_ports(6);
+    let (node, _scratch) = restored("4208a728", KEYS + 1, "v059", port);
+    let postgres = &loopback(port + 3);
+    has_level_5(postgres, &loopback(port + 4));
     let long_value = "select id, length(body) from articles where slug = 'SLUG7'";
     assert_eq!(ask_postgres(postgres, long_value), ["7|16506"]);
     let aggregate = "select product(n) from numbered where id < 5";
