@@ -1,24 +1,46 @@
 //! Planted bugs: each is found by its recorded seed, by a check outside the core, whose own
 //! assertions are off.
+//!
+//! An unrelated change can give a seed another course. The test then searches a bounded range of
+//! seeds, and prints the one to record.
 
 #[macro_use]
 mod recorded;
 
 use recorded::world_of;
 use simulator::{Bug, Mutant, Options, Witnesses, run_seed};
+use std::io::Write;
+
+/// The rarest bugs show in about one of twenty seeds.
+const SEARCHED_SEEDS: u64 = 80;
 
 /// A run that merely does too little has found nothing: the check has to be the right one.
 fn must_be_caught(mutant: Mutant, seed: u64, invariant: &str) {
     must_be_caught_by(Witnesses::All, mutant, seed, invariant);
 }
 
-fn must_be_caught_by(witnesses: Witnesses, mutant: Mutant, seed: u64, invariant: &str) {
-    match run_seed(seed, &Options { witnesses, ..world_of(mutant) }).violation {
-        Some(violation) if violation.invariant == invariant => {
-            println!("{mutant:?} caught by seed {seed}: {violation}");
-        }
-        other => panic!("{mutant:?} was to be caught by {invariant:?} with seed {seed}: {other:?}"),
+fn must_be_caught_by(witnesses: Witnesses, mutant: Mutant, recorded: u64, invariant: &str) {
+    let options = Options { witnesses, ..world_of(mutant) };
+    let found = search(recorded, |seed| {
+        let violation = run_seed(seed, &options).violation;
+        println!("{mutant:?} with seed {seed}: {violation:?}");
+        violation.is_some_and(|violation| violation.invariant == invariant)
+    });
+    let Some(seed) = found else {
+        panic!("no seed below {SEARCHED_SEEDS} catches {mutant:?} by {invariant:?}");
+    };
+    if seed != recorded {
+        // Unlike `eprintln!`, this shows although the test passes.
+        let note =
+            format!("note: record seed {seed} for {mutant:?}; {recorded} no longer catches it\n");
+        std::io::stderr().write_all(note.as_bytes()).expect("standard error is open");
     }
+}
+
+/// The first seed that catches a bug. The recorded one is tried first.
+fn search(recorded: u64, catches: impl Fn(u64) -> bool) -> Option<u64> {
+    let others = (0..SEARCHED_SEEDS).filter(|seed| *seed != recorded);
+    [recorded].into_iter().chain(others).find(|seed| catches(*seed))
 }
 
 macro_rules! caught {
@@ -52,6 +74,13 @@ recorded!(caught);
 #[test]
 fn a_stale_read_is_caught_in_an_unoptimised_build() {
     must_be_caught(Mutant::ReadWithoutBarrier, 0, LINEARIZABLE);
+}
+
+#[test]
+fn the_search_begins_with_the_recorded_seed_and_is_bounded() {
+    assert_eq!(search(9, |_| true), Some(9));
+    assert_eq!(search(9, |seed| seed == 5 || seed == 30), Some(5));
+    assert_eq!(search(9, |seed| seed >= SEARCHED_SEEDS), None);
 }
 
 #[test]
