@@ -42,25 +42,55 @@ const RELEASED_NAMES: [&str; 9] = [
 ];
 
 pub(crate) fn check(tree: &SourceTree) -> Vec<Violation> {
-    let mut violations = Vec::new();
     let in_code = [&PRIVATE_WORDS[..], &PRIVATE_IN_CODE].concat();
+    let starts = WordStarts::of(&in_code);
+    let in_lines = |path: &str, text: &str, words: &[(&str, &str)]| -> Vec<Violation> {
+        let lines = text.lines().zip(1..).filter(|(line, _)| starts.occur_in(line));
+        lines.flat_map(|(line, number)| private_words(path, number, line, words)).collect()
+    };
+    let mut violations = Vec::new();
     for (path, file) in tree.files() {
         violations.extend(private_words(path, 0, path, &in_code));
-        let (text, words) = match path.rsplit('.').next() {
-            Some("rs") => (mask_literals(&file.text), &in_code[..]),
-            Some("md") => (file.text.clone(), &PRIVATE_WORDS[..]),
-            _ => continue,
-        };
-        // Most files have none of the words, and splitting all names would take seconds.
-        let lower = text.to_lowercase().replace('_', "");
-        let occurs = |form: &str| lower.contains(&form.replace('_', ""));
-        let words: Vec<_> =
-            words.iter().copied().filter(|(forms, _)| forms.split(' ').any(occurs)).collect();
-        for (at, line) in text.lines().enumerate().filter(|_| !words.is_empty()) {
-            violations.extend(private_words(path, at + 1, line, &words));
+        if path.ends_with(".md") {
+            violations.extend(in_lines(path, &file.text, &PRIVATE_WORDS));
+        } else if path.ends_with(".rs") && !in_lines(path, &file.text, &in_code).is_empty() {
+            violations.extend(in_lines(path, &mask_literals(&file.text), &in_code));
         }
     }
     violations
+}
+
+/// The first four letters of each word. They select the few lines that are worth splitting into
+/// names, which would take seconds for the whole tree.
+struct WordStarts(Vec<bool>);
+
+impl WordStarts {
+    fn of(words: &[(&str, &str)]) -> WordStarts {
+        let mut table = vec![false; 1 << 20];
+        for form in words.iter().flat_map(|(forms, _)| forms.split(' ')) {
+            let letters = form.bytes().filter(u8::is_ascii_alphabetic);
+            table[letters.take(4).fold(0, last_four_letters)] = true;
+        }
+        WordStarts(table)
+    }
+
+    fn occur_in(&self, line: &str) -> bool {
+        let (table, mut letters) = (self.0.as_slice(), 0);
+        for &byte in line.as_bytes() {
+            if byte.is_ascii_alphabetic() {
+                letters = last_four_letters(letters, byte);
+                if table[letters] {
+                    return true;
+                }
+            }
+        }
+        false
+    }
+}
+
+/// Five bits for each letter, whatever its case.
+fn last_four_letters(before: usize, letter: u8) -> usize {
+    (before << 5 | usize::from(letter & 31)) & ((1 << 20) - 1)
 }
 
 fn private_words(path: &str, line: usize, text: &str, words: &[(&str, &str)]) -> Vec<Violation> {
