@@ -56,7 +56,9 @@ fn format(context: &Context, tally: &mut Tally) {
 }
 
 fn clippy(context: &Context, tally: &mut Tally) {
-    let mut command = context.cargo(&["clippy", "--workspace", "--all-targets"]);
+    // `--all-targets` would check each library without tests twice.
+    let mut command = context.cargo(&["clippy", "--workspace", "--lib", "--bins", "--examples"]);
+    command.args(["--tests", "--test", "*"]);
     command.args(["--quiet", "--", "-D", "warnings"]);
     tally.check("clippy has nothing to say", || run_to_end(&mut command));
 }

@@ -158,7 +158,10 @@ fn node_tests(context: &Context, files: &[&str]) -> Result<(), String> {
 fn go_vet(context: &Context, files: &[&str]) -> Result<(), String> {
     ensure_installed("go", "golang-go")?;
     by_folder(files).keys().try_for_each(|folder| {
-        run_to_end(Command::new("go").args(["vet", "."]).current_dir(context.root.join(folder)))
+        // It compiles all imported packages, but needs only their types.
+        let mut vet = Command::new("go");
+        vet.args(["vet", "-gcflags=all=-N -l -dwarf=false", "."]).env("CGO_ENABLED", "0");
+        run_to_end(vet.current_dir(context.root.join(folder)))
     })
 }
 

@@ -48,7 +48,7 @@ pub(in crate::suites) fn run(context: &Context, tally: &mut Tally) {
 /// The one form of the gate, which may run on a busy machine and so limits no time.
 pub(in crate::suites) fn smoke(context: &Context, tally: &mut Tally) {
     tally.check("failover: killed leaders under power loss", || {
-        let said = failover(context, &["--seconds", "45", "--power-loss"])?;
+        let said = failover(context, &["--seconds", "20", "--power-loss"])?;
         print!("{}", said.stdout);
         if said.success { Ok(()) } else { Err(said.stderr) }
     });

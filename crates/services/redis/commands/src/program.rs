@@ -231,10 +231,10 @@ mod tests {
 
     proptest! {
         #[test]
-        #[ignore = "processes"]
         fn programs_are_read_as_written_and_anything_else_is_no_panic(
-            noise: Vec<u8>,
-            calls: Vec<(u8, Vec<u8>, Vec<u8>)>,
+            noise in any::<Vec<u8>>(),
+            // Each prefix is decoded, so the time is quadratic in the length.
+            calls in prop::collection::vec(any::<(u8, Vec<u8>, Vec<u8>)>(), 0..8),
         ) {
             let calls = calls.into_iter().map(|(database, name, argument)| {
                 Call { database, arguments: vec![name.into(), argument.into()] }
