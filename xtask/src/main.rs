@@ -28,6 +28,14 @@ fn main() -> ExitCode {
         ["ci", steps @ ..] if GATE.knows(steps) => GATE.run(&root, outside(etcd_binary), steps),
         ["deep", "--changed"] => suites::deep::needed::list(&root),
         ["deep", "all"] => suites::deep::all::run(&root, &outside(etcd_binary)),
+        ["deep", "--turn", turn] => match turn.parse::<usize>() {
+            Ok(turn) => {
+                let (name, suite) = &DEEP[turn % DEEP.len()];
+                println!("cargo xtask deep {name}");
+                suite.run(&root, outside(etcd_binary), &[])
+            }
+            Err(_) => usage(),
+        },
         ["deep", name, steps @ ..] => match deep(name).filter(|suite| suite.knows(steps)) {
             Some(suite) => suite.run(&root, outside(etcd_binary), steps),
             None => usage(),
@@ -51,6 +59,7 @@ fn usage() -> ExitCode {
     eprintln!("                             [--captures FOLDER] [--regression FOLDER]");
     eprintln!("       cargo xtask deep all [option…]    goes on where it has stopped");
     eprintln!("       cargo xtask deep --changed        lists the suites that a change needs");
+    eprintln!("       cargo xtask deep --turn N         runs the Nth suite, counted cyclically");
     eprintln!("       cargo xtask package");
     eprintln!("       cargo xtask bench etcd|raft [option…]");
     eprintln!("       cargo xtask bench kafka [--quick] [--brief] [load…]");

@@ -67,6 +67,8 @@ pub(crate) struct Context {
     regression: Option<PathBuf>,
     scratch: Scratch,
     priority: Priority,
+    /// Replaces the fixed seed of property tests.
+    property_seed: Option<u64>,
 }
 
 impl Context {
@@ -85,6 +87,7 @@ impl Context {
             regression,
             scratch,
             priority: Priority::Normal,
+            property_seed: None,
         }
     }
 
@@ -95,14 +98,15 @@ impl Context {
         Context { priority, ..Context::new(&self.root, self.profile, outside) }
     }
 
-    /// A program with the priority of this lane.
+    /// A program with the priority and the seed of this lane.
     fn command(&self, program: &Path) -> Command {
-        if self.priority == Priority::Normal {
-            return Command::new(program);
+        let mut command = Command::new(program);
+        if self.priority == Priority::Background {
+            command = Command::new("nice");
+            command.args(["-n", "19"]).arg(program);
         }
-        let mut nice = Command::new("nice");
-        nice.args(["-n", "19"]).arg(program);
-        nice
+        command.envs(self.property_seed.map(|seed| ("PROPTEST_RNG_SEED", seed.to_string())));
+        command
     }
 
     /// Cargo, as if it were called from a shell. Build scripts that look at the variables by which
@@ -172,10 +176,11 @@ enum Priority {
 pub(crate) const GATE: Suite = Suite { steps: gate::STEPS, profile: "debug", lanes: gate::LANES };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 46] = [
+pub(crate) const DEEP: [(&str, Suite); 47] = [
     ("core", Suite::deep(deep::CORE)),
     ("seeds", Suite::deep(deep::SEEDS)),
     ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
+    ("properties", Suite::deep(deep::PROPERTIES)),
     ("etcd", Suite::deep(deep::ETCD)),
     ("clients", Suite::deep(deep::CLIENTS)),
     ("kafka", Suite::deep(deep::KAFKA)),

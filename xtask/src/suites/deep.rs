@@ -36,6 +36,9 @@ pub(super) const SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps
 /// The other half of these.
 pub(super) const MORE_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::more_seeds)];
 
+/// The property tests of all tiers, with new seeds.
+pub(super) const PROPERTIES: &[Step] = &[("properties", simulation_steps::properties)];
+
 /// Simulated clusters whose slots move.
 pub(super) const SLOT_SEEDS: &[Step] = &[("build", build), ("seeds", simulation_steps::slots)];
 

@@ -1,12 +1,14 @@
-//! Runs the simulator: new seeds for every commit, and the worlds of planted bugs without the bugs.
-//! Generated SQL queries take their seeds from the commit in the same way.
+//! Runs the simulator: new seeds, and the worlds of planted bugs without the bugs. Property tests
+//! and generated SQL queries get their new seeds in the same way. The gate has only fixed seeds.
 
 use std::ops::Range;
+use std::path::Path;
 use std::process::Command;
 
-use super::Context;
+use super::gate::Tier;
 use super::shell::{listen, output, run_to_end};
 use super::tally::Tally;
+use super::{Context, Priority};
 
 /// Seeds per run of a deep suite.
 const MANY_SEEDS: u64 = 500;
@@ -19,6 +21,9 @@ const MANY_TEXTS: u64 = 1_000_000;
 
 /// Seeds whose traces are compared between builds.
 const TRACED_SEEDS: u64 = 3;
+
+/// Seeds for the property tests of the quick tier. The other tiers get one.
+const QUICK_PROPERTY_SEEDS: u64 = 5;
 
 /// Commits draw their seeds from so many.
 const SEED_SPACE: u64 = 1 << 32;
@@ -119,6 +124,21 @@ fn many_with(context: &Context, tally: &mut Tally, worlds: &[(&str, u64)]) {
     }
 }
 
+/// Runs the crates that have property tests. A failure is saved in `proptest-regressions`.
+pub(super) fn properties(context: &Context, tally: &mut Tally) {
+    let Some(base) = base_seed(context, tally) else { return };
+    let has_properties = |folder: &Path| {
+        let manifest = std::fs::read_to_string(folder.join("Cargo.toml"));
+        manifest.is_ok_and(|manifest| manifest.contains("\nproptest"))
+    };
+    let quick = (base..base + QUICK_PROPERTY_SEEDS).map(|seed| (Tier::Quick, seed));
+    for (tier, seed) in quick.chain([(Tier::Processes, base), (Tier::Slow, base)]) {
+        println!("PROPTEST_RNG_SEED={seed}");
+        let seeded = Context { property_seed: Some(seed), ..context.beside(Priority::Normal) };
+        tier.run(&seeded, tally, &has_properties);
+    }
+}
+
 /// Fuzzes the parser and the printer of SQL. A failure names its seed.
 pub(super) fn many_texts(context: &Context, tally: &mut Tally) {
     let Some(seed) = base_seed(context, tally) else { return };
@@ -165,9 +185,15 @@ fn keep_every_promise(context: &Context, tally: &mut Tally, seeds: Range<u64>, f
     });
 }
 
-/// Derived from the commit, so that a red run can be repeated and the next commit tries others.
+/// `DEEP_SEED`, or else a number from the commit. So a red run can be repeated, and the next commit
+/// tries other seeds.
 pub(super) fn base_seed(context: &Context, tally: &mut Tally) -> Option<u64> {
     let seed = || {
+        if let Ok(given) = std::env::var("DEEP_SEED") {
+            let number =
+                given.parse::<u64>().map_err(|error| format!("DEEP_SEED={given}: {error}"))?;
+            return Ok(number % SEED_SPACE);
+        }
         let mut command = Command::new("git");
         let hash = output(command.args(["rev-parse", "HEAD"]).current_dir(&context.root))?;
         let start = hash.get(..8).ok_or_else(|| format!("{hash:?} is not a commit hash"))?;
@@ -175,7 +201,7 @@ pub(super) fn base_seed(context: &Context, tally: &mut Tally) -> Option<u64> {
         Ok(number % SEED_SPACE)
     };
     let seed: Result<u64, String> = seed();
-    seed.map_err(|why| tally.fail("the commit names its seeds", &why)).ok()
+    seed.map_err(|why| tally.fail("the run has a first seed", &why)).ok()
 }
 
 fn same_course(context: &Context, seed: u64) -> Result<(), String> {

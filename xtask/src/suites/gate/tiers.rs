@@ -9,9 +9,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use super::test_programs::TestProgram;
+use crate::suites::Context;
 use crate::suites::shell::{listen, output};
 use crate::suites::tally::Tally;
-use crate::suites::{Context, simulation_steps};
 
 /// Programs that run at the same time. Each also runs a test on every core.
 const PROGRAMS_AT_ONCE: usize = 2;
@@ -50,7 +50,6 @@ impl Tier {
         tally: &mut Tally,
         is_wanted: &dyn Fn(&Path) -> bool,
     ) {
-        let Some(seed) = simulation_steps::base_seed(context, tally) else { return };
         let selections = match self.select(context, is_wanted) {
             Ok(selections) => selections,
             Err(why) => return tally.fail(&format!("the tier {} is built", self.name()), &why),
@@ -60,7 +59,7 @@ impl Tier {
         let work = || {
             while let Some(selection) = next() {
                 let started = Instant::now();
-                let result = selection.run(context, seed);
+                let result = selection.run(context);
                 let (count, seconds) = (selection.tests.len(), started.elapsed().as_secs());
                 let name = selection.program.name(context);
                 let name = format!("{}: {count} tests of {name} in {seconds} s", self.name());
@@ -144,12 +143,15 @@ fn optimise(context: &Context, selections: &mut [Selection]) -> Result<(), Strin
 }
 
 impl Selection {
-    fn run(&self, context: &Context, first_seed: u64) -> Result<(), String> {
+    fn run(&self, context: &Context) -> Result<(), String> {
         let mut command = self.program.command(context);
-        // For the fresh seeds. The test harness takes it for a filter that fits no test.
-        command.arg(format!("first={first_seed}"));
         command.args(["--quiet", "--include-ignored", "--exact"]).args(&self.tests);
         let said = listen(&mut command, "")?;
+        // A test that passes may still ask for a change, such as a planted bug's new seed.
+        said.stderr
+            .lines()
+            .filter(|line| line.starts_with("note: record "))
+            .for_each(|it| println!("{it}"));
         let has_passed = said.success && have_all_passed(&said.stdout, self.tests.len());
         if has_passed { Ok(()) } else { Err(said.stdout + &said.stderr) }
     }

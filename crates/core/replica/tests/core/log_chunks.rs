@@ -4,7 +4,6 @@ use crate::cluster::Cluster;
 use clocks::{GroupId, NodeId};
 use keyspace::Keyspace;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use replica::{ReplicaLimits, apply_whole_log};
 use std::sync::Arc;
 use store::{MemEngine, StateMachine, StoreLimits};
@@ -33,11 +32,7 @@ fn written(sizes: &[usize]) -> Cluster {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig {
-        cases: 4,
-        rng_seed: RngSeed::Fixed(1),
-        ..ProptestConfig::default()
-    })]
+    #![proptest_config(ProptestConfig::with_cases(4))]
 
     #[test]
     fn a_replay_applies_every_entry_once(sizes in sizes()) {

@@ -1,5 +1,5 @@
 //! The seeds of the gate: whole clusters under faults.
-//! More run in `cargo xtask deep seeds` and by `quorate sim`.
+//! New ones run in `cargo xtask deep seeds` and by `quorate sim`.
 
 use simulator::{
     Feature, FeatureDraw, Mark, Options, Plan, Profile, ThresholdChoice, run_seed, run_seeds,
@@ -8,10 +8,8 @@ use std::collections::BTreeSet;
 
 const SECOND: u64 = 1_000_000_000;
 
-const FRESH_SEEDS: u64 = 15;
-
-/// As in `quorate sim`, one in so many fresh seeds runs twice.
-const REPEAT_EVERY: u64 = 50;
+/// These run twice.
+const REPEATED_SEEDS: [u64; 2] = [1, 6];
 
 fn with_thresholds() -> Options {
     Options { thresholds: ThresholdChoice::Drawn, ..Options::default() }
@@ -24,6 +22,10 @@ fn run(seeds: std::ops::Range<u64>) {
         assert!(report.simulated_seconds >= 60, "a run of {} s", report.simulated_seconds);
         assert!(report.acknowledged >= 1_000, "only {} acknowledged", report.acknowledged);
         assert!(report.operations >= 100 * report.simulated_seconds, "too few operations");
+        // Nothing but the seed decides: a second run is the same run, event by event.
+        if REPEATED_SEEDS.contains(&report.seed) {
+            assert_eq!(*report, run_seed(report.seed, &with_thresholds()));
+        }
     });
     println!("{totals}");
     assert!(totals.failed.is_empty());
@@ -42,20 +44,14 @@ fn seeds_5_to_9() {
     run(5..10);
 }
 
-/// The gate derives the argument `first=SEED` from the commit, so each commit tries other seeds.
+/// As in `quorate sim`, seeds draw their features from all services.
 #[test]
 #[ignore = "slow"]
-fn fresh_seeds() {
-    let first = std::env::args().find_map(|word| word.strip_prefix("first=").map(str::to_owned));
-    let first = first.map_or(0, |seed| seed.parse().expect("a number"));
+fn seeds_with_all_services() {
     let options = Options { draw: FeatureDraw::All, ..with_thresholds() };
-    for seed in first..first + FRESH_SEEDS {
-        println!("quorate sim --seed {seed}");
+    for seed in 0..4 {
         let report = run_seed(seed, &options);
-        assert!(report.violation.is_none(), "{report}");
-        if seed.is_multiple_of(REPEAT_EVERY) {
-            assert_eq!(report.trace_hash, run_seed(seed, &options).trace_hash, "a second run");
-        }
+        assert!(report.violation.is_none(), "quorate sim --seed {seed}: {report}");
     }
 }
 
@@ -261,17 +257,6 @@ fn a_promotion_is_like_a_loss_of_power() {
         for mark in [seal, Mark::StandbyRestarted, Mark::StandbyPromoted] {
             assert!(report.marks.count(mark) > 0, "{mark:?}: {report}");
         }
-    }
-}
-
-/// Nothing but the seed decides: a second run is the same run, event by event.
-#[test]
-#[ignore = "slow"]
-fn a_seed_repeats_itself() {
-    for seed in [1, 6] {
-        let first = run_seed(seed, &with_thresholds());
-        let second = run_seed(seed, &with_thresholds());
-        assert_eq!(first, second, "seed {seed}");
     }
 }
 

@@ -3,7 +3,6 @@
 use super::near_the_ends::{fill, take_fewer_looks};
 use super::{Answer, Bytes, Call, Program, Server, call};
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use std::collections::BTreeSet;
 
 impl Server {
@@ -271,11 +270,7 @@ fn list_of(items: &[String]) -> String {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig {
-        cases: 1,
-        rng_seed: RngSeed::Fixed(1),
-        ..ProptestConfig::default()
-    })]
+    #![proptest_config(ProptestConfig::with_cases(1))]
 
     #[test]
     #[ignore = "slow"]

@@ -5,7 +5,6 @@ use crate::dates::payload;
 use crate::events_of;
 use crate::server::Server;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use temporal_api::command::v1::SignalExternalWorkflowExecutionCommandAttributes;
 use temporal_api::command::v1::command::Attributes;
 
@@ -29,11 +28,7 @@ fn received(server: &Server) -> Vec<String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig {
-        cases: 3,
-        rng_seed: RngSeed::Fixed(1),
-        ..ProptestConfig::default()
-    })]
+    #![proptest_config(ProptestConfig::with_cases(3))]
 
     #[test]
     fn many_signals_of_one_task_arrive_once_and_in_order(
