@@ -284,26 +284,26 @@ impl Session {
     }
 
     /// Whether the requests since [`Session::begin_history`] would mean the same after a rollback.
-    pub fn is_repeatable(&self) -> bool {
-        self.context.statements.allow_repetition() && !self.has_moved_held_cursor
+    pub fn is_retryable(&self) -> bool {
+        self.context.statements.allow_retry() && !self.has_moved_held_cursor
     }
 
     /// Must come before a transaction that has failed at its commit is repeated, so that the client
     /// can get the same answers.
-    pub fn prepare_repetition(&mut self) {
+    pub fn prepare_retry(&mut self) {
         self.context.sequences.take_back();
         self.context.transaction_id = 0;
         self.context.placeholders = self.placeholders_before.clone();
         self.context.statements.save_unnamed();
-        self.context.begin_repetition();
+        self.context.begin_retry();
     }
 
     /// The transaction has run again, or the client gets an error after all.
-    pub fn end_repetition(&mut self, is_same: bool) {
+    pub fn end_retry(&mut self, is_same: bool) {
         if !is_same {
             self.context.statements.restore_unnamed();
         }
-        self.context.end_repetition(is_same);
+        self.context.end_retry(is_same);
     }
 
     /// The beginning of the statement that ran last, without its literals.
@@ -722,7 +722,7 @@ fn missing(code: crate::SqlState, what: &str, name: &str) -> Fail {
 impl Drop for Session {
     fn drop(&mut self) {
         self.context.end_transaction();
-        self.context.end_repetition(false);
+        self.context.end_retry(false);
         self.context.free_session_locks();
         self.context.tally.counts.rollbacks += u64::from(self.block.is_some());
         self.context.tally.close(&self.context.known_catalog);

@@ -9,7 +9,7 @@ pub(crate) const HISTORY_REQUESTS_MAX: usize = 1_000;
 /// Room for so many requests stays for the next transaction.
 pub(crate) const HISTORY_REQUESTS_KEPT: usize = 32;
 /// How often a transaction is retried.
-pub(crate) const REPETITIONS_MAX: usize = 100;
+pub(crate) const RETRIES_MAX: usize = 100;
 
 /// After so many refusals a request keeps table locks away, in case these are the reason.
 pub(crate) const REFUSALS_UNSHARED: u32 = 4;

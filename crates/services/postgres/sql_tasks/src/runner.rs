@@ -1,6 +1,6 @@
 //! Answers the requests of one client: lets its session work, and gives it what it needs.
 //!
-//! A transaction that fails because another one came first is repeated here, if the client cannot
+//! A transaction that fails because another one came first is retried here, if the client cannot
 //! tell the difference. Futures that few requests need are boxed: each message of a client makes a
 //! request's future, with room for its largest part, and copies it several times. Not here: commits
 //! (`commits`), waits for locks (`waits`), and runs in stale snapshots (`guesses`).
@@ -14,7 +14,7 @@ mod waits;
 
 use crate::client::{Client, Right, Turn};
 use crate::history::{self, Asked, History};
-use crate::limits::{FREED_LOCKS, HISTORY_BYTES_MAX, REPETITIONS_MAX};
+use crate::limits::{FREED_LOCKS, HISTORY_BYTES_MAX, RETRIES_MAX};
 use crate::shared_locks::{SessionLocks, SharedLocks};
 use crate::table_answers::{self, NoSnapshot};
 use clocks::{LogIndex, Monotonic};
@@ -158,17 +158,17 @@ impl SessionRunner {
         let copy = (is_query && self.history.whole().is_some()).then(|| request.clone());
         let Answered { mut session, mut result } = self.run(client, session, request, now).await?;
         let again = copy.or(session.take_answered());
-        let mut repetitions = 0;
+        let mut retries = 0;
         while let (Err(error), Some(request)) = (&result, &again)
             && error.code == state::SERIALIZATION_FAILURE
-            && repetitions < REPETITIONS_MAX
+            && retries < RETRIES_MAX
             && !self.running.is_sent
             && self.history.whole().is_some()
-            && session.is_repeatable()
+            && session.is_retryable()
             // A block that waits for its ROLLBACK is the client's to end.
             && session.transaction_status() == TransactionStatus::Idle
         {
-            repetitions += 1;
+            retries += 1;
             client.discard_answer();
             let (after, is_same) = Box::pin(self.replay_history(client, session)).await?;
             session = after;
@@ -178,12 +178,12 @@ impl SessionRunner {
             let retried = Box::pin(self.run(client, session, request.clone(), now));
             Answered { session, result } = retried.await?;
         }
-        if repetitions > 0 {
-            session.end_repetition(result.is_ok());
+        if retries > 0 {
+            session.end_retry(result.is_ok());
             session.take_answered();
         }
         self.end_commits();
-        let is_repeatable = match &result {
+        let is_retryable = match &result {
             Ok(()) => true,
             // The client may go on from a savepoint. What was cancelled might never end.
             Err(error) => {
@@ -195,7 +195,7 @@ impl SessionRunner {
         match again {
             // No later request belongs to its transaction, so its answer needs no hash.
             _ if ends_implicit && is_idle && !session.awaits_sync() => self.history.clear(),
-            Some(request) if is_repeatable => {
+            Some(request) if is_retryable => {
                 let error = result.as_ref().err().map(Box::as_ref);
                 self.history.note(request, now, || client.hash_answer(error));
             }
@@ -250,7 +250,7 @@ impl SessionRunner {
             return Ok((session, false));
         };
         self.is_retrying = true;
-        session.prepare_repetition();
+        session.prepare_retry();
         let mut is_same = true;
         for Asked { request, now, answer } in asked {
             let retried = self.run(client, session, request, now).await?;

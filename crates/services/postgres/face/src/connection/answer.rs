@@ -1,7 +1,7 @@
 //! Answers one request of a client, in the messages of the protocol.
 //!
 //! An answer waits in the output until it is whole or long, so that a retried transaction can
-//! replace it. Not here: what the session needs meanwhile, and the repetition (`sql_tasks`).
+//! replace it. Not here: what the session needs meanwhile, and the retry (`sql_tasks`).
 
 use super::turns::Pool;
 use super::{Connection, Ended};

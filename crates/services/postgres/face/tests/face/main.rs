@@ -9,7 +9,7 @@ mod messages;
 mod neighbours;
 mod notifications;
 mod outbox;
-mod repetitions;
+mod retries;
 mod roles;
 mod sessions;
 mod shards;

@@ -202,7 +202,7 @@ impl Context {
         let has_advisory =
             state.held.keys().next().is_some_and(|key| sql_transactions::is_advisory(key));
         if has_advisory || (is_explicit && state.dependencies.lacks_locks && self.may_recheck()) {
-            self.statements.forbid_repetition();
+            self.statements.forbid_retry();
         }
     }
 

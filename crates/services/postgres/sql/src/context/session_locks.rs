@@ -74,7 +74,7 @@ impl Context {
 
     /// As above. The client has been told of the locks, so they stay if the transaction cannot be
     /// retried.
-    pub(crate) fn begin_repetition(&mut self) {
+    pub(crate) fn begin_retry(&mut self) {
         let held = self.session_locks.held.clone();
         self.session_locks.told.get_or_insert(held);
         self.replay_session_locks();
@@ -85,7 +85,7 @@ impl Context {
         self.session_locks.told.is_some()
     }
 
-    pub(crate) fn end_repetition(&mut self, is_same: bool) {
+    pub(crate) fn end_retry(&mut self, is_same: bool) {
         let told = self.session_locks.told.take();
         if let Some(told) = told.filter(|_| !is_same) {
             let held = std::mem::replace(&mut self.session_locks.held, told);
@@ -170,7 +170,7 @@ impl Context {
         };
         held.remove(place);
         if !self.session_locks.counts(key) {
-            self.statements.forbid_repetition();
+            self.statements.forbid_retry();
         }
         match self.may_be_undone() {
             true => self.session_locks.kept.push(key.clone()),
@@ -182,7 +182,7 @@ impl Context {
     /// As a statement does it, whose run may still be undone.
     pub(crate) fn unlock_all_advisory(&mut self) {
         if !self.session_locks.held.is_empty() {
-            self.statements.forbid_repetition();
+            self.statements.forbid_retry();
         }
         if !self.may_be_undone() {
             return self.free_session_locks();

@@ -159,7 +159,7 @@ impl Session {
         let commit = self.context.temporary_rows.take_from(commit);
         if commit.writes.is_empty() && !has_bulk {
             // The host does not learn that temporary tables were changed.
-            self.context.statements.forbid_repetition();
+            self.context.statements.forbid_retry();
             self.context.keep_catalog();
             return None;
         }

@@ -43,7 +43,7 @@ struct HistoryUse {
     number: u64,
     has_parsed_unnamed: bool,
     is_unrepeatable: bool,
-    /// The unnamed statement that the client knows, while a repetition parses earlier ones.
+    /// The unnamed statement that the client knows, while a retry parses earlier ones.
     unnamed: Option<Box<NamedStatement>>,
 }
 
@@ -99,11 +99,11 @@ impl NamedStatements {
         self.history = HistoryUse { number: self.history.number + 1, ..HistoryUse::default() };
     }
 
-    pub(crate) fn forbid_repetition(&mut self) {
+    pub(crate) fn forbid_retry(&mut self) {
         self.history.is_unrepeatable = true;
     }
 
-    pub(crate) fn allow_repetition(&self) -> bool {
+    pub(crate) fn allow_retry(&self) -> bool {
         !self.history.is_unrepeatable
     }
 
@@ -111,7 +111,7 @@ impl NamedStatements {
         self.history.unnamed = self.by_name.get("").cloned().map(Box::new);
     }
 
-    /// For a repetition that has stopped before the history's end.
+    /// For a retry that has stopped before the history's end.
     pub(crate) fn restore_unnamed(&mut self) {
         self.close("");
         if let Some(saved) = self.history.unnamed.take() {

@@ -630,9 +630,9 @@ impl Client {
 
     /// Runs the statements of a refused transaction again, as a host does. Returns the last answer.
     pub(crate) fn repeat(&mut self, query: &str) -> String {
-        self.session.prepare_repetition();
+        self.session.prepare_retry();
         let answer = self.query(query, "");
-        self.session.end_repetition(true);
+        self.session.end_retry(true);
         answer
     }
 

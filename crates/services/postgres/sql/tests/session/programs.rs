@@ -1,4 +1,4 @@
-//! Functions, triggers and blocks of users: waits, repetition, rights and limits.
+//! Functions, triggers and blocks of users: waits, retry, rights and limits.
 
 use crate::memory_host::{Client, MemoryHost};
 

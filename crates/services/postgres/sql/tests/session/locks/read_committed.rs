@@ -101,7 +101,7 @@ fn is_refused_without_locks(own: &str, others: &str) {
     host.lose_locks();
     works(&mut second, others);
     assert!(first.query("commit", "").contains("40001"), "{own}; {others}");
-    assert!(first.session.is_repeatable());
+    assert!(first.session.is_retryable());
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn a_copy_commits_after_its_trigger_has_waited() {
 
 #[test]
 fn nothing_is_replayed_after_an_advisory_lock_has_ended_or_a_temporary_table_has_changed() {
-    for (before, is_repeatable) in [
+    for (before, is_retryable) in [
         ("select pg_advisory_lock(1)", true),
         ("select pg_advisory_xact_lock(1)", false),
         ("select pg_advisory_lock(1), pg_advisory_unlock(1)", false),
@@ -185,7 +185,7 @@ fn nothing_is_replayed_after_an_advisory_lock_has_ended_or_a_temporary_table_has
         works(&mut first, "insert into log select n from jobs");
         works(&mut second, TOUCH);
         fails(&first.query("commit", ""), "40001");
-        assert_eq!(first.session.is_repeatable(), is_repeatable, "{before}");
+        assert_eq!(first.session.is_retryable(), is_retryable, "{before}");
     }
 }
 

@@ -37,7 +37,7 @@ fn what_outlives_a_rollback_is_not_retried_with_another_meaning() {
     client.query("insert into t values (1), (2), (3)");
     names_of_messages(client, other);
     names_of_sql(client, other);
-    a_failed_repetition_keeps_the_last_unnamed_statement(client, other);
+    a_failed_retry_keeps_the_last_unnamed_statement(client, other);
 
     client.query("declare held cursor with hold for select generate_series(1, 9)");
     client.query(&format!("{BEGIN}; move 1 in held; {DEBIT}"));
@@ -75,7 +75,7 @@ fn names_of_sql(client: &mut Client, other: &mut Client) {
     assert_eq!(commit_after_conflict(client, other), ABORTED);
 }
 
-fn a_failed_repetition_keeps_the_last_unnamed_statement(client: &mut Client, other: &mut Client) {
+fn a_failed_retry_keeps_the_last_unnamed_statement(client: &mut Client, other: &mut Client) {
     let read = unnamed("select money from t where id = 3");
     succeed(client, &[unnamed(BEGIN), read, unnamed(CREDIT)]);
     other.query("update t set money = 7 where id = 3");
