@@ -136,6 +136,7 @@ impl Context {
         }
         directory.save(self.transaction()?)?;
         self.transaction.catalog_is_changed = true;
+        self.transaction.changes_shared_catalog = true;
         self.reload_roles(true)
     }
 

@@ -116,6 +116,12 @@ impl TemporaryRows {
         self.sequences.insert(oid, state);
     }
 
+    /// The writes of descriptors and their root that wait for the commit.
+    pub(crate) fn pending_descriptors(&self) -> Vec<Write> {
+        let is_descriptor = |write: &&Write| storage_of(&write.key) == Some(DESCRIPTORS);
+        self.pending.iter().filter(is_descriptor).cloned().collect()
+    }
+
     pub(crate) fn forget_pending(&mut self) {
         self.pending.clear();
     }

@@ -129,6 +129,7 @@ impl Context {
         self.transaction.catalog_is_changed = true;
         self.note_own_change(&before, &after)?;
         catalog::save(self.transaction()?, &before, &mut after)?;
+        self.transaction.changes_shared_catalog |= self.writes_root();
         self.note_drops(&before, &after);
         self.known_catalog = Arc::new(after);
         crate::ddl::follow_type_changes(self, &before)?;

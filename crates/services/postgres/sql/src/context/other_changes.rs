@@ -50,7 +50,7 @@ impl Context {
         Ok(())
     }
 
-    fn writes_root(&self) -> bool {
+    pub(super) fn writes_root(&self) -> bool {
         let root = root_key(self.known_catalog.database);
         self.transaction.rows.as_ref().is_some_and(|transaction| transaction.writes(&root))
     }

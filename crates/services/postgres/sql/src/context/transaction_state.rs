@@ -33,6 +33,8 @@ pub(crate) struct TransactionState {
     pub(super) catalog_is_current: bool,
     /// It has changed the catalog, and is not committed.
     pub(crate) catalog_is_changed: bool,
+    /// Not all of these changes are of temporary objects.
+    pub(crate) changes_shared_catalog: bool,
     pub(super) base: Option<Base>,
     /// It creates, renames or drops a database.
     pub(crate) changes_databases: bool,

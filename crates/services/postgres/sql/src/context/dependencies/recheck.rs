@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use sql_rows::limits::FIXED_STORAGES;
-use sql_rows::{Commit, Intent, Read, Span, StagedKey, Timestamp};
+use sql_rows::{Commit, Intent, Read, Span, StagedKey, Timestamp, Write};
 use sql_transactions::{Bulk, Check, KeyStream, ReadMark, compact_reads};
 
 use super::{CommitDependencies, References};
@@ -86,7 +86,7 @@ pub(super) fn reads_of(references: &[References], rechecks: &[Recheck]) -> Vec<R
 impl Context {
     pub(crate) fn may_recheck(&self) -> bool {
         self.transaction.isolation == Isolation::ReadCommitted
-            && !self.transaction.catalog_is_changed
+            && !self.transaction.changes_shared_catalog
             && self.locks.are_delegated()
     }
 
@@ -202,9 +202,17 @@ impl Context {
         if kept.refusals > kept.resends() || planted(Bug::CommitNotRechecked) {
             return Ok(false);
         }
+        let temporary_descriptors = self.temporary_rows.pending_descriptors();
         let transaction = self.transaction()?;
         transaction.roll_back_to(Default::default());
         transaction.forget_reads_since(Default::default());
+        // The catalog that is read next has to keep its new temporary tables for ON COMMIT.
+        for Write { key, value } in temporary_descriptors {
+            match value {
+                Some(value) => transaction.put(key, value),
+                None => transaction.delete(key),
+            }
+        }
         let Some(reads) = self.renew_descriptors(kept)? else { return Ok(false) };
         // Without a range, the cause was no change: a commit over several groups was aborted.
         let is_same = reads == kept.commit.reads && kept.rechecks.is_empty();

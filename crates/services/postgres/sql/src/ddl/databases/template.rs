@@ -82,6 +82,7 @@ pub(super) fn create(
     }
     let copied_at = context.transaction()?.timestamp();
     context.transaction.catalog_is_changed = true;
+    context.transaction.changes_shared_catalog = true;
     context.transaction.database_copy = Some(Box::new(DatabaseCopy {
         oid,
         name: name.to_owned(),

@@ -67,6 +67,26 @@ fn privileges_and_comments_may_change() {
 }
 
 #[test]
+fn a_temporary_table_is_no_schema_change() {
+    for on_commit in ["preserve rows", "delete rows", "drop"] {
+        let create = format!("create temp table own (n int primary key) on commit {on_commit}");
+        for [mut first, mut second] in clusters(JOBS) {
+            works(&mut first, &format!("begin; {create}; insert into own values (7); {DELETE}"));
+            works(&mut second, "insert into notes values (9, 2); create table other ()");
+            assert_eq!(first.query("commit", ""), "COMMIT\n", "{on_commit}");
+            run(&mut second, "select min(id) from jobs", "min\n2");
+            let left = "select count(*) from own";
+            match on_commit {
+                "drop" => fails(&first.query(left, ""), "42P01"),
+                "delete rows" => run(&mut first, left, "count\n0"),
+                _ => run(&mut first, left, "count\n1"),
+            }
+        }
+        is_refused_without_locks(&format!("{create}; {DELETE}"), "insert into notes values (9, 1)");
+    }
+}
+
+#[test]
 fn a_staged_commit_is_checked_again() {
     let _shrunk = ShrunkThresholds::new(&[(Threshold::StagedKeys, 1)].into());
     both_commit(DELETE, "delete from jobs where id = 2");
