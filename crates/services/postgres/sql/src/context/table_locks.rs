@@ -38,6 +38,10 @@ use crate::step::Need;
 /// Ends the JSON of a descriptor that the holder of its table's lock has written, from feature
 /// level 7. A GRANT that changes nothing writes the same JSON without it.
 pub(super) const HOLDER_MARK: &[u8] = b" ";
+/// The mark of a holder that has kept away only writers. It ends with [`HOLDER_MARK`].
+pub(super) const SHARE_HOLDER_MARK: &[u8] = b"\t ";
+/// Below this level, a node would leave that mark in place when it holds a stronger lock.
+const SHARE_HOLDER_LEVEL: u32 = 8;
 
 /// What a lock keeps away. Each mode includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -299,10 +303,8 @@ impl Context {
             if mode >= TableMode::Share
                 && let Some(descriptor) = transaction.get(&key, Check::Never)?
             {
-                let marks = transaction.feature_level() >= ROW_SETS_LEVEL;
-                let mark =
-                    if marks && !descriptor.ends_with(HOLDER_MARK) { HOLDER_MARK } else { b"" };
-                transaction.put(key.clone(), [&descriptor, mark].concat().into());
+                let marked = with_holder_mark(descriptor, mode, transaction.feature_level());
+                transaction.put(key.clone(), marked);
             }
             if rows.as_ref().is_some_and(|rows| rows.start == sequence_key(number)) {
                 void_counter(transaction, number)?;
@@ -378,6 +380,11 @@ impl Context {
             || !self.transaction.table_locks.is_snapshot_used
     }
 
+    /// Whether a statement of the transaction has had this table as its target.
+    pub(super) fn is_writer_of(&self, table: u32) -> bool {
+        self.transaction.held.contains_key(&self.users_lock(table, TableUse::Write))
+    }
+
     /// Whether the transaction has locked a table, or reserved rows of one.
     pub(crate) fn holds_tables(&self) -> bool {
         !self.transaction.table_locks.is_empty()
@@ -406,6 +413,18 @@ impl Context {
             TableUse::Refer => LockName::Referrers(self.cluster_number(table)).key(),
         }
     }
+}
+
+/// The descriptor as the holder of its table's lock writes it.
+fn with_holder_mark(descriptor: Bytes, mode: TableMode, level: u32) -> Bytes {
+    let is_share = mode == TableMode::Share;
+    // The mark of an earlier holder may be the stronger one.
+    if level < ROW_SETS_LEVEL || (is_share && descriptor.ends_with(HOLDER_MARK)) {
+        return descriptor;
+    }
+    let mark =
+        if is_share && level >= SHARE_HOLDER_LEVEL { SHARE_HOLDER_MARK } else { HOLDER_MARK };
+    [descriptor.trim_ascii_end(), mark].concat().into()
 }
 
 /// Each table as it came first, with its strongest mode.

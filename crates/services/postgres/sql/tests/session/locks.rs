@@ -15,7 +15,7 @@ use crate::memory_host::{Client, MemoryHost};
 /// Clients of one node that gives its locks by itself, and clients of nodes that ask the leader.
 fn clusters<const N: usize>(schema: &str) -> [[Client; N]; 2] {
     let mut host = MemoryHost::with_delegated_locks();
-    host.set_feature_level(7);
+    host.set_feature_level(8);
     host.connect().measure(schema);
     [std::array::from_fn(|_| host.connect()), nodes(schema).1]
 }
@@ -23,7 +23,7 @@ fn clusters<const N: usize>(schema: &str) -> [[Client; N]; 2] {
 /// Each client has a node of its own. The first and each second one guess their locks.
 fn nodes<const N: usize>(schema: &str) -> (MemoryHost, [Client; N]) {
     let mut host = MemoryHost::with_leader_for_writes();
-    host.set_feature_level(7);
+    host.set_feature_level(8);
     host.connect().measure(schema);
     let clients = std::array::from_fn(|place| {
         host = host.another_node();

@@ -18,8 +18,8 @@ use sql_transactions::{Bulk, Check, KeyStream, ReadMark, compact_reads};
 
 use super::{CommitDependencies, References};
 use crate::catalog::temporary;
-use crate::catalog::{Relation, Routine, descriptor_key};
-use crate::context::table_locks::HOLDER_MARK;
+use crate::catalog::{Index, Relation, Routine, descriptor_key};
+use crate::context::table_locks::{HOLDER_MARK, SHARE_HOLDER_MARK};
 use crate::context::{Context, Isolation};
 use crate::outcome::Result;
 use crate::step::Need;
@@ -64,6 +64,16 @@ impl KeptCommit {
             Ok(StagedKey { key: write.key, since: None, intent })
         });
         Box::new(staged.into_iter().flatten().chain(rest))
+    }
+
+    fn writes_rows_of(&self, table: &Relation) -> Result<bool> {
+        for staged in self.keys() {
+            let StagedKey { key, intent, .. } = staged?;
+            if key.starts_with(&table.storage.to_be_bytes()) && !matches!(intent, Intent::Read) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn has_final_range(&self) -> bool {
@@ -232,9 +242,10 @@ impl Context {
         Ok(true)
     }
 
-    /// The final reads, as of now where only privileges or comments have changed. `None` if another
-    /// of its single keys has. The holder of a table lock writes the descriptor unchanged, to
-    /// refuse writers that have lost their locks.
+    /// The final reads, as of now where only privileges or comments have changed, or where a table
+    /// that it has only read has new indexes. `None` if another of its single keys has changed. The
+    /// holder of a table lock writes the descriptor unchanged, to refuse writers that have lost
+    /// their locks.
     fn renew_descriptors(&mut self, kept: &KeptCommit) -> Result<Option<Vec<Read>>> {
         let (catalog, mut reads) = (self.catalog()?, kept.commit.reads.clone());
         for Read { span, since } in reads.iter_mut().filter(|read| read.span.is_key()) {
@@ -258,7 +269,13 @@ impl Context {
                         true => stored.ends_with(HOLDER_MARK),
                         false => known.iter().all(|old| json(old) == json(now)),
                     };
-                    !is_of_holder && known.iter().all(|old| bare(old) == bare(now))
+                    let admits_readers = !is_of_holder || stored.ends_with(SHARE_HOLDER_MARK);
+                    (!is_of_holder && known.iter().all(|old| bare(old) == bare(now)))
+                        || (has_marks
+                            && admits_readers
+                            && known.iter().all(|old| reads_alike(old, now))
+                            && !self.is_writer_of(now.oid)
+                            && !kept.writes_rows_of(now)?)
                 }
                 None => called.peek().is_some() && called.all(is_unchanged),
             };
@@ -335,6 +352,19 @@ fn bare(table: &Relation) -> Option<Vec<u8>> {
     table.constraints.iter_mut().for_each(|constraint| constraint.comment = None);
     table.triggers.iter_mut().for_each(|trigger| trigger.comment = None);
     json(&table)
+}
+
+/// Whether two forms of a table differ only in indexes that a reader of the old one has not used.
+fn reads_alike(old: &Relation, now: &Relation) -> bool {
+    let is_usable =
+        |index: &Index| old.stored_indexes().any(|it| it.oid == index.oid && !it.building);
+    let as_read = |table: &Relation| {
+        let mut table = table.clone();
+        table.indexes.retain(is_usable);
+        table.collated_copies.retain(is_usable);
+        bare(&table)
+    };
+    as_read(old) == as_read(now)
 }
 
 /// Whether two forms of a function differ at most in their grants and comments.

@@ -87,6 +87,39 @@ fn a_temporary_table_is_no_schema_change() {
 }
 
 #[test]
+fn a_table_that_was_only_read_may_get_an_index() {
+    for own in
+        ["insert into notes values (9, 1)", "insert into notes select 9, null, max(n) from jobs"]
+    {
+        both_commit(own, "create index on jobs (n)");
+        for [mut first, mut second] in clusters(JOBS) {
+            works(&mut first, &format!("begin; {own}"));
+            let built = second.query("create index concurrently on jobs (n)", "");
+            assert_eq!(first.query("commit", ""), "COMMIT\n", "{own}");
+            is_done(&if built == "waits\n" { second.resume() } else { built }, "the build");
+        }
+    }
+}
+
+#[test]
+fn other_changes_of_indexes_refuse_a_commit_that_has_lost_its_locks() {
+    let refer = "insert into notes values (9, 1)";
+    for (own, others) in [
+        (TOUCH, "create index on jobs (n)"),
+        (DELETE, "create index on notes (n)"),
+        (
+            "update jobs set n = 1 where false; insert into log values (1)",
+            "create index on jobs (n)",
+        ),
+        (refer, "begin; lock table jobs; create index on jobs (n); commit"),
+        (refer, "create index on jobs (n); alter table jobs drop n"),
+        (refer, "reindex table jobs"),
+    ] {
+        is_refused_without_locks(own, others);
+    }
+}
+
+#[test]
 fn a_staged_commit_is_checked_again() {
     let _shrunk = ShrunkThresholds::new(&[(Threshold::StagedKeys, 1)].into());
     both_commit(DELETE, "delete from jobs where id = 2");
