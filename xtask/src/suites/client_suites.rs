@@ -127,7 +127,9 @@ pub(crate) fn python_environment_in(
         output(Command::new("python3").args(["-m", "venv", "--clear"]).arg(directory))?;
     }
     let mut install = Command::new(&python);
-    output(install.args(["-m", "pip", "install", "--quiet", "--requirement"]).arg(requirements))?;
+    // Python compiles a module when it is first imported, and most never are.
+    install.args(["-m", "pip", "install", "--quiet", "--no-compile", "--requirement"]);
+    output(install.arg(requirements))?;
     Ok(python)
 }
 

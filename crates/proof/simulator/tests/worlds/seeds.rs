@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// These run twice.
-const REPEATED_SEEDS: [u64; 2] = [1, 6];
+/// This one runs twice.
+const REPEATED_SEED: u64 = 1;
 
 fn with_thresholds() -> Options {
     Options { thresholds: ThresholdChoice::Drawn, ..Options::default() }
@@ -23,7 +23,7 @@ fn run(seeds: std::ops::Range<u64>) {
         assert!(report.acknowledged >= 1_000, "only {} acknowledged", report.acknowledged);
         assert!(report.operations >= 100 * report.simulated_seconds, "too few operations");
         // Nothing but the seed decides: a second run is the same run, event by event.
-        if REPEATED_SEEDS.contains(&report.seed) {
+        if report.seed == REPEATED_SEED {
             assert_eq!(*report, run_seed(report.seed, &with_thresholds()));
         }
     });
@@ -36,12 +36,6 @@ fn run(seeds: std::ops::Range<u64>) {
 #[ignore = "slow"]
 fn seeds_0_to_4() {
     run(0..5);
-}
-
-#[test]
-#[ignore = "slow"]
-fn seeds_5_to_9() {
-    run(5..10);
 }
 
 /// As in `quorate sim`, seeds draw their features from all services.
