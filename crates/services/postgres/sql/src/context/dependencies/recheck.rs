@@ -20,7 +20,7 @@ use super::{CommitDependencies, References};
 use crate::catalog::temporary;
 use crate::catalog::{Index, Relation, Routine, descriptor_key};
 use crate::context::table_locks::{HOLDER_MARK, SHARE_HOLDER_MARK};
-use crate::context::{Context, Isolation};
+use crate::context::{Context, Isolation, TableMode};
 use crate::outcome::Result;
 use crate::step::Need;
 
@@ -64,6 +64,16 @@ impl KeptCommit {
             Ok(StagedKey { key: write.key, since: None, intent })
         });
         Box::new(staged.into_iter().flatten().chain(rest))
+    }
+
+    /// The holder of a table lock writes the descriptor with its mark. It must write the newest
+    /// one, or it would undo a GRANT or REVOKE. Returns false if that write is staged.
+    fn renew_held_descriptor(&mut self, key: &Bytes, stored: &[u8]) -> bool {
+        let write = self.commit.writes.iter_mut().find(|write| write.key == key);
+        let Some(written) = write.and_then(|write| write.value.as_mut()) else { return false };
+        let mark = &written[written.trim_ascii_end().len()..];
+        *written = [stored.trim_ascii_end(), mark].concat().into();
+        true
     }
 
     fn writes_rows_of(&self, table: &Relation) -> Result<bool> {
@@ -246,7 +256,7 @@ impl Context {
     /// that it has only read has new indexes. `None` if another of its single keys has changed. The
     /// holder of a table lock writes the descriptor unchanged, to refuse writers that have lost
     /// their locks.
-    fn renew_descriptors(&mut self, kept: &KeptCommit) -> Result<Option<Vec<Read>>> {
+    fn renew_descriptors(&mut self, kept: &mut KeptCommit) -> Result<Option<Vec<Read>>> {
         let (catalog, mut reads) = (self.catalog()?, kept.commit.reads.clone());
         for Read { span, since } in reads.iter_mut().filter(|read| read.span.is_key()) {
             self.charge(1)?;
@@ -275,11 +285,13 @@ impl Context {
                             && admits_readers
                             && known.iter().all(|old| reads_alike(old, now))
                             && !self.is_writer_of(now.oid)
+                            && !self.holds_table(now.oid, TableMode::Share)
                             && !kept.writes_rows_of(now)?)
                 }
                 None => called.peek().is_some() && called.all(is_unchanged),
             };
-            if !passes {
+            let is_held = now.is_some_and(|now| self.holds_table(now.oid, TableMode::Share));
+            if !passes || (is_held && !kept.renew_held_descriptor(&span.start, &stored)) {
                 return Ok(None);
             }
             *since = self.seen();

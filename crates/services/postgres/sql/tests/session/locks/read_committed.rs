@@ -120,6 +120,32 @@ fn other_changes_of_indexes_refuse_a_commit_that_has_lost_its_locks() {
 }
 
 #[test]
+fn the_holder_of_a_table_lock_undoes_no_change_that_comes_before_its_commit() {
+    let is_granted = "select has_table_privilege('public', 'jobs', 'select') as kept";
+    let has_index = "select to_regclass('jobs_n_idx') is not null as kept";
+    for (change, is_kept, loses_locks) in [
+        ("grant select on jobs to public", is_granted, false),
+        ("create index on jobs (n)", has_index, true),
+    ] {
+        let (host, [mut first, mut second, mut third]) = nodes(JOBS);
+        works(
+            &mut first,
+            "begin; lock table jobs in share mode; insert into log select n from jobs",
+        );
+        if loses_locks {
+            host.lose_locks();
+        }
+        first.competitor = Some(Box::new(move || works(&mut second, change)));
+        let answer = first.query("commit", "");
+        assert!(
+            answer.contains(if loses_locks { "40001" } else { "COMMIT" }),
+            "{change}: {answer}"
+        );
+        run(&mut third, is_kept, "kept\nt");
+    }
+}
+
+#[test]
 fn a_staged_commit_is_checked_again() {
     let _shrunk = ShrunkThresholds::new(&[(Threshold::StagedKeys, 1)].into());
     both_commit(DELETE, "delete from jobs where id = 2");
