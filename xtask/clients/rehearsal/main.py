@@ -23,7 +23,7 @@ Stage = Callable[[Production], None]
 
 
 def due_stages() -> tuple[Stage, ...]:
-    """A finished rehearsal restarts."""
+    """After a finished rehearsal, all stages are due again."""
     passed = sum(stage["passed"] for stage in recorded("stages")) % len(STAGES)
     if not passed:
         if remembered("share"):

@@ -184,7 +184,7 @@ pub enum Need {
     /// [`provide_sequences`](crate::Session::provide_sequences). If the host sends none of the
     /// requests, the session uses the sequences' rows.
     Sequences(Vec<SequenceRequest>),
-    /// End what the last snapshot's rows depend on: the snapshot knows what that is.
+    /// Resolve what has blocked the last read. The snapshot has recorded it.
     Settle,
     /// Move rows, and call [`provide_moved`](crate::Session::provide_moved).
     Move(Box<ShardMove>),

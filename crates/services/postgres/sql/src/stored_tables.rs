@@ -34,7 +34,7 @@ const ROW_BYTES_MAX: usize = 32 << 20;
 /// Why tables cannot be read.
 #[derive(Clone, Debug)]
 pub enum Unread {
-    /// End what the snapshot has met, and read again.
+    /// Resolve what has blocked the read, and read again.
     Unsettled,
     Failed(Box<Error>),
 }

@@ -92,7 +92,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
         let mut lines: BTreeMap<Line, Vec<Chore>> = BTreeMap::new();
         for (trace, chore) in found {
             let sightings_max = match chore {
-                // Its mover may only be slow, and another one would restart.
+                // Its mover may only be slow, and another one would start over.
                 Chore::Move(..) => MOVE_SIGHTINGS,
                 Chore::Discard(..) => COPY_SIGHTINGS,
                 _ => 2,

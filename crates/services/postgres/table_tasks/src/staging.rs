@@ -53,7 +53,7 @@ pub enum Unstaged {
 /// Why an attempt to stage has ended.
 enum Setback {
     Unstaged(Unstaged),
-    /// Restart after this.
+    /// Wait for this, then try again.
     Wait(WaitReason),
     /// Rows have moved, or others took the transaction for dead.
     Again,

@@ -37,7 +37,7 @@ pub(super) struct ExtraFlusher {
 impl ExtraFlusher {
     pub(super) fn start(shared: &Arc<Shared>) -> Result<ExtraFlusher, EngineError> {
         let (sealed, calls) = sync_channel(1);
-        let thread = shared.spawn("engine-flush-2", move |shared| {
+        let thread = shared.spawn("engine-pressure", move |shared| {
             if let Err(error) = calls.iter().try_for_each(|()| shared.flush_beside_merge()) {
                 shared.fail(error);
             }

@@ -4,7 +4,7 @@
 //! The recipe of etcd's Lock and Election services over plain commands: the contender whose key was
 //! created first holds the lock, and this key's create revision is the fence. Now and then a holder
 //! stands still for longer than its lease and goes on as if nothing had happened. One that does not
-//! know whether a write was applied restarts. Not here: judging (`checkers::fencing`).
+//! know whether a write was applied starts over. Not here: judging (`checkers::fencing`).
 
 use crate::client::{Client, Request, Response, Span};
 use crate::cluster::judges::Judges;

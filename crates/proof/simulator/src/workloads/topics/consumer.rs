@@ -1,5 +1,5 @@
 //! Consumers of one partition without a group: each reads committed records in order, and now and
-//! then restarts or has old records deleted.
+//! then starts over or has old records deleted.
 
 use crate::client::{Action, Client, Request, Response, Span};
 use crate::cluster::judges::Judges;
@@ -11,7 +11,7 @@ use crate::workloads::topics::{TopicJudge, log_violation};
 use determinism::{Chance, Instant, MILLISECOND, Rng};
 use topics::Command;
 
-/// How often a consumer restarts, with another partition.
+/// How often a consumer starts over, with another partition.
 const RESTART: Chance = Chance::percent(3);
 /// How often old records are deleted.
 const TRIM: Chance = Chance::percent(1);
@@ -25,7 +25,7 @@ pub(crate) struct Consumer {
     metadata: TopicMetadata,
     /// Which partition, of all.
     partition: u64,
-    /// Consumers that restart have another session.
+    /// Consumers that start over have another session.
     sessions: u64,
     position: u64,
 }

@@ -15,7 +15,7 @@ use table_tasks::limits::SNAPSHOT_LIFE;
 /// What a connection waits for besides its client.
 pub(super) struct Alarms {
     others: RareEvent<Alarm>,
-    /// When the snapshot of an open transaction releases its engine snapshots. It may have been set
+    /// When an open transaction releases its engine snapshots. It may have been set
     /// for an earlier snapshot, and then comes early.
     rest: Option<RareEvent<()>>,
 }

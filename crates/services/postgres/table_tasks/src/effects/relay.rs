@@ -20,7 +20,7 @@ use tasks::join::{UnderWay, first_of};
 use tasks::{Host, SharedHost};
 use workflows::sql_starts::{Round, Started};
 
-/// Why a relay restarts.
+/// Why a relay starts over.
 #[derive(Debug)]
 pub(crate) struct Interrupted(pub(crate) String);
 

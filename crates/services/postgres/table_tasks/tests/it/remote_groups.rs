@@ -75,7 +75,7 @@ fn a_read_goes_on_at_another_member_when_the_first_one_is_lost() {
     let (mut cluster, rows, client) = without_copies(1);
     let snapshot = cluster.run(client.snapshot());
     cluster.lose_copies(true);
-    // No snapshot reads from one engine snapshot for long.
+    // No reader keeps one engine snapshot for long.
     cluster.pass(2 * SECOND);
     assert_eq!(snapshot.0.get(&rows[1]), Err(Unready::Unsettled));
     assert_eq!(*snapshot.1.lock().expect("no test panics"), Some(WaitReason::OutOfReach));
