@@ -19,7 +19,7 @@ impl Context {
             let has_temporary =
                 self.transaction.catalog_is_changed || !self.temporary_rows.is_empty();
             self.transaction()?;
-            let transaction = self.transaction.rows.as_mut().expect("it has a view");
+            let transaction = self.transaction.rows.as_mut().expect("it has a snapshot");
             let (known, cache) = (&self.known_catalog, &mut self.catalog_cache);
             let mut known_root = self.known_root;
             let root = known_root.read(transaction, known.database)?;

@@ -2,7 +2,7 @@
 //!
 //! The holder depends on what the excluded transactions write, and writes what they depend on:
 //!
-//! | Lock              | Depends on                     | Writes as it is         |
+//! | Lock              | Depends on                    | Writes as it is         |
 //! |-------------------|-------------------------------|-------------------------|
 //! | FOR KEY SHARE     | the row's keys                |                         |
 //! | FOR SHARE         | the row                       |                         |
