@@ -26,11 +26,11 @@ mod with_bugs;
 mod without_bugs;
 
 #[cfg(feature = "thresholds")]
-pub use threshold::{Crossings, ShrunkThresholds, Threshold, Thresholds};
+pub use threshold::{Crossings, ShrunkThresholds, ThreadThresholds, Threshold, Thresholds};
 #[cfg(all(feature = "planted", any(debug_assertions, not(feature = "server"))))]
-pub use with_bugs::{COMPILED_IN, Planting, asserts, plant, plant_in_process, planted};
+pub use with_bugs::{COMPILED_IN, Planting, asserts, plant, plant_in_process, planted, planting};
 #[cfg(not(all(feature = "planted", any(debug_assertions, not(feature = "server")))))]
-pub use without_bugs::{COMPILED_IN, Planting, plant, plant_in_process, planted};
+pub use without_bugs::{COMPILED_IN, Planting, plant, plant_in_process, planted, planting};
 
 /// A mistake that the core avoids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -231,6 +231,22 @@ impl Threshold {
     }
 }
 
+/// The shrunk thresholds of a thread and their crossings, for another one that works in its place.
+pub struct ThreadThresholds(Box<Table>);
+
+impl ThreadThresholds {
+    /// Those of the calling thread.
+    #[must_use]
+    pub fn current() -> ThreadThresholds {
+        ThreadThresholds(Box::new(SHRUNK.with_borrow(|table| *table)))
+    }
+
+    /// They replace those of the calling thread.
+    pub fn adopt(self) {
+        SHRUNK.set(*self.0);
+    }
+}
+
 /// Keeps thresholds shrunk in this thread until it is dropped. Only one at a time.
 #[derive(Debug)]
 pub struct ShrunkThresholds(());

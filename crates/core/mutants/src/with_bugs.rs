@@ -49,6 +49,12 @@ pub fn plant(bug: Option<Bug>, assertions: Assertions) -> Planting {
     Planting(())
 }
 
+/// What [`plant`] has switched in this thread, for another one that works in its place.
+#[must_use]
+pub fn planting() -> (Option<Bug>, Assertions) {
+    (BUG.get(), ASSERTIONS.get())
+}
+
 /// The core's assertion, which a simulation may switch off.
 #[macro_export]
 macro_rules! assert {

@@ -34,6 +34,12 @@ pub fn plant(bug: Option<Bug>, assertions: Assertions) -> Planting {
     Planting(())
 }
 
+/// Nothing is planted in this build.
+#[must_use]
+pub const fn planting() -> (Option<Bug>, Assertions) {
+    (None, Assertions::On)
+}
+
 /// The core's assertion: the same as the standard one.
 #[macro_export]
 macro_rules! assert {
