@@ -20,6 +20,7 @@ use crate::limits::{
 };
 use crate::message_reader::{MessageReader, ReadError, Received};
 use crate::notifications::Inbox;
+use crate::turn_apart::TurnApart;
 use crate::wire::backend::{self, Severity};
 use crate::wire::frontend::{FrontendMessage, Malformed};
 use crate::wire::startup_packet::Startup;
@@ -75,6 +76,8 @@ pub(crate) struct Connection {
     /// What the client was not told yet of what it listens to.
     inbox: Arc<Inbox>,
     answer: Answer,
+    /// The turn whose statement waits in place.
+    waiting_turn: Option<TurnApart>,
     /// The request was stopped while it waited for a thread. The same reason does not stop it
     /// again.
     was_stopped: bool,
@@ -112,6 +115,7 @@ impl Connection {
             database: String::new(),
             inbox: Arc::default(),
             answer: Answer::default(),
+            waiting_turn: None,
             was_stopped: false,
             left_at: None,
             trace_parent: None,

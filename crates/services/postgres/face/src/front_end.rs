@@ -51,7 +51,6 @@ pub(crate) struct Shared {
     pub(crate) notifications: Arc<Notifications>,
     pub(crate) budget: Arc<RequestBudget>,
     pub(crate) pool: StatementPool,
-    pub(crate) remote_pool: StatementPool,
     pub(crate) statistics: Arc<Statistics>,
     /// A part of `statistics`.
     pub(crate) costs: Arc<StatementCosts>,
@@ -137,7 +136,6 @@ impl PostgresFace {
             notifications: Arc::default(),
             budget: Arc::new(message_budget()),
             pool: StatementPool::new(threads),
-            remote_pool: StatementPool::for_remote_reads(),
             costs: Arc::clone(&statistics.statements),
             statistics,
             calls: Arc::new(CallMeters::new(FACE, VERBS)),

@@ -31,6 +31,7 @@ mod statement_pool;
 mod statistics_call;
 mod table_metrics;
 mod turn;
+mod turn_apart;
 mod wire;
 
 pub use front_end::PostgresFace;

@@ -1,125 +1,120 @@
-//! Threads for long statements, so that short ones never wait for them.
+//! Threads for statements that take long or wait, so that the front ends never do.
 //!
-//! They have a lower priority than the front ends, and the operating system divides the time among
-//! them. Statements beyond their number wait (`fair_queue`).
+//! A statement works only while it has a *place*. Short and long statements have places of their
+//! own, so short ones never queue behind long ones (`fair_queue`). Long ones run at a lower
+//! priority, and the operating system divides the time among them.
 //!
-//! Statements that wait for other members take little CPU time, so they count apart. Short ones
-//! have a pool of their own, and a long one gives its place to the next when it begins to wait.
+//! Invariant: a statement that waits for a lock or sleeps has a place for waiting instead, so it
+//! never keeps the lock's holder from running. Each thread has a place of some kind, or is idle.
 
 use crate::fair_queue::{FairQueue, Place};
 use rustix::process::setpriority_process;
+use sql_tasks::Length;
 use std::cell::Cell;
 use std::io;
-use std::rc::Rc;
-use std::sync::{Arc, OnceLock};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::thread::{self, ThreadId};
 use std::time::Duration;
-use table_tasks::noticing_waits;
-use tokio::runtime::{Builder, Runtime};
-use tokio::task::JoinHandle;
 
 /// Long statements that run at once.
 pub(crate) const THREADS: usize = 64;
-
-/// Short statements that wait for other members at once.
-const REMOTE_THREADS: usize = 256;
-
-/// Such a statement counts as long after so many rows, comparisons and calls.
-pub(crate) const REMOTE_TURN: usize = 16 * sql::limits::SHORT_TURN;
-
-/// The part of the threads that only users without a long statement get.
+/// Short statements that run at once. Most of them wait for other members.
+const SHORT_THREADS: usize = 256;
+/// Statements that wait in place at once, for each place of a long one.
+const WAITING_PER_THREAD: usize = 64;
+/// The part of the places that only users without one get.
 const RESERVED_PART: usize = 4;
-
 /// A thread without work ends after so long.
 const IDLE: Duration = Duration::from_secs(10);
-
 /// For the syntax tree of a chain of 20,000 conditions. Only what is used takes memory.
 const STACK: usize = 64 << 20;
-
 /// Steps by which the priority is lower than that of other threads.
 const LESS_URGENT: i32 = 10;
 
+type Job = Box<dyn FnOnce() + Send>;
+
 pub(crate) struct StatementPool {
-    threads: usize,
-    queue: Arc<FairQueue>,
-    /// As many places again, for long statements that have waited for another member. `None` in
-    /// the pool of short ones.
-    waiting: Option<Arc<FairQueue>>,
-    /// Only its threads for blocking work are used. It begins with the first long statement.
-    runtime: OnceLock<Runtime>,
+    short: Arc<FairQueue>,
+    long: Arc<FairQueue>,
+    /// As many places again, for long statements that have read at another member.
+    pub(crate) remote: Arc<FairQueue>,
+    pub(crate) waiting: Arc<FairQueue>,
+    /// The last one has worked last.
+    idle: Arc<Mutex<Vec<IdleThread>>>,
+}
+
+struct IdleThread {
+    id: ThreadId,
+    is_less_urgent: bool,
+    jobs: SyncSender<Job>,
+}
+
+thread_local! {
+    /// A thread cannot raise its priority again.
+    static IS_LESS_URGENT: Cell<bool> = const { Cell::new(false) };
 }
 
 impl StatementPool {
     pub(crate) fn new(threads: usize) -> StatementPool {
-        let (queue, waiting) = (new_queue(threads), Some(new_queue(threads)));
-        StatementPool { threads: 2 * threads, queue, waiting, runtime: OnceLock::new() }
-    }
-
-    /// For short statements that wait for other members. They keep the priority of front ends.
-    pub(crate) fn for_remote_reads() -> StatementPool {
-        let queue = new_queue(REMOTE_THREADS);
-        StatementPool { threads: REMOTE_THREADS, queue, waiting: None, runtime: OnceLock::new() }
-    }
-
-    /// Returns once a thread is free for the user.
-    pub(crate) async fn place(&self, user: &Arc<str>) -> Place {
-        self.queue.wait(user).await
-    }
-
-    /// Runs it on the thread that the place stands for.
-    pub(crate) fn run<T: Send + 'static>(
-        &self,
-        place: Place,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> io::Result<JoinHandle<T>> {
-        let runtime = match self.runtime.get() {
-            Some(runtime) => runtime,
-            None => {
-                let new = self.new_runtime()?;
-                if let Err(second) = self.runtime.set(new) {
-                    second.shutdown_background();
-                }
-                self.runtime.get().expect("it was just set")
-            }
-        };
-        let waiting = self.waiting.clone();
-        Ok(runtime.spawn_blocking(move || {
-            let place = Rc::new(Cell::new(Some(place)));
-            let held = Rc::clone(&place);
-            let change_places = move || {
-                let old = held.take();
-                let new = old.as_ref().zip(waiting).and_then(|(old, queue)| old.beside(&queue));
-                held.set(new.or(old));
-            };
-            noticing_waits(Box::new(change_places), work)
-        }))
-    }
-
-    fn new_runtime(&self) -> io::Result<Runtime> {
-        let mut builder = Builder::new_current_thread();
-        match self.waiting {
-            Some(_) => builder.thread_name("statement").on_thread_start(be_less_urgent),
-            None => builder.thread_name("remote-statement"),
-        };
-        builder.max_blocking_threads(self.threads).thread_stack_size(STACK);
-        builder.thread_keep_alive(IDLE).build()
-    }
-}
-
-fn new_queue(threads: usize) -> Arc<FairQueue> {
-    Arc::new(FairQueue::new(threads, threads / RESERVED_PART))
-}
-
-/// On Linux, a thread that names no process changes itself alone. Without the right to, all threads
-/// are equal.
-fn be_less_urgent() {
-    let _ = setpriority_process(None, LESS_URGENT);
-}
-
-impl Drop for StatementPool {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            // A runtime that waits may not be dropped by another one.
-            runtime.shutdown_background();
+        let queue = |places| Arc::new(FairQueue::new(places, places / RESERVED_PART));
+        StatementPool {
+            short: queue(SHORT_THREADS),
+            long: queue(threads),
+            remote: queue(threads),
+            waiting: queue(WAITING_PER_THREAD * threads),
+            idle: Arc::default(),
         }
     }
+
+    /// Returns once a place is free for the user.
+    pub(crate) async fn place(&self, user: &Arc<str>, length: Length) -> Place {
+        if length == Length::Long { &self.long } else { &self.short }.wait(user).await
+    }
+
+    /// Runs the job of a statement that has a place.
+    pub(crate) fn run(&self, length: Length, job: Job) -> io::Result<()> {
+        let mut idle = lock(&self.idle);
+        let fits = |one: &IdleThread| one.is_less_urgent == (length == Length::Long);
+        if let Some(place) = idle.iter().rposition(fits) {
+            idle.remove(place).jobs.send(job).expect("a thread ends only after it leaves the list");
+            return Ok(());
+        }
+        drop(idle);
+        let idle = Arc::downgrade(&self.idle);
+        let builder = thread::Builder::new().name("statement".to_owned()).stack_size(STACK);
+        builder.spawn(move || work(job, &idle)).map(drop)
+    }
+}
+
+fn work(first: Job, idle: &Weak<Mutex<Vec<IdleThread>>>) {
+    let mut next = Some(first);
+    while let Some(job) = next {
+        job();
+        next = await_job(idle);
+    }
+}
+
+/// `None` if none comes in time, or the pool is gone.
+fn await_job(idle: &Weak<Mutex<Vec<IdleThread>>>) -> Option<Job> {
+    let (id, is_less_urgent) = (thread::current().id(), IS_LESS_URGENT.get());
+    let (jobs, given): (_, Receiver<Job>) = sync_channel(1);
+    lock(&*idle.upgrade()?).push(IdleThread { id, is_less_urgent, jobs });
+    given.recv_timeout(IDLE).ok().or_else(|| {
+        lock(&*idle.upgrade()?).retain(|one| one.id != id);
+        // A job may have come just before.
+        given.try_recv().ok()
+    })
+}
+
+/// Gives the calling thread the priority for statements of this length. On Linux, a thread that
+/// names no process changes itself alone. Without the right to, all threads are equal.
+pub(crate) fn adapt_priority(length: Length) {
+    if length == Length::Long && !IS_LESS_URGENT.replace(true) {
+        let _ = setpriority_process(None, LESS_URGENT);
+    }
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

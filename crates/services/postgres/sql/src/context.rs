@@ -3,37 +3,30 @@
 //! The catalog, the settings and the clock belong to the session. See `transaction_state` and
 //! `statement_state` for the rest.
 
-mod abandoned_locks;
-mod assumed_locks;
+mod autonomous;
 mod catalogs;
+mod clock;
 mod cluster_activity;
 mod dependencies;
 mod destructive;
-mod guessed_locks;
-mod key_locks;
+mod inner_statements;
 mod lazy;
-mod lock_timeouts;
+mod locking;
 mod numbers;
 mod other_changes;
-mod postponed_advisory_locks;
-mod postponed_claims;
 mod query_snapshot;
-mod row_locks;
 mod run;
 mod savepoint;
 mod secret_numbers;
-mod session_locks;
 mod setting_changes;
-mod shared_locks;
+mod settling_snapshot;
 mod spilling;
 mod statement_state;
-mod table_locks;
 mod tables_in_use;
 mod temp_space;
-mod timeline;
 mod transaction_state;
 mod tuple_ids;
-mod waiting;
+mod waits;
 
 use std::sync::Arc;
 
@@ -47,24 +40,25 @@ use sql_types::functions::CallContext;
 use sql_types::value::text_form::Forms;
 use sql_types::work::Work;
 
-pub(crate) use self::abandoned_locks::LockUse;
-pub(crate) use self::assumed_locks::is_interruption;
-pub(crate) use self::guessed_locks::locks_rows;
+pub(crate) use self::autonomous::AutonomousTransaction;
+pub use self::clock::Clock;
+pub(crate) use self::inner_statements::StatementKind;
 pub(crate) use self::lazy::{LazyMap, LazySet};
+use self::locking::LockManager;
+pub(crate) use self::locking::{
+    ChangedRows, Claim, TableLock, TableMode, TableUse, is_interruption, locks_rows, not_available,
+};
 use self::numbers::Numbers;
 pub(crate) use self::query_snapshot::QuerySnapshot;
 pub(crate) use self::run::Run;
 pub(crate) use self::savepoint::Savepoint;
 pub(crate) use self::secret_numbers::SecretPlace;
 use self::secret_numbers::{SecretMark, SecretNumbers};
-use self::session_locks::SessionLocks;
-pub(crate) use self::shared_locks::Claim;
-use self::shared_locks::SharedLocks;
+use self::settling_snapshot::SettlingSnapshot;
 use self::statement_state::StatementState;
-pub(crate) use self::table_locks::{ChangedRows, TableLock, TableMode, TableUse, not_available};
-pub use self::timeline::Clock;
 use self::transaction_state::TransactionState;
 use self::tuple_ids::TupleIds;
+use self::waits::Waits;
 use crate::access::SessionRoles;
 use crate::catalog::collations::Locale;
 use crate::catalog::databases::DEFAULT_DATABASE;
@@ -147,11 +141,10 @@ pub(crate) struct Context {
     pub(crate) known_catalog: Arc<Catalog>,
     known_root: KnownRoot,
     pub(crate) catalog_cache: CatalogCache,
-    locks: Arc<dyn Locks>,
     owner: Owner,
-    shared_locks: SharedLocks,
+    pub(crate) locks: LockManager,
+    pub(crate) waits: Waits,
     numbers: Numbers,
-    session_locks: SessionLocks,
     pub(crate) work: Work,
     /// Without its limit: see [`Context::temp_space`].
     pub(crate) temp_space: TempSpace,
@@ -203,11 +196,10 @@ impl Context {
             known_catalog: Arc::new(catalog),
             known_root: KnownRoot::default(),
             catalog_cache: CatalogCache::default(),
-            locks,
             owner: Owner(login.session),
-            shared_locks: SharedLocks::default(),
+            locks: LockManager::new(locks, Owner(login.session)),
+            waits: Waits::default(),
             numbers: Numbers::default(),
-            session_locks: SessionLocks::default(),
             work: Work::default(),
             temp_space: TempSpace::default(),
             hidden_rows: 0,
@@ -226,23 +218,20 @@ impl Context {
 
     /// Begins a statement. At READ COMMITTED it sees what is committed by now.
     pub(crate) fn begin_statement(&mut self) {
-        self.statement.begin(self.now, &self.transaction.cursors);
+        self.statement.begin(self.now);
         let rows = self.transaction.rows.as_ref();
         self.statement.began_at =
             rows.map(|rows| (rows.savepoint(), rows.read_mark())).unwrap_or_default();
-        self.shared_locks.begin_statement();
-        self.session_locks.begin_statement();
+        self.locks.begin_statement();
+        self.waits.begin_statement();
         self.sequences.begin_statement();
-        self.transaction.table_locks.begin_statement();
-        self.begin_row_sets();
         // A transaction that begins with locks takes its snapshot afterwards.
-        let has_only_locked = self.holds_tables() && self.may_renew_snapshot();
+        let has_only_locked = self.locks.holds_tables() && self.transaction.may_renew_snapshot();
         if self.transaction.isolation == Isolation::ReadCommitted
             || !self.has_snapshot()
             || has_only_locked
         {
-            self.transaction.snapshot_is_current = false;
-            self.transaction.catalog_is_current = false;
+            self.transaction.forget_snapshot();
         }
     }
 
@@ -255,9 +244,9 @@ impl Context {
 
     /// The statement has its effects, and does not restart any more.
     pub(crate) fn end_attempts(&mut self, uses_snapshot: bool) {
-        self.transaction.table_locks.is_snapshot_used |= uses_snapshot && self.has_snapshot();
-        self.forget_guess();
-        self.free_unused_claims();
+        self.transaction.is_snapshot_used |= uses_snapshot && self.has_snapshot();
+        self.locker().forget_guess();
+        self.locks.end_restarts();
     }
 
     /// Begins to run a statement, for the first time or again after a wait.
@@ -265,12 +254,9 @@ impl Context {
         self.statement.begin_attempt(run);
         self.work.begin_attempt();
         self.tally.begin_attempt();
-        self.transaction.cursors = self.statement.cursors_before.clone();
         if let Some(transaction) = &mut self.transaction.rows {
             transaction.begin_statement();
         }
-        self.session_locks.begin_attempt();
-        self.shared_locks.uses.begin_run();
     }
 
     /// Runs a statement of a program, which ends before the one around it goes on. If the run
@@ -280,7 +266,7 @@ impl Context {
         run: Run,
         inside: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        self.stop_guess()?;
+        self.locker().stop_guess()?;
         let has_own_snapshot = !run.sees_earlier;
         let outer = std::mem::replace(&mut self.statement.run, run);
         let queued = (
@@ -306,9 +292,9 @@ impl Context {
     pub(crate) fn in_run<T>(&mut self, run: &mut Run, inside: impl FnOnce(&mut Self) -> T) -> T {
         std::mem::swap(&mut self.statement.run, run);
         // Its rows are kept, whatever becomes of the running statement.
-        let was_assuming = self.allow_assuming(false);
+        let was_assuming = self.locks.allow_assuming(false);
         let result = inside(self);
-        self.allow_assuming(was_assuming);
+        self.locks.allow_assuming(was_assuming);
         std::mem::swap(&mut self.statement.run, run);
         result
     }
@@ -345,7 +331,16 @@ impl Context {
     }
 
     pub(crate) fn provide_snapshot(&mut self, snapshot: Arc<dyn RowSnapshot>) {
-        self.forbid_guess();
+        self.locks.forbid_guess();
+        // A snapshot that has failed has the greatest timestamp.
+        let (at, first) = (snapshot.timestamp(), &mut self.transaction.first_snapshot);
+        *first = Some(first.map_or(at, |first| first.min(at)));
+        self.read_from(snapshot);
+    }
+
+    fn read_from(&mut self, rows: Arc<dyn RowSnapshot>) {
+        let (thread, interrupter) = (self.waits.shared_thread.clone(), self.work.interrupter());
+        let snapshot = Arc::new(SettlingSnapshot { rows, thread, interrupter });
         let snapshot = self.temporary_rows.seen_with(snapshot);
         match &mut self.transaction.rows {
             Some(transaction) => transaction.set_snapshot(snapshot),
@@ -356,6 +351,7 @@ impl Context {
         }
         self.transaction.snapshot_is_current = true;
         self.transaction.catalog_is_current = false;
+        (self.transaction.is_outdated, self.transaction.newest_snapshot) = (false, None);
     }
 
     pub(crate) fn version(&self) -> PostgresVersion {
@@ -363,7 +359,7 @@ impl Context {
     }
 
     pub(crate) fn has_writes(&self) -> bool {
-        self.transaction.rows.as_ref().is_some_and(Transaction::has_writes)
+        self.transaction.has_writes()
     }
 
     pub(crate) fn forms(&self) -> Forms<'_> {
@@ -375,11 +371,6 @@ impl Context {
         let forms =
             forms_of(&self.settings, &self.known_catalog, &self.roles, self.transaction.start);
         CallContext { work: &mut self.work, forms }
-    }
-
-    /// A login that SQL has given nothing is limited to the cluster's permissions.
-    pub(crate) fn write_refusal(&self) -> Option<&Error> {
-        self.write_refusal.as_ref().filter(|_| !self.roles.has_sql_privileges)
     }
 
     pub(crate) fn refuse_if_read_only(&self, command: &str) -> Result<()> {
@@ -400,11 +391,7 @@ impl Context {
 
     /// How reads are checked whose result only the client sees.
     pub(crate) fn look(&self) -> Check {
-        match self.transaction.isolation {
-            Isolation::ReadCommitted => Check::Never,
-            Isolation::RepeatableRead if self.transaction.has_snapshot_isolation => Check::Never,
-            Isolation::RepeatableRead | Isolation::Serializable => Check::AtCommit,
-        }
+        self.transaction.look()
     }
 
     pub(crate) fn get(&mut self, key: &Bytes, check: Check) -> Result<Option<Bytes>> {
@@ -476,8 +463,7 @@ impl Context {
 
     /// Ends the transaction, and returns it for its commit.
     pub(crate) fn take_transaction(&mut self) -> Option<Transaction> {
-        self.transaction.snapshot_is_current = false;
-        self.transaction.catalog_is_current = false;
+        self.transaction.forget_snapshot();
         self.transaction.rows.take()
     }
 
@@ -488,27 +474,30 @@ impl Context {
         self.take_transaction();
         // Less is always granted.
         let _ = self.work.hold_written(0);
-        self.free_locks_from(0);
+        self.locks.end_transaction();
         (self.numbers.asked, self.numbers.reserved) = (0, 0..0);
         self.sequences.end_transaction();
         self.tuple_ids.end_transaction();
         self.feeds.end_transaction();
-        self.shared_locks.staleness = Default::default();
-        self.forget_assumed_rows();
         self.transaction.end();
         self.statement.end_transaction();
     }
 
-    /// After a wait, a statement at READ COMMITTED runs again with newer rows.
-    pub(crate) fn renew_snapshot(&mut self) {
-        if self.transaction.isolation == Isolation::ReadCommitted {
-            self.transaction.snapshot_is_current = false;
-        }
+    /// For changes that PostgreSQL lets writers pass. They depend on the rows that they read.
+    pub(crate) fn without_table_locks<T>(
+        &mut self,
+        inside: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let before = self.locks.skip_table_locks(true);
+        let result = inside(self);
+        self.locks.skip_table_locks(before);
+        result
     }
 
     /// Must be called for each row, comparison or call of which a client can ask for many.
     pub(crate) fn charge(&mut self, units: usize) -> Result<()> {
-        Ok(self.work.charge(units)?)
+        self.work.charge(units)?;
+        if self.notices.is_empty() { Ok(()) } else { self.send_notices_if_long() }
     }
 
     pub(crate) fn notice(&mut self, severity: &'static str, content: Error) {

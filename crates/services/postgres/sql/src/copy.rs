@@ -24,7 +24,7 @@ use self::encoding::Encoding;
 use self::lines::{Field, Forced, Lines};
 use crate::bind::{self, Binder, column_of};
 use crate::catalog::{Relation, TriggerEvent};
-use crate::context::Context;
+use crate::context::{Context, StatementKind};
 use crate::execute::evaluate::{evaluate_all, is_true};
 use crate::execute::{Cursor, Restartable, Running};
 use crate::limits;
@@ -266,6 +266,22 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
     })))
 }
 
+/// Runs a part of a COPY FROM that can be undone by itself.
+fn step<T>(context: &mut Context, work: impl FnOnce(&mut Context) -> Result<T>) -> Result<T> {
+    context.locks.allow_few_locks();
+    let mark = context.begin_run(StatementKind::Write);
+    let result = work(context);
+    let result = context.end_run(result);
+    match &result {
+        // The next rows have to get the keys whose locks were asked for ahead.
+        Ok(_) if context.locks.has_unused_claims() => {}
+        Ok(_) => context.statement.first_clock_reading = None,
+        Err(Fail::Error(_)) => context.fail_run(&mark),
+        Err(Fail::Pause(_)) => context.undo_run(mark),
+    }
+    result
+}
+
 /// What an error shows of a value, as in PostgreSQL.
 fn beginning(text: &str) -> String {
     const SHOWN: usize = 100;
@@ -315,7 +331,7 @@ impl CopyIn {
         }
     }
 
-    /// Writes the rows that are complete. After a pause it goes on with the row that had to wait,
+    /// Writes the rows that are complete. After a pause it goes on with the rows that had to wait,
     /// of which nothing is left.
     pub(crate) fn write(&mut self, context: &mut Context) -> Result<()> {
         // A row can be long, and its end may never come.
@@ -328,34 +344,17 @@ impl CopyIn {
         }
         while self.read_ahead(1) {
             self.prefetch(context);
-            let (mark, random) = (context.mark(), context.random_mark());
-            let dependencies = context.dependency_mark();
-            let written = context.assuming(|context| {
-                let written = self.insert(0, context);
-                if written.is_ok() && context.has_assumed_rows() {
-                    self.rehearse(context)?;
-                }
-                context.end_assumed_rows(&written).and(written)
-            });
-            if let Err(fail) = written {
-                let notices = matches!(fail, Fail::Error(_)).then(|| context.notices.clone());
-                context.go_back_to(&mark);
+            let mut done = 0;
+            let written = step(context, |context| self.insert_some(&mut done, context));
+            let written = written.map_err(|fail| {
                 self.announced = 0;
-                if let Some(notices) = notices {
-                    context.notices = notices;
-                } else {
-                    context.replay_random(&random);
-                    context.forget_dependencies_since(&dependencies);
-                }
-                return Err(self.located(fail));
-            }
-            context.sequences.keep_used();
-            context.statement.timeline.keep();
-            context.temp_space.progress.add_rows(1);
-            self.waiting.pop_front();
-            self.announced = self.announced.saturating_sub(1);
-            self.read += 1;
-            self.count += u64::from(written?);
+                self.located(fail, done)
+            })?;
+            context.temp_space.progress.add_rows(done);
+            self.waiting.drain(..done);
+            self.announced = self.announced.saturating_sub(done);
+            self.read += done as u64;
+            self.count += written;
         }
         Ok(())
     }
@@ -411,29 +410,24 @@ impl CopyIn {
         Ok(self.writer.insert(row, context)?.is_some())
     }
 
-    /// The first row lacks a lock, and is undone. Goes on with the next ones, so that one request
-    /// gets their locks too. Their errors come again when it is their turn.
-    fn rehearse(&mut self, context: &mut Context) -> Result<()> {
-        for place in 1..crate::limits::COPY_AHEAD_ROWS {
-            if !self.read_ahead(place + 1) {
-                break;
-            }
-            match self.insert(place, context) {
-                Ok(_) => {}
-                Err(Fail::Error(error)) if !crate::context::is_interruption(&error) => break,
-                Err(fail) => {
-                    let failed = Err(fail);
-                    return context.end_assumed_rows(&failed).and(failed);
-                }
+    /// Writes the first row that waits. If that lacks a lock, it goes on with the next ones, so that
+    /// one request gets their locks too. Returns how many of the `done` rows were not left out.
+    fn insert_some(&mut self, done: &mut usize, context: &mut Context) -> Result<u64> {
+        let mut written = 0;
+        loop {
+            written += u64::from(self.insert(*done, context)?);
+            *done += 1;
+            let goes_on = context.locks.has_assumed_rows() && *done < limits::COPY_AHEAD_ROWS;
+            if !goes_on || !self.read_ahead(*done + 1) {
+                return Ok(written);
             }
         }
-        Ok(())
     }
 
     /// Says which row an error is about.
-    fn located(&self, fail: Fail) -> Fail {
+    fn located(&self, fail: Fail, place: usize) -> Fail {
         let Fail::Error(mut error) = fail else { return fail };
-        let line = self.read + 1 + u64::from(self.options.header);
+        let line = self.read + place as u64 + 1 + u64::from(self.options.header);
         let column = error.context.take().unwrap_or_default();
         error.context = Some(format!("COPY {}, line {line}{column}", self.table.name));
         Fail::Error(error)
@@ -445,22 +439,13 @@ impl CopyIn {
         self.binary.end();
         self.lines.end();
         self.write(context)?;
-        let savepoint = context.savepoint();
         let (pending, after) = (context.statement.pending.clone(), context.statement.after.clone());
-        let (random, dependencies) = (context.random_mark(), context.dependency_mark());
-        let ended = context.assuming(|context| {
-            let fired = self.writer.fire_for_statement(TriggerEvent::Insert, false, &[], context);
-            let ended = fired.and_then(|()| crate::write::end_statement(context));
-            context.end_assumed_rows(&ended).and(ended)
+        let ended = step(context, |context| {
+            self.writer.fire_for_statement(TriggerEvent::Insert, false, &[], context)?;
+            crate::write::end_statement(context)
         });
         if let Err(fail) = ended {
-            if matches!(fail, Fail::Pause(_)) {
-                context.replay_random(&random);
-                context.forget_dependencies_since(&dependencies);
-            }
-            context.roll_back_to(&savepoint);
-            context.statement.pending = pending;
-            context.statement.after = after;
+            (context.statement.pending, context.statement.after) = (pending, after);
             return Err(fail);
         }
         context.sequences.end_statement();

@@ -11,8 +11,8 @@
 //!     loop {
 //!         match session.next(unix_micros_now()) {
 //!             // The session needs something, such as:
-//!             Step::Need(Need::Snapshot) => session.provide_snapshot(tables.read().await?),
-//!             Step::Need(Need::Commit(all)) => session.provide_outcome(tables.commit(all).await),
+//!             Step::Need(Need::Snapshot) => session.provide(Answer::Snapshot(read().await?)),
+//!             Step::Need(Need::Commit(all)) => session.provide(Answer::Outcome(commit(all).await)),
 //!             Step::Need(Need::LocalLock(lock)) => locks.freed(lock).await,
 //!             // The client is answered.
 //!             Step::Columns(columns) => client.write_row_description(columns),
@@ -42,8 +42,8 @@
 //! 5. `execute.rs` opens a cursor for each node. `execute/scan.rs` reads rows through the
 //!    transaction in `context.rs`, and `execute/evaluate.rs` computes expressions.
 //! 6. The first read finds no snapshot of the rows. It unwinds the statement (`outcome.rs`), the
-//!    host supplies one, and the statement begins again. Every wait works like this, since a
-//!    statement has no effect before it ends.
+//!    host supplies one, and the statement begins again. A statement that runs functions of users
+//!    waits in place instead (`context/waits.rs`).
 //! 7. The portal encodes each row (`sql_types::value`), and hands it out as a step.
 //!
 //! Writes go on to `write.rs`, schema changes to `ddl.rs`, and functions of users to `plpgsql.rs`.
@@ -97,7 +97,7 @@ pub use statistics::{
     OtherNodes, Report, SampledPlan, StatementCosts, Statistics, StatisticsRequest,
 };
 pub use step::{
-    ColumnDescription, CommitKind, DataRow, Format, Need, Notice, Outcome, Request, ShardMove,
-    Step, TransactionStatus,
+    Answer, ColumnDescription, CommitKind, DataRow, Format, Need, Notice, Outcome, Request,
+    ShardMove, StatementThread, Step, TransactionStatus, Wait, WaitTerms,
 };
 pub use stored_tables::related_tables::{Family, families};

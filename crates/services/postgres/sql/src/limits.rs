@@ -43,12 +43,10 @@ pub const NESTING: usize = 40;
 /// UNION and its like in one chain and in the chains around it. A run of UNION ALL counts once.
 pub const COMBINED_QUERIES: usize = 500;
 
-/// Numbers that a COPY takes from a sequence at once, at most.
+/// Numbers that a statement takes from a sequence at once, at most.
 pub const SEQUENCE_BLOCK: u32 = 10_000;
-
-/// The same for other statements, which restart after each block.
-pub const RESTARTED_SEQUENCE_BLOCK: u32 = 4_000_000;
-
+/// A statement that has used so many numbers waits in place for further ones.
+pub const RESTARTED_NUMBERS: usize = 8;
 /// Sequences whose values a statement asks for one by one. Then it asks for all of its database.
 pub const SINGLE_SEQUENCE_READS: usize = 3;
 
@@ -61,9 +59,10 @@ pub const ROWS_PER_TURN: usize = 64;
 /// The same in bytes, about: large rows go out one by one.
 pub const BYTES_PER_TURN: usize = 1 << 20;
 
-/// Readings of the clock that a restarted statement repeats. Later ones differ in each run.
-pub const CLOCK_READINGS: usize = 1 << 18;
-
+/// Rows, comparisons and calls after which the next statement of a function gets a newer snapshot.
+pub const SNAPSHOT_WORK: usize = 1 << 17;
+/// After so many restarts, a long statement of a function has the host keep other writers away.
+pub const CONTENDED_RESTARTS: u32 = 2;
 /// How long a statement waits for a lock before it looks again.
 pub const LOCK_WAIT_MILLIS: u64 = 1000;
 
@@ -118,13 +117,11 @@ pub const LOCKED_ROWS: usize = 10_000;
 /// How often a statement restarts for a table lock. It takes further ones all at once.
 pub const TABLE_LOCK_RESTARTS: u32 = 8;
 
-/// The same for locks of rows, and advisory locks.
+/// The same for locks of rows.
 pub const ROW_LOCK_RESTARTS: u32 = 4;
 
-/// How often a statement asks in vain for locks whose keys differ in each run. Then it goes on with
-/// the locks of its node.
-pub const UNUSED_REQUESTS: u32 = 2;
-
+/// New keys whose locks a statement with effects asks for at once.
+pub const DEFERRED_KEYS: usize = 2000;
 /// Rows of a COPY whose locks are asked for at once.
 pub const COPY_AHEAD_ROWS: usize = 1000;
 

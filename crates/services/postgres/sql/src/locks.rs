@@ -56,13 +56,12 @@ pub trait Locks: Send + Sync {
     /// holder. An owner that has read it before then reads it again.
     fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool;
 
-    /// A transaction that shares this lock of a row's keys has committed, and is about to free it.
-    fn note_reference(&self, _lock: &Bytes, _at: Timestamp) {}
+    /// The holder of these locks has committed, and is about to free them.
+    fn note_commit(&self, locks: &mut dyn Iterator<Item = (&Bytes, Strength)>, at: Timestamp);
 
-    /// Whether one of this node may have done so after this timestamp.
-    fn is_referred_after(&self, _lock: &Bytes, _seen: Timestamp) -> bool {
-        false
-    }
+    /// No holder that conflicts with this lock has committed later, as far as this node gives the
+    /// lock. For a set: no holder of any lock.
+    fn last_conflicting_commit(&self, key: &Bytes, strength: Strength) -> Timestamp;
 
     /// Frees these locks, once the owner's transaction has ended.
     fn unlock(&self, owner: Owner, keys: &[Bytes]);

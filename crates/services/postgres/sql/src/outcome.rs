@@ -1,13 +1,16 @@
 //! Fail: why code that runs a statement returns early.
 //!
-//! A statement has no effect before it ends. So whatever it has to wait for unwinds it, and it runs
-//! again from its beginning once that is there.
+//! A pause unwinds the innermost statement, which runs again from its beginning once the host has
+//! answered. Not here: which statements wait in place instead (`context::waits`).
 
-use sql_transactions::Unready;
+use std::sync::Arc;
+
 use sql_transactions::spill::SpillError;
+use sql_transactions::{SequenceState, Unready};
 use sql_types::error::{Error, state};
 use sql_types::work::Stop;
 
+use crate::catalog::Relation;
 use crate::step::Need;
 
 pub(crate) type Result<T, E = Fail> = std::result::Result<T, E>;
@@ -27,13 +30,19 @@ pub(crate) enum Pause {
     /// A schema change needs so many numbers, none of them below `least`.
     Numbers { least: u32, count: u32 },
     /// A sequence's numbers are used up. How many more are wanted.
-    Sequence { oid: u32, count: u32 },
+    Sequence { sequence: Arc<Relation>, count: u32 },
     /// `setval`, which no rollback takes back.
-    SetSequence { oid: u32, last: i64, called: bool },
+    SetSequence { oid: u32, state: SequenceState },
     /// What a sequence has reached, which belongs to no snapshot.
-    ReadSequence(u32),
+    ReadSequence { oid: u32, start: i64 },
     /// The same for sequences of any database: their cluster numbers, each with its start.
     ReadOtherSequences(Vec<(u32, i64)>),
+}
+
+impl From<Need> for Pause {
+    fn from(need: Need) -> Self {
+        Self::Host(need)
+    }
 }
 
 impl From<Need> for Fail {
@@ -70,7 +79,7 @@ impl From<Unready> for Fail {
                 .hint("The transaction was open for too long: old versions of rows are gone.")
                 .into(),
             Unready::Unsettled => Need::Settle.into(),
-            Unready::Remote => Need::Thread.into(),
+            Unready::Remote => Need::WaitingThread.into(),
             Unready::Missed => Error::new(
                 state::SERIALIZATION_FAILURE,
                 "could not serialize access: the rows were out of reach when the transaction began",

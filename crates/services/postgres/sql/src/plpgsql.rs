@@ -1,8 +1,8 @@
 //! Programs: functions, procedures and triggers that users write in SQL or PL/pgSQL, and blocks of
 //! their own.
 //!
-//! A program runs within the statement that calls it. So it is never left half-way: what it has to
-//! wait for unwinds the whole statement, which then restarts. Only the end of a transaction
+//! A program runs within the statement that calls it, and waits where it is. Each of its own
+//! statements restarts alone (`context::inner_statements`). Only the end of a transaction
 //! divides it (`procedure`). Not here: how a call finds its function (`bind::program_call`), and
 //! when triggers fire (`write::triggers`).
 
@@ -78,6 +78,11 @@ struct Author {
 impl Programs {
     pub(crate) fn may_only_read(&self) -> bool {
         self.authors.last().is_some_and(|author| author.only_reads)
+    }
+
+    /// Whether a function, procedure or trigger runs. A DO block is none.
+    pub(crate) fn is_in_routine(&self) -> bool {
+        !self.authors.is_empty()
     }
 
     pub(crate) fn author_names(&self) -> impl Iterator<Item = &str> {
@@ -258,10 +263,11 @@ impl Context {
             let only_reads = routine.volatility != Volatility::Volatile;
             let name = Arc::from(&*routine.owner);
             context.programs.authors.push(Author { name, is_hidden, only_reads });
-            let result = match context.role_within(routine) {
+            let run = |context: &mut Self| match context.role_within(routine) {
                 Some(role) => context.as_owner(role, inside),
                 None => inside(context),
             };
+            let result = if only_reads { run(context) } else { context.keeping_snapshot(run) };
             context.programs.authors.pop();
             result
         })

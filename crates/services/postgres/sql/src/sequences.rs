@@ -26,13 +26,13 @@ pub(crate) use self::stored_row::{
 };
 use crate::catalog::temporary;
 use crate::context::{LazyMap, LazySet};
-use crate::limits::{RESTARTED_SEQUENCE_BLOCK, SEQUENCE_BLOCK};
+use crate::limits::SEQUENCE_BLOCK;
 
 #[derive(Debug, Default)]
 pub(crate) struct Sequences {
     /// Numbers that the running statement has taken and not used.
     taken: BTreeMap<u32, VecDeque<i64>>,
-    /// Numbers that the running statement had used before it had to wait. It gets them again.
+    /// Numbers that a run has used before it was undone. The next run gets them again.
     again: BTreeMap<u32, NumberList>,
     /// Numbers of a transaction that runs again.
     replayed: BTreeMap<u32, NumberList>,
@@ -42,22 +42,21 @@ pub(crate) struct Sequences {
     blocks: BTreeMap<u32, (NumberBlock, Source)>,
     /// How many rows the running statement inserts, if it is known.
     rows: usize,
-    /// Numbers that the running statement has used, and that are free again if it has to wait.
+    /// Numbers that the running statement has used, those of its functions included.
     used: BTreeMap<u32, NumberList>,
-    /// How many more it has used for rows that stay even then.
-    kept: LazyMap<u32, usize>,
+    /// How many it had used when it last dropped the rest of a block. Blocks begin small again.
+    dropped_at: LazyMap<u32, usize>,
+    /// How often another transaction has come first.
+    waits: u64,
     /// How many of the used ones the last run has drawn while it had all its locks.
     firm: LazyMap<u32, usize>,
     /// How many numbers a run may use before it comes to doubtful ones.
     doubtful_from: LazyMap<u32, usize>,
     current: Arc<Current>,
-    /// The same where the running statement, and the open transaction, would begin again.
-    current_before_statement: Arc<Current>,
+    /// The same where the open transaction would begin again.
     current_before_transaction: Arc<Current>,
-    /// What calls of `setval` have set in the running statement, in their order.
-    set: Vec<SetCall>,
-    /// How many of them the statement has reached again since it had to wait.
-    set_again: usize,
+    /// What `setval` has last set in the running statement, and how many numbers were used before.
+    set: LazyMap<u32, (SequenceState, usize)>,
     /// Numbers that the open transaction, or the one that has just ended, has used before.
     spent: BTreeMap<u32, NumberList>,
     /// What sequences had reached when the running statement looked, by their cluster numbers.
@@ -73,13 +72,10 @@ struct Current {
     last: Option<u32>,
 }
 
-/// A call of `setval` that has had its effect.
-#[derive(Debug)]
-struct SetCall {
-    oid: u32,
-    state: SequenceState,
-    /// How many numbers of the sequence the run had used before it.
-    used: usize,
+/// Where a run has begun.
+pub(crate) struct SequenceMark {
+    current: Arc<Current>,
+    used: Vec<(u32, usize)>,
 }
 
 /// What has given a block of numbers.
@@ -108,12 +104,16 @@ impl Sequences {
         Some(number)
     }
 
-    fn used_count(&self, oid: u32) -> usize {
+    pub(crate) fn waits(&self) -> u64 {
+        self.waits
+    }
+
+    pub(crate) fn used_count(&self, oid: u32) -> usize {
         self.used.get(&oid).map_or(0, NumberList::len)
     }
 
     fn has_set(&self, oid: u32) -> bool {
-        self.set.iter().any(|call| call.oid == oid)
+        self.set.contains_key(&oid)
     }
 
     /// The run has drawn its last number while it had all its locks.
@@ -124,6 +124,7 @@ impl Sequences {
 
     /// Another transaction has come first, and may have taken numbers.
     pub(crate) fn note_wait(&mut self) {
+        self.waits += 1;
         for oid in self.taken.keys().filter(|oid| !temporary::is_number(**oid)) {
             let firm = self.firm.get(oid).copied().unwrap_or(0);
             let from = self.doubtful_from.entry(*oid).or_insert(firm);
@@ -140,8 +141,7 @@ impl Sequences {
         if self.doubtful_from.get(&oid).is_none_or(|from| used < *from) {
             return false;
         }
-        // Numbers from before the statement's own `setval` cannot be taken again.
-        let is_settled = self.unused(oid).is_none() || self.has_set(oid);
+        let is_settled = self.unused(oid).is_none();
         if is_settled {
             self.doubtful_from.remove(&oid);
         }
@@ -156,6 +156,8 @@ impl Sequences {
         if i128::from(first) + steps * i128::from(increment) != i128::from(reached.last) {
             self.again.remove(&oid);
             self.taken.remove(&oid);
+            let used = self.used_count(oid);
+            self.dropped_at.insert(oid, used);
         }
     }
 
@@ -166,23 +168,13 @@ impl Sequences {
         Some((first, again.map_or(0, NumberList::len) + taken.map_or(0, VecDeque::len)))
     }
 
-    /// Later runs begin behind the used numbers.
-    fn forget_firm(&mut self) {
-        for oid in self.used.keys() {
-            self.firm.insert(*oid, 0);
-        }
-        if !self.doubtful_from.is_empty() {
-            self.doubtful_from.values_mut().for_each(|from| *from = 0);
-        }
-    }
-
     pub(crate) fn note(&mut self, oid: u32, number: i64) {
-        self.note_set(oid, number);
+        self.note_current(oid, number);
         Arc::make_mut(&mut self.current).last = Some(oid);
     }
 
     /// `setval` changes what `currval` returns, but not which sequence `lastval` speaks of.
-    pub(crate) fn note_set(&mut self, oid: u32, number: i64) {
+    pub(crate) fn note_current(&mut self, oid: u32, number: i64) {
         Arc::make_mut(&mut self.current).numbers.insert(oid, number);
     }
 
@@ -213,11 +205,10 @@ impl Sequences {
 
     /// How many numbers to take: one for each row to come, or as many as the statement has used.
     pub(crate) fn wanted(&self, oid: u32) -> u32 {
-        let kept = self.kept.get(&oid).copied().unwrap_or(0);
-        let used = kept + self.used_count(oid);
-        let wanted = self.rows.saturating_sub(used).max(used);
-        let most = if kept > 0 { SEQUENCE_BLOCK } else { RESTARTED_SEQUENCE_BLOCK };
-        u32::try_from(wanted).unwrap_or(u32::MAX).clamp(1, most)
+        let used = self.used_count(oid);
+        let in_a_row = used.saturating_sub(self.dropped_at.get(&oid).copied().unwrap_or(0));
+        let wanted = self.rows.saturating_sub(used).max(in_a_row);
+        u32::try_from(wanted).unwrap_or(u32::MAX).clamp(1, SEQUENCE_BLOCK)
     }
 
     /// Numbers of a sequence that were taken for a statement which has ended without them. Later
@@ -233,26 +224,28 @@ impl Sequences {
         })
     }
 
-    /// The statement runs again: its numbers are free again, in the same order.
-    pub(crate) fn unwind(&mut self) {
-        self.set_again = 0;
-        self.current = self.current_before_statement.clone();
+    pub(crate) fn mark(&self) -> SequenceMark {
+        let used = self.used.iter().map(|(oid, numbers)| (*oid, numbers.len()));
+        SequenceMark { current: self.current.clone(), used: used.collect() }
+    }
+
+    /// The run is undone: its numbers are free again, in the same order.
+    pub(crate) fn go_back_to(&mut self, mark: SequenceMark) {
+        self.current = mark.current;
         for (oid, numbers) in &mut self.used {
-            self.again.entry(*oid).or_default().prepend(numbers);
+            let before = mark.used.iter().find(|(own, _)| own == oid).map_or(0, |(_, used)| *used);
+            self.again.entry(*oid).or_default().prepend(&mut numbers.split_off(before));
         }
     }
 
-    /// A row of a COPY is written, and its numbers with it.
-    pub(crate) fn keep_used(&mut self) {
-        self.forget_firm();
-        for (oid, numbers) in &mut self.used {
-            *self.kept.entry(*oid).or_default() += numbers.len();
-            self.spent.entry(*oid).or_default().append(numbers);
-        }
-        if !self.set.is_empty() {
-            self.forget_looks();
-        }
-        self.current_before_statement = self.current.clone();
+    /// A statement of a function begins, which looks at sequences for itself. Returns what ends it.
+    pub(crate) fn begin_inner_statement(&mut self) -> usize {
+        self.seen.clear();
+        std::mem::take(&mut self.rows)
+    }
+
+    pub(crate) fn end_inner_statement(&mut self, outer_rows: usize) {
+        self.rows = outer_rows;
     }
 
     pub(crate) fn end_statement(&mut self) {
@@ -264,31 +257,30 @@ impl Sequences {
                     std::iter::from_fn(|| numbers.pop_front()).chain(taken.drain(..)).collect();
             }
         }
-        self.current_before_statement = self.current.clone();
         self.spend_used();
         self.rows = 0;
-        self.forget_looks();
-    }
-
-    /// No later run repeats the reads and the calls of `setval` so far.
-    fn forget_looks(&mut self) {
         self.seen.clear();
         self.set.clear();
-        self.set_again = 0;
     }
 
     fn spend_used(&mut self) {
-        self.forget_firm();
+        self.firm.clear();
+        self.dropped_at.clear();
+        if !self.doubtful_from.is_empty() {
+            self.doubtful_from.values_mut().for_each(|from| *from = 0);
+        }
         while let Some((oid, mut numbers)) = self.used.pop_first() {
             self.spent.entry(oid).or_default().append(&mut numbers);
         }
-        self.kept.clear();
     }
 
-    /// The session has written what `setval` asked for.
-    pub(crate) fn set_done(&mut self, oid: u32, state: SequenceState) {
+    /// The session has written what `setval` asked for. Numbers from before do not come again.
+    pub(crate) fn note_set(&mut self, oid: u32, state: SequenceState) {
         self.taken.remove(&oid);
-        self.set.push(SetCall { oid, state, used: 0 });
+        self.again.remove(&oid);
+        let used = self.used_count(oid);
+        self.set.insert(oid, (state, used));
+        self.dropped_at.insert(oid, used);
     }
 
     pub(crate) fn note_seen(&mut self, number: u32, state: SequenceState) {
@@ -309,26 +301,13 @@ impl Sequences {
     }
 
     /// Where the run has left the sequence, if it has drawn from it or set it. The sequence itself
-    /// may be further: numbers are taken ahead, and an earlier run may have made later calls.
+    /// may be further: numbers are taken ahead.
     pub(crate) fn left_by_run(&self, oid: u32) -> Option<SequenceState> {
-        let set = self.set[..self.set_again].iter().rfind(|call| call.oid == oid);
-        if self.used_count(oid) == set.map_or(0, |call| call.used) {
-            return set.map(|call| call.state);
+        let set = self.set.get(&oid);
+        if self.used_count(oid) <= set.map_or(0, |(_, used)| *used) {
+            return set.map(|(state, _)| *state);
         }
         self.current(oid).map(|last| SequenceState { last, called: true })
-    }
-
-    /// Whether the call of `setval` at hand has had its effect before the statement had to wait.
-    pub(crate) fn is_set(&mut self, oid: u32, state: SequenceState) -> bool {
-        let used = self.used_count(oid);
-        let call = self.set.get_mut(self.set_again);
-        let Some(call) = call.filter(|call| (call.oid, call.state) == (oid, state)) else {
-            self.set.truncate(self.set_again);
-            return false;
-        };
-        call.used = used;
-        self.set_again += 1;
-        true
     }
 
     pub(crate) fn begin_transaction(&mut self) {
@@ -339,7 +318,6 @@ impl Sequences {
     /// The transaction has written nothing and runs again. It gets the same numbers.
     pub(crate) fn take_back(&mut self) {
         self.current = self.current_before_transaction.clone();
-        self.current_before_statement = self.current.clone();
         for (oid, mut numbers) in std::mem::take(&mut self.spent) {
             self.replayed.entry(oid).or_default().prepend(&mut numbers);
         }

@@ -1,9 +1,9 @@
 //! Session: one client's statements, transaction and settings.
 //!
-//! Invariant: between two calls of [`Session::next`] nothing runs. A statement that waits has no
-//! effect yet, and runs again from its beginning.
+//! Invariant: between two calls of [`Session::next`] nothing runs. A statement that ends the call
+//! with a need has had no effect, and runs again from its beginning. One with effects waits within
+//! the call, on a [`StatementThread`].
 
-mod autonomous;
 mod catalog_cache;
 mod commands;
 mod commit;
@@ -25,30 +25,33 @@ pub(crate) use commands::{answer, run_shared};
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use memory::{Account, Share};
 use sql_rows::Timestamp;
 use sql_transactions::spill::Scratch;
-use sql_transactions::{Progress, RowSnapshot, SequenceState};
-use sql_types::error::{Error, state};
+use sql_transactions::{Progress, RowSnapshot};
+use sql_types::error::Error;
 use sql_types::work::Interrupter;
 
-use self::autonomous::AutonomousTransaction;
 use self::exported_snapshot::ImportedSnapshot;
 use self::portal::Portal;
 use self::prepared::{Command, PlanCache, Prepared};
 use self::statistics::RequestCounts;
 use self::transaction_block::Block;
-use crate::context::{Clock, Context, LazySet};
+use crate::context::{AutonomousTransaction, Clock, Context, LazySet};
 use crate::effects::Outside;
 use crate::limits;
-use crate::locks::{LockAnswer, Locks};
-use crate::outcome::{Fail, Pause, Result};
+use crate::locks::Locks;
+use crate::outcome::{Fail, Result};
 use crate::parser;
 use crate::settings::{Server, Settings, Timeout};
-use crate::step::{CommitKind, Need, Outcome, Request, Step, TransactionStatus};
+use crate::step::{
+    Answer, CommitKind, Need, Outcome, Request, StatementThread, Step, TransactionStatus, Wait,
+    WaitTerms,
+};
 
 /// Who a session belongs to. The host has checked it.
 #[derive(Clone)]
@@ -121,8 +124,6 @@ pub struct Session {
     index_build: Option<Box<commands::IndexBuild>>,
     /// The host's answer to [`Need::ImportedSnapshot`].
     imported: Option<Box<ImportedSnapshot>>,
-    /// The timestamp of the first snapshot that the open transaction still needs.
-    first_snapshot: Option<Timestamp>,
     /// The host has a deadline for the statement that runs.
     has_deadline: bool,
     /// The custom settings that existed when the last transaction began.
@@ -166,7 +167,6 @@ impl Session {
             is_one_of_several: false,
             index_build: None,
             imported: None,
-            first_snapshot: None,
             has_deadline: false,
             placeholders_before: LazySet::default(),
             offered_snapshot: None,
@@ -232,11 +232,26 @@ impl Session {
     /// after so many rows, comparisons and calls, with [`Need::Thread`].
     pub fn begin_turn(&mut self, gives_way_after: Option<usize>) {
         self.context.work.begin_turn(gives_way_after);
+        self.context.waits.set_thread(None);
+    }
+
+    /// From now on the session works on a thread of its own, where statements wait in place. If it
+    /// counts as short there, it waits for [`Need::Thread`] after so much work.
+    pub fn begin_turn_apart(&mut self, thread: Arc<dyn StatementThread>, short: Option<usize>) {
+        self.context.work.begin_turn(short);
+        self.context.waits.set_thread(Some(thread.clone()));
+        let is_long = AtomicBool::new(false);
+        self.context.work.give_way_in_place(Box::new(move || {
+            if !is_long.swap(true, Ordering::Relaxed) {
+                thread.wait(Wait::for_need(Need::Thread));
+            }
+        }));
     }
 
     /// The session leaves the thread. Without a transaction, it keeps little.
     pub fn end_turn(&mut self) {
         self.context.work.end_turn();
+        self.context.waits.set_thread(None);
         self.offered_snapshot = None;
         if self.task.is_none() && self.block.is_none() {
             let named = self.context.statements.memory();
@@ -295,7 +310,7 @@ impl Session {
         self.context.transaction_id = 0;
         self.context.placeholders = self.placeholders_before.clone();
         self.context.statements.save_unnamed();
-        self.context.begin_retry();
+        self.context.locks.begin_retry();
     }
 
     /// The transaction has run again, or the client gets an error after all.
@@ -303,7 +318,7 @@ impl Session {
         if !is_same {
             self.context.statements.restore_unnamed();
         }
-        self.context.end_retry(is_same);
+        self.context.locks.end_retry(is_same);
     }
 
     /// The beginning of the statement that ran last, without its literals.
@@ -313,10 +328,7 @@ impl Session {
 
     /// `None` if it is not set.
     pub fn timeout(&self, timeout: Timeout) -> Option<Duration> {
-        match timeout {
-            Timeout::Lock => self.context.lock_timeout(),
-            other => self.context.settings.timeout(other),
-        }
+        self.context.settings.timeout(timeout)
     }
 
     pub fn transaction_status(&self) -> TransactionStatus {
@@ -339,37 +351,26 @@ impl Session {
     /// Rows that the session was about to write when others changed one of them, so that it has to
     /// restart. Tells each time once.
     pub fn take_write_conflicts(&mut self) -> Vec<Bytes> {
-        self.context.take_write_conflicts()
+        self.context.locks.take_write_conflicts()
     }
 
     /// What the last [`Need::Commit`] commits.
     pub fn commit_kind(&self) -> CommitKind {
-        match &self.autonomous {
-            Some(autonomous) if autonomous.takes_numbers() => CommitKind::Numbers,
-            _ if self.context.transaction.changes_databases => CommitKind::Databases,
-            _ => CommitKind::Transaction,
+        match self.context.transaction.changes_databases {
+            true => CommitKind::Databases,
+            false => CommitKind::Transaction,
         }
-    }
-
-    /// Whether the last step belongs to a small transaction beside the client's.
-    pub fn is_in_autonomous_transaction(&self) -> bool {
-        self.autonomous.is_some()
     }
 
     /// Whether the open transaction has locked a table.
     pub fn holds_tables(&self) -> bool {
-        self.context.holds_tables()
+        self.context.locks.holds_tables()
     }
 
     /// The locks of the tables that the open transaction uses. If its commit meets a reservation,
     /// the host shares them, and so waits for their holders.
-    pub fn used_table_locks(&self) -> Vec<Bytes> {
-        self.context.used_table_locks()
-    }
-
-    /// Why the request is to stop, if it is. For a host that waits before it sends a commit.
-    pub fn take_interruption(&mut self) -> Option<Box<Error>> {
-        self.context.work.check_interrupt().err().map(Box::new)
+    pub fn used_table_locks(&mut self) -> Vec<Bytes> {
+        self.context.locker().used_table_locks()
     }
 
     /// Begins a request. The one before has ended with [`Step::Done`] or [`Step::Failed`].
@@ -426,56 +427,33 @@ impl Session {
         Task::Query { statements, portal: None }
     }
 
-    /// Answers [`Need::Snapshot`]: a snapshot of at least what was committed when it was asked for.
-    pub fn provide_snapshot(&mut self, snapshot: Arc<dyn RowSnapshot>) {
-        match &mut self.autonomous {
-            Some(autonomous) => autonomous.provide_snapshot(snapshot),
-            None => {
-                // A snapshot that has failed has the greatest timestamp.
-                let at = snapshot.timestamp();
-                self.first_snapshot = Some(self.first_snapshot.map_or(at, |first| first.min(at)));
-                self.context.provide_snapshot(snapshot);
+    /// The terms of a need that [`Session::next`] has just returned.
+    pub fn wait_terms(&mut self, need: &Need) -> WaitTerms {
+        self.context.wait_terms(need)
+    }
+
+    /// Answers the last need.
+    pub fn provide(&mut self, answer: Answer) {
+        match (&mut self.autonomous, answer) {
+            (Some(autonomous), answer) => autonomous.provide(answer, &mut self.context),
+            (None, Answer::Outcome(outcome)) => self.outcome = Some(outcome),
+            (None, Answer::Staged(staged)) => {
+                self.context.transaction.is_staged = staged.is_ok();
+                self.outcome = staged.err();
             }
+            (None, Answer::ImportedSnapshot(snapshot)) => self.imported = Some(snapshot),
+            (None, answer) => self.context.provide(answer),
         }
     }
 
     /// The open transaction's reads, cursors and commit need no versions from before this.
     pub fn oldest_snapshot(&self) -> Option<Timestamp> {
-        self.first_snapshot
+        self.context.transaction.first_snapshot
     }
 
     /// Whether a request runs in a transaction that only deletes. It must work on a short disk.
     pub fn frees_space(&self) -> bool {
         self.task.is_some() && self.context.frees_space()
-    }
-
-    /// Answers [`Need::Commit`].
-    pub fn provide_outcome(&mut self, outcome: Outcome) {
-        match &mut self.autonomous {
-            Some(autonomous) => autonomous.provide_outcome(outcome),
-            None => self.outcome = Some(outcome),
-        }
-    }
-
-    /// Answers [`Need::Move`].
-    pub fn provide_moved(&mut self, outcome: Result<(), Error>) {
-        self.context.statement.moved = Some(outcome);
-    }
-
-    /// Answers [`Need::ClusterLocks`].
-    pub fn provide_locks(&mut self, answer: LockAnswer) {
-        if self.context.asks_for_guess() {
-            return self.context.note_guessed_locks(answer);
-        }
-        if let LockAnswer::Given(given) = &answer {
-            self.context.note_competitors(given);
-        }
-        self.context.note_locks(answer);
-    }
-
-    /// Answers [`Need::Activity`].
-    pub fn provide_activity(&mut self, activity: crate::ClusterActivity) {
-        self.context.provide_activity(activity);
     }
 
     /// Passes on what the client sends after [`Step::CopyIn`].
@@ -515,21 +493,20 @@ impl Session {
                     None => return self.failure.take().map_or(Step::Done, Step::Failed),
                 }
             };
-            let stopped = if self.may_interrupt(&task) { self.check_interrupt() } else { Ok(()) };
-            let had_snapshot = !self.context.lacks_snapshot() || self.offered_snapshot.is_some();
-            self.context.statement.lock_timeouts.begin_run();
+            let stopped = match self.may_interrupt(&task) {
+                true => self.context.work.check_interrupt().map_err(Fail::from),
+                false => Ok(()),
+            };
             let result = stopped.and_then(|()| self.advance(&mut task));
             match result {
                 Ok(true) => self.end_task(task),
                 Ok(false) => self.task = Some(task),
                 Err(Fail::Pause(pause)) => {
                     self.task = Some(task);
-                    // A run gives up its snapshot when it meets a newer commit.
-                    if had_snapshot && matches!(pause, Pause::Host(Need::Snapshot)) {
-                        self.context.note_wait();
-                    }
-                    if let Some(step) = self.pause(pause) {
-                        return step;
+                    self.context.waits.end_run();
+                    match AutonomousTransaction::for_pause(pause, &self.context) {
+                        Ok(autonomous) => self.autonomous = Some(autonomous),
+                        Err(need) => return Step::Need(need),
                     }
                 }
                 Err(Fail::Error(error)) => {
@@ -541,19 +518,11 @@ impl Session {
         }
     }
 
-    fn check_interrupt(&mut self) -> Result<()> {
-        let Err(error) = self.context.work.check_interrupt() else { return Ok(()) };
-        match error.code == state::LOCK_NOT_AVAILABLE && self.context.defer_lock_timeout() {
-            true => Err(Need::RestartTimer(Timeout::Lock).into()),
-            false => Err(error.into()),
-        }
-    }
-
     /// `statement_timeout` applies to each statement of a script, as it is set by then.
     fn restart_deadline(&mut self) {
         let is_set = self.timeout(Timeout::Statement).is_some();
         if std::mem::replace(&mut self.has_deadline, is_set) || is_set {
-            self.steps.push_back(Step::Need(Need::RestartTimer(Timeout::Statement)));
+            self.steps.push_back(Step::Need(Need::RestartDeadline));
         }
     }
 
@@ -563,7 +532,7 @@ impl Session {
         if !self.context.needs_earlier_snapshots()
             && !self.portals.values().any(|one| one.has_query())
         {
-            self.first_snapshot = None;
+            self.context.transaction.first_snapshot = None;
         }
         if let Task::Extended { request, .. } = task {
             self.answered = Some(request);
@@ -637,56 +606,18 @@ impl Session {
     }
 
     fn hand_out_notices(&mut self) {
-        let (notices, settings) = (&mut self.context.notices, &self.context.settings);
-        let sent = notices.drain(..).filter(|notice| settings.sends(notice.severity));
-        self.steps.extend(sent.map(Step::Notice));
+        self.steps.extend(self.context.take_notices().map(Step::Notice));
     }
 
-    fn pause(&mut self, pause: Pause) -> Option<Step> {
-        self.context.sequences.unwind();
-        self.context.statement.timeline.rewind();
-        match pause {
-            Pause::Host(Need::LocalLock(key)) => {
-                self.context.renew_snapshot();
-                self.context.note_wait();
-                let is_new = self.context.statement.lock_timeouts.await_lock(&key);
-                if is_new && self.context.lock_timeout().is_some() {
-                    self.steps.push_back(Step::Need(Need::RestartTimer(Timeout::Lock)));
-                }
-                self.steps.push_back(Step::Need(Need::LocalLock(key)));
-                None
-            }
-            Pause::Host(need @ Need::Reserve(_)) => {
-                self.context.statement.lock_timeouts.await_no_lock();
-                Some(Step::Need(need))
-            }
-            Pause::Host(need) => Some(Step::Need(need)),
-            Pause::Numbers { least, count } => {
-                self.autonomous = Some(AutonomousTransaction::take_catalog_numbers(least, count));
-                None
-            }
-            Pause::Sequence { oid, count } => {
-                self.autonomous = AutonomousTransaction::take_numbers(&self.context, oid, count);
-                None
-            }
-            Pause::ReadSequence(oid) => {
-                self.autonomous = AutonomousTransaction::read_sequence(&self.context, oid);
-                None
-            }
-            Pause::ReadOtherSequences(wanted) => {
-                self.autonomous =
-                    Some(AutonomousTransaction::read_sequences(&self.context, wanted));
-                None
-            }
-            Pause::SetSequence { oid, last, called } => {
-                self.autonomous = Some(AutonomousTransaction::set_sequence(
-                    &self.context,
-                    oid,
-                    SequenceState { last, called },
-                ));
-                None
-            }
+    /// Goes on with the autonomous transaction, if there is one. Returns what the host has to do.
+    fn run_autonomous(&mut self) -> Option<Step> {
+        let next = self.autonomous.as_mut()?.next(&mut self.context);
+        if let Ok(Some(need)) = next {
+            return Some(Step::Need(need));
         }
+        self.autonomous = None;
+        self.fail(*next.err()?);
+        self.steps.pop_front()
     }
 
     /// Ends the request with an error, and the transaction unless BEGIN has opened it.
@@ -699,7 +630,7 @@ impl Session {
         self.context.abandon_statement(&error);
         self.context.statement.run = crate::context::Run::default();
         self.context.sequences.end_statement();
-        self.context.end_session_locks();
+        self.context.locks.end_session_locks();
         self.context.end_attempts(true);
         (self.index_build, self.imported) = (None, None);
         self.hand_out_notices();
@@ -722,8 +653,8 @@ fn missing(code: crate::SqlState, what: &str, name: &str) -> Fail {
 impl Drop for Session {
     fn drop(&mut self) {
         self.context.end_transaction();
-        self.context.end_retry(false);
-        self.context.free_session_locks();
+        self.context.locks.end_retry(false);
+        self.context.locks.free_session_locks();
         self.context.tally.counts.rollbacks += u64::from(self.block.is_some());
         self.context.tally.close(&self.context.known_catalog);
     }

@@ -1,12 +1,12 @@
 //! Requests that a client makes, and the steps in which a session answers them.
 
-use bytes::Bytes;
-use sql_rows::{Commit, Span, Timestamp};
-use sql_transactions::{Bulk, SequenceRequest};
+mod needs;
 
+use bytes::Bytes;
+use sql_rows::{Span, Timestamp};
+
+pub use self::needs::{Answer, Need, StatementThread, Wait, WaitTerms};
 use crate::Error;
-use crate::locks::LockRequest;
-use crate::statistics::StatisticsRequest;
 
 /// What a session commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,9 +15,6 @@ pub enum CommitKind {
     /// A transaction that creates, renames or drops a database. That takes the permission to write
     /// to all of them.
     Databases,
-    /// Numbers taken from a sequence, or for a schema change. They stay with the session, also if
-    /// its transaction has to run again.
-    Numbers,
 }
 
 /// How values travel: as PostgreSQL's text or as its binary form.
@@ -166,59 +163,6 @@ pub struct ShardMove {
     pub to: Option<u32>,
 }
 
-/// What a session needs from its host. The host calls `next` again once it has supplied it.
-#[derive(Clone, Debug)]
-pub enum Need {
-    /// Make a linearizable read, and call [`provide_snapshot`](crate::Session::provide_snapshot).
-    Snapshot,
-    /// Read as of this timestamp, and call
-    /// [`provide_imported_snapshot`](crate::Session::provide_imported_snapshot).
-    ImportedSnapshot(Timestamp),
-    /// Send this, and call [`provide_outcome`](crate::Session::provide_outcome).
-    Commit(Box<Commit>),
-    /// Stage the bulk of a large transaction, and call
-    /// [`provide_staged`](crate::Session::provide_staged). The next [`Need::Commit`] that is no
-    /// autonomous transaction's commits it too. If the request ends before, it is discarded.
-    Stage(Box<Bulk>),
-    /// Ask the counters of sequences, and call
-    /// [`provide_sequences`](crate::Session::provide_sequences). If the host sends none of the
-    /// requests, the session uses the sequences' rows.
-    Sequences(Vec<SequenceRequest>),
-    /// Resolve what has blocked the last read. The snapshot has recorded it.
-    Settle,
-    /// Move rows, and call [`provide_moved`](crate::Session::provide_moved).
-    Move(Box<ShardMove>),
-    /// Pass this to the other nodes, and call
-    /// [`provide_statistics`](crate::Session::provide_statistics).
-    Statistics(Box<StatisticsRequest>),
-    /// Collect what the sessions of all nodes do, and call
-    /// [`provide_activity`](crate::Session::provide_activity).
-    Activity,
-    /// Wait for so long.
-    Sleep { micros: u64 },
-    /// Count this timeout from now on: another statement of a script, or another wait, begins.
-    RestartTimer(crate::Timeout),
-    /// Go on with a turn on a thread that serves no other client: this takes long.
-    Thread,
-    /// Another session of this node holds this row or advisory lock. Wait until it is free, or for
-    /// [`LOCK_WAIT_MILLIS`](crate::limits::LOCK_WAIT_MILLIS) at most.
-    LocalLock(Bytes),
-    /// Ask for locks that all nodes know, and call
-    /// [`provide_locks`](crate::Session::provide_locks). If others have them and the session waits,
-    /// that comes once they are free, or after a second.
-    ClusterLocks(Box<LockRequest>),
-    /// Keep the commits of others away from these rows, as long as the session
-    /// [`holds_tables`](crate::Session::holds_tables). They replace those of the need before. If
-    /// the host fails to, the transaction may be refused. Counters of sequences are written back
-    /// to their rows first.
-    Reserve(Vec<Span>),
-    /// A procedure has ended a transaction, and goes on in another one. The request must not be
-    /// repeated any more. Send the answer so far, and tell a later time from now on.
-    NextTransaction,
-    /// COPY has used up what the client has sent. Call [`copy_data`](crate::Session::copy_data).
-    CopyData,
-}
-
 /// What the host does next.
 #[derive(Clone, Debug)]
 pub enum Step {
@@ -264,7 +208,7 @@ pub enum Step {
     Failed(Box<Error>),
 }
 
-/// What became of a [`Commit`].
+/// What became of a commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Committed(Timestamp),

@@ -1,9 +1,10 @@
 //! Client: the side of a session that takes its answers, has rights, and can cancel or leave.
 
 use clocks::{Monotonic, WallTime};
+use sql::limits::SHORT_TURN;
 use sql::{
-    AccountChange, ClusterActivity, Error, Interrupter, Need, OtherNodes, Session,
-    StatisticsRequest, TransactionStatus,
+    AccountChange, Answer, ClusterActivity, Error, Interrupter, Need, Notice, OtherNodes, Session,
+    StatisticsRequest, TransactionStatus, Wait,
 };
 
 /// Why a session has stopped working.
@@ -15,6 +16,30 @@ pub enum Turn {
     Done,
     /// The client was not told yet.
     Failed(Box<Error>),
+}
+
+/// Why a turn on a thread of its own has stopped.
+pub enum Apart {
+    /// There is no turn if the statement was interrupted while it waited for a thread.
+    Ended(Box<Session>, Option<Turn>),
+    /// Its statement waits in place, until [`Client::resume_turn`].
+    Waits(Wait),
+}
+
+/// Which threads a statement runs on. Short ones should not have to wait for long ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Length {
+    /// It has left its front end only to wait.
+    Short,
+    Long,
+}
+
+impl Length {
+    /// For [`Session::begin_turn_apart`]: the work after which a short statement counts as long.
+    #[must_use]
+    pub fn work_limit(self) -> Option<usize> {
+        (self == Length::Short).then_some(16 * SHORT_TURN)
+    }
 }
 
 /// What a user may do.
@@ -29,8 +54,8 @@ pub enum Right {
 
 impl Right {
     /// What the host checks of it, beside the session's own checks of privileges.
-    pub(crate) fn left_by(self, session: &Session) -> Right {
-        if session.has_sql_privileges() { Right::Read } else { self }
+    pub(crate) fn left_by(self, has_sql_privileges: bool) -> Right {
+        if has_sql_privileges { Right::Read } else { self }
     }
 }
 
@@ -52,25 +77,31 @@ pub trait Client: Send {
     /// Adds the session's steps to the answer, until it needs something or the answer is long.
     fn take_turn(&mut self, session: &mut Session, now: i64) -> Turn;
 
-    /// The same on a thread that serves no other client, between `begin_turn` and `end_turn`. There
-    /// is no turn if the statement was interrupted while it waited for a thread.
+    /// The same on a thread that serves no other client, between `begin_turn_apart` and `end_turn`.
     fn take_turn_apart(
         &mut self,
         session: Box<Session>,
+        length: Length,
         ends_at: Option<Monotonic>,
         now: i64,
-    ) -> impl Future<Output = Result<(Box<Session>, Option<Turn>), Self::Ended>> + Send;
+    ) -> impl Future<Output = Result<Apart, Self::Ended>> + Send;
 
-    /// The same for a statement that is short so far, but waits for other members. It may give way
-    /// as on a front end, and should not have to wait for long statements.
-    fn take_remote_turn(
+    /// Goes on with the turn that waits. Its statement may have become long meanwhile.
+    fn resume_turn(
         &mut self,
-        session: Box<Session>,
+        answer: Answer,
+        length: Length,
         ends_at: Option<Monotonic>,
-        now: i64,
-    ) -> impl Future<Output = Result<(Box<Session>, Option<Turn>), Self::Ended>> + Send {
-        self.take_turn_apart(session, ends_at, now)
+    ) -> impl Future<Output = Result<Apart, Self::Ended>> + Send;
+
+    /// Lets another statement work in the place of the one that waits. Returns false if too many
+    /// wait already.
+    fn yield_place(&mut self) -> bool {
+        true
     }
+
+    /// Adds notices of the statement that waits to the answer.
+    fn add_notices(&mut self, _notices: Vec<Notice>) {}
 
     /// Adds what is held back of the answer to its hash, and then the error. Returns the hash.
     fn hash_answer(&mut self, error: Option<&Error>) -> u64;

@@ -4,7 +4,7 @@
 //! ```text
 //! Client ◀─ steps ─ sql::Session ─ needs ─▶ SessionRunner ─▶ table_tasks ─▶ tasks::Host
 //! ```
-//! A session does no I/O and cannot wait (`sql`). Its [`SessionRunner`] waits for it, through a
+//! A session does no I/O (`sql`). Its [`SessionRunner`] supplies what it waits for, through a
 //! host. PostgreSQL's face and the simulator each implement [`Client`], so a seed runs what ships.
 //!
 //! Not here: sockets, the wire protocol, logins and threads.
@@ -19,7 +19,7 @@ mod runner;
 mod shared_locks;
 mod table_answers;
 
-pub use client::{Certainty, Client, Right, Turn};
+pub use client::{Apart, Certainty, Client, Length, Right, Turn};
 pub use feed_copier::{BudgetCheck, FeedCopier};
 pub use own_session::OwnSession;
 pub use runner::{Answered, SessionRunner, passed};

@@ -1,12 +1,12 @@
 //! Own Session: runs a request of the server itself, with all rights and without a client.
 
-use crate::client::{Client, Right, Turn};
+use crate::client::{Apart, Client, Length, Right, Turn};
 use crate::runner::{Answered, SessionRunner};
 use crate::shared_locks::SharedLocks;
 use clocks::Monotonic;
 use sql::{
-    DataRow, Error, Interrupter, Login, Request, Session, SharedCatalogs, Step, TransactionStatus,
-    state,
+    Answer, DataRow, Error, Interrupter, Login, Need, Request, Session, SharedCatalogs, Step,
+    TransactionStatus, state,
 };
 use std::sync::Arc;
 use table_tasks::Tables;
@@ -91,9 +91,10 @@ impl Client for NoClient {
     async fn take_turn_apart(
         &mut self,
         mut session: Box<Session>,
+        _: Length,
         _: Option<Monotonic>,
         now: i64,
-    ) -> Result<(Box<Session>, Option<Turn>), Error> {
+    ) -> Result<Apart, Error> {
         let mut row = self.last_row.take();
         let worked = self.host.read(move |_| {
             session.begin_turn(None);
@@ -104,7 +105,19 @@ impl Client for NoClient {
         let stops = || Error::new(state::ADMIN_SHUTDOWN, "the node stops");
         let (session, turn, row) = worked.await.ok_or_else(stops)?;
         self.last_row = row;
-        Ok((session, Some(turn)))
+        if matches!(turn, Turn::Need(Need::WaitingThread)) {
+            return Err(Error::unsupported("A function that waits in the server's own session"));
+        }
+        Ok(Apart::Ended(session, Some(turn)))
+    }
+
+    async fn resume_turn(
+        &mut self,
+        _: Answer,
+        _: Length,
+        _: Option<Monotonic>,
+    ) -> Result<Apart, Error> {
+        unreachable!("its turns have no thread that could wait")
     }
 
     fn hash_answer(&mut self, _: Option<&Error>) -> u64 {

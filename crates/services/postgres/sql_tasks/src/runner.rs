@@ -2,31 +2,33 @@
 //!
 //! A transaction that fails because another one came first is retried here, if the client cannot
 //! tell the difference. Futures that few requests need are boxed: each message of a client makes a
-//! request's future, with room for its largest part, and copies it several times. Not here: commits
-//! (`commits`), waits for locks (`waits`), and runs in stale snapshots (`guesses`).
+//! request's future, with room for its largest part, and copies it several times. Not here: needs
+//! (`needs`), commits (`commits`), waits for locks (`waits`), and runs in stale snapshots (`guesses`).
 
 mod commits;
 mod growth;
 mod guesses;
 mod large_commits;
+mod needs;
 mod sequences;
 mod waits;
 
-use crate::client::{Client, Right, Turn};
+use crate::client::{Apart, Client, Length, Right, Turn};
 use crate::history::{self, Asked, History};
 use crate::limits::{FREED_LOCKS, HISTORY_BYTES_MAX, RETRIES_MAX};
 use crate::shared_locks::{SessionLocks, SharedLocks};
-use crate::table_answers::{self, NoSnapshot};
+use crate::table_answers::NoSnapshot;
 use clocks::{LogIndex, Monotonic};
-use commits::Commits;
+use commits::{Commits, Sender};
 use mutants::{Bug, planted};
 use sql::limits::SHORT_TURN;
 use sql::{
-    Error, Interrupt, Locks, Need, Request, Session, ShardMove, Timeout, TransactionStatus, state,
+    Answer, Error, Interrupt, Interrupter, Locks, Need, Request, Session, Timeout,
+    TransactionStatus, WaitTerms, state,
 };
 use sql_rows::Timestamp;
 use sql_transactions::RowSnapshot;
-use std::sync::{Arc, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use table_tasks::limits::SNAPSHOT_LIFE;
 use table_tasks::{
     ClusterSnapshot, FirstGroup, LastWaitReason, SnapshotUse, Tables, without_waiting,
@@ -61,6 +63,8 @@ pub struct SessionRunner {
     notified: Option<Timestamp>,
     /// The client has got the answers before, and gets nothing now.
     is_retrying: bool,
+    /// That of the session, from its first request on.
+    interrupter: Interrupter,
     running: Running,
 }
 
@@ -71,12 +75,10 @@ struct Running {
     ends_at: Option<Monotonic>,
     /// When it has begun to wait for a lock.
     waiting_since: Option<Monotonic>,
-    /// It takes long, and works on a thread of its own.
-    is_apart: bool,
-    /// It reads rows at other members, which the caller's thread must not wait for.
-    is_remote: bool,
-    /// Its last short turn has met such rows.
-    has_met_remote: bool,
+    /// Of the need that is being supplied.
+    terms: WaitTerms,
+    /// It takes long or waits in place, and so works on a thread of its own.
+    thread: Option<Length>,
     /// The client has a part of the answer.
     is_sent: bool,
     /// Why it may not read. The client is told this in the place of the session's error.
@@ -108,6 +110,7 @@ impl SessionRunner {
             earlier_snapshots: Vec::new(),
             notified: None,
             is_retrying: false,
+            interrupter: Interrupter::default(),
             running: Running::default(),
         }
     }
@@ -146,7 +149,9 @@ impl SessionRunner {
         request: Request,
         now: i64,
     ) -> Result<Answered, C::Ended> {
-        session.set_write_refusal(client.check_right(Right::Write.left_by(&session)).err());
+        session.set_write_refusal(
+            client.check_right(Right::Write.left_by(session.has_sql_privileges())).err(),
+        );
         if history::weight(&request) > HISTORY_BYTES_MAX {
             self.history.spoil();
         }
@@ -286,29 +291,22 @@ impl SessionRunner {
             replaced.clone_from(&self.snapshot);
             let snapshot = match &replaced {
                 Some(old) if planted(Bug::ViewBeforeRequest) => old.clone(),
-                _ => self.new_snapshot(client, &mut session).await,
+                _ => self.new_snapshot(client, Sender::Transaction).await,
             };
             session.offer_snapshot(snapshot);
         }
         loop {
-            self.check_time(&session);
+            self.check_time();
             let (after, turn) = self.turn(client, session, now).await?;
             session = after;
             // Not within the turn, where the session's account would gain the engine's buffers.
             drop((replaced.take(), self.running.stale.take()));
-            if !matches!(turn, Turn::Need(Need::Snapshot)) || session.is_in_autonomous_transaction()
-            {
+            if !matches!(turn, Turn::Need(Need::Snapshot)) {
                 self.running.read_index = None;
             }
             self.snapshot_use.set(&*self.host, session.oldest_snapshot());
             self.snapshot_use.set_frees_space(session.frees_space());
             self.release_tables(&mut session).await;
-            if !matches!(
-                turn,
-                Turn::Need(Need::LocalLock(_) | Need::ClusterLocks(_) | Need::Snapshot)
-            ) {
-                self.running.waiting_since = None;
-            }
             if matches!(turn, Turn::Need(Need::NextTransaction)) {
                 now = (now + 1).max(self.host.wall_ms().saturating_mul(1000));
             }
@@ -331,11 +329,17 @@ impl SessionRunner {
         let runs = |part| matches!(part, &Request::Query { .. } | &Request::Execute { .. });
         let is_statement = request.parts().iter().any(runs);
         session.start(request);
+        self.interrupter = session.interrupter();
         let denied = is_statement.then(|| client.check_right(Right::Read).err()).flatten();
         if denied.is_some() {
-            session.interrupter().interrupt(Interrupt::Cancelled);
+            self.interrupter.interrupt(Interrupt::Cancelled);
         }
         self.running = Running { ends_at, denied, ..Running::default() };
+    }
+
+    /// Checks what the session's own privileges leave to the host, for the need at hand.
+    fn check_right(&self, client: &impl Client, right: Right) -> Result<(), Error> {
+        client.check_right(right.left_by(self.running.terms.has_sql_privileges))
     }
 
     /// When a statement that begins now takes too long.
@@ -344,9 +348,9 @@ impl SessionRunner {
     }
 
     /// Interrupts a statement that takes too long.
-    fn check_time(&self, session: &Session) {
+    fn check_time(&self) {
         if self.running.ends_at.is_some_and(|ends_at| ends_at <= self.host.now()) {
-            session.interrupter().interrupt(Interrupt::TimedOut);
+            self.interrupter.interrupt(Interrupt::TimedOut);
         }
     }
 
@@ -357,101 +361,46 @@ impl SessionRunner {
         mut session: Box<Session>,
         now: i64,
     ) -> Result<(Box<Session>, Turn), C::Ended> {
-        if self.running.is_apart {
-            let apart = Box::pin(client.take_turn_apart(session, self.running.ends_at, now));
-            let (after, turn) = apart.await?;
-            session = after;
+        if let Some(length) = self.running.thread {
+            let turn;
+            (session, turn) = Box::pin(self.turn_apart(client, session, length, now)).await?;
             if let Some(turn) = turn {
-                let write_conflicts = session.take_write_conflicts();
-                if !write_conflicts.is_empty() {
-                    self.commits.attempts.on_write_conflicts(&write_conflicts);
-                }
-                return Ok((session, turn));
-            }
-        } else if self.running.is_remote {
-            let remote = Box::pin(client.take_remote_turn(session, self.running.ends_at, now));
-            let (after, turn) = remote.await?;
-            session = after;
-            if let Some(turn) = turn {
-                session.take_write_conflicts();
                 return Ok((session, turn));
             }
         }
         session.begin_turn(Some(SHORT_TURN));
-        let turn;
-        (turn, self.running.has_met_remote) =
-            without_waiting(|| client.take_turn(&mut session, now));
+        let (turn, _) = without_waiting(|| client.take_turn(&mut session, now));
         session.end_turn();
         // A short statement soon finds a moment between two changes.
         session.take_write_conflicts();
         Ok((session, turn))
     }
 
-    async fn supply<C: Client>(
+    /// Supplies what the session waits for in place, until its turn ends.
+    async fn turn_apart<C: Client>(
         &mut self,
         client: &mut C,
-        session: &mut Session,
-        need: Need,
-    ) -> Result<(), C::Ended> {
-        match need {
-            Need::Thread => match std::mem::take(&mut self.running.has_met_remote) {
-                true => self.running.is_remote = true,
-                false => self.running.is_apart = true,
-            },
-            Need::RestartTimer(Timeout::Statement) => self.running.ends_at = self.deadline(session),
-            Need::RestartTimer(_) => self.running.waiting_since = None,
-            Need::Snapshot if self.offer_stale_snapshot(session) => {}
-            Need::Snapshot => {
-                let snapshot = self.new_snapshot(client, session).await;
-                session.provide_snapshot(snapshot);
-                self.snapshot_use.set(&*self.host, session.oldest_snapshot());
-            }
-            Need::ImportedSnapshot(at) => Box::pin(self.import_snapshot(client, session, at)).await,
-            Need::Commit(commit) => Box::pin(self.commit(client, session, *commit)).await,
-            Need::Stage(bulk) => Box::pin(self.stage(client, session, *bulk)).await,
-            Need::Sequences(asked) => Box::pin(self.count(client, session, &asked)).await,
-            Need::Reserve(rows) => {
-                Box::pin(self.write_back_sequences(&rows)).await;
-                Box::pin(self.reserve_tables(client, session, rows)).await;
-            }
-            Need::Statistics(request) => {
-                let others = Box::pin(client.ask_other_nodes(&request)).await;
-                session.provide_statistics(*request, others);
-            }
-            Need::Settle => {
-                if let Err(why) = Box::pin(self.settle()).await {
-                    session.provide_snapshot(Arc::new(NoSnapshot(why)));
+        session: Box<Session>,
+        mut length: Length,
+        now: i64,
+    ) -> Result<(Box<Session>, Option<Turn>), C::Ended> {
+        let mut stop = client.take_turn_apart(session, length, self.running.ends_at, now).await?;
+        loop {
+            match stop {
+                Apart::Waits(wait) => {
+                    let answer = self.supply_in_place(client, wait).await?;
+                    length = self.running.thread.unwrap_or(length);
+                    stop = client.resume_turn(answer, length, self.running.ends_at).await?;
+                }
+                Apart::Ended(mut session, turn) => {
+                    let write_conflicts = session.take_write_conflicts();
+                    if length == Length::Long && !write_conflicts.is_empty() {
+                        self.commits.attempts.on_write_conflicts(&write_conflicts);
+                    }
+                    return Ok((session, turn));
                 }
             }
-            Need::Move(rows) => {
-                let moved = match client.check_right(Right::Write.left_by(session)) {
-                    Ok(()) => Box::pin(self.move_rows(*rows)).await,
-                    denied => denied,
-                };
-                session.provide_moved(moved);
-            }
-            Need::LocalLock(lock) => Box::pin(self.wait_for(client, session, &lock)).await,
-            Need::Sleep { micros } => Box::pin(self.sleep(client, session, micros)).await,
-            Need::ClusterLocks(request) if session.asks_for_guessed_locks() => {
-                Box::pin(self.lock_guessed(client, session, *request)).await;
-            }
-            Need::ClusterLocks(request) => Box::pin(self.lock(client, session, *request)).await,
-            Need::Activity => session.provide_activity(Box::pin(client.cluster_activity()).await),
-            Need::NextTransaction => {
-                self.history.spoil();
-                self.end_commits();
-                // A loop of empty transactions waits for nothing else.
-                self.running.is_apart = true;
-                Box::pin(self.pass_on(client)).await?;
-            }
-            Need::CopyData => {
-                self.running.is_sent = true;
-                self.history.spoil();
-                Box::pin(client.send_answer(self.running.ends_at)).await?;
-                Box::pin(client.receive_copy(session, self.running.ends_at)).await?;
-            }
         }
-        Ok(())
     }
 
     /// Sends what there is of a long answer.
@@ -468,7 +417,9 @@ impl SessionRunner {
             std::future::pending().await
         };
         first_of(client.send_answer(self.running.ends_at), rest).await?;
-        self.running.is_apart |= self.running.is_sent;
+        if self.running.is_sent {
+            self.running.thread = Some(Length::Long);
+        }
         self.running.is_sent = true;
         Ok(())
     }
@@ -477,9 +428,9 @@ impl SessionRunner {
     async fn new_snapshot(
         &mut self,
         client: &mut impl Client,
-        session: &mut Session,
+        sender: Sender,
     ) -> Arc<dyn RowSnapshot> {
-        let attempts = self.commits.attempts_of(session);
+        let attempts = self.commits.attempts_of(sender);
         self.tables.reserve(&self.host, &attempts).await;
         // The snapshot has to follow a reservation, too.
         let granted = match self.running.read_index.take().filter(|_| !attempts.are_used()) {
@@ -507,12 +458,7 @@ impl SessionRunner {
         }
     }
 
-    async fn import_snapshot(
-        &mut self,
-        client: &mut impl Client,
-        session: &mut Session,
-        at: Timestamp,
-    ) {
+    async fn import_snapshot(&mut self, client: &mut impl Client, at: Timestamp) -> Answer {
         // Another run would read the same rows, and lose again.
         self.history.spoil();
         let snapshot = self.tables.read_at(&self.host, at, &self.wait_reason).await;
@@ -523,22 +469,6 @@ impl SessionRunner {
             self.snapshot = Some(Arc::clone(snapshot));
             self.snapshot_use.import(&*self.host, at).await;
         }
-        session.provide_imported_snapshot(
-            snapshot.map(|snapshot| snapshot.map(|snapshot| snapshot as _)),
-        );
-    }
-
-    async fn move_rows(&self, ShardMove { spans, to }: ShardMove) -> Result<(), Error> {
-        let moved = self.tables.move_rows(&*self.host, &spans, to).await;
-        moved.map_err(table_answers::not_moved)
-    }
-
-    /// Ends what the last read has met.
-    async fn settle(&self) -> Result<(), String> {
-        let met = self.wait_reason.lock().unwrap_or_else(PoisonError::into_inner).take();
-        match met {
-            Some(wait_reason) => self.tables.settle(&*self.host, wait_reason).await,
-            None => Ok(()),
-        }
+        Answer::ImportedSnapshot(Box::new(snapshot.map(|found| found.map(|found| found as _))))
     }
 }

@@ -11,8 +11,7 @@ use clocks::Term;
 use sql::{Attempt, Locks, Owner, Strength};
 use sql_rows::Timestamp;
 use sql_transactions::{
-    Grant, LockMode, LockName, LockTable, OwnDelegations, Recall, RecentReferences, Scope,
-    SessionLock,
+    Grant, LockMode, LockName, LockTable, OwnDelegations, Recall, RecentHolders, Scope, SessionLock,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -37,7 +36,7 @@ pub struct SharedLocks {
 struct State {
     table: LockTable,
     delegations: OwnDelegations,
-    references: RecentReferences,
+    holders: RecentHolders,
     /// Sessions to wake, the first in line at the front.
     lines: BTreeMap<Bytes, VecDeque<Waiting>>,
     /// Sessions that have asked the leader for a lock.
@@ -131,8 +130,10 @@ impl LockOwners for SharedLocks {
         self.sessions.end(session);
     }
 
-    fn accept(&self, term: Term, grant: &Grant) {
-        self.state().delegations.accept(term, grant);
+    fn accept(&self, term: Term, grant: &Grant, clock: Timestamp) {
+        let mut state = self.state();
+        state.holders.note_all(clock);
+        state.delegations.accept(term, grant);
     }
 
     fn hand_over(&self, term: Term, recall: &Recall, note: &mut dyn FnMut(Vec<SessionLock>)) {
@@ -253,12 +254,15 @@ impl Locks for SessionLocks {
         self.tables.is_written_after(&*self.host, key, seen)
     }
 
-    fn note_reference(&self, lock: &Bytes, at: Timestamp) {
-        self.shared.state().references.note(lock, at);
+    fn note_commit(&self, locks: &mut dyn Iterator<Item = (&Bytes, Strength)>, at: Timestamp) {
+        let holders = &mut self.shared.state().holders;
+        for (key, strength) in locks {
+            holders.note(key, strength == Strength::Exclusive, at);
+        }
     }
 
-    fn is_referred_after(&self, lock: &Bytes, seen: Timestamp) -> bool {
-        self.shared.state().references.has_after(lock, seen)
+    fn last_conflicting_commit(&self, key: &Bytes, strength: Strength) -> Timestamp {
+        self.shared.state().holders.last_conflicting(key, strength == Strength::Exclusive)
     }
 
     fn unlock(&self, owner: Owner, keys: &[Bytes]) {

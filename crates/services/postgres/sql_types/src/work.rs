@@ -2,7 +2,8 @@
 //!
 //! Whatever a client can make long uses fuel. Once that is used up, the statement sees whether
 //! somebody stops it, and whether its memory is too large. On a thread that serves other clients
-//! too, it then gives way: it unwinds, and begins again on a thread of its own.
+//! too, it then gives way: it unwinds, and begins again on a thread of its own. On a thread for short
+//! statements it gives way in place.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -55,7 +56,7 @@ pub enum Interrupt {
 }
 
 /// Stops a statement from outside while it runs.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Interrupter(Arc<AtomicU8>);
 
 impl Interrupter {
@@ -67,6 +68,30 @@ impl Interrupter {
             Interrupt::LockTimedOut => 4,
         };
         self.0.store(code, Ordering::Relaxed);
+    }
+
+    pub fn is_interrupted(&self) -> bool {
+        self.0.load(Ordering::Relaxed) != 0
+    }
+
+    /// Whether it has an interrupt that no exception handler catches.
+    pub fn is_ending(&self) -> bool {
+        matches!(self.0.load(Ordering::Relaxed), 1..=3)
+    }
+
+    /// Why the statement is to stop, if it is. Tells each interrupt once.
+    pub fn check(&self) -> Result<(), Error> {
+        let refuse = |code, message: &str| Err(Error::new(code, message));
+        match self.0.swap(0, Ordering::Relaxed) {
+            0 => Ok(()),
+            1 => refuse(state::QUERY_CANCELED, "canceling statement due to user request"),
+            2 => refuse(state::QUERY_CANCELED, "canceling statement due to statement timeout"),
+            4 => refuse(state::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout"),
+            _ => {
+                let message = "terminating connection due to administrator command";
+                refuse(state::ADMIN_SHUTDOWN, message)
+            }
+        }
     }
 }
 
@@ -80,7 +105,9 @@ pub struct Work {
     shares_thread: bool,
     /// Whether the running statement has used up its fuel once.
     pub is_long: bool,
-    interrupt: Arc<AtomicU8>,
+    /// Makes the thread one for long statements. It may be called again.
+    becomes_long: Option<Box<dyn Fn() + Send + Sync>>,
+    interrupter: Interrupter,
     account: Account,
     /// The most that the session may take, however much is free.
     memory_limit: usize,
@@ -97,7 +124,8 @@ impl Default for Work {
             charged: 0,
             shares_thread: false,
             is_long: false,
-            interrupt: Arc::default(),
+            becomes_long: None,
+            interrupter: Interrupter::default(),
             account: Account::new(pool.clone(), usize::MAX),
             memory_limit: usize::MAX,
             written: Share::new(pool),
@@ -107,7 +135,7 @@ impl Default for Work {
 
 impl Work {
     pub fn interrupter(&self) -> Interrupter {
-        Interrupter(self.interrupt.clone())
+        self.interrupter.clone()
     }
 
     pub fn set_memory(&mut self, mut account: Account, written: Share) {
@@ -131,11 +159,17 @@ impl Work {
 
     pub fn begin_turn(&mut self, gives_way_after: Option<usize>) {
         self.fill(gives_way_after.unwrap_or(SHORT_TURN));
-        self.shares_thread = gives_way_after.is_some();
+        (self.shares_thread, self.becomes_long) = (gives_way_after.is_some(), None);
         self.account.begin_turn();
     }
 
+    /// In this turn, the statement calls this instead of unwinding for a thread of its own.
+    pub fn give_way_in_place(&mut self, becomes_long: Box<dyn Fn() + Send + Sync>) {
+        self.becomes_long = Some(becomes_long);
+    }
+
     pub fn end_turn(&mut self) {
+        self.becomes_long = None;
         self.account.end_turn();
     }
 
@@ -151,7 +185,7 @@ impl Work {
 
     /// Forgets an interrupt that came too late.
     pub fn begin_request(&mut self) {
-        self.interrupt.store(0, Ordering::Relaxed);
+        self.interrupter.0.store(0, Ordering::Relaxed);
         self.is_long = false;
     }
 
@@ -189,16 +223,17 @@ impl Work {
         self.is_long = true;
         self.check_interrupt()?;
         self.reserve(0)?;
-        if self.shares_thread {
-            return Err(Stop::GiveWay);
-        }
+        self.give_way()?;
         self.fill(SHORT_TURN);
         Ok(())
     }
 
     /// Gives way before something that is known to take long.
     pub fn give_way(&self) -> Result<()> {
-        if self.shares_thread { Err(Stop::GiveWay) } else { Ok(()) }
+        if self.shares_thread {
+            self.becomes_long.as_ref().ok_or(Stop::GiveWay)?();
+        }
+        Ok(())
     }
 
     /// Must come before whatever takes much memory at once.
@@ -216,17 +251,7 @@ impl Work {
     }
 
     pub fn check_interrupt(&self) -> Result<(), Error> {
-        let refuse = |code, message: &str| Err(Error::new(code, message));
-        match self.interrupt.swap(0, Ordering::Relaxed) {
-            0 => Ok(()),
-            1 => refuse(state::QUERY_CANCELED, "canceling statement due to user request"),
-            2 => refuse(state::QUERY_CANCELED, "canceling statement due to statement timeout"),
-            4 => refuse(state::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout"),
-            _ => {
-                let message = "terminating connection due to administrator command";
-                refuse(state::ADMIN_SHUTDOWN, message)
-            }
-        }
+        self.interrupter.check()
     }
 }
 

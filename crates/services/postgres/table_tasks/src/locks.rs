@@ -12,14 +12,15 @@ use crate::limits::{
     ASKED_BYTES_MAX, CLUSTER_TIMEOUT, DELEGATIONS_LEVEL, LOCK_BYTES_MAX, LOCK_CALL, LOCK_INTERVAL,
     LOCKS_LEVEL, RETRY_INTERVAL, WRITER_TIMEOUT,
 };
-use crate::{Tables, lock};
+use crate::{LastWaitReason, Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, NodeId, Term};
 use mutants::{Bug, planted};
 use sql_rows::Timestamp;
 use sql_transactions::{
     FreedLocks, Given, GivenEnd, Grant, Handover, LockAnswer, LockAsk, LockCall, LockMode,
-    LockName, Recall, Scope, SessionLock, SessionReport, WaitPolicy, WantedLock, is_advisory,
+    LockName, Recall, RowSnapshot, Scope, SessionLock, SessionReport, WaitPolicy, WantedLock,
+    is_advisory,
 };
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -77,8 +78,9 @@ pub trait LockOwners: Send + Sync {
     /// The session has lost an advisory lock, and must end.
     fn end(&self, session: u64);
 
-    /// From now on this member gives these locks by itself.
-    fn accept(&self, term: Term, grant: &Grant);
+    /// From now on this member gives these locks by itself. Their earlier holders, at any member,
+    /// have committed no later than `clock`.
+    fn accept(&self, term: Term, grant: &Grant, clock: Timestamp);
 
     /// It gives these locks no more. Passes on those that its sessions hold, and lets none of them
     /// be freed before `note` returns.
@@ -403,8 +405,10 @@ impl Tables {
     /// A session that takes a delegated lock looks here whether the row has changed since it read
     /// it. So this member first applies what the earlier holders have committed.
     async fn accept(self: Arc<Tables>, host: SharedHost, term: Term, grant: Grant) {
-        if self.catch_up(&*host).await.is_ok() {
-            self.locks.owners.get().into_iter().for_each(|owners| owners.accept(term, &grant));
+        if let Ok(snapshot) = self.read_opened(&host, &LastWaitReason::default()).await
+            && let Some(owners) = self.locks.owners.get()
+        {
+            owners.accept(term, &grant, snapshot.timestamp());
         }
     }
 

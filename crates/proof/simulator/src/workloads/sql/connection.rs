@@ -8,12 +8,14 @@ use crate::cluster::world::World;
 use crate::feature::Feature;
 use clocks::Monotonic;
 use determinism::Chance;
+use lock_step::{LockStep, Owner, Stop};
 use sql::{
-    Error, Interrupt, Interrupter, Login, Request, Session, SharedCatalogs, Step,
-    TransactionStatus, state,
+    Error, Interrupt, Interrupter, Login, Request, Session, SharedCatalogs, StatementThread, Step,
+    TransactionStatus, Wait, state,
 };
 use sql_tasks::{
-    Answered, Client, FeedCopier, Right, SessionList, SessionRunner, SharedLocks, Turn,
+    Answered, Apart, Client, FeedCopier, Length, Right, SessionList, SessionRunner, SharedLocks,
+    Turn,
 };
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -63,7 +65,15 @@ pub(crate) struct Answer {
 struct Output {
     host: SharedHost,
     answer: Answer,
+    /// The turn whose statement waits in place.
+    waiting: Option<LockStep<Wait, sql::Answer, EndedTurn>>,
 }
+
+/// The answer goes to the thread and back.
+type EndedTurn = (Box<Session>, Turn, Answer);
+
+/// A statement's thread works only while the simulation waits for it.
+struct SteppedThread(Arc<Owner<Wait, sql::Answer>>);
 
 /// Begins what a member does for sessions, its own and those of others.
 pub(super) fn begin_member(world: &mut World, slot: Slot) {
@@ -143,7 +153,8 @@ impl Member {
         session.set_outside(Arc::new(FreeTopics));
         session.set_catalogs(Arc::clone(&self.catalogs));
         lock(&self.sessions.0).push((number, session.interrupter()));
-        let mut output = Output { host: Arc::clone(&host), answer: Answer::default() };
+        let mut output =
+            Output { host: Arc::clone(&host), answer: Answer::default(), waiting: None };
         let now = host.wall_ms().saturating_mul(1_000);
         let Ok(Answered { session, result }) = runner.connect(&mut output, session, now).await;
         result.map_err(|error| *error)?;
@@ -199,6 +210,44 @@ impl Connection {
     }
 }
 
+impl StatementThread for SteppedThread {
+    fn wait(&self, wait: Wait) -> sql::Answer {
+        let ended = || Error::new(state::ADMIN_SHUTDOWN, "the connection has ended");
+        self.0.ask(wait).unwrap_or_else(|| sql::Answer::Refused(ended().into()))
+    }
+}
+
+impl Answer {
+    fn take_turn(&mut self, session: &mut Session, now: i64) -> Turn {
+        let text = |value: Option<&[u8]>| String::from_utf8_lossy(value.unwrap_or(b"null")).into();
+        loop {
+            match session.next(now) {
+                Step::Need(need) => return Turn::Need(need),
+                Step::Done => return Turn::Done,
+                Step::Failed(error) => return Turn::Failed(error),
+                Step::Row(row) => self.rows.push(row.values().map(text).collect()),
+                Step::Complete(tag) => self.tag = tag,
+                _ => {}
+            }
+        }
+    }
+}
+
+impl Output {
+    fn stopped(&mut self, stop: Stop<Wait, sql::Answer, EndedTurn>) -> Apart {
+        match stop {
+            Stop::Asks(wait, thread) => {
+                self.waiting = Some(thread);
+                Apart::Waits(wait)
+            }
+            Stop::Ended((session, turn, answer)) => {
+                self.answer = answer;
+                Apart::Ended(session, Some(turn))
+            }
+        }
+    }
+}
+
 impl Client for Output {
     type Ended = Infallible;
 
@@ -208,31 +257,36 @@ impl Client for Output {
     }
 
     fn take_turn(&mut self, session: &mut Session, now: i64) -> Turn {
-        let text = |value: Option<&[u8]>| String::from_utf8_lossy(value.unwrap_or(b"null")).into();
-        loop {
-            match session.next(now) {
-                Step::Need(need) => return Turn::Need(need),
-                Step::Done => return Turn::Done,
-                Step::Failed(error) => return Turn::Failed(error),
-                Step::Row(row) => self.answer.rows.push(row.values().map(text).collect()),
-                Step::Complete(tag) => self.answer.tag = tag,
-                _ => {}
-            }
-        }
+        self.answer.take_turn(session, now)
     }
 
     async fn take_turn_apart(
         &mut self,
         mut session: Box<Session>,
+        length: Length,
         _: Option<Monotonic>,
         now: i64,
-    ) -> Result<(Box<Session>, Option<Turn>), Infallible> {
+    ) -> Result<Apart, Infallible> {
         // Others go on while it waits for its thread.
         self.host.work(Box::new(|| ())).await;
-        session.begin_turn(None);
-        let turn = self.take_turn(&mut session, now);
-        session.end_turn();
-        Ok((session, Some(turn)))
+        let mut answer = std::mem::take(&mut self.answer);
+        Ok(self.stopped(LockStep::start(move |owner| {
+            session.begin_turn_apart(Arc::new(SteppedThread(owner)), length.work_limit());
+            let turn = answer.take_turn(&mut session, now);
+            session.end_turn();
+            (session, turn, answer)
+        })))
+    }
+
+    async fn resume_turn(
+        &mut self,
+        answer: sql::Answer,
+        _: Length,
+        _: Option<Monotonic>,
+    ) -> Result<Apart, Infallible> {
+        self.host.work(Box::new(|| ())).await;
+        let thread = self.waiting.take().expect("a statement waits");
+        Ok(self.stopped(thread.answer(answer)))
     }
 
     fn hash_answer(&mut self, error: Option<&Error>) -> u64 {
@@ -246,7 +300,7 @@ impl Client for Output {
     }
 
     async fn send_answer(&mut self, _: Option<Monotonic>) -> Result<(), Infallible> {
-        unreachable!("no turn ends for a long answer, and no client copies")
+        unreachable!("no turn ends for a long answer or a notice, and no client copies")
     }
 
     async fn receive_copy(

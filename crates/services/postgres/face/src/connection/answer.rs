@@ -3,7 +3,6 @@
 //! An answer waits in the output until it is whole or long, so that a retried transaction can
 //! replace it. Not here: what the session needs meanwhile, and the retry (`sql_tasks`).
 
-use super::turns::Pool;
 use super::{Connection, Ended};
 use crate::connection::turns::{left, now_micros};
 use crate::database_sizes::budget_error;
@@ -18,7 +17,7 @@ use clocks::{Monotonic, WallTime};
 use keyspace::command::PermissionKind;
 use node::audit::Outcome;
 use sql::{Error, Interrupt, Interrupter, Request, Session, SqlState, TransactionStatus, state};
-use sql_tasks::{Answered, Certainty, Client, Right, SessionRunner, Turn, passed};
+use sql_tasks::{Answered, Apart, Certainty, Client, Length, Right, SessionRunner, Turn, passed};
 use std::hash::{DefaultHasher, Hasher};
 use std::pin::pin;
 use std::sync::Arc;
@@ -113,19 +112,30 @@ impl Client for Connection {
     async fn take_turn_apart(
         &mut self,
         session: Box<Session>,
+        length: Length,
         ends_at: Option<Monotonic>,
         now: i64,
-    ) -> Result<(Box<Session>, Option<Turn>), Ended> {
-        self.turn_in(Pool::Long, session, ends_at, now).await
+    ) -> Result<Apart, Ended> {
+        self.start_apart(session, length, ends_at, now).await
     }
 
-    async fn take_remote_turn(
+    async fn resume_turn(
         &mut self,
-        session: Box<Session>,
+        answer: sql::Answer,
+        length: Length,
         ends_at: Option<Monotonic>,
-        now: i64,
-    ) -> Result<(Box<Session>, Option<Turn>), Ended> {
-        self.turn_in(Pool::Remote, session, ends_at, now).await
+    ) -> Result<Apart, Ended> {
+        self.resume_apart(answer, length, ends_at).await
+    }
+
+    fn yield_place(&mut self) -> bool {
+        self.waiting_turn.as_mut().is_some_and(|turn| turn.yield_place(&self.shared.pool))
+    }
+
+    fn add_notices(&mut self, notices: Vec<sql::Notice>) {
+        for notice in notices {
+            backend::put_notice(&mut self.out, notice.severity, &notice.content);
+        }
     }
 
     fn hash_answer(&mut self, error: Option<&Error>) -> u64 {

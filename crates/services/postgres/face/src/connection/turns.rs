@@ -1,33 +1,31 @@
 //! Turns: where a session works, and what stops it while it does.
 //!
 //! Short turns run on the front end's thread, between those of other clients. A statement that
-//! turns out to take long goes on in a pool. It ends when its time is up or its client has left,
+//! takes long or waits in place goes on in a pool. It ends when its time is up or its client has left,
 //! also while it waits for a thread.
 
 use super::{Connection, Ended};
 use crate::fair_queue::Place;
-use crate::front_end::Shared;
 use crate::limits::LEFT_CLIENT;
 use crate::message_reader::MessageReader;
-use crate::statement_pool::{REMOTE_TURN, StatementPool};
-use crate::turn;
+use crate::turn_apart::TurnApart;
 use clocks::Monotonic;
 use node::SecureStream;
-use sql::{Interrupt, Interrupter, Session};
-use sql_tasks::{Turn, passed};
+use sql::{Answer, Interrupt, Interrupter, Session};
+use sql_tasks::{Apart, Length, passed};
 use tokio::time::{Instant, sleep_until};
 
 impl Connection {
     /// Waits for a thread. `None` if the statement was interrupted: it needs no thread to end.
     async fn place(
         &mut self,
-        pool: Pool,
+        length: Length,
         interrupter: &Interrupter,
         ends_at: Option<Monotonic>,
     ) -> Option<Place> {
         tokio::select! {
             biased;
-            place = pool.of(&self.shared).place(&self.counted_as) => return Some(place),
+            place = self.shared.pool.place(&self.counted_as, length) => return Some(place),
             () = self.registration.cancelled.notified() => return None,
             () = passed(&*self.host, ends_at), if !self.was_stopped => {
                 interrupter.interrupt(Interrupt::TimedOut);
@@ -42,66 +40,64 @@ impl Connection {
         None
     }
 
-    /// There is no turn if the statement was interrupted while it waited for a thread.
-    pub(super) async fn turn_in(
+    pub(super) async fn start_apart(
         &mut self,
-        pool: Pool,
         session: Box<Session>,
+        length: Length,
         ends_at: Option<Monotonic>,
         now: i64,
-    ) -> Result<(Box<Session>, Option<Turn>), Ended> {
-        let Some(place) = self.place(pool, &session.interrupter(), ends_at).await else {
-            return Ok((session, None));
+    ) -> Result<Apart, Ended> {
+        let Some(place) = self.place(length, &session.interrupter(), ends_at).await else {
+            return Ok(Apart::Ended(session, None));
         };
-        let (session, turn) = self.turn_apart(pool, place, session, ends_at, now).await?;
-        Ok((session, Some(turn)))
+        let out = std::mem::take(&mut self.out);
+        let turn = TurnApart::start(&self.shared.pool, (place, length), session, out, now)?;
+        self.follow(turn, ends_at).await
     }
 
-    async fn turn_apart(
+    /// A statement that was interrupted goes on without a place, since it is about to end.
+    pub(super) async fn resume_apart(
         &mut self,
-        pool: Pool,
-        place: Place,
-        mut session: Box<Session>,
+        answer: Answer,
+        length: Length,
         ends_at: Option<Monotonic>,
-        now: i64,
-    ) -> Result<(Box<Session>, Turn), Ended> {
-        let (interrupter, mut out) = (session.interrupter(), std::mem::take(&mut self.out));
-        let mut working = pool.of(&self.shared).run(place, move || {
-            session.begin_turn((pool == Pool::Remote).then_some(REMOTE_TURN));
-            let turn = turn::take(&mut session, &mut out, now);
-            session.end_turn();
-            (session, out, turn)
-        })?;
+    ) -> Result<Apart, Ended> {
+        let mut turn = self.waiting_turn.take().expect("a statement waits");
+        if turn.runs_as != Some(length)
+            && !turn.interrupter.is_ending()
+            && let Some(place) = self.place(length, &turn.interrupter, ends_at).await
+        {
+            turn.take_place(place, length);
+        }
+        turn.resume(answer, std::mem::take(&mut self.out), length);
+        self.follow(turn, ends_at).await
+    }
+
+    /// Watches the time and the client while the thread works.
+    async fn follow(
+        &mut self,
+        mut turn: TurnApart,
+        ends_at: Option<Monotonic>,
+    ) -> Result<Apart, Ended> {
         let (mut is_late, mut is_alone) = (false, false);
-        let worked = loop {
+        let stopped = loop {
             tokio::select! {
-                worked = &mut working => break worked,
+                biased;
                 () = passed(&*self.host, ends_at), if !is_late => {
                     is_late = true;
-                    interrupter.interrupt(Interrupt::TimedOut);
+                    turn.interrupter.interrupt(Interrupt::TimedOut);
                 }
                 () = left(&mut self.reader, &mut self.stream, &mut self.left_at), if !is_alone => {
                     is_alone = true;
-                    interrupter.interrupt(Interrupt::Cancelled);
+                    turn.interrupter.interrupt(Interrupt::Cancelled);
                 }
+                stopped = turn.stopped() => break stopped,
             }
         };
-        let (session, out, turn) = worked.map_err(|error| Ended(error.to_string()))?;
+        let (stop, out) = stopped.ok_or_else(|| Ended("its statement has failed".to_owned()))?;
         self.out = out;
-        Ok((session, turn))
-    }
-}
-
-/// Which threads a statement runs on: see `statement_pool`.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Pool {
-    Long,
-    Remote,
-}
-
-impl Pool {
-    fn of(self, shared: &Shared) -> &StatementPool {
-        if self == Pool::Long { &shared.pool } else { &shared.remote_pool }
+        self.waiting_turn = matches!(stop, Apart::Waits(_)).then_some(turn);
+        Ok(stop)
     }
 }
 

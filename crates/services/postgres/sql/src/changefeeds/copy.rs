@@ -96,7 +96,7 @@ fn start(
     // Its open writers have sent nothing, so they go first.
     if snapshot == Snapshot::Initial {
         let lock = TableLock { table: table.clone(), mode: TableMode::Share };
-        context.lock_tables(vec![lock], true)?;
+        context.locker().lock_tables(vec![lock], true)?;
     }
     let all = Span::prefix(&storage_prefix(table.storage));
     // Rows that are added during a later snapshot send themselves.
@@ -117,7 +117,7 @@ fn copy_rows(
     before: &Progress,
 ) -> Result<(bool, String)> {
     context.use_table(table.oid, TableUse::Write)?;
-    context.lock(&Progress::key(feed, snapshot), Strength::Exclusive, true)?;
+    context.locker().lock(&Progress::key(feed, snapshot), Strength::Exclusive, true)?;
     let Span { start, end } = &before.uncopied;
     let rest = Span { start: row_key(table, start), end: row_key(table, end) };
     let batch = match planted(Bug::FeedMarkCommitsApart) {

@@ -171,7 +171,7 @@ pub(super) fn is_copied(context: &mut Context, feed: &Changefeed, key: &[u8]) ->
     // A large or slow transaction would lose against the copier each time.
     context.feeds.uncopied_writes += 1;
     if context.feeds.uncopied_writes > UNCOPIED_WRITES || context.feeds.has_lost {
-        context.share_row(&own_row)?;
+        context.locker().share_row(&own_row)?;
     }
     if !planted(Bug::FeedMarkUnchecked) {
         let start = Span::key(&own_key(feed, MARK, place)).end;

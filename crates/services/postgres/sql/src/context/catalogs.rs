@@ -125,7 +125,7 @@ impl Context {
         crate::ddl::lock_changed(self, &before, &after)?;
         let changed = catalog::differences(&before.relations, &after.relations).into_iter();
         let created = changed.filter(|one| one.old.is_none()).map(|one| one.oid);
-        self.transaction.table_locks.created.extend(created);
+        self.locks.note_created(created);
         self.transaction.catalog_is_changed = true;
         self.note_own_change(&before, &after)?;
         catalog::save(self.transaction()?, &before, &mut after)?;

@@ -14,9 +14,10 @@ use crate::step::Need;
 impl Context {
     /// Nothing in it is hidden from the user yet.
     pub(crate) fn cluster_activity(&mut self) -> Result<Arc<ClusterActivity>> {
-        let Some(activity) = self.statement.activity.clone() else {
-            return Err(Need::Activity.into());
-        };
+        if self.statement.activity.is_none() {
+            self.wait(Need::Activity)?;
+        }
+        let activity = self.statement.activity.clone().expect("the host has answered");
         for node in &activity.silent_nodes {
             let message =
                 format!("the sessions of node \"{node}\" are missing: it does not answer");
@@ -25,10 +26,6 @@ impl Context {
             }
         }
         Ok(activity)
-    }
-
-    pub(crate) fn provide_activity(&mut self, activity: ClusterActivity) {
-        self.statement.activity = Some(Arc::new(activity));
     }
 
     /// The process ids of the sessions that this one waits for.

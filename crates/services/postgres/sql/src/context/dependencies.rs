@@ -100,7 +100,14 @@ impl Context {
         self.depend_on_descriptor(table.oid)
     }
 
-    pub(super) fn depend_on_descriptor(&mut self, oid: u32) -> Result<()> {
+    /// Waits for a holder of the table's lock, and has the commit refused if one comes first all
+    /// the same.
+    pub(crate) fn use_table(&mut self, table: u32, usage: TableUse) -> Result<()> {
+        self.locker().share_table(table, usage, true)?;
+        self.depend_on_descriptor(table)
+    }
+
+    fn depend_on_descriptor(&mut self, oid: u32) -> Result<()> {
         let key = descriptor_key(self.known_catalog.database, oid);
         self.transaction()?.depend_on_row(&key);
         if self.may_recheck()
@@ -170,10 +177,10 @@ impl Context {
 
     /// The transaction looks for rows of this table, perhaps for those that refer to a locked row.
     pub(crate) fn note_search(&mut self, table: u32) {
-        if self.is_guessing() || !self.transaction.dependencies.unsearched.remove(&table) {
+        if self.locks.is_guessing() || !self.transaction.dependencies.unsearched.remove(&table) {
             return;
         }
-        self.look_for_children();
+        self.locks.look_for_children();
         let has_room =
             self.may_recheck() && self.transaction.dependencies.kept_snapshots < KEPT_SNAPSHOTS;
         let snapshot =
@@ -199,8 +206,7 @@ impl Context {
     /// so it is left to faults, schema changes and the stricter levels.
     pub(crate) fn limit_replay(&mut self, is_explicit: bool) {
         let state = &self.transaction;
-        let has_advisory =
-            state.held.keys().next().is_some_and(|key| sql_transactions::is_advisory(key));
+        let has_advisory = self.locks.holds_advisory();
         if has_advisory || (is_explicit && state.dependencies.lacks_locks && self.may_recheck()) {
             self.statements.forbid_retry();
         }
@@ -215,7 +221,7 @@ impl Context {
     /// The statement restarts, perhaps with a newer snapshot. The client has learnt nothing from
     /// this run, and what the statement waits for may be a change of what it has read.
     pub(crate) fn forget_dependencies_since(&mut self, mark: &DependencyMark) {
-        if self.may_renew_snapshot()
+        if self.transaction.may_renew_snapshot()
             && let Some(transaction) = &mut self.transaction.rows
         {
             transaction.forget_reads_since(mark.reads);

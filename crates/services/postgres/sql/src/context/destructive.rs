@@ -23,7 +23,7 @@ impl Context {
 
     /// Notes `command relation detail`, unless no other session could have seen the relation.
     pub(crate) fn note_loss(&mut self, command: &str, relation: &Relation, detail: &str) {
-        if relation.is_temporary() || self.transaction.table_locks.created.contains(&relation.oid) {
+        if relation.is_temporary() || self.locks.has_created(relation.oid) {
             return;
         }
         let (schema, name) = (self.known_catalog.schema_name(relation.schema), &relation.name);

@@ -27,7 +27,16 @@ impl<K: 'static> Collection for BTreeSet<K> {
     const EMPTY: &'static Self = &Self::new();
 }
 
+impl<T: 'static> Collection for Vec<T> {
+    const EMPTY: &'static Self = &Self::new();
+}
+
 impl<T> Lazy<T> {
+    /// Whether neither has changed since one was cloned from the other.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.0.as_ref().map(Arc::as_ptr) == other.0.as_ref().map(Arc::as_ptr)
+    }
+
     pub(crate) fn clear(&mut self) {
         self.0 = None;
     }

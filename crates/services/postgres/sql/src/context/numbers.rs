@@ -43,7 +43,7 @@ impl Context {
         if taken == 0 {
             catalog.next_oid = before;
         } else if catalog.next_oid > self.numbers.block.end {
-            // The blocks of a transaction double, so that a program restarts only a few times.
+            // The blocks of a transaction double, so that a long migration asks only a few times.
             let count = taken.max(self.numbers.asked);
             self.numbers.asked = self.numbers.asked.saturating_add(count);
             return Err(Fail::Pause(Pause::Numbers { least, count }));

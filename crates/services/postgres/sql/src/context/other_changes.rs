@@ -111,8 +111,7 @@ impl Context {
     /// Has the commit depend on the catalog of a new snapshot, if the isolation allows one.
     pub(crate) fn renew_snapshot_to_commit(&mut self) {
         if self.transaction.isolation == Isolation::ReadCommitted {
-            self.transaction.snapshot_is_current = false;
-            self.transaction.catalog_is_current = false;
+            self.transaction.forget_snapshot();
         }
     }
 

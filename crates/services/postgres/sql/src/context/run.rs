@@ -42,8 +42,6 @@ pub(crate) struct Run {
     pub(crate) notes_written: bool,
     /// Descriptors that the plan was made from, until the statement depends on them.
     pub(crate) resolved: Option<Arc<[u32]>>,
-    /// The segment of the timeline in which it has last called a function that may sleep.
-    pub(crate) call_segment: Option<usize>,
 }
 
 impl Run {

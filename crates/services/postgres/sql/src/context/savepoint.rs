@@ -13,7 +13,7 @@ use crate::write::{AfterMark, DeferredMark};
 pub(crate) struct Savepoint {
     written: Written,
     open_pack: OpenPack,
-    dependencies: DependencyMark,
+    pub(super) dependencies: DependencyMark,
     deferred: DeferredMark,
     new_keys: usize,
     destructive: usize,
@@ -23,7 +23,7 @@ pub(crate) struct Savepoint {
 
 /// A place within a statement.
 pub(crate) struct Mark {
-    savepoint: Savepoint,
+    pub(super) savepoint: Savepoint,
     queued: (usize, AfterMark),
     notices: usize,
 }
@@ -38,7 +38,7 @@ impl Context {
         self.roll_back_to(&mark.savepoint);
         self.statement.pending.truncate(mark.queued.0);
         self.statement.after.go_back_to(&mark.queued.1);
-        self.notices.truncate(mark.notices);
+        self.forget_notices_from(mark.notices);
     }
 
     pub(crate) fn savepoint(&self) -> Savepoint {
@@ -47,7 +47,7 @@ impl Context {
             open_pack: self.transaction.open_pack.clone(),
             dependencies: self.dependency_mark(),
             deferred: self.transaction.deferred.mark(),
-            new_keys: self.transaction.row_sets.new_keys,
+            new_keys: self.locks.new_keys(),
             destructive: self.transaction.destructive.len(),
             administrative: self.transaction.administrative.len(),
             account_changes: self.transaction.account_changes.len(),
@@ -68,7 +68,7 @@ impl Context {
         }
         self.transaction.open_pack.clone_from(&savepoint.open_pack);
         self.transaction.deferred.go_back_to(&savepoint.deferred);
-        self.transaction.row_sets.new_keys = savepoint.new_keys;
+        self.locks.set_new_keys(savepoint.new_keys);
         self.transaction.destructive.truncate(savepoint.destructive);
         self.transaction.administrative.truncate(savepoint.administrative);
         self.transaction.account_changes.truncate(savepoint.account_changes);

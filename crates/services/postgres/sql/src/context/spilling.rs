@@ -22,17 +22,15 @@ impl Context {
                 self.make_room()?;
             }
         }
-        match &mut self.transaction.rows {
-            Some(transaction) if self.transaction.snapshot_is_current => Ok(transaction),
-            _ => Err(Need::Snapshot.into()),
+        if !self.transaction.snapshot_is_current && self.waits.has_effects() {
+            self.wait(Need::Snapshot)?;
         }
+        self.transaction.current()
     }
 
     /// The transaction, if it reads some rows at other members. Only then are reads announced.
     pub(crate) fn remote(&self) -> Option<&Transaction> {
-        let current =
-            self.transaction.rows.as_ref().filter(|_| self.transaction.snapshot_is_current);
-        current.filter(|transaction| transaction.has_remote())
+        self.transaction.remote()
     }
 
     /// A scan may pass any number of spilled deletions, so it leaves a thread that others wait for.

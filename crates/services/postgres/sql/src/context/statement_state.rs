@@ -1,21 +1,14 @@
-//! What a session keeps while one statement runs. After a wait it runs again, as another attempt.
+//! What a session keeps while one statement of its client runs, in one attempt or several.
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use sql_transactions::{KeySet, ReadMark, Savepoint};
 use sql_types::error::Error;
 
 use super::Run;
-use super::assumed_locks::AssumedLocks;
-use super::guessed_locks::Guess;
-use super::lock_timeouts::LockTimeouts;
-use super::postponed_claims::PostponedClaims;
 use super::tables_in_use::TablesInUse;
-use super::timeline::Timeline;
-use super::waiting::Waiting;
 use crate::activity::ClusterActivity;
-use crate::plpgsql::cursors::{Cursors, Declaration};
+use crate::plpgsql::cursors::Declaration;
 use crate::statistics::Gathered;
 use crate::write::{AfterTriggers, DeferredCheck, Queue};
 
@@ -37,48 +30,29 @@ pub(crate) struct StatementState {
     pub(super) written: KeySet,
     /// What its transaction had written and read before it.
     pub(super) began_at: (Savepoint, ReadMark),
-    /// Rows that it was about to write when others changed one of them.
-    pub(super) write_conflicts: Vec<Bytes>,
-    /// The run has ended its transaction, so nothing may restart it. The next run of a failed
-    /// COMMIT would find no transaction, and succeed.
-    pub(super) has_ended_transaction: bool,
     pub(super) tables_in_use: TablesInUse,
-    pub(super) postponed_claims: PostponedClaims,
-    pub(super) assumed: AssumedLocks,
-    pub(super) guess: Guess,
     /// What it knows of the sessions of all nodes.
     pub(super) activity: Option<Arc<ClusterActivity>>,
-    pub(super) waiting: Waiting,
-    pub(crate) timeline: Timeline,
-    pub(crate) lock_timeouts: LockTimeouts,
+    /// How much it had worked when time last [passed](super::Context::note_time_passed).
+    pub(super) renewed_at: usize,
+    pub(super) slept_micros: i64,
+    /// The time for its new keys, and how often the session had waited for others by then.
+    pub(crate) first_clock_reading: Option<(i64, u64)>,
     /// The named portals that were open when it began.
     pub(crate) portals: Vec<(String, Declaration)>,
-    /// Each attempt begins with these.
-    pub(super) cursors_before: Cursors,
 }
 
 impl StatementState {
-    pub(super) fn begin(&mut self, now: i64, cursors: &Cursors) {
-        self.start = now;
-        self.gathered = Gathered::default();
-        self.postponed_claims = PostponedClaims::default();
-        (self.assumed, self.activity) = (AssumedLocks::default(), None);
-        (self.waiting, self.guess) = Default::default();
-        self.forget_waits();
-        self.cursors_before = cursors.clone();
+    pub(super) fn begin(&mut self, now: i64) {
+        (self.start, self.slept_micros, self.first_clock_reading) = (now, 0, None);
+        (self.gathered, self.activity) = (Gathered::default(), None);
         self.run = Run::default();
     }
 
     pub(super) fn begin_attempt(&mut self, run: Run) {
-        (self.run, self.has_ended_transaction) = (run, false);
+        (self.run, self.renewed_at) = (run, 0);
         self.tables_in_use.clear();
-        self.waiting.begin_attempt();
         self.forget_writes();
-    }
-
-    /// No later run repeats the work so far.
-    pub(crate) fn forget_waits(&mut self) {
-        (self.timeline, self.lock_timeouts) = Default::default();
     }
 
     /// Drops what refers to the transaction that has ended.
@@ -86,8 +60,6 @@ impl StatementState {
         self.forget_writes();
         self.gathered = Gathered::default();
         self.began_at = Default::default();
-        (self.has_ended_transaction, self.guess) = (true, Guess::None);
-        self.cursors_before = Cursors::default();
         self.run = Run::default();
     }
 

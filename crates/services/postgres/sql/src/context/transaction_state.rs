@@ -1,21 +1,20 @@
 //! What a session keeps from the beginning of a transaction to its end.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use bytes::Bytes;
 use sql_rows::Timestamp;
-use sql_transactions::Transaction;
+use sql_transactions::{Check, RowSnapshot, Transaction};
 
 use super::dependencies::CommitDependencies;
+use super::locking::LockManager;
 use super::other_changes::Base;
-use super::row_locks::RowSets;
-use super::shared_locks::Held;
-use super::table_locks::TableLocks;
 use super::{Context, Isolation};
 use crate::access::AccountChange;
 use crate::changefeeds::OpenPack;
 use crate::ddl::DatabaseCopy;
+use crate::outcome::Result;
 use crate::plpgsql::cursors::Cursors;
+use crate::step::Need;
 use crate::write::Deferred;
 
 #[derive(Default)]
@@ -31,6 +30,14 @@ pub(crate) struct TransactionState {
     pub(super) rows: Option<Transaction>,
     pub(super) snapshot_is_current: bool,
     pub(super) catalog_is_current: bool,
+    /// A statement other than LOCK TABLE has used the snapshot.
+    pub(super) is_snapshot_used: bool,
+    /// The timestamp of the first snapshot that it still needs.
+    pub(crate) first_snapshot: Option<Timestamp>,
+    /// What the last statement of a function has read, while its caller reads on in an older one.
+    pub(super) newest_snapshot: Option<Arc<dyn RowSnapshot>>,
+    /// The newest snapshot may lack commits that the next statement of a function has to see.
+    pub(super) is_outdated: bool,
     /// It has changed the catalog, and is not committed.
     pub(crate) catalog_is_changed: bool,
     /// Not all of these changes are of temporary objects.
@@ -56,11 +63,6 @@ pub(crate) struct TransactionState {
     pub(crate) has_exported: bool,
     /// The host has staged its bulk.
     pub(crate) is_staged: bool,
-    /// Locks that end with it.
-    pub(super) held: BTreeMap<Bytes, Held>,
-    pub(super) row_sets: RowSets,
-    pub(super) lock_depth: usize,
-    pub(super) table_locks: TableLocks,
     pub(super) dependencies: CommitDependencies,
     /// Constraints that are checked at COMMIT.
     pub(crate) deferred: Deferred,
@@ -71,9 +73,67 @@ pub(crate) struct TransactionState {
 impl TransactionState {
     /// Its modes and its time stay until the next one begins.
     pub(super) fn end(&mut self) {
-        assert!(self.held.is_empty(), "a transaction frees its locks before it ends");
         let Self { isolation, read_only, start, .. } = *self;
         *self = Self { isolation, read_only, start, ..Self::default() };
+    }
+
+    /// Its rows. Without a current snapshot, the statement restarts.
+    pub(super) fn current(&mut self) -> Result<&mut Transaction> {
+        match &mut self.rows {
+            Some(rows) if self.snapshot_is_current => Ok(rows),
+            _ => Err(Need::Snapshot.into()),
+        }
+    }
+
+    /// Its rows, if it reads some at other members. Only then are reads announced.
+    pub(super) fn remote(&self) -> Option<&Transaction> {
+        self.rows.as_ref().filter(|rows| self.snapshot_is_current && rows.has_remote())
+    }
+
+    /// When the rows were committed that the running statement reads.
+    pub(super) fn seen(&self) -> Timestamp {
+        self.rows.as_ref().map(Transaction::timestamp).unwrap_or_default()
+    }
+
+    /// The same for the next statement of a function.
+    pub(super) fn newest_seen(&self) -> Timestamp {
+        self.newest_snapshot.as_ref().map_or_else(|| self.seen(), |newest| newest.timestamp())
+    }
+
+    /// Whether the isolation allows a newer snapshot.
+    pub(super) fn may_renew_snapshot(&self) -> bool {
+        self.isolation == Isolation::ReadCommitted || !self.is_snapshot_used
+    }
+
+    /// The next read asks for a new snapshot.
+    pub(super) fn forget_snapshot(&mut self) {
+        (self.snapshot_is_current, self.catalog_is_current) = (false, false);
+        self.newest_snapshot = None;
+    }
+
+    /// Reads on in a snapshot that it has had before.
+    pub(super) fn switch_to(&mut self, snapshot: Arc<dyn RowSnapshot>) {
+        self.rows.as_mut().expect("it has had a snapshot").set_snapshot(snapshot);
+        (self.snapshot_is_current, self.catalog_is_current) = (true, false);
+    }
+
+    pub(super) fn has_writes(&self) -> bool {
+        self.rows.as_ref().is_some_and(Transaction::has_writes)
+    }
+
+    pub(super) fn look(&self) -> Check {
+        match self.isolation {
+            Isolation::ReadCommitted => Check::Never,
+            Isolation::RepeatableRead if self.has_snapshot_isolation => Check::Never,
+            Isolation::RepeatableRead | Isolation::Serializable => Check::AtCommit,
+        }
+    }
+
+    /// Whether a refused commit can be checked and sent again.
+    pub(super) fn may_recheck(&self, locks: &LockManager) -> bool {
+        self.isolation == Isolation::ReadCommitted
+            && !self.changes_shared_catalog
+            && locks.are_delegated()
     }
 }
 
@@ -83,7 +143,7 @@ impl Context {
         let state = &self.transaction;
         state.isolation != Isolation::ReadCommitted
             || state.has_exported
-            || !state.held.is_empty()
+            || self.locks.holds_any()
             || !state.cursors.is_empty()
             || state.rows.as_ref().is_some_and(|rows| rows.has_writes() || rows.has_checked_reads())
     }

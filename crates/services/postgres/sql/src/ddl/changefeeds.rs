@@ -330,7 +330,7 @@ pub(in crate::ddl) fn before_truncate(context: &mut Context, table: &Arc<Relatio
 /// Only the feeds of `sender`, which is a form of the same table, get them.
 fn send_deletions(context: &mut Context, table: &Arc<Relation>, sender: &Relation) -> Result<()> {
     let lock = TableLock { table: table.clone(), mode: TableMode::Exclusive };
-    context.lock_tables(vec![lock], true)?;
+    context.locker().lock_tables(vec![lock], true)?;
     rebuild::each_row(context, table, Check::AtCommit, |context, key, stored| {
         let row = stored_row(table, key, stored, context)?;
         record(context, sender, key, RowChange::Delete(&row))

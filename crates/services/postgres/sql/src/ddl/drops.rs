@@ -720,7 +720,7 @@ fn remove_rows(context: &mut Context, tables: &[Arc<Relation>]) -> Result<()> {
     {
         // The statement runs again once it has the lock, which depends on the rows.
         let lock = TableLock { table: table.clone(), mode: TableMode::Exclusive };
-        return context.lock_tables(vec![lock], true);
+        return context.locker().lock_tables(vec![lock], true);
     }
     context.change_catalog(|context, catalog| {
         for table in tables {

@@ -56,7 +56,7 @@ pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Cata
             add_tables_behind(context, &view, TableMode::Commits, &mut wanted)?;
         }
     }
-    context.lock_tables(wanted, true)
+    context.locker().lock_tables(wanted, true)
 }
 
 /// Locks a relation whose rows a change reads or writes, such as the default partition beside a new
@@ -64,7 +64,7 @@ pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Cata
 pub(super) fn lock_rows(context: &mut Context, relation: u32) -> Result<()> {
     let table = context.catalog()?.relation(relation).cloned();
     let lock = table.map(|table| TableLock { table, mode: TableMode::Share });
-    context.lock_tables(lock.into_iter().collect(), true)
+    context.locker().lock_tables(lock.into_iter().collect(), true)
 }
 
 /// Keeps writers away from a table and its partitions.
@@ -73,7 +73,7 @@ pub(super) fn lock_with_partitions(context: &mut Context, table: u32) -> Result<
     if let Some(table) = catalog.relation(table).cloned() {
         add_with_partitions(&catalog, TableLock { table, mode: TableMode::Share }, &mut wanted);
     }
-    context.lock_tables(wanted, true)
+    context.locker().lock_tables(wanted, true)
 }
 
 /// Locks those of these tables that refer to an exclusively locked one, before they are read. In
@@ -86,20 +86,20 @@ pub(crate) fn lock_referring(
     tables: &[u32],
     changed: Option<u32>,
 ) -> Result<()> {
-    if !context.holds_tables() || !context.can_unwind() {
+    if !context.locks.holds_tables() || !context.locks.can_restart() {
         return Ok(());
     }
     let (catalog, mut wanted) = (context.catalog()?, Vec::new());
     for table in tables.iter().filter_map(|oid| catalog.relation(*oid)) {
         let mut referred = table.constraints.iter().filter_map(referred);
-        if referred.any(|oid| context.holds_table(oid, TableMode::Exclusive)) {
+        if referred.any(|oid| context.locks.holds_table(oid, TableMode::Exclusive)) {
             let mode =
                 if changed == Some(table.oid) { TableMode::Share } else { TableMode::Commits };
             let lock = TableLock { table: table.clone(), mode };
             add_with_partitions(&catalog, lock, &mut wanted);
         }
     }
-    context.lock_tables(wanted, true)
+    context.locker().lock_tables(wanted, true)
 }
 
 /// LOCK TABLE.
@@ -123,7 +123,7 @@ fn lock_named(context: &mut Context, lock: &Lock) -> Result<()> {
             continue;
         }
         if let Some(usage) = usage
-            && !context.share_table(table.oid, usage, !lock.nowait)?
+            && !context.locker().share_table(table.oid, usage, !lock.nowait)?
         {
             return Err(not_available(&table));
         }
@@ -139,7 +139,7 @@ fn lock_named(context: &mut Context, lock: &Lock) -> Result<()> {
             add_tables_behind(context, &table, mode, &mut wanted)?;
         }
     }
-    context.lock_tables(wanted, !lock.nowait)
+    context.locker().lock_tables(wanted, !lock.nowait)
 }
 
 /// Whether PostgreSQL lets writers pass this change.

@@ -47,14 +47,14 @@ struct Lock {
 
 pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result<Box<dyn Cursor>> {
     let Node::Lock { input, keys, mode, wait } = node else { unreachable!("it is a lock") };
-    context.resume_row_sets()?;
+    context.locker().resume_row_sets()?;
     context.depend_on_resolved(None)?;
     let wanted = demand.most().unwrap_or(usize::MAX);
     Ok(Box::new(Lock {
         input: open_for(input, Demand::About(rows_ahead(*wait, wanted)), context)?,
         keys: keys.clone(),
         mode: *mode,
-        is_delegated: context.has_delegated_locks(),
+        is_delegated: context.locks.are_delegated(),
         tables: Vec::new(),
         wait: *wait,
         wanted,
@@ -73,7 +73,7 @@ fn second_lock(row: &[u8]) -> Bytes {
 }
 
 fn is_ours(claim: &Bytes, context: &Context) -> bool {
-    context.claim_of(claim) == Claim::Ours
+    context.locks.claim_of(claim) == Claim::Ours
 }
 
 fn key_of(row: &Row, column: usize) -> Option<Bytes> {
@@ -108,14 +108,19 @@ impl Lock {
             };
             let stored = keys.iter().filter(|key| !crate::catalog::temporary::is_key(key));
             let names: Vec<Bytes> = stored.flat_map(|key| self.claims(key)).collect();
-            return context.claim_rows(&names, mode, wait_policy, enough);
+            return context.locker().claim_rows(&names, mode, wait_policy, enough);
         }
         let second = match self.mode {
             RowLock::Update => {
-                return context.claim_rows(&keys, LockMode::Exclusive, wait_policy, enough);
+                return context.locker().claim_rows(
+                    &keys,
+                    LockMode::Exclusive,
+                    wait_policy,
+                    enough,
+                );
             }
             RowLock::KeyShare => {
-                return context.claim_rows(&keys, LockMode::Shared, wait_policy, enough);
+                return context.locker().claim_rows(&keys, LockMode::Shared, wait_policy, enough);
             }
             RowLock::Share => LockMode::Shared,
             RowLock::NoKeyUpdate => LockMode::Exclusive,
@@ -124,15 +129,15 @@ impl Lock {
         // another row takes its place.
         let is_chosen = |key: &&Bytes| is_ours(&second_lock(key), context);
         let chosen: Vec<Bytes> = keys.iter().filter(is_chosen).cloned().collect();
-        context.claim_rows(&chosen, LockMode::Shared, wait_policy, usize::MAX)?;
+        context.locker().claim_rows(&chosen, LockMode::Shared, wait_policy, usize::MAX)?;
         let is_open = |key: &&Bytes| {
-            let is_done = context.has_claimed_alone(key) && wait_policy != WaitPolicy::Skips;
+            let is_done = context.locks.has_claimed_alone(key) && wait_policy != WaitPolicy::Skips;
             !is_done
-                && context.claim_of(key) != Claim::Others
+                && context.locks.claim_of(key) != Claim::Others
                 && !crate::catalog::temporary::is_key(key)
         };
         let open: Vec<Bytes> = keys.iter().filter(is_open).map(|key| second_lock(key)).collect();
-        context.claim_rows(&open, second, wait_policy, enough)
+        context.locker().claim_rows(&open, second, wait_policy, enough)
     }
 
     /// The names by which the leader is asked for a row.
@@ -150,8 +155,11 @@ impl Lock {
         // A change of other columns does not matter to the lock of the keys.
         let ignores_changes = self.is_delegated && self.mode == RowLock::KeyShare;
         for claim in &claims {
-            let claim =
-                if ignores_changes { context.claim_of(claim) } else { context.claimed(claim)? };
+            let claim = if ignores_changes {
+                context.locks.claim_of(claim)
+            } else {
+                context.locker().claimed(claim)?
+            };
             if claim == Claim::Others {
                 return Ok(false);
             }
@@ -162,27 +170,29 @@ impl Lock {
         }
         let rows = &self.tables[known.unwrap_or(self.tables.len() - 1)];
         let waits = self.wait == Waiting::Wait;
-        let is_in_set = context.lock_in_set(key, self.mode, waits)?;
+        let is_in_set = context.locker().lock_in_set(key, self.mode, waits)?;
         let has = match self.mode {
             _ if is_in_set => true,
-            RowLock::KeyShare => context.lock_key(&rows.table, key, Strength::Shared, waits)?,
-            RowLock::Share => context.lock(key, Strength::Shared, waits)?,
-            RowLock::NoKeyUpdate => context.lock(key, Strength::Exclusive, waits)?,
+            RowLock::KeyShare => {
+                context.locker().lock_key(&rows.table, key, Strength::Shared, waits)?
+            }
+            RowLock::Share => context.locker().lock(key, Strength::Shared, waits)?,
+            RowLock::NoKeyUpdate => context.locker().lock(key, Strength::Exclusive, waits)?,
             RowLock::Update => {
-                context.lock(key, Strength::Exclusive, waits)?
-                    && context.lock_key(&rows.table, key, Strength::Exclusive, waits)?
+                context.locker().lock(key, Strength::Exclusive, waits)?
+                    && context.locker().lock_key(&rows.table, key, Strength::Exclusive, waits)?
             }
         };
         if has {
             for claim in claims {
                 if is_ours(&claim, context) {
-                    context.hold(&claim);
+                    context.locks.hold(&claim);
                 }
             }
             rows.add(key, context)?;
         } else if self.wait == Waiting::Skip && claims.iter().any(|claim| is_ours(claim, context)) {
             // The leader has counted this row among those that are enough.
-            context.pass_claims(claims);
+            context.locks.pass_claims(claims);
             self.read_ahead(context)?;
         }
         Ok(has)

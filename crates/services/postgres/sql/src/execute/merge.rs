@@ -21,15 +21,17 @@ pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
         _ => None,
     };
     let mut source = open_node(&merge.source, context)?;
-    let (mut rows, mut changed) =
-        (Queue::default(), ChangedRows::new(sql_transactions::LockMode::Exclusive, context));
+    let (mut rows, mut changed) = (
+        Queue::default(),
+        ChangedRows::new(sql_transactions::LockMode::Exclusive, &context.locker()),
+    );
     while let Some(row) = source.next(context)? {
         context.charge(1)?;
-        key(&row).iter().for_each(|key| changed.add(key, context));
+        key(&row).iter().for_each(|key| changed.add(key, &mut context.locker()));
         rows.add(row, context)?;
     }
     drop(source);
-    context.lock_changed(changed)?;
+    context.locker().lock_changed(changed)?;
     for (number, row) in rows.into_items().enumerate() {
         let row = row?;
         context.charge(4)?;

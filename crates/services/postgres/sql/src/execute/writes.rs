@@ -37,7 +37,7 @@ pub(crate) fn run(plan: &PlanKind, context: &mut Context) -> Result<Written> {
         PlanKind::Query { .. } | PlanKind::Call(_) => None,
     };
     if let Some(table) = table {
-        context.reserve_wanted()?;
+        context.locker().reserve_wanted()?;
         context.depend_on_resolved(Some(table.oid))?;
         context.note_written_table(table.oid);
     }
@@ -147,7 +147,7 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
     context.statement.run.notes_written |=
         insert.conflict.as_ref().is_some_and(|on| on.update.is_some());
     let (mut count, mut returned) = (0_u64, RowSpool::default());
-    let mut changed = ChangedRows::new(LockMode::Exclusive, context);
+    let mut changed = ChangedRows::new(LockMode::Exclusive, &context.locker());
     // Rows that are computed in turn cannot be read early.
     let mut window = Window::new(!context.statement.run.collects_first, context);
     let announce = |rows: &[Row], context: &Context| insert.writer.prefetch_new(rows, context);
@@ -188,12 +188,14 @@ fn upsert(
     let Some((key, old)) = context.only_looking(find)? else {
         return writer.insert_prepared(row, context).map(|row| Some((row, false)));
     };
-    let Some(update) = &conflict.update else { return context.await_change(&key).map(|()| None) };
+    let Some(update) = &conflict.update else {
+        return context.locker().await_change(&key).map(|()| None);
+    };
     if context.is_written_now(&key)? {
         let message = "ON CONFLICT DO UPDATE command cannot affect row a second time";
         return refuse(state::CARDINALITY_VIOLATION, message);
     }
-    context.lock_next(changed, &key)?;
+    context.locker().lock_next(changed, &key)?;
     context.transaction()?.depend_on_row(&key);
     // Before WHERE, which must not see a hidden row.
     check_policies(&checks.before_update, &old, context)?;
@@ -237,13 +239,12 @@ fn targets(
     source: &std::sync::Arc<Node>,
     width: usize,
     mut room: Option<usize>,
-    mode: LockMode,
+    mut changed: ChangedRows,
     context: &mut Context,
 ) -> Result<Queue<Target>> {
     let mut rows = open_node(source, context)?;
     let may_retry = !matches!(source.unmeasured(), Node::Scan(_));
     let (mut targets, mut seen) = (Queue::default(), KeySet::default());
-    let mut changed = ChangedRows::new(mode, context);
     while let Some(row) = rows.next(context)? {
         context.charge(1)?;
         let Datum::Bytes(key) = &row[width] else { continue };
@@ -256,12 +257,12 @@ fn targets(
             {
                 continue;
             }
-            changed.add(&key, context);
+            changed.add(&key, &mut context.locker());
         }
         room = room.map(|room| room.saturating_sub(footprint(&row)));
         targets.add((key, if room == Some(0) { Row::new() } else { row }), context)?;
     }
-    context.lock_changed(changed)?;
+    context.locker().lock_changed(changed)?;
     Ok(targets)
 }
 
@@ -274,8 +275,8 @@ struct Updated {
 
 fn run_update(update: &Update, context: &mut Context) -> Result<Written> {
     context.refuse_if_read_only("UPDATE")?;
-    let targets =
-        targets(&update.source, update.table.columns.len(), None, LockMode::Exclusive, context)?;
+    let changed = ChangedRows::new(LockMode::Exclusive, &context.locker());
+    let targets = targets(&update.source, update.table.columns.len(), None, changed, context)?;
     let mut updated = Updated::default();
     match context.statement.run.collects_first {
         true => {
@@ -339,7 +340,11 @@ fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
         && !context.statement.run.collects_first
         && delete.writer.is_plain();
     let room = may_read_again.then(|| Threshold::SpooledBytes.of(KEPT_TARGET_BYTES));
-    let targets = targets(&delete.source, width, room, LockMode::WithKeys, context)?;
+    let mut changed = ChangedRows::new(LockMode::WithKeys, &context.locker());
+    if context.statement.run.collects_first || !delete.writer.is_plain() {
+        changed = changed.before_code();
+    }
+    let targets = targets(&delete.source, width, room, changed, context)?;
     let (mut rows, mut count) = (RowSpool::default(), 0_usize);
     let (mut window, mut targets) = (Window::new(true, context), targets.into_items());
     let announce = |all: &[Target], context: &Context| {

@@ -1,6 +1,6 @@
 //! Functions for advisory locks, each with one `bigint` or two integers as its key.
 //!
-//! Not here: the locks themselves (`context::session_locks`).
+//! Not here: the locks themselves (`context::locking`).
 
 use bytes::Bytes;
 use sql_types::error::{Error, state};
@@ -28,13 +28,17 @@ pub(super) static FUNCTIONS: [[Function; 2]; 10] = [
     keyed("pg_try_advisory_xact_lock_shared", BOOL, |c, a, s| {
         lock(c, a, s, Shared, Scope::Transaction)
     }),
-    keyed("pg_advisory_unlock", BOOL, |c, a, _| Ok(unlock(c, a, Exclusive))),
-    keyed("pg_advisory_unlock_shared", BOOL, |c, a, _| Ok(unlock(c, a, Shared))),
+    keyed("pg_advisory_unlock", BOOL, |c, a, _| unlock(c, a, Exclusive)),
+    keyed("pg_advisory_unlock_shared", BOOL, |c, a, _| unlock(c, a, Shared)),
 ];
 
 pub(super) static UNLOCK_ALL: &[Function] =
     &[function("pg_advisory_unlock_all", &[], VOID, |c, _, _| {
-        c.unlock_all_advisory();
+        c.begin_ordered_effect()?;
+        if c.locks.counts_session_locks() {
+            c.statements.forbid_retry();
+        }
+        c.locker().unlock_all_advisory();
         Ok(Datum::text(""))
     })
     .volatile()];
@@ -72,16 +76,23 @@ fn lock(
     scope: Scope,
 ) -> Result<Datum> {
     let (key, waits) = (key(context, arguments), signature.result.oid == VOID);
-    let taken = context.lock_advisory(&key, strength, waits, scope == Scope::Session)?;
+    let taken = context.locker().lock_advisory(&key, strength, waits, scope == Scope::Session)?;
+    // The first lock of a statement needs no thread to wait for. Later ones do.
+    context.begin_effects()?;
     Ok(if waits { Datum::text("") } else { Datum::Bool(taken) })
 }
 
-fn unlock(context: &mut Context, arguments: &[Datum], strength: Strength) -> Datum {
-    let had = context.unlock_advisory(&key(context, arguments), strength);
+fn unlock(context: &mut Context, arguments: &[Datum], strength: Strength) -> Result<Datum> {
+    context.begin_ordered_effect()?;
+    let key = key(context, arguments);
+    let had = context.locker().unlock_advisory(&key, strength);
+    if had && !context.locks.counts_session_lock(&key) {
+        context.statements.forbid_retry();
+    }
     if !had {
         let mode = if strength == Shared { "ShareLock" } else { "ExclusiveLock" };
         let message = format!("you don't own a lock of type {mode}");
         context.notice("WARNING", Error::new(state::WARNING, message));
     }
-    Datum::Bool(had)
+    Ok(Datum::Bool(had))
 }

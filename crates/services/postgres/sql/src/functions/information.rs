@@ -191,7 +191,7 @@ fn stop(context: &mut Context, process: &Datum, ends_session: bool) -> Result<Da
         let message = "only the author of a function may stop sessions by it";
         Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message))
     })?;
-    context.claim_assumed()?;
+    context.begin_lasting_effect()?;
     let process = process.as_int().and_then(|id| i32::try_from(id).ok()).unwrap_or(0);
     let is_meant = |session: &Activity| session.process_id == process;
     let session = match context.outside.activity(Reach::All).into_iter().find(is_meant) {

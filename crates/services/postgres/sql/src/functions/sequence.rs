@@ -11,7 +11,8 @@ use super::{Function, function};
 use crate::access::Privileges;
 use crate::catalog::{Relation, Sequence};
 use crate::context::{Context, Isolation, TableMode, TableUse};
-use crate::outcome::{Fail, Pause, Result, refuse};
+use crate::limits::RESTARTED_NUMBERS;
+use crate::outcome::{Pause, Result, refuse};
 use crate::plan::Signature;
 use crate::sequences::{Source, next_block, put_own, read_row};
 
@@ -102,37 +103,49 @@ pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
         context.sequences.note_epoch(oid, row.epoch);
     }
     // The client of a retried transaction may know its numbers.
-    if !context.is_retrying() && context.sequences.is_next_doubtful(oid) {
+    if !context.locks.is_retrying() && context.sequences.is_next_doubtful(oid) {
         let reached = newest_state(context, &relation, &sequence)?;
         context.sequences.settle_doubt(oid, reached, sequence.increment);
     }
-    match context.sequences.next(oid) {
-        Some(number) => {
-            if context.has_all_locks() {
+    loop {
+        if let Some(number) = context.sequences.next(oid) {
+            if !context.locks.has_assumed_rows() {
                 context.sequences.note_firm(oid);
             }
-            Ok(number)
+            return Ok(number);
         }
-        None if relation.is_temporary() => {
-            let state = context.temporary_rows.sequence(oid, &sequence);
-            let block = next_block(SequenceRow { state, epoch: 0 }, &sequence, &relation.name, 1)?;
-            context.temporary_rows.set_sequence(oid, block.end().state);
-            context.sequences.provide(oid, block, Source::Row);
-            next_value(context, value)
-        }
-        None => {
-            let count = context.sequences.wanted(oid);
-            Err(Fail::Pause(Pause::Sequence { oid, count }))
-        }
+        take_numbers(context, &relation, &sequence)?;
     }
+}
+
+fn take_numbers(
+    context: &mut Context,
+    relation: &Arc<Relation>,
+    sequence: &Sequence,
+) -> Result<()> {
+    let oid = relation.oid;
+    if relation.is_temporary() {
+        let state = context.temporary_rows.sequence(oid, sequence);
+        let block = next_block(SequenceRow { state, epoch: 0 }, sequence, &relation.name, 1)?;
+        context.temporary_rows.set_sequence(oid, block.end().state);
+        context.sequences.provide(oid, block, Source::Row);
+        return Ok(());
+    }
+    let block =
+        Pause::Sequence { sequence: relation.clone(), count: context.sequences.wanted(oid) };
+    if context.sequences.used_count(oid) < RESTARTED_NUMBERS {
+        return context.wait(block);
+    }
+    context.locker().stop_guess()?;
+    context.wait_in_place(block)
 }
 
 /// Waits for a transaction that alters the sequence. That one counts by itself.
 fn share(context: &mut Context, oid: u32) -> Result<()> {
-    if context.holds_table(oid, TableMode::Share) {
+    if context.locks.holds_table(oid, TableMode::Share) {
         context.sequences.created(oid);
     }
-    context.share_table(oid, TableUse::Write, true).map(drop)
+    context.locker().share_table(oid, TableUse::Write, true).map(drop)
 }
 
 fn row_in_snapshot(
@@ -169,8 +182,11 @@ pub(crate) fn newest_state(
     let is_exact = context.transaction.isolation == Isolation::ReadCommitted
         && context.snapshot_for_counters().is_none();
     if !is_exact && !context.sequences.is_own(oid) {
-        let seen = context.sequences.seen(context.cluster_number(oid));
-        return seen.ok_or(Fail::Pause(Pause::ReadSequence(oid)));
+        let number = context.cluster_number(oid);
+        if context.sequences.seen(number).is_none() {
+            context.wait(Pause::ReadSequence { oid, start: sequence.start })?;
+        }
+        return Ok(context.sequences.seen(number).expect("the sequence was read"));
     }
     Ok(row_in_snapshot(context, oid, sequence, Check::Never)?.state)
 }
@@ -194,16 +210,17 @@ fn set_value(context: &mut Context, name: &Datum, value: &Datum, called: bool) -
     if context.sequences.is_own(oid) {
         let number = context.cluster_number(oid);
         put_own(context.transaction()?, number, state);
-    } else if !context.sequences.is_set(oid, state) {
+    } else {
+        context.begin_lasting_effect()?;
         if relation.is_temporary() {
             context.temporary_rows.set_sequence(oid, state);
-            context.sequences.set_done(oid, state);
-            return set_value(context, name, value, called);
+            context.sequences.note_set(oid, state);
+        } else {
+            context.wait(Pause::SetSequence { oid, state })?;
         }
-        return Err(Fail::Pause(Pause::SetSequence { oid, last, called }));
     }
     if called {
-        context.sequences.note_set(oid, last);
+        context.sequences.note_current(oid, last);
     }
     Ok(Datum::Int(last))
 }

@@ -79,7 +79,7 @@ fn of_time(context: &mut Context, _: &[Datum], _: &Signature) -> Result<Datum> {
 /// Version 7: the time, then random bits (RFC 9562, section 6.2, method 3). Those of a session
 /// ascend, unless their time is shifted.
 fn ascending(context: &mut Context, shift: Option<&Datum>) -> Result<Datum> {
-    let mut now = Datum::Int(context.read_clock());
+    let mut now = Datum::Int(context.read_clock_for_key());
     if let Some(shift) = shift {
         let (add, signature) = super::resolve("+", &[TIMESTAMPTZ, INTERVAL].map(DataType::plain))?;
         now = add.body.call(context, &[now, shift.clone()], &signature)?;

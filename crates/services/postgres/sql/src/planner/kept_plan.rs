@@ -91,7 +91,7 @@ impl ChosenPlan {
             }
         }
         Ok(self.choice == context.settings.plan_choice
-            && (!self.is_outdated.load(Ordering::Relaxed) || context.is_retrying()))
+            && (!self.is_outdated.load(Ordering::Relaxed) || context.locks.is_retrying()))
     }
 }
 

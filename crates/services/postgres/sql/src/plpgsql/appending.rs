@@ -30,12 +30,13 @@ impl Frame {
             }
             _ => return Ok(false),
         };
-        let Some(typed) = self.expression(value, context)? else { return Ok(false) };
+        let Some(bound) = self.expression(value, context)? else { return Ok(false) };
+        let typed = &bound.typed;
         let (from, to) = (typed.data_type, self.program.slots[slot].data_type);
         let Some(call) = appending_to(slot, &typed.expr).filter(|_| from.oid == to.oid) else {
             return Ok(false);
         };
-        let other = self.compute(&call.arguments[1], context)?;
+        let other = self.compute(&call.arguments[1], bound.is_pure, context)?;
         let added = match &other {
             _ if call.function.arguments[1] == oid::ANYELEMENT => {
                 Datum::array(element, vec![other.clone()])

@@ -27,8 +27,6 @@ pub(crate) struct OpenCursor {
     rows: RowHistory,
     /// The row that it stands on, from 1 on; 0 before the first one.
     at: usize,
-    /// The segment of the timeline in which a program has last fetched from it.
-    segment: Option<usize>,
     /// The query of a program, while it may have more rows. A portal keeps its own.
     rest: Option<Arc<Mutex<Rest>>>,
     /// A portal has its own.
@@ -61,14 +59,8 @@ fn lock(rest: &Mutex<Rest>) -> MutexGuard<'_, Rest> {
 
 impl OpenCursor {
     pub(crate) fn new(columns: Arc<[OutputColumn]>, rows: Vec<Row>) -> Self {
-        let mut cursor = Self {
-            columns,
-            rows: RowHistory::default(),
-            at: 0,
-            segment: None,
-            rest: None,
-            declaration: None,
-        };
+        let mut cursor =
+            Self { columns, rows: RowHistory::default(), at: 0, rest: None, declaration: None };
         cursor.extend(rows.into());
         cursor
     }
@@ -270,9 +262,6 @@ impl Frame {
             false => at + moved,
         };
         let (row, columns) = (cursor.move_to(place)?, cursor.columns.clone());
-        if let Some(cursor) = context.transaction.cursors.get_mut(&name) {
-            context.statement.timeline.note_row(&mut cursor.segment);
-        }
         self.set_found(row.is_some());
         match into {
             Some(into) => self.store(into, &columns, row, context),

@@ -12,9 +12,10 @@ use super::code::{Destination, Instruction, Source, Sql, Target};
 use super::frame::Frame;
 use crate::bind::{self, Fields, Typed, Variables};
 use crate::catalog::Parameter;
-use crate::context::{Context, Run};
+use crate::context::{Context, Run, StatementKind};
 use crate::execute::evaluate::evaluate;
 use crate::execute::{self, Cursor, DetachedQuery, Restartable, RowQueue, Rows, Running};
+use crate::functions::Body;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser;
 use crate::plan::{Expr, OutputColumn, Plan, PlanKind};
@@ -34,8 +35,28 @@ pub(super) struct Planned {
 
 #[derive(Clone)]
 enum Bound {
-    Value(Arc<Typed>),
+    Value(Arc<BoundValue>),
     Plan(Arc<Plan>),
+}
+
+/// An expression without a query.
+pub(super) struct BoundValue {
+    pub(super) typed: Typed,
+    /// It calls no function that reads tables, waits or locks.
+    pub(super) is_pure: bool,
+}
+
+impl BoundValue {
+    fn new(typed: Typed) -> Self {
+        let is_pure = !typed.expr.contains(|part, _| match part {
+            Expr::Program(_) => true,
+            Expr::Call(call) => {
+                call.function.is_volatile() && matches!(call.function.body, Body::OfSession(_))
+            }
+            _ => false,
+        });
+        Self { typed, is_pure }
+    }
 }
 
 /// How many rows of a query are read.
@@ -86,6 +107,8 @@ impl Frame {
         {
             return Ok(known.bound.clone());
         }
+        context.refresh_snapshot()?;
+        context.catalog()?;
         let variables = self.variables(sql);
         let value = match &sql.value {
             Some(value) => bind::value_with(context, value, variables.clone()).map(Some),
@@ -93,7 +116,9 @@ impl Frame {
         };
         let bound = match value {
             // A subquery needs the planner, as any statement does.
-            Ok(Some(value)) if !value.expr.has_subquery() => Bound::Value(Arc::new(value)),
+            Ok(Some(value)) if !value.expr.has_subquery() => {
+                Bound::Value(Arc::new(BoundValue::new(value)))
+            }
             Err(Fail::Error(error)) if !needs_query(&error) => return Err(Fail::Error(error)),
             Err(pause @ Fail::Pause(_)) => return Err(pause),
             _ => Bound::Plan(Arc::new(bind::plan_with(context, &sql.prepared.command, variables)?)),
@@ -149,31 +174,47 @@ impl Frame {
         &self,
         sql: &Sql,
         context: &mut Context,
-    ) -> Result<Option<Arc<Typed>>> {
+    ) -> Result<Option<Arc<BoundValue>>> {
         Ok(match self.bound(sql, context)? {
-            Bound::Value(typed) => Some(typed),
+            Bound::Value(value) => Some(value),
             Bound::Plan(_) => None,
         })
     }
 
-    /// Computes a bound expression, or a part of one.
-    pub(super) fn compute(&self, expr: &Expr, context: &mut Context) -> Result<Datum> {
-        context.look_again(std::ptr::from_ref(expr).addr(), &self.values)?;
-        let outer = std::mem::replace(&mut context.statement.run, self.run_with_values());
-        let value = evaluate(expr, &[], context);
-        context.statement.run = outer;
-        value
+    /// Computes a bound expression, or a part of one. Unless it is pure, that is a statement.
+    pub(super) fn compute(
+        &self,
+        expr: &Expr,
+        is_pure: bool,
+        context: &mut Context,
+    ) -> Result<Datum> {
+        let compute = |context: &mut Context| {
+            let outer = std::mem::replace(&mut context.statement.run, self.run_with_values());
+            let value = evaluate(expr, &[], context);
+            context.statement.run = outer;
+            value
+        };
+        if is_pure {
+            compute(context)
+        } else {
+            context.inner_statement(StatementKind::Read, compute)
+        }
+    }
+
+    /// A restart may find another schema, so each run looks for the plan.
+    fn run_planned(&self, sql: &Sql, wanted: Wanted, context: &mut Context) -> Result<Answer> {
+        context.inner_statement(StatementKind::of(&sql.prepared.command), |context| {
+            run_plan(&*self.plan_of(sql, context)?, self.run_with_values(), wanted, context)
+        })
     }
 
     /// Computes an expression, and tells its type.
     pub(super) fn value(&self, sql: &Sql, context: &mut Context) -> Result<(Datum, DataType)> {
-        let plan = match self.bound(sql, context)? {
-            Bound::Value(typed) => {
-                return Ok((self.compute(&typed.expr, context)?, typed.data_type));
-            }
-            Bound::Plan(plan) => plan,
-        };
-        let mut answer = run_plan(&plan, self.run_with_values(), Wanted::AtMost(2), context)?;
+        if let Some(value) = self.expression(sql, context)? {
+            let BoundValue { typed, is_pure } = &*value;
+            return Ok((self.compute(&typed.expr, *is_pure, context)?, typed.data_type));
+        }
+        let mut answer = self.run_planned(sql, Wanted::AtMost(2), context)?;
         let columns = answer.columns.as_deref().unwrap_or_default();
         if columns.len() != 1 {
             let message = format!("query returned {} columns", columns.len());
@@ -200,11 +241,13 @@ impl Frame {
         context: &mut Context,
     ) -> Result<Answer> {
         if !sql.prepared.command.is_planned() {
-            return run_command(&sql.prepared, Run::default(), context);
+            let kind = StatementKind::of(&sql.prepared.command);
+            return context
+                .inner_statement(kind, |it| run_command(&sql.prepared, Run::default(), it));
         }
-        match self.bound(sql, context)? {
-            Bound::Plan(plan) => run_plan(&plan, self.run_with_values(), wanted, context),
-            Bound::Value(_) => {
+        match sql.value.is_some() && self.expression(sql, context)?.is_some() {
+            false => self.run_planned(sql, wanted, context),
+            true => {
                 let (value, data_type) = self.value(sql, context)?;
                 let column = OutputColumn::computed("?column?", data_type);
                 let rows = vec![vec![value]];
@@ -246,14 +289,13 @@ impl Frame {
         let mut answer = Answer::default();
         for parsed in parser::parse(&text)? {
             let statement = Arc::new(Prepared::new(parsed.into(), types.clone(), text.clone()));
-            let run = Run { parameters: parameters.clone(), ..Run::default() };
-            answer = match statement.command.is_planned() {
-                true => run_plan(&bind::plan(context, &statement)?, run, wanted, context)?,
-                false => {
-                    let run = Run { command: Some(statement.clone()), ..run };
-                    run_command(&statement, run, context)?
+            answer = context.inner_statement(StatementKind::of(&statement.command), |context| {
+                let run = Run { parameters: parameters.clone(), ..Run::default() };
+                if statement.command.is_planned() {
+                    return run_plan(&bind::plan(context, &statement)?, run, wanted, context);
                 }
-            };
+                run_command(&statement, Run { command: Some(statement.clone()), ..run }, context)
+            })?;
             answer.dynamic = Some(statement);
         }
         Ok(answer)
@@ -296,7 +338,6 @@ fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Res
         let message = format!("{command} is not allowed in a non-volatile function");
         return refuse(state::FEATURE_NOT_SUPPORTED, message);
     }
-    context.look_again(std::ptr::from_ref(plan).addr(), &run.parameters)?;
     context.nested(run, |context| match execute::start(plan, context)? {
         Running::Rows { columns, rows, .. } => {
             let answer = match rows {
@@ -349,7 +390,6 @@ fn counted(tag: &str) -> usize {
 /// Runs a statement that has no plan.
 fn run_command(statement: &Prepared, run: Run, context: &mut Context) -> Result<Answer> {
     use TransactionStatement::{Commit, Rollback, RollbackTo, SetModes, SetSnapshot};
-    context.note_program();
     let tag = context.nested(run, |context| match &statement.command {
         Command::Session(SessionStatement::Transaction(statement)) => match statement {
             Commit { .. } | Rollback { .. } | RollbackTo(_) => {

@@ -96,8 +96,7 @@ impl Frame {
         if is_error {
             return Err(error.into());
         }
-        tell(raise.level, error, context);
-        Ok(())
+        tell(raise.level, error, context)
     }
 
     /// Each `%` stands for an argument, `%%` for itself.
@@ -190,14 +189,16 @@ fn unknown_item() -> crate::outcome::Fail {
 }
 
 /// Tells the client, unless it does not want to know.
-fn tell(level: Level, content: Error, context: &mut Context) {
+fn tell(level: Level, content: Error, context: &mut Context) -> Result<()> {
     let severity = match level {
-        Level::Debug | Level::Log | Level::Exception => return,
+        Level::Debug | Level::Log | Level::Exception => return Ok(()),
         Level::Info => "INFO",
         Level::Notice => "NOTICE",
         Level::Warning => "WARNING",
     };
     if context.settings.sends(severity) {
+        context.begin_effects()?;
         context.notice(severity, content);
     }
+    Ok(())
 }

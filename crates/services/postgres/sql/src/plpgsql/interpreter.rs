@@ -10,7 +10,7 @@ use super::code::{Destination, Heights, Instruction, SQLERRM, SQLSTATE, Source, 
 use super::embedded::{Answer, Wanted};
 use super::exceptions;
 use super::frame::{Frame, convert};
-use crate::context::{Context, LockUse, Savepoint};
+use crate::context::{Context, Savepoint};
 use crate::execute::{DetachedQuery, RowHistory, RowQueue};
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::OutputColumn;
@@ -23,8 +23,6 @@ pub(super) struct Loop {
     values: Values,
     /// Whether it has begun with a value.
     used: bool,
-    /// The segment of the timeline in which it has taken its last row or element.
-    segment: Option<usize>,
 }
 
 enum Values {
@@ -54,7 +52,7 @@ impl Loop {
                 Values::Elements { element: *element, values: values.clone(), next: *next }
             }
         };
-        Self { values, used: self.used, segment: None }
+        Self { values, used: self.used }
     }
 }
 
@@ -98,7 +96,8 @@ pub(super) struct Attempt {
     /// The instruction with its handlers.
     at: usize,
     savepoint: Savepoint,
-    locks: LockUse,
+    /// Locks that are taken above this depth end if the block fails.
+    lock_depth: usize,
     loops: usize,
     errors: usize,
     changed_settings: usize,
@@ -115,8 +114,14 @@ pub(super) enum Flow {
 impl Frame {
     /// Runs the program, and returns what RETURN says; `None` without one.
     pub(super) fn run(&mut self, context: &mut Context) -> Result<Option<Datum>> {
+        let depth = context.locks.depth();
+        let returned = self.run_code(context);
+        context.locks.set_depth(depth);
+        returned
+    }
+
+    fn run_code(&mut self, context: &mut Context) -> Result<Option<Datum>> {
         let program = self.program.clone();
-        context.note_call();
         let mut at = 0;
         while let Some(instruction) = program.code.get(at) {
             context.charge(1)?;
@@ -156,9 +161,12 @@ impl Frame {
             let fits = |handler: &&super::code::Handler| {
                 handler.conditions.iter().any(|condition| exceptions::fits(condition, &error))
             };
-            let Some(handler) = handlers.iter().find(fits) else { continue };
+            let Some(handler) = handlers.iter().find(fits) else {
+                context.locks.set_depth(attempt.lock_depth);
+                continue;
+            };
             context.roll_back_to(&attempt.savepoint);
-            context.abandon_locks_since(attempt.locks);
+            context.locks.free_above(attempt.lock_depth);
             context.changed_settings.truncate(attempt.changed_settings);
             context.settings = attempt.settings;
             self.loops.truncate(attempt.loops);
@@ -205,15 +213,17 @@ impl Frame {
                 }
             }
             Instruction::Leave { heights, to } => {
-                self.leave(*heights);
+                self.leave(*heights, context);
                 return Ok(Flow::To(*to));
             }
             Instruction::Next { into, end } => {
                 return Ok(if self.next(into, context)? { Flow::Next } else { Flow::To(*end) });
             }
-            Instruction::Attempt(handlers) => self.begin_attempt(at, handlers.is_empty(), context),
+            Instruction::Attempt(handlers) => {
+                self.begin_attempt(at, handlers.is_empty(), context)?
+            }
             Instruction::EndAttempt => {
-                self.attempts.pop();
+                self.end_attempts(self.attempts.len().saturating_sub(1), context)
             }
             Instruction::EndHandler => self.end_handling(),
             Instruction::Return(value) => return self.return_value(value.as_ref(), context),
@@ -282,31 +292,46 @@ impl Frame {
         self.set_found(count > 0);
     }
 
-    fn leave(&mut self, heights: Heights) {
+    fn leave(&mut self, heights: Heights, context: &mut Context) {
         let left = self.loops.drain(heights.loops..);
         if let Some(used) = left.map(|left| left.used).reduce(|_, last| last) {
             self.set_found(used);
         }
-        self.attempts.truncate(heights.attempts);
+        self.end_attempts(heights.attempts, context);
         while self.errors.len() > heights.errors {
             self.end_handling();
         }
     }
 
-    fn begin_attempt(&mut self, at: usize, is_plain: bool, context: &Context) {
+    /// Leaves all blocks but so many. Their locks stay.
+    fn end_attempts(&mut self, kept: usize, context: &mut Context) {
+        if let Some(outermost) = self.attempts.get(kept) {
+            context.locks.set_depth(outermost.lock_depth);
+        }
+        self.attempts.truncate(kept);
+    }
+
+    fn begin_attempt(&mut self, at: usize, is_plain: bool, context: &mut Context) -> Result<()> {
+        let lock_depth = context.locks.depth();
+        if !is_plain && !context.programs.may_only_read() {
+            // The locks that the calling statement has left for later are none of this block's.
+            context.begin_ordered_effect()?;
+            context.locks.set_depth(lock_depth + 1);
+        }
         self.attempts.push(Attempt {
             at,
             savepoint: if is_plain { Savepoint::default() } else { context.savepoint() },
-            locks: context.next_lock_use(),
+            lock_depth,
             loops: self.loops.len(),
             errors: self.errors.len(),
             changed_settings: context.changed_settings.len(),
             settings: context.settings.clone(),
         });
+        Ok(())
     }
 
     fn begin_loop(&mut self, values: Values) {
-        self.loops.push(Loop { values, used: false, segment: None });
+        self.loops.push(Loop { values, used: false });
     }
 
     fn begin_range(
@@ -391,9 +416,6 @@ impl Frame {
         };
         match found {
             true => {
-                if !matches!(current.values, Values::Range { .. }) {
-                    context.statement.timeline.note_row(&mut current.segment);
-                }
                 current.used = true;
                 self.loops.push(current);
             }

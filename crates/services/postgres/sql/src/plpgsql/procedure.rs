@@ -128,6 +128,13 @@ impl Procedure {
     }
 
     fn go_on(&mut self, context: &mut Context) -> Result<Stop> {
+        let depth = context.locks.depth();
+        let stop = self.run_code(context);
+        context.locks.set_depth(depth);
+        stop
+    }
+
+    fn run_code(&mut self, context: &mut Context) -> Result<Stop> {
         let program = self.frame.program.clone();
         while let Some(instruction) = program.code.get(self.at) {
             context.charge(1)?;

@@ -54,6 +54,24 @@ impl NumberList {
         Some(number)
     }
 
+    /// Keeps the first so many, and returns the others.
+    pub(super) fn split_off(&mut self, kept: usize) -> NumberList {
+        let mut later = NumberList::default();
+        while self.length > kept {
+            let last = self.runs.back_mut().expect("it has numbers");
+            let count = last.count.min((self.length - kept) as i64);
+            last.count -= count;
+            let first = last.first.wrapping_add(last.step.wrapping_mul(last.count));
+            later.runs.push_front(Run { first, step: last.step, count });
+            if last.count == 0 {
+                self.runs.pop_back();
+            }
+            self.length -= count as usize;
+            later.length += count as usize;
+        }
+        later
+    }
+
     /// Moves the numbers of `later` behind its own.
     pub(super) fn append(&mut self, later: &mut NumberList) {
         later.length = 0;

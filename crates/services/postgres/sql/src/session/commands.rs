@@ -295,7 +295,7 @@ impl Session {
                 self.portals.clear();
                 self.context.statements.deallocate_all();
                 self.context.sequences.discard();
-                self.context.free_session_locks();
+                self.context.locks.free_session_locks();
                 self.context.temporary = Arc::default();
                 ddl::drop_temporary(&mut self.context)?;
                 self.plans.clear();
@@ -379,7 +379,7 @@ impl Session {
         portal.open(running, std::mem::take(&mut self.context.statement.run));
         let settled = if held { self.settle(&mut portal) } else { Ok(()) };
         // A run that lacks locks is undone, which a portal would outlast.
-        self.context.claim_postponed(settled)?;
+        self.context.locker().end_run(settled)?;
         self.portals.insert(name, Box::new(portal));
         Ok(())
     }
@@ -418,7 +418,7 @@ impl Session {
             false => {
                 self.context.statement.run.parameters = portal.parameters.clone();
                 let running = self.execute(&portal.statement.clone());
-                self.context.claim_postponed(running).and_then(|running| {
+                self.context.locker().end_run(running).and_then(|running| {
                     self.context.secrets.keep_sequences();
                     portal.open(running, std::mem::take(&mut self.context.statement.run));
                     self.settle(&mut portal)

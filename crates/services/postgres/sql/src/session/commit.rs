@@ -9,48 +9,30 @@ use sql_types::error::state;
 
 use super::Session;
 use super::transaction_block::{Block, End};
-use crate::context::Run;
+use crate::context::{Run, StatementKind};
 use crate::outcome::{Fail, Result, refuse};
 use crate::step::{Need, Outcome};
 use crate::write::check_deferred;
 
 impl Session {
-    /// Answers [`Need::Stage`]. An error is the outcome of the whole transaction.
-    pub fn provide_staged(&mut self, staged: Result<(), Outcome>) {
-        self.context.transaction.is_staged = staged.is_ok();
-        self.outcome = staged.err();
-    }
-
     /// Whether the last [`Need::Commit`] is the rest of a transaction whose bulk is staged.
     pub fn commits_stage(&self) -> bool {
-        self.context.transaction.is_staged && !self.is_in_autonomous_transaction()
+        self.context.transaction.is_staged
     }
 
     /// Describes what the last [`Need::Commit`] drops or empties.
     pub fn destructive_operations(&self) -> &[String] {
-        if self.is_in_autonomous_transaction() {
-            &[]
-        } else {
-            &self.context.transaction.destructive
-        }
+        &self.context.transaction.destructive
     }
 
     /// Describes how the last [`Need::Commit`] changes roles, privileges and databases.
     pub fn administrative_operations(&self) -> &[String] {
-        if self.is_in_autonomous_transaction() {
-            &[]
-        } else {
-            &self.context.transaction.administrative
-        }
+        &self.context.transaction.administrative
     }
 
     /// What the host must do once the last [`Need::Commit`] is committed.
     pub fn account_changes(&self) -> &[crate::AccountChange] {
-        if self.is_in_autonomous_transaction() {
-            &[]
-        } else {
-            &self.context.transaction.account_changes
-        }
+        &self.context.transaction.account_changes
     }
 
     /// Sends the transaction. Returns early until its outcome is known.
@@ -111,13 +93,15 @@ impl Session {
         if !self.committing {
             self.detach_portals()?;
             if !self.context.transaction.deferred.is_empty() {
-                self.attempt(Run::default(), |session| check_deferred(&mut session.context))?;
+                self.attempt(Run::default(), StatementKind::Write, |session| {
+                    check_deferred(&mut session.context)
+                })?;
                 self.context.end_attempts(true);
             }
             self.context.close_pack();
-            self.context.check_guard()?;
+            self.context.locker().check_guard()?;
             self.context.prepare_listens()?;
-            self.context.commit_table_locks()?;
+            self.context.locker().commit_table_locks()?;
             if self.keeps_commit() {
                 let (bulk, frees_space) = (self.context.take_bulk(), self.context.frees_space());
                 if let Some(commit) = self.take_commit(bulk.is_some()) {
@@ -171,7 +155,7 @@ impl Session {
         self.context.feeds.on_outcome(matches!(self.outcome, Some(Outcome::Conflict)));
         match self.outcome.take().unwrap_or(Outcome::Unknown) {
             Outcome::Committed(at) => {
-                self.context.note_committed_references(at);
+                self.context.locks.note_commit(at);
                 self.context.keep_catalog();
                 self.end_block();
                 Ok(End::Committed)

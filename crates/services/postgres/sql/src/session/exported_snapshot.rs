@@ -82,11 +82,6 @@ impl Context {
 }
 
 impl Session {
-    /// Answers [`Need::ImportedSnapshot`].
-    pub fn provide_imported_snapshot(&mut self, snapshot: ImportedSnapshot) {
-        self.imported = Some(Box::new(snapshot));
-    }
-
     /// `SET TRANSACTION SNAPSHOT`
     pub(super) fn import_snapshot(&mut self, identifier: &str) -> Result<()> {
         let is_late = self.block.as_ref().is_some_and(|block| block.has_begun_work());
@@ -106,7 +101,7 @@ impl Session {
             return refuse(state::FEATURE_NOT_SUPPORTED, message);
         }
         match *self.imported.take().ok_or(Need::ImportedSnapshot(exported.at))? {
-            Ok(Some(snapshot)) => self.provide_snapshot(snapshot),
+            Ok(Some(snapshot)) => self.context.provide_snapshot(snapshot),
             Ok(None) => {
                 let detail = "The snapshot has expired, or another cluster has exported it.";
                 return Err(invalid.detail(detail).into());

@@ -1,17 +1,13 @@
-//! Guesses: the host's side of a first run in a stale snapshot (`context::guessed_locks`).
-
-use std::sync::Arc;
-
-use sql_transactions::RowSnapshot;
+//! Guesses: the host's side of a first run in a stale snapshot (`context::locking`).
 
 use super::{Session, Task};
 use crate::context::{Isolation, locks_rows};
 
 impl Session {
-    /// Whether [`Session::provide_stale_snapshot`] may answer the last
+    /// Whether [`Answer::StaleSnapshot`](crate::Answer) may answer the last
     /// [`Need::Snapshot`](crate::Need).
     pub fn may_guess_locks(&self) -> bool {
-        self.autonomous.is_none() && self.context.may_guess()
+        self.context.locks.may_guess()
     }
 
     /// Whether the request that was just started will [accept](Session::may_guess_locks) a stale
@@ -23,16 +19,10 @@ impl Session {
                 || self.context.transaction.isolation == Isolation::ReadCommitted)
     }
 
-    /// A snapshot of any age, whose reads may fail. The statement only learns its locks from it,
-    /// and then asks for a snapshot again.
-    pub fn provide_stale_snapshot(&mut self, snapshot: Arc<dyn RowSnapshot>) {
-        self.context.begin_guess(snapshot);
-    }
-
     /// Whether the last [`Need::ClusterLocks`](crate::Need) comes from a stale snapshot. The host
     /// need not get an answer: the statement asks again.
     pub fn asks_for_guessed_locks(&self) -> bool {
-        self.context.asks_for_guess()
+        self.context.locks.asks_for_guess()
     }
 
     /// Whether the statement needs a new snapshot before it reads on.

@@ -15,7 +15,7 @@ use super::procedure_run::ProcedureRun;
 use super::shapes::Shaped;
 use super::transaction_block::{End, serialization_failure};
 use super::{CopyInput, Session};
-use crate::context::{Run, locks_rows};
+use crate::context::{Run, StatementKind, locks_rows};
 use crate::execute::{Cursor, Restartable, RowQueue, Rows, Running, Tag};
 use crate::limits;
 use crate::outcome::{Fail, Result, refuse};
@@ -245,9 +245,9 @@ impl Session {
         if !was_alone || self.attempts > limits::STATEMENT_ATTEMPTS {
             return Err(serialization_failure().into());
         }
-        self.context.notices.clear();
+        self.context.forget_notices_from(0);
         self.context.placeholders = self.placeholders_before.clone();
-        self.context.replay_session_locks();
+        self.context.locks.replay_session_locks();
         Ok(())
     }
 
@@ -260,12 +260,12 @@ impl Session {
             portal.begun = true;
             // After a conflict, the host reserves rows before it takes a snapshot.
             if self.attempts == 0 && locks_rows(&portal.statement.command) {
-                self.context.allow_guess();
+                self.context.locker().allow_guess();
             }
             if let Some(snapshot) =
                 self.offered_snapshot.take().filter(|_| self.context.lacks_snapshot())
             {
-                self.provide_snapshot(snapshot);
+                self.context.provide_snapshot(snapshot);
             }
         }
         match portal.procedure.as_ref().filter(|run| run.has_ended_transaction()) {
@@ -277,84 +277,53 @@ impl Session {
             }
             None => {
                 if let Err(fail) = self.prepare_portal(portal) {
-                    return self.context.end_guess(Err(fail));
+                    return self.context.locker().end_guess(Err(fail));
                 }
             }
         }
         let run = Run { parameters: portal.parameters.clone(), ..Run::default() };
-        let only_locks =
-            matches!(&portal.statement.command, Command::Session(SessionStatement::Lock(_)));
-        let running = self.attempt(run, |session| {
-            let command = &portal.statement.command;
-            // Other statements change the session, which no restart undoes.
-            let may_restart = command.is_planned()
-                || matches!(command, Command::Session(SessionStatement::Do { .. }))
-                || matches!(command, Command::Definition(it) if it.is_about_code());
-            let running = match session.may_run_as_procedure(command) {
-                true => session.run_procedure(portal)?,
-                false => session.execute(&portal.statement.clone())?,
-            };
-            if may_restart {
-                session.context.check_readings()?;
+        let kind = StatementKind::of(&portal.statement.command);
+        let running = self.attempt(run, kind, |session| {
+            match session.may_run_as_procedure(&portal.statement.command) {
+                true => session.run_procedure(portal),
+                false => session.execute(&portal.statement.clone()),
             }
-            Ok(running)
         })?;
-        self.context.end_attempts(!only_locks);
+        self.context.end_attempts(kind != StatementKind::TableLock);
         portal.run = std::mem::take(&mut self.context.statement.run);
         portal.running = Some(running);
         Ok(())
     }
 
-    /// Runs work that may call functions of users. After an error or a wait, it has no effects.
+    /// Runs work that may call functions of users. If it fails or unwinds, it leaves no writes.
     pub(super) fn attempt<T>(
         &mut self,
         run: Run,
+        kind: StatementKind,
         work: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let savepoint = self.context.savepoint();
-        let (notices, dependencies) = (self.context.notices.len(), self.context.dependency_mark());
         self.context.begin_attempt(run);
-        let settings = self.context.settings.clone();
-        let placeholders = self.context.placeholders.clone();
-        let (random, was_assuming) =
-            (self.context.random_mark(), self.context.allow_assuming(true));
+        let mark = self.context.begin_run(kind);
         let result = work(self);
-        let result = self.context.lock_postponed(result);
-        let result = self.context.claim_postponed(result);
-        let result = self.context.end_guess(result);
-        self.context.allow_assuming(was_assuming);
-        match result {
-            Ok(done) => {
+        let result = self.context.end_run(result);
+        match &result {
+            Ok(_) => {
                 if !self.context.changed_settings.is_empty() {
-                    self.context.settings = settings;
+                    self.context.settings = mark.settings;
                     self.adopt_settings()?;
                 }
-                self.context.statement.forget_waits();
                 self.context.sequences.end_statement();
-                self.context.end_session_locks();
-                Ok(done)
+                self.context.locks.end_session_locks();
             }
-            Err(fail) => {
-                self.context.keep_lock_timeout();
-                if !std::mem::take(&mut self.context.changed_settings).is_empty() {
-                    self.context.settings = settings;
-                }
-                if !self.committing {
-                    self.context.roll_back_to(&savepoint);
-                }
-                if matches!(fail, Fail::Pause(_)) {
-                    // Deferred triggers do not run again once the commit is on its way.
-                    if !self.committing {
-                        self.context.notices.truncate(notices);
-                        self.context.placeholders = placeholders;
-                        self.context.tally.forget_attempt();
-                        self.context.replay_random(&random);
-                    }
-                    self.context.forget_dependencies_since(&dependencies);
-                }
-                Err(fail)
+            // Deferred triggers do not run again once the commit is on its way.
+            Err(_) if self.committing => self.context.forget_reads_of_run(&mark),
+            Err(Fail::Error(_)) => self.context.fail_run(&mark),
+            Err(Fail::Pause(_)) => {
+                self.context.tally.forget_attempt();
+                self.context.undo_run(mark);
             }
         }
+        result
     }
 
     /// Makes what functions have set a part of the transaction.
@@ -607,7 +576,6 @@ impl Session {
             // The end of the data stays in the queue while the last rows wait.
             let count = copy.finish(&mut self.context)?;
             self.copy_input.pop_front();
-            self.context.statement.forget_waits();
             portal.running = Some(Running::Complete(format!("COPY {count}")));
             portal.sent = 0;
             return Ok(false);

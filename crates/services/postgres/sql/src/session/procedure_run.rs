@@ -109,7 +109,7 @@ impl Session {
     /// known. `is_last` says that the client has sent nothing behind the statement.
     pub(super) fn end_within(&mut self, run: &mut ProcedureRun, is_last: bool) -> Result<()> {
         let Some((_, Ending { commits, chains })) = run.stopped else { return Ok(()) };
-        if self.context.is_retrying() && !is_last && !run.has_ended_transaction() {
+        if self.context.locks.is_retrying() && !is_last && !run.has_ended_transaction() {
             // The host may yet find that later answers differ, and report a rollback.
             return Err(serialization_failure().into());
         }

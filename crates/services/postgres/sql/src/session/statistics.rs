@@ -9,9 +9,7 @@ use super::portal::Portal;
 use super::{Session, UNIX_EPOCH_MICROS};
 use crate::planner::ChosenPlan;
 use crate::session::prepared::Prepared;
-use crate::statistics::{
-    Call, OtherNodes, SampledPlan, StatementKey, Statistics, StatisticsRequest,
-};
+use crate::statistics::{Call, SampledPlan, StatementKey, Statistics};
 use crate::step::{Outcome, Step};
 
 /// What the last request has done.
@@ -57,11 +55,6 @@ impl Session {
     /// Counts with the other sessions of the node. Must come before the first request.
     pub fn set_statistics(&mut self, statistics: Arc<Statistics>) {
         self.context.tally.node = statistics;
-    }
-
-    /// Answers [`Need::Statistics`](crate::Need::Statistics).
-    pub fn provide_statistics(&mut self, request: StatisticsRequest, others: OtherNodes) {
-        self.context.note_gathered(request, others);
     }
 
     /// Whether the last request came as far as a statement. A batch may fail in its Parse.
@@ -119,7 +112,7 @@ impl Session {
     /// A transaction that has met a conflict may run again unseen. It counts as rolled back only
     /// once [`Self::count_request`] learns that the client was told.
     pub(super) fn count_rollback(&mut self, outcome: Option<&Outcome>) {
-        if outcome == Some(&Outcome::Conflict) || self.context.is_retrying() {
+        if outcome == Some(&Outcome::Conflict) || self.context.locks.is_retrying() {
             return self.context.tally.forget_transaction();
         }
         self.context.tally.counts.rollbacks += 1;

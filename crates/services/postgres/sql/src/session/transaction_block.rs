@@ -67,7 +67,7 @@ impl Session {
             context.is_read_uncommitted = context.settings.default_read_uncommitted;
             self.placeholders_before = context.placeholders.clone();
             context.sequences.begin_transaction();
-            context.begin_session_locks();
+            context.locks.begin_transaction();
             context.transaction.isolation = context.settings.default_isolation;
             context.transaction.read_only = context.settings.default_read_only;
             Block {
@@ -139,14 +139,14 @@ impl Session {
                 let block = self.explicit_block("SAVEPOINT")?;
                 block.savepoints.push(savepoint);
                 let depth = block.savepoints.len();
-                self.context.set_lock_depth(depth);
+                self.context.locks.set_depth(depth);
                 "SAVEPOINT"
             }
             TransactionStatement::Release(name) => {
                 let block = self.explicit_block("RELEASE SAVEPOINT")?;
                 let at = block.savepoint_named(&name.value)?;
                 block.savepoints.truncate(at);
-                self.context.set_lock_depth(at);
+                self.context.locks.set_depth(at);
                 "RELEASE"
             }
             TransactionStatement::SetModes(modes) => {
@@ -247,7 +247,7 @@ impl Session {
         }
         self.context.roll_back_to(&target.savepoint);
         self.context.take_back_listens(target.listen_changes);
-        self.context.free_locks_from(at + 1);
+        self.context.locks.free_from(at + 1);
         self.replace_settings(settings);
         Ok(())
     }
@@ -257,12 +257,11 @@ impl Session {
         if let Some(block) = &mut self.block {
             block.failed = true;
             let depth = block.savepoints.len();
-            self.context.free_locks_from(depth);
+            self.context.locks.free_from(depth);
         }
     }
 
     pub(super) fn end_transaction(&mut self) {
-        self.first_snapshot = None;
         self.context.end_transaction();
     }
 

@@ -1,7 +1,7 @@
 //! Gathering: the statistics of all nodes, as one statement sees them.
 //!
-//! The statement waits for its host to ask the other nodes, and then runs again. It keeps each
-//! answer until it ends, so it makes each request once.
+//! The statement waits for its host to ask the other nodes. It keeps each answer
+//! until it ends, so it makes each request once.
 
 use std::sync::Arc;
 
@@ -29,9 +29,10 @@ pub(crate) struct Gathered(LazyMap<StatisticsRequest, (Arc<Report>, Vec<String>)
 impl Context {
     /// Has all nodes answer a request. The client is warned of those that do not.
     pub(crate) fn gather(&mut self, request: StatisticsRequest) -> Result<Arc<Report>> {
-        let Some((report, missing)) = self.statement.gathered.0.get(&request).cloned() else {
-            return Err(Need::Statistics(Box::new(request)).into());
-        };
+        if !self.statement.gathered.0.contains_key(&request) {
+            self.wait(Need::Statistics(Box::new(request.clone())))?;
+        }
+        let (report, missing) = self.statement.gathered.0[&request].clone();
         if !missing.is_empty() {
             let message = format!("no answer about statistics came from {}", missing.join(", "));
             if self.notices.iter().all(|notice| notice.content.message != message) {

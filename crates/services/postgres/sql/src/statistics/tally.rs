@@ -1,6 +1,6 @@
 //! Tally: what one session has counted since its last transaction ended.
 //!
-//! A statement that waits runs again from its beginning, and so does a transaction after a
+//! A plain statement that waits runs again from its beginning, and so does a transaction after a
 //! conflict. Only the last run counts, so the numbers are those that the client has caused.
 
 use std::sync::Arc;
@@ -24,7 +24,10 @@ pub(crate) struct Tally {
     pub(crate) counts: DatabaseCounts,
 }
 
-#[derive(Default)]
+/// The counts where a statement of a function has begun.
+pub(crate) struct TallyMark(Vec<Counted>);
+
+#[derive(Clone, Default)]
 struct Counted {
     oid: u32,
     /// The attempt that `latest` belongs to.
@@ -62,6 +65,15 @@ impl Tally {
     /// The statement will run again.
     pub(crate) fn forget_attempt(&mut self) {
         self.latest().for_each(|counts| *counts = RelationCounts::default());
+    }
+
+    pub(crate) fn mark(&self) -> TallyMark {
+        TallyMark(self.relations.clone())
+    }
+
+    /// That statement will run again.
+    pub(crate) fn go_back_to(&mut self, mark: TallyMark) {
+        self.relations = mark.0;
     }
 
     /// The query will read its rows again.

@@ -184,11 +184,11 @@ impl TableWriter {
         context: &mut Context,
     ) -> Result<()> {
         let holder = self.holder(writer, key, context)?;
-        if holder.is_none() || !context.awaits_changes() {
-            context.lock_new_key(key)?;
+        if holder.is_none() || !context.locker().awaits_changes() {
+            context.locker().lock_new_key(key)?;
         }
         let Some(holder) = holder else { return Ok(()) };
-        context.await_change(&holder)?;
+        context.locker().await_change(&holder)?;
         self.refuse_duplicate(writer, row, context)
     }
 

@@ -41,8 +41,8 @@ impl Event {
 
     pub(super) fn run(self, tables: &TransitionTables, context: &mut Context) -> Result<()> {
         match self {
-            Self::Reference(check) => foreign_keys::run(&check, context),
-            Self::Key(check) => check.enforce(context),
+            Self::Reference(check) => context.run_checks(|it| foreign_keys::run(&check, it)),
+            Self::Key(check) => context.run_checks(|it| check.enforce(it)),
             Self::Trigger(trigger) => trigger.fire(tables, context),
         }
     }

@@ -240,7 +240,7 @@ impl TableWriter {
                 let referred = foreign_key(&constraint).table;
                 let mark = context.transaction()?.read_mark();
                 run(&DeferredCheck { table, constraint, values, kind }, context)?;
-                if context.holds_table(referred, TableMode::Share) {
+                if context.locks.holds_table(referred, TableMode::Share) {
                     // The lock depends on all its rows at once.
                     context.transaction()?.forget_reads_since(mark);
                 }
@@ -278,6 +278,7 @@ impl TableWriter {
 
 /// Checks what the statement has left open, but for what waits until COMMIT.
 pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
+    context.adopt_newest_snapshot();
     let mut rounds = 0;
     while !context.statement.pending.is_empty() || !context.statement.after.is_empty() {
         if context.statement.pending.is_empty() {
@@ -288,38 +289,46 @@ pub(crate) fn end_statement(context: &mut Context) -> Result<()> {
             return refuse(state::TOO_COMPLEX, "foreign keys cascade too far");
         }
         let checks = std::mem::take(&mut context.statement.pending);
-        let mut settled = BTreeSet::new();
-        for (position, check) in checks.items(0).enumerate() {
-            let check = check?;
-            context.charge(1)?;
-            prefetch_from(&checks, position, context, |check, spans| {
-                if check.action().is_none() && !context.transaction.deferred.has(check.subject()) {
-                    check.add_reads(context, spans);
-                }
-            });
-            if let Some(action) = check.action() {
-                // All rows that a constraint changes are changed at once.
-                if settled.insert(action) {
-                    let mut alike = Queue::default();
-                    for other in checks.items(position) {
-                        let other = other?;
-                        if other.action() == Some(action) {
-                            alike.add(other.into_owned(), context)?;
-                        }
-                    }
-                    act_as_owner(&check, alike, context)?;
-                }
-            } else if context.transaction.deferred.has(check.subject()) {
-                // The check keeps the table as it is now, and COMMIT has a newer snapshot.
-                context.depend_on(&check.table)?;
-                context.transaction.deferred.push(Event::Reference(check.into_owned()));
-                context.spill_queues()?;
-            } else {
-                run(&check, context)?;
-            }
+        if !checks.is_empty() {
+            context.run_checks(|context| run_round(&checks, context))?;
         }
     }
     context.end_written();
+    Ok(())
+}
+
+/// Actions and triggers may queue further checks, for the next round.
+fn run_round(checks: &Queue<DeferredCheck>, context: &mut Context) -> Result<()> {
+    let mut settled = BTreeSet::new();
+    for (position, check) in checks.items(0).enumerate() {
+        let check = check?;
+        context.charge(1)?;
+        prefetch_from(checks, position, context, |check, spans| {
+            if check.action().is_none() && !context.transaction.deferred.has(check.subject()) {
+                check.add_reads(context, spans);
+            }
+        });
+        if let Some(action) = check.action() {
+            // All rows that a constraint changes are changed at once.
+            if settled.insert(action) {
+                let mut alike = Queue::default();
+                for other in checks.items(position) {
+                    let other = other?;
+                    if other.action() == Some(action) {
+                        alike.add(other.into_owned(), context)?;
+                    }
+                }
+                act_as_owner(&check, alike, context)?;
+            }
+        } else if context.transaction.deferred.has(check.subject()) {
+            // The check keeps the table as it is now, and COMMIT has a newer snapshot.
+            context.depend_on(&check.table)?;
+            context.transaction.deferred.push(Event::Reference(check.into_owned()));
+            context.spill_queues()?;
+        } else {
+            run(&check, context)?;
+        }
+    }
     Ok(())
 }
 
@@ -361,9 +370,14 @@ fn is_there(
             false => context.get(&entry, Check::Never)?,
         };
         if let Some(place) = place {
-            context.lock_key(referred, &row_key(referred, &place), Strength::Shared, true)?;
+            context.locker().lock_key(
+                referred,
+                &row_key(referred, &place),
+                Strength::Shared,
+                true,
+            )?;
             if !index.primary {
-                context.look_again_if_changed(&entry)?;
+                context.locker().look_again_if_changed(&entry)?;
             }
         }
     }
@@ -418,7 +432,7 @@ fn share_key(table: &Arc<Relation>, row: &[Datum], context: &mut Context) -> Res
     let has_it = |leaf: &Arc<Relation>| key.starts_with(&leaf.storage.to_be_bytes());
     let leaves = crate::partitions::leaves(&*context.catalog()?, table);
     let Some(leaf) = leaves.into_iter().find(has_it) else { return Ok(()) };
-    context.lock_key(&leaf, &Bytes::copy_from_slice(key), Strength::Shared, true).map(drop)
+    context.locker().lock_key(&leaf, &Bytes::copy_from_slice(key), Strength::Shared, true).map(drop)
 }
 
 /// One of the rows in which columns have the values of a check, with its key as last column.
@@ -441,7 +455,7 @@ fn use_referring(table: &Relation, usage: TableUse, context: &mut Context) -> Re
     let changed = (usage == TableUse::Write).then_some(table.oid);
     crate::ddl::lock_referring(context, &[table.oid], changed)?;
     context.note_search(table.oid);
-    context.look_for_children();
+    context.locks.look_for_children();
     context.use_table(table.oid, usage)
 }
 
@@ -612,7 +626,10 @@ fn referring_rows(
 ) -> Result<Queue<ReferringRow>> {
     let (table, columns) = (&first.table, &foreign_key(&first.constraint).columns);
     let (mut found, mut seen) = (Queue::default(), KeySet::default());
-    let mut changed = ChangedRows::new(mode, context);
+    let mut changed = ChangedRows::new(mode, &context.locker());
+    if !table.triggers.is_empty() {
+        changed = changed.before_code();
+    }
     use_referring(table, TableUse::Write, context)?;
     let equalities = first.equalities(context)?;
     for (position, check) in checks.items(0).enumerate() {
@@ -622,7 +639,7 @@ fn referring_rows(
             if let Some(Datum::Bytes(key)) = row.pop() {
                 let key = Bytes::copy_from_slice(&key);
                 if context.add_new_key(&mut seen, &key)? {
-                    changed.add(&key, context);
+                    changed.add(&key, &mut context.locker());
                     found.add(((key, row), check.new_values().cloned()), context)?;
                 }
             }
@@ -631,7 +648,7 @@ fn referring_rows(
         let values = &check.values;
         check.search(context, |it| visit_rows(table, columns, values, &equalities, it, visit))?;
     }
-    context.lock_changed(changed)?;
+    context.locker().lock_changed(changed)?;
     Ok(found)
 }
 

@@ -222,7 +222,7 @@ impl KeyCheck {
             return Ok(());
         };
         if self.locks_gap && check == Check::AtCommit {
-            context.await_change(&other.key)?;
+            context.locker().await_change(&other.key)?;
         }
         let types = &key.comparison.types;
         Err(violation(table, index, types, [&own.values, &other.values], context).into())
@@ -249,7 +249,7 @@ impl KeyCheck {
         if self.locks_gap && check == Check::AtCommit && !table.is_temporary() {
             // Writers wait for each other, and so get the constraint's own error.
             let gap = before.as_ref().map_or(&self.group, |(entry, _)| entry);
-            context.lock_new_key(&sql_transactions::LockName::GapBehind(gap).key())?;
+            context.locker().lock_new_key(&sql_transactions::LockName::GapBehind(gap).key())?;
         }
         if self.key.comparison.range.is_some() {
             let after = self.neighbour(Direction::Ascending, check, context)?;

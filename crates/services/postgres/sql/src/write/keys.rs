@@ -89,7 +89,7 @@ impl TableWriter {
             index.unique && index.predicate.is_none() && columns.any(|at| old[at] != new[at])
         };
         if new.is_none_or(|new| self.table.indexes.iter().any(|index| changes(index, new))) {
-            context.lock_key(&self.table, key, Strength::Exclusive, true)?;
+            context.locker().lock_key(&self.table, key, Strength::Exclusive, true)?;
         }
         Ok(())
     }

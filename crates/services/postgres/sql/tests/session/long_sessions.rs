@@ -1,6 +1,7 @@
 //! Shared snapshots and catalogs, and programs that commit or wait.
 
 mod catalogs;
+mod in_place;
 mod procedures;
 mod snapshots;
 mod waits;

@@ -4,19 +4,21 @@
 
 mod pieces;
 mod shared_locks;
+mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use sql::{
-    Activity, DataRow, Error, Interrupt, LockAnswer, Login, Need, Outcome, Outside, Request,
-    Session, StatementCost, Step, WorkflowStart, state,
+    Activity, Answer, DataRow, Error, Interrupt, Login, Need, Outcome, Outside, Request, Session,
+    StatementCost, Step, WorkflowStart, state,
 };
 use sql_rows::{Commit, Read, RowCount, Span, Timestamp, is_piece};
-use sql_transactions::{Bulk, Direction, LockKeeper, Row, RowSnapshot, Unready, WaitPolicy};
+use sql_transactions::{Bulk, Direction, LockKeeper, Row, RowSnapshot, Unready};
 
 use self::shared_locks::SharedLocks;
+use self::turns::Turns;
 
 /// Versions of each row, the oldest first.
 type Versions = BTreeMap<Bytes, Vec<(Timestamp, Option<Bytes>)>>;
@@ -267,7 +269,9 @@ pub(crate) struct MemoryHost {
 
 /// One client.
 pub(crate) struct Client {
+    /// A stand-in while its statement waits in place.
     pub(crate) session: Session,
+    turns: Turns,
     store: Arc<Mutex<Store>>,
     locks: Arc<SharedLocks>,
     number: u64,
@@ -287,7 +291,13 @@ pub(crate) struct Client {
     pub(crate) competitor_delay: usize,
     /// What others do just after it has got its next snapshot.
     pub(crate) after_snapshot: Option<Box<dyn FnOnce() + Send>>,
-    /// How often it has asked for one.
+    /// What others do during each of its sleeps.
+    pub(crate) while_asleep: Option<Box<dyn FnMut() + Send>>,
+    pub(crate) sleeps: usize,
+    pub(crate) snapshots: usize,
+    /// Notices that it has sent before their statement had ended.
+    pub(crate) early_notices: usize,
+    /// How often it has asked for a reservation.
     pub(crate) reservations: usize,
     /// How often it has asked the leader for locks.
     pub(crate) lock_requests: usize,
@@ -452,8 +462,15 @@ impl MemoryHost {
         session.set_server(sql::Server { version: self.version, has_tls: false }, None);
         session.set_outside(Arc::new(OneTopic));
         session.set_catalogs(self.locks.catalogs.clone());
+        let mut turns = Turns::default();
+        turns.interrupter = session.interrupter();
         let mut client = Client {
             session,
+            turns,
+            while_asleep: None,
+            sleeps: 0,
+            snapshots: 0,
+            early_notices: 0,
             store: self.locks.store.clone(),
             locks: self.locks.clone(),
             number: self.sessions,
@@ -488,95 +505,29 @@ impl MemoryHost {
 }
 
 impl Client {
-    /// Answers what the session asks its host for, and returns the next step for the client. `None`
-    /// if the statement waits for another client.
-    pub(crate) fn next(&mut self) -> Option<Step> {
-        loop {
-            self.now += 1;
-            if self.is_late {
-                self.session.interrupter().interrupt(Interrupt::TimedOut);
-            }
-            match self.session.next(self.now) {
-                Step::Need(Need::Snapshot) => self.provide_snapshot(),
-                Step::Need(Need::ImportedSnapshot(at)) => {
-                    let is_reached = at.0 <= self.store.lock().unwrap().clock;
-                    let (store, blockers) = (self.store.clone(), self.blockers.clone());
-                    let snapshot: Arc<dyn RowSnapshot> = Arc::new(Snapshot { store, at, blockers });
-                    self.session.provide_imported_snapshot(Ok(is_reached.then_some(snapshot)));
-                }
-                Step::Need(Need::Statistics(request)) => {
-                    self.session.provide_statistics(*request, sql::OtherNodes::default());
-                }
-                Step::Need(Need::Settle) => {
-                    let mut blockers = self.blockers.lock().unwrap();
-                    let met = blockers.met.take().expect("a read has met something");
-                    blockers.settled.insert(met);
-                }
-                Step::Need(Need::Commit(commit)) => self.commit(*commit),
-                Step::Need(Need::Stage(bulk)) => {
-                    let staged = self.while_staging.take().map_or(Ok(()), |meanwhile| meanwhile());
-                    self.staged = staged.is_ok().then_some(*bulk);
-                    self.stages += 1;
-                    self.session.provide_staged(staged);
-                }
-                Step::Need(Need::Thread) => {
-                    self.threads += 1;
-                    self.session.begin_turn(None);
-                }
-                Step::Need(Need::Sleep { .. } | Need::NextTransaction) => {}
-                // As if no counter answered.
-                Step::Need(Need::Sequences(_)) => {}
-                // As if the reservation were lost.
-                Step::Need(Need::Reserve(spans)) => {
-                    (self.reservations, self.reserved) = (self.reservations + 1, spans);
-                }
-                Step::Need(Need::Activity) => self.session.provide_activity(Default::default()),
-                Step::Need(Need::LocalLock(_)) => return None,
-                Step::Need(Need::ClusterLocks(request)) => {
-                    let answer = self.locks.ask(self.number, &request);
-                    let is_held =
-                        matches!(&answer, LockAnswer::Given(given) if given.held.is_some());
-                    self.lock_requests += 1;
-                    self.session.provide_locks(answer);
-                    if is_held && request.wait_policy == WaitPolicy::Waits {
-                        return None;
-                    }
-                }
-                step @ (Step::Done | Step::Failed(_)) => {
-                    self.staged = None;
-                    return Some(step);
-                }
-                step => return Some(step),
-            }
-        }
-    }
-
-    fn provide_snapshot(&mut self) {
+    fn snapshot(&mut self, may_guess: bool) -> Answer {
         let (store, blockers) = (self.store.clone(), self.blockers.clone());
-        if self.guesses && self.session.may_guess_locks() {
+        if self.guesses && may_guess {
             let snapshot = Snapshot { store, at: self.last_snapshot, blockers };
-            return self.session.provide_stale_snapshot(Arc::new(snapshot));
+            return Answer::StaleSnapshot(Arc::new(snapshot));
         }
         self.last_snapshot = Timestamp(self.store.lock().unwrap().clock);
-        self.session.provide_snapshot(Arc::new(Snapshot {
-            store,
-            at: self.last_snapshot,
-            blockers,
-        }));
+        self.snapshots += 1;
+        let snapshot = Snapshot { store, at: self.last_snapshot, blockers };
         self.after_snapshot.take().into_iter().for_each(|others| others());
         if self.write_conflicts > 0 {
             self.write_conflicts -= 1;
             self.store.lock().unwrap().touch_all();
         }
+        Answer::Snapshot(Arc::new(snapshot))
     }
 
-    fn commit(&mut self, commit: Commit) {
+    fn commit(&mut self, commit: Commit) -> Answer {
         if self.competitor_delay > 0 {
             self.competitor_delay -= 1;
         } else if let Some(competitor) = self.competitor.take() {
             competitor();
         }
-        let commit = with_bulk(commit, self.take_staged());
         let writes = commit.writes.iter().filter(|_| self.stays_prepared);
         let written = writes.map(|write| write.key.clone()).collect();
         let outcome = self.store.lock().unwrap().commit(commit);
@@ -584,14 +535,7 @@ impl Client {
             self.store.lock().unwrap().prepared = written;
         }
         self.is_late = self.commits_late;
-        self.session.provide_outcome(match self.loses_outcomes {
-            true => Outcome::Unknown,
-            false => outcome,
-        });
-    }
-
-    fn take_staged(&mut self) -> Option<Bulk> {
-        self.staged.take_if(|_| !self.session.is_in_autonomous_transaction())
+        Answer::Outcome(if self.loses_outcomes { Outcome::Unknown } else { outcome })
     }
 
     /// Runs a query that must succeed. Returns its answer, and what it has read.

@@ -32,10 +32,10 @@ fn a_function_that_waits_writes_once_and_tells_once() {
             "update t set n = 10 where id = 3",
         ],
     );
-    assert_eq!(second.query("select add_to_all()", ""), "waits\n");
-    first.query("commit", "");
     let told = "NOTICE:  00000: row 1\nNOTICE:  00000: row 2\nNOTICE:  00000: row 3\n";
-    assert_eq!(second.resume(), format!("{told}add_to_all\n\n"));
+    assert_eq!(second.query("select add_to_all()", ""), format!("{told}waits\n"));
+    first.query("commit", "");
+    assert_eq!(second.resume(), "add_to_all\n\n");
     assert_eq!(second.query("select n from t order by id", ""), "n\n1\n1\n11\n");
     assert_eq!(
         second.query("select id, line from log", ""),

@@ -36,6 +36,14 @@ pub(super) struct Commits {
     pub(super) staging: Option<Staging>,
 }
 
+/// Whose commit or snapshot it is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sender {
+    /// The client's transaction.
+    Transaction,
+    Autonomous,
+}
+
 /// Why a session has stopped waiting for tables.
 pub(super) enum NotShared {
     Deadlock,
@@ -53,11 +61,10 @@ impl Commits {
         }
     }
 
-    pub(super) fn attempts_of(&self, session: &Session) -> Arc<Attempts> {
-        Arc::clone(if session.is_in_autonomous_transaction() {
-            &self.autonomous_commits
-        } else {
-            &self.attempts
+    pub(super) fn attempts_of(&self, sender: Sender) -> Arc<Attempts> {
+        Arc::clone(match sender {
+            Sender::Transaction => &self.attempts,
+            Sender::Autonomous => &self.autonomous_commits,
         })
     }
 }
@@ -72,13 +79,12 @@ impl SessionRunner {
         client: &mut impl Client,
         session: &mut Session,
         commit: Commit,
-    ) {
-        let kind = session.commit_kind();
-        let right = match kind {
+    ) -> Outcome {
+        let right = match session.commit_kind() {
             CommitKind::Databases => Right::WriteAllDatabases,
-            CommitKind::Transaction | CommitKind::Numbers => Right::Write,
+            CommitKind::Transaction => Right::Write,
         };
-        if !session.is_in_autonomous_transaction() && !session.commits_stage() {
+        if !session.commits_stage() {
             self.commits.staging = None;
         }
         let notifies = commit.writes.iter().any(|write| is_notification(&write.key))
@@ -86,11 +92,8 @@ impl SessionRunner {
                 && self.commits.staging.as_ref().is_some_and(Staging::notifies));
         let is_destructive = !session.destructive_operations().is_empty();
         let began = is_destructive.then(|| WallTime(self.host.wall_ms().unsigned_abs()));
-        let mut outcome = match client.check_right(right.left_by(session)) {
-            Ok(()) if session.is_in_autonomous_transaction() => {
-                self.commit_autonomous(client, session, commit).await
-            }
-            Ok(()) => match self.check_commit_growth(client, session, &commit).await {
+        let mut outcome = match self.check_right(client, right) {
+            Ok(()) => match self.check_commit_growth(client, &commit).await {
                 Ok(()) => self.commit_transaction(client, session, commit).await,
                 Err(refused) => refused,
             },
@@ -99,9 +102,7 @@ impl SessionRunner {
         if let Outcome::Committed(at) = outcome {
             self.notified = self.notified.max(notifies.then_some(at));
             // What was done is not done again.
-            if kind != CommitKind::Numbers {
-                self.history.spoil();
-            }
+            self.history.spoil();
         }
         if let Outcome::Committed(_) | Outcome::Unknown = outcome {
             let is_unknown = outcome == Outcome::Unknown;
@@ -121,16 +122,23 @@ impl SessionRunner {
                 outcome = Outcome::Refused(Box::new(error));
             }
         }
-        session.provide_outcome(outcome);
+        outcome
     }
 
-    async fn commit_autonomous(
+    pub(super) async fn commit_autonomous(
         &mut self,
         client: &mut impl Client,
-        session: &mut Session,
         commit: Commit,
+        takes_numbers: bool,
     ) -> Outcome {
-        let outcome = self.send(client, session, commit).await;
+        if let Err(error) = self.check_right(client, Right::Write) {
+            return Outcome::Refused(error.into());
+        }
+        let outcome = self.send(client, None, commit).await;
+        if matches!(outcome, Outcome::Committed(_)) && !takes_numbers {
+            // What was done is not done again.
+            self.history.spoil();
+        }
         if outcome != Outcome::Conflict && self.commits.autonomous_commits.are_used() {
             self.commits.autonomous_commits = fresh(&self.host);
         }
@@ -149,7 +157,7 @@ impl SessionRunner {
                 Some(notice) => {
                     Box::pin(self.send_announced(client, session, commit, notice)).await
                 }
-                None => self.send(client, session, commit).await,
+                None => self.send(client, Some(session), commit).await,
             },
         };
         self.after_transaction(client, session, outcome).await
@@ -170,7 +178,7 @@ impl SessionRunner {
         announcement: Announcement,
     ) -> Outcome {
         let (tables, host) = (Arc::clone(&self.tables), Arc::clone(&self.host));
-        let sending = self.send(client, session, commit);
+        let sending = self.send(client, Some(session), commit);
         let outcome = tables.announcing(&*host, &announcement, sending).await;
         if matches!(outcome, Outcome::Committed(_)) {
             tables.note_committed(&*host, announcement);
@@ -192,28 +200,22 @@ impl SessionRunner {
         // A writer that is slower than the holders never comes as far as their reservations.
         if self.commits.refusals == REFUSALS_UNSHARED && self.commits.shared.is_empty() {
             let locks = session.used_table_locks();
-            if let Err(NotShared::Interrupted(error)) =
-                self.share_tables(client, session, locks).await
-            {
+            if let Err(NotShared::Interrupted(error)) = self.share_tables(client, locks).await {
                 return Outcome::Refused(error);
             }
         }
         outcome
     }
 
+    /// Without a session, the commit is that of an autonomous transaction.
     async fn send(
         &mut self,
         client: &mut impl Client,
-        session: &mut Session,
+        mut session: Option<&mut Session>,
         mut commit: Commit,
     ) -> Outcome {
-        let (tables, attempts) = (self.tables.clone(), self.commits.attempts_of(session));
-        // The lock of a sequence has the name of its row.
-        let locks =
-            |session: &Session, commit: &Commit| match session.is_in_autonomous_transaction() {
-                true => commit.writes.iter().map(|write| write.key.clone()).collect(),
-                false => session.used_table_locks(),
-            };
+        let sender = if session.is_some() { Sender::Transaction } else { Sender::Autonomous };
+        let (tables, attempts) = (self.tables.clone(), self.commits.attempts_of(sender));
         let (mut deadlocks, mut is_sharing) = (0, false);
         while deadlocks < DEADLOCK_LOOKS {
             let sent = match is_sharing {
@@ -227,13 +229,17 @@ impl SessionRunner {
                 Err(blocked) => *blocked,
             };
             if let Blocker::Stage(stage) = by {
-                match Box::pin(self.outwait(client, session, WaitReason::Staged(stage))).await {
+                match Box::pin(self.outwait(client, WaitReason::Staged(stage))).await {
                     Ok(()) => continue,
                     Err(refused) => return refused,
                 }
             }
-            let locks = locks(session, &commit);
-            match self.share_tables(client, session, locks).await {
+            // The lock of a sequence has the name of its row.
+            let locks = match &mut session {
+                Some(session) => session.used_table_locks(),
+                None => commit.writes.iter().map(|write| write.key.clone()).collect(),
+            };
+            match self.share_tables(client, locks).await {
                 Ok(()) => is_sharing = true,
                 Err(NotShared::Interrupted(error)) => return Outcome::Refused(error),
                 // The holder may wait for this session without being the one that has reserved.
@@ -243,12 +249,12 @@ impl SessionRunner {
                 }
             }
         }
-        match session.is_in_autonomous_transaction() {
-            true => {
+        match sender {
+            Sender::Autonomous => {
                 Outcome::Refused(Error::new(state::DEADLOCK_DETECTED, "deadlock detected").into())
             }
             // The transaction frees its locks and is repeated, so the holder can go on.
-            false => Outcome::Conflict,
+            Sender::Transaction => Outcome::Conflict,
         }
     }
 
@@ -256,7 +262,6 @@ impl SessionRunner {
     pub(super) async fn share_tables(
         &mut self,
         client: &mut impl Client,
-        session: &mut Session,
         all: Vec<Bytes>,
     ) -> Result<(), NotShared> {
         let (mut wanted, since) = (all.clone(), self.host.now());
@@ -265,7 +270,7 @@ impl SessionRunner {
             self.commits.shared.sort_unstable();
             self.commits.shared.dedup();
             let woken = self.locks.expect(self.number);
-            match self.ask_to_share(client, wanted.clone(), Limits::of(session, since)).await {
+            match self.ask_to_share(client, wanted.clone(), self.limits(since)).await {
                 // It waits without other tables: the holder may lock them next.
                 Some(LockEnding::Given { held: Some(key), .. })
                     if self.commits.shared.len() > 1 =>
@@ -277,7 +282,7 @@ impl SessionRunner {
                 Some(LockEnding::Given { held: Some(_), .. }) => {
                     self.tables.give_back(&self.host, &self.commits.attempts).await;
                     let freed = self.host.within(LOCK_WAIT, woken);
-                    self.wait(client, Limits::of(session, since), freed).await;
+                    self.wait(client, self.limits(since), freed).await;
                 }
                 Some(LockEnding::Given { .. }) if wanted != all => wanted.clone_from(&all),
                 Some(LockEnding::Deadlock { .. }) => {
@@ -288,9 +293,9 @@ impl SessionRunner {
                 None => {}
             }
             self.locks.expect_nothing(self.number);
-            self.check_time(session);
-            if let Some(error) = session.take_interruption() {
-                return Err(NotShared::Interrupted(error));
+            self.check_time();
+            if let Err(error) = self.interrupter.check() {
+                return Err(NotShared::Interrupted(error.into()));
             }
         }
         Ok(())
@@ -320,15 +325,10 @@ impl SessionRunner {
         }
     }
 
-    pub(super) async fn reserve_tables(
-        &mut self,
-        client: &mut impl Client,
-        session: &mut Session,
-        rows: Vec<Span>,
-    ) {
+    pub(super) async fn reserve_tables(&mut self, client: &mut impl Client, rows: Vec<Span>) {
         let reserved = self.tables.reserve_tables(&self.host, &self.commits.attempts, rows);
         let now = self.host.now();
-        self.wait(client, Limits::of(session, now).with_time_for_call(now), reserved).await;
+        self.wait(client, self.limits(now).with_time_for_call(now), reserved).await;
     }
 
     /// Ends the reservations of a transaction that has ended or failed.

@@ -9,7 +9,7 @@ use super::waits::Limits;
 use crate::client::Client;
 use crate::limits::{BOOKKEEPING_BYTES, BOOKKEEPING_ROWS};
 use bytes::Bytes;
-use sql::{Outcome, Session};
+use sql::Outcome;
 use sql_rows::limits::FIXED_STORAGES;
 use sql_rows::{Commit, Intent, Span, StagedKey, Write};
 use sql_transactions::{Bulk, RowSnapshot};
@@ -19,7 +19,6 @@ impl SessionRunner {
     pub(super) async fn check_commit_growth(
         &self,
         client: &mut impl Client,
-        session: &mut Session,
         commit: &Commit,
     ) -> Result<(), Outcome> {
         let Some(room) = client.budget_room() else { return Ok(()) };
@@ -28,13 +27,12 @@ impl SessionRunner {
             return Ok(());
         }
         let writes: Vec<Write> = counted().cloned().collect();
-        Box::pin(self.check_growth(client, session, room, move || writes.clone().into_iter())).await
+        Box::pin(self.check_growth(client, room, move || writes.clone().into_iter())).await
     }
 
     pub(super) async fn check_bulk_growth(
         &self,
         client: &mut impl Client,
-        session: &mut Session,
         bulk: &Bulk,
     ) -> Result<(), Outcome> {
         let Some(room) = client.budget_room() else { return Ok(()) };
@@ -45,13 +43,12 @@ impl SessionRunner {
             let keys = Arc::clone(&keys).within(&all).map_while(Result::ok);
             keys.filter_map(write_of).filter(is_counted)
         };
-        Box::pin(self.check_growth(client, session, room, writes)).await
+        Box::pin(self.check_growth(client, room, writes)).await
     }
 
     async fn check_growth<I: Iterator<Item = Write>>(
         &self,
         client: &mut impl Client,
-        session: &mut Session,
         room: u64,
         writes: impl Fn() -> I + Send + 'static,
     ) -> Result<(), Outcome> {
@@ -62,11 +59,11 @@ impl SessionRunner {
                 .filter(|_| written > room)
                 .map_or(written, |snapshot| net_growth(&*snapshot, writes()))
         });
-        match self.wait(client, Limits::of_work(session), measuring).await.flatten() {
+        match self.wait(client, Limits::OF_WORK, measuring).await.flatten() {
             Some(bytes) => {
                 client.check_growth(bytes).map_err(|error| Outcome::Refused(error.into()))
             }
-            None => Err(self.interrupted(session)),
+            None => Err(self.interrupted()),
         }
     }
 }

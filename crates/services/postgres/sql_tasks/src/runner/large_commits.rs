@@ -4,7 +4,7 @@
 //! transaction that waits for a locked table gives up its stages, since the holder may need them.
 
 use super::SessionRunner;
-use super::commits::NotShared;
+use super::commits::{NotShared, Sender};
 use super::waits::Limits;
 use crate::client::{Client, Right};
 use crate::limits::{DEADLOCK_LOOKS, DEADLOCK_PAUSE};
@@ -21,23 +21,18 @@ impl SessionRunner {
         client: &mut impl Client,
         session: &mut Session,
         bulk: Bulk,
-    ) {
+    ) -> Result<(), Outcome> {
         self.commits.staging = None;
-        if let Err(error) = client.check_right(Right::Write.left_by(session)) {
-            return session.provide_staged(Err(Outcome::Refused(Box::new(error))));
-        }
-        if let Err(refused) = self.check_bulk_growth(client, session, &bulk).await {
-            return session.provide_staged(Err(refused));
-        }
+        self.check_right(client, Right::Write).map_err(|error| Outcome::Refused(error.into()))?;
+        self.check_bulk_growth(client, &bulk).await?;
         let mut staging = Staging::new(&*self.host, bulk, session.progress());
-        let staged = match self.stage_all(client, session, &mut staging, &mut 0).await {
+        match self.stage_all(client, session, &mut staging, &mut 0).await {
             Ok(()) => {
                 self.commits.staging = Some(staging);
                 Ok(())
             }
             Err(outcome) => Err(self.after_transaction(client, session, outcome).await),
-        };
-        session.provide_staged(staged);
+        }
     }
 
     pub(super) async fn commit_staged(
@@ -47,7 +42,7 @@ impl SessionRunner {
         rest: Commit,
     ) -> Outcome {
         let Some(mut staging) = self.commits.staging.take() else { return Outcome::Conflict };
-        let (attempts, mut setbacks) = (self.commits.attempts_of(session), 0);
+        let (attempts, mut setbacks) = (self.commits.attempts_of(Sender::Transaction), 0);
         loop {
             let sent = self.tables.commit_staged(&self.host, &attempts, &mut staging, &rest);
             let passed = match sent.await {
@@ -71,16 +66,16 @@ impl SessionRunner {
         staging: &mut Staging,
         setbacks: &mut u32,
     ) -> Result<(), Outcome> {
-        let attempts = self.commits.attempts_of(session);
+        let attempts = self.commits.attempts_of(Sender::Transaction);
         loop {
             let staged = self.tables.stage(&self.host, &attempts, staging);
-            match self.wait(client, Limits::of_work(session), staged).await {
+            match self.wait(client, Limits::OF_WORK, staged).await {
                 Some(Ok(())) => return Ok(()),
                 Some(Err(Unstaged::Ended(ending))) => return Err(table_answers::outcome(ending)),
                 Some(Err(Unstaged::Blocked(by))) => {
                     self.pass(client, session, by, setbacks).await?
                 }
-                None => return Err(self.interrupted(session)),
+                None => return Err(self.interrupted()),
             }
         }
     }
@@ -94,7 +89,7 @@ impl SessionRunner {
         setbacks: &mut u32,
     ) -> Result<(), Outcome> {
         if let Blocker::Stage(stage) = blocker {
-            return self.outwait(client, session, WaitReason::Staged(stage)).await;
+            return self.outwait(client, WaitReason::Staged(stage)).await;
         }
         *setbacks += 1;
         if *setbacks > DEADLOCK_LOOKS {
@@ -103,10 +98,10 @@ impl SessionRunner {
         }
         let Blocker::Reservation(reservation) = blocker else { return Ok(()) };
         let (locks, host) = (session.used_table_locks(), self.host.clone());
-        match self.share_tables(client, session, locks).await {
+        match self.share_tables(client, locks).await {
             // What is still reserved belongs to a statement, or to a node that is gone.
             Ok(()) => {
-                let gone = self.outwait(client, session, WaitReason::Reserved(reservation));
+                let gone = self.outwait(client, WaitReason::Reserved(reservation));
                 host.within(CLUSTER_TIMEOUT, gone).await.unwrap_or(Ok(()))
             }
             Err(NotShared::Interrupted(error)) => Err(Outcome::Refused(error)),
@@ -121,21 +116,20 @@ impl SessionRunner {
     pub(super) async fn outwait(
         &self,
         client: &mut impl Client,
-        session: &mut Session,
         wait_reason: WaitReason,
     ) -> Result<(), Outcome> {
-        let limits = Limits::of(session, self.host.now());
+        let limits = self.limits(self.host.now());
         match self.wait(client, limits, self.tables.settle(&*self.host, wait_reason)).await {
             Some(Ok(())) => Ok(()),
             Some(Err(why)) => Err(table_answers::outcome(Ending::Refused(Refused::Because(why)))),
-            None => Err(self.interrupted(session)),
+            None => Err(self.interrupted()),
         }
     }
 
-    pub(super) fn interrupted(&self, session: &mut Session) -> Outcome {
-        self.check_time(session);
+    pub(super) fn interrupted(&self) -> Outcome {
+        self.check_time();
         let cancelled =
             || Error::new(state::QUERY_CANCELED, "canceling statement due to user request");
-        Outcome::Refused(session.take_interruption().unwrap_or_else(|| Box::new(cancelled())))
+        Outcome::Refused(self.interrupter.check().err().unwrap_or_else(cancelled).into())
     }
 }

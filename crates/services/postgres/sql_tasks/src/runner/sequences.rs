@@ -2,22 +2,21 @@
 
 use super::SessionRunner;
 use crate::client::{Client, Right};
-use sql::{CommitKind, Session};
+use sql::Answer;
 use sql_rows::Span;
-use sql_transactions::{COUNTERS_LEVEL, RowSnapshot, SequenceRequest};
+use sql_transactions::{COUNTERS_LEVEL, RowSnapshot, SequenceAction, SequenceRequest};
 
 impl SessionRunner {
     /// A session that may not write gets no numbers here, and is told why when it uses the row.
     pub(super) async fn count(
         &self,
         client: &mut impl Client,
-        session: &mut Session,
         requests: &[SequenceRequest],
-    ) {
-        let only_reads = session.commit_kind() != CommitKind::Numbers;
-        if only_reads || client.check_right(Right::Write.left_by(session)).is_ok() {
-            let answers = self.tables.count(&self.host, requests).await;
-            session.provide_sequences(&answers);
+    ) -> Answer {
+        let only_reads = requests.iter().all(|one| matches!(one.action, SequenceAction::Read));
+        match only_reads || self.check_right(client, Right::Write).is_ok() {
+            true => Answer::Sequences(self.tables.count(&self.host, requests).await),
+            false => Answer::Done,
         }
     }
 

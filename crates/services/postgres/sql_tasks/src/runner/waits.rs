@@ -5,10 +5,7 @@ use crate::client::Client;
 use crate::limits::{ASKS_IN_A_ROW, LOCK_WAIT};
 use bytes::Bytes;
 use clocks::Monotonic;
-use sql::{
-    Error, GivenLocks, Guard, Interrupt, Interrupter, LockAnswer, LockRequest, Session, SqlState,
-    Timeout,
-};
+use sql::{Error, GivenLocks, Guard, Interrupt, LockAnswer, LockRequest, SqlState};
 use sql_transactions::{WaitPolicy, guard_key};
 use std::pin::pin;
 use std::time::Duration;
@@ -22,49 +19,47 @@ const NO_LEADER: SqlState = SqlState("53000");
 
 /// How long a session may wait for a lock.
 pub(super) struct Limits {
-    interrupter: Interrupter,
     /// `lock_timeout` passes then.
     gives_up_at: Option<Monotonic>,
 }
 
 impl Limits {
-    /// `since` is when the session has begun to wait.
-    pub(super) fn of(session: &Session, since: Monotonic) -> Limits {
-        let gives_up_at = session.timeout(Timeout::Lock).map(|limit| since.after(limit));
-        Limits { interrupter: session.interrupter(), gives_up_at }
-    }
+    /// For a wait that is none for a lock.
+    pub(super) const OF_WORK: Limits = Limits { gives_up_at: None };
 
     /// For a wait that begins with a call, which takes its time even if no lock is held.
     pub(super) fn with_time_for_call(self, now: Monotonic) -> Limits {
-        Limits { gives_up_at: self.gives_up_at.map(|end| end.max(now.after(LOCK_CALL))), ..self }
-    }
-
-    /// For a wait that is none for a lock.
-    pub(super) fn of_work(session: &Session) -> Limits {
-        Limits { interrupter: session.interrupter(), gives_up_at: None }
+        Limits { gives_up_at: self.gives_up_at.map(|end| end.max(now.after(LOCK_CALL))) }
     }
 }
 
 impl SessionRunner {
+    /// `since` is when the session has begun to wait for a lock.
+    pub(super) fn limits(&self, since: Monotonic) -> Limits {
+        Limits { gives_up_at: self.running.terms.lock_timeout.map(|limit| since.after(limit)) }
+    }
+
+    /// Must come before a need for a lock is supplied.
+    fn begin_lock_wait(&mut self) {
+        self.running.waiting_since.take_if(|_| !self.running.terms.continues_lock_wait);
+    }
+
     /// The limits of a wait that goes on from the last one, if that gave the session nothing.
-    fn continued_limits(&mut self, session: &Session) -> Limits {
-        Limits::of(session, *self.running.waiting_since.get_or_insert_with(|| self.host.now()))
+    fn continued_limits(&mut self) -> Limits {
+        let since = *self.running.waiting_since.get_or_insert_with(|| self.host.now());
+        self.limits(since)
     }
 
     /// Waits until a lock of this node is free, or for a while.
-    pub(super) async fn wait_for(
-        &mut self,
-        client: &mut impl Client,
-        session: &mut Session,
-        lock: &Bytes,
-    ) {
+    pub(super) async fn wait_for(&mut self, client: &mut impl Client, lock: &Bytes) {
+        self.begin_lock_wait();
         self.tables.give_back(&self.host, &self.commits.attempts).await;
-        let limits = self.continued_limits(session);
+        let limits = self.continued_limits();
         self.wait(client, limits, self.locks.freed(&*self.host, self.number, lock)).await;
     }
 
-    pub(super) async fn sleep(&self, client: &mut impl Client, session: &mut Session, micros: u64) {
-        let limits = Limits::of_work(session);
+    pub(super) async fn sleep(&self, client: &mut impl Client, micros: u64) {
+        let limits = Limits::OF_WORK;
         self.wait_unseen(client, limits, self.host.pause(Duration::from_micros(micros))).await;
     }
 
@@ -73,9 +68,9 @@ impl SessionRunner {
     pub(super) async fn lock(
         &mut self,
         client: &mut impl Client,
-        session: &mut Session,
         request: LockRequest,
-    ) {
+    ) -> LockAnswer {
+        self.begin_lock_wait();
         let LockRequest { wait_policy, enough, seen, locks } = request;
         let waits = Vec::new();
         let mut wish = LockWish { session: self.number, wait_policy, enough, seen, waits, locks };
@@ -87,7 +82,7 @@ impl SessionRunner {
         for _ in 0..ASKS_IN_A_ROW {
             let woken = self.locks.expect(self.number);
             read_index = None;
-            match self.ask_leader(client, session, &mut wish).await {
+            match self.ask_leader(client, &mut wish).await {
                 Some(LockEnding::Given { taken, examined, held, guard, index }) => {
                     read_index = index;
                     given.taken.extend(taken);
@@ -113,7 +108,7 @@ impl SessionRunner {
                 break;
             }
             given.has_waited |= given.held.is_some();
-            if given.held.is_some() && !self.await_turn(client, session, woken).await {
+            if given.held.is_some() && !self.await_turn(client, woken).await {
                 break;
             }
         }
@@ -123,34 +118,28 @@ impl SessionRunner {
             let new: Vec<Bytes> = names.filter(|key| !self.locks.has(self.number, key)).collect();
             self.tables.unlock(self.number, &new);
         }
-        session.provide_locks(refusal.unwrap_or(LockAnswer::Given(given)));
-        self.running.read_index = read_index.filter(|_| session.lacks_snapshot());
+        self.running.read_index = read_index;
+        refusal.unwrap_or(LockAnswer::Given(given))
     }
 
     /// The call itself is no wait for a lock, and may take its time whatever `lock_timeout` is.
     async fn ask_leader(
         &mut self,
         client: &mut impl Client,
-        session: &mut Session,
         wish: &mut LockWish,
     ) -> Option<LockEnding> {
         if wish.wait_policy == WaitPolicy::Waits {
             wish.waits = self.locks.waits();
         }
-        let limits = self.continued_limits(session).with_time_for_call(self.host.now());
+        let limits = self.continued_limits().with_time_for_call(self.host.now());
         self.wait_unseen(client, limits, self.tables.lock(&self.host, wish)).await
     }
 
     /// Returns whether the leader has said that the session can ask again.
-    async fn await_turn(
-        &mut self,
-        client: &mut impl Client,
-        session: &mut Session,
-        woken: oneshot::Receiver<()>,
-    ) -> bool {
+    async fn await_turn(&mut self, client: &mut impl Client, woken: oneshot::Receiver<()>) -> bool {
         // The holder may have to write there before the lock is free.
         self.tables.give_back(&self.host, &self.commits.attempts).await;
-        let limits = self.continued_limits(session);
+        let limits = self.continued_limits();
         matches!(self.wait(client, limits, self.host.within(LOCK_WAIT, woken)).await, Some(Some(_)))
     }
 
@@ -176,18 +165,18 @@ impl SessionRunner {
     pub(super) async fn wait_unseen<T>(
         &self,
         client: &mut impl Client,
-        Limits { interrupter, gives_up_at }: Limits,
+        Limits { gives_up_at }: Limits,
         future: impl Future<Output = T>,
     ) -> Option<T> {
         let end = [self.running.ends_at, gives_up_at].into_iter().flatten().min();
         let future = pin!(future);
         let stopped = async {
-            first_of(passed(&*self.host, end), client.interrupted(&interrupter)).await;
+            first_of(passed(&*self.host, end), client.interrupted(&self.interrupter)).await;
             None
         };
         let ended = first_of(async { Some(future.await) }, stopped).await;
         if gives_up_at.is_some_and(|end| end <= self.host.now()) {
-            interrupter.interrupt(Interrupt::LockTimedOut);
+            self.interrupter.interrupt(Interrupt::LockTimedOut);
         }
         ended
     }

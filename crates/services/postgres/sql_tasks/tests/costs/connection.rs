@@ -3,8 +3,14 @@
 use crate::lone_member::ROWS;
 use bytes::Bytes;
 use clocks::Monotonic;
-use sql::{Error, Format, Interrupter, Login, Request, Session, Step, TransactionStatus};
-use sql_tasks::{Answered, Client, Right, SessionList, SessionRunner, SharedLocks, Turn};
+use lock_step::{LockStep, Owner, Stop};
+use sql::{
+    Answer, Error, Format, Interrupter, Login, Request, Session, StatementThread, Step,
+    TransactionStatus, Wait,
+};
+use sql_tasks::{
+    Answered, Apart, Client, Length, Right, SessionList, SessionRunner, SharedLocks, Turn,
+};
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
@@ -31,6 +37,33 @@ struct LastTag {
     turns: usize,
     /// `None` while they are not wanted.
     rows: Option<Vec<String>>,
+    /// The turn whose statement waits in place.
+    waiting: Option<LockStep<Wait, Answer, EndedTurn>>,
+}
+
+type EndedTurn = (Box<Session>, Turn, Box<LastTag>);
+
+struct SteppedThread(Arc<Owner<Wait, Answer>>);
+
+impl StatementThread for SteppedThread {
+    fn wait(&self, wait: Wait) -> Answer {
+        self.0.ask(wait).expect("each request is answered")
+    }
+}
+
+impl LastTag {
+    fn stopped(&mut self, stop: Stop<Wait, Answer, EndedTurn>) -> Apart {
+        match stop {
+            Stop::Asks(wait, thread) => {
+                self.waiting = Some(thread);
+                Apart::Waits(wait)
+            }
+            Stop::Ended((session, turn, own)) => {
+                *self = *own;
+                Apart::Ended(session, Some(turn))
+            }
+        }
+    }
 }
 
 struct NoOtherSessions;
@@ -172,13 +205,27 @@ impl Client for LastTag {
     async fn take_turn_apart(
         &mut self,
         mut session: Box<Session>,
+        length: Length,
         _: Option<Monotonic>,
         now: i64,
-    ) -> Result<(Box<Session>, Option<Turn>), Infallible> {
-        session.begin_turn(None);
-        let turn = self.take_turn(&mut session, now);
-        session.end_turn();
-        Ok((session, Some(turn)))
+    ) -> Result<Apart, Infallible> {
+        let mut own = Box::new(std::mem::take(self));
+        Ok(self.stopped(LockStep::start(move |owner| {
+            session.begin_turn_apart(Arc::new(SteppedThread(owner)), length.work_limit());
+            let turn = own.take_turn(&mut session, now);
+            session.end_turn();
+            (session, turn, own)
+        })))
+    }
+
+    async fn resume_turn(
+        &mut self,
+        answer: Answer,
+        _: Length,
+        _: Option<Monotonic>,
+    ) -> Result<Apart, Infallible> {
+        let thread = self.waiting.take().expect("a statement waits");
+        Ok(self.stopped(thread.answer(answer)))
     }
 
     fn hash_answer(&mut self, _: Option<&Error>) -> u64 {

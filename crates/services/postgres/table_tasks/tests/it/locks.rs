@@ -27,7 +27,7 @@ impl LockOwners for Ended {
         self.0.lock().expect("no test panics").insert(session);
     }
 
-    fn accept(&self, _: Term, _: &Grant) {}
+    fn accept(&self, _: Term, _: &Grant, _: Timestamp) {}
 
     fn hand_over(&self, _: Term, _: &Recall, note: &mut dyn FnMut(Vec<SessionLock>)) {
         note(self.1.lock().expect("no test panics").clone());

@@ -10,6 +10,7 @@ use sql_transactions::{KeyStream, RowSnapshot};
 
 use crate::catalog::Relation;
 use crate::context::Context;
+use crate::context::transaction_state::TransactionState;
 use crate::outcome::Result;
 use crate::write::TableWriter;
 
@@ -23,25 +24,24 @@ pub(super) struct NewKeys {
     has_upserts: bool,
 }
 
-impl Context {
+impl TransactionState {
     /// A row gets a unique value that the transaction has not locked.
     pub(in crate::context) fn note_unlocked_key(&mut self) -> Result<()> {
-        if self.has_row_sets() {
-            self.note_listed_key()?;
-            self.transaction.dependencies.new_keys.has_unlocked = true;
-            self.transaction.dependencies.lacks_locks = true;
-        }
+        self.note_listed_key()?;
+        (self.dependencies.new_keys.has_unlocked, self.dependencies.lacks_locks) = (true, true);
         Ok(())
     }
 
     /// A row gets a unique value that is locked in a list.
     pub(in crate::context) fn note_listed_key(&mut self) -> Result<()> {
-        if self.transaction.dependencies.new_keys.snapshot.is_none() {
-            self.transaction.dependencies.new_keys.snapshot = Some(self.transaction()?.snapshot());
+        if self.dependencies.new_keys.snapshot.is_none() {
+            self.dependencies.new_keys.snapshot = Some(self.current()?.snapshot());
         }
         Ok(())
     }
+}
 
+impl Context {
     /// The transaction runs an INSERT with ON CONFLICT.
     pub(crate) fn note_upsert(&mut self) {
         self.transaction.dependencies.new_keys.has_upserts = true;
@@ -76,8 +76,8 @@ impl Context {
 
     /// Whether the transaction found this key free, and others have written it since.
     fn is_new_and_written(&mut self, key: &Bytes) -> Result<bool> {
-        if let Some(held) = self.transaction.held.get(key) {
-            return held.free_at.map_or(Ok(false), |at| self.is_changed_after(key, at));
+        if let Some(free_at) = self.locks.free_at(key) {
+            return free_at.map_or(Ok(false), |at| self.is_changed_after(key, at));
         }
         let Some(earlier) = self.transaction.dependencies.new_keys.snapshot.clone() else {
             return Ok(false);

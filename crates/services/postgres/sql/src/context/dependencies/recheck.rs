@@ -19,8 +19,8 @@ use sql_transactions::{Bulk, Check, KeyStream, ReadMark, compact_reads};
 use super::{CommitDependencies, References};
 use crate::catalog::temporary;
 use crate::catalog::{Index, Relation, Routine, descriptor_key};
-use crate::context::table_locks::{HOLDER_MARK, SHARE_HOLDER_MARK};
-use crate::context::{Context, Isolation, TableMode};
+use crate::context::locking::{HOLDER_MARK, SHARE_HOLDER_MARK};
+use crate::context::{Context, TableMode};
 use crate::outcome::Result;
 use crate::step::Need;
 
@@ -105,9 +105,7 @@ pub(super) fn reads_of(references: &[References], rechecks: &[Recheck]) -> Vec<R
 
 impl Context {
     pub(crate) fn may_recheck(&self) -> bool {
-        self.transaction.isolation == Isolation::ReadCommitted
-            && !self.transaction.changes_shared_catalog
-            && self.locks.are_delegated()
+        self.transaction.may_recheck(&self.locks)
     }
 
     /// Runs a check. If others change what it has read, the commit goes on as long as `holds` is
@@ -264,7 +262,7 @@ impl Context {
                 continue;
             }
             let stored = self.get(&span.start, Check::Never)?.unwrap_or_default();
-            let has_marks = self.has_row_sets();
+            let has_marks = self.locks.has_row_sets_in(&self.transaction);
             let CommitDependencies { tables, routines, .. } = &self.transaction.dependencies;
             let is_meant = |oid| descriptor_key(catalog.database, oid) == span.start;
             let known: Vec<_> = tables.iter().filter(|old| is_meant(old.oid)).collect();
@@ -284,17 +282,17 @@ impl Context {
                         || (has_marks
                             && admits_readers
                             && known.iter().all(|old| reads_alike(old, now))
-                            && !self.is_writer_of(now.oid)
-                            && !self.holds_table(now.oid, TableMode::Share)
+                            && !self.locks.is_writer_of(catalog.cluster_number(now.oid))
+                            && !self.locks.holds_table(now.oid, TableMode::Share)
                             && !kept.writes_rows_of(now)?)
                 }
                 None => called.peek().is_some() && called.all(is_unchanged),
             };
-            let is_held = now.is_some_and(|now| self.holds_table(now.oid, TableMode::Share));
+            let is_held = now.is_some_and(|now| self.locks.holds_table(now.oid, TableMode::Share));
             if !passes || (is_held && !kept.renew_held_descriptor(&span.start, &stored)) {
                 return Ok(None);
             }
-            *since = self.seen();
+            *since = self.transaction.seen();
         }
         Ok(Some(reads))
     }
@@ -321,7 +319,7 @@ impl Context {
             {
                 return Ok(false);
             }
-            read.since = self.seen();
+            read.since = self.transaction.seen();
         }
         references.retain(|one| one.snapshot.is_some());
         // The transaction would not note a key again that it has read last.

@@ -197,7 +197,7 @@ pub(super) fn drop(context: &mut Context, roles: &[RoleName], cascade: bool) -> 
             drops::drop_routine(context, catalog, routine, true)?;
         }
         if !cascade {
-            context.notices.truncate(notices);
+            context.forget_notices_from(notices);
             refuse_if_others_changed(&before, catalog, &objects)?;
         }
         roles.iter().for_each(|role| remove_grantee(catalog, role, &principal));

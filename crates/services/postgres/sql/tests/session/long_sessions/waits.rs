@@ -1,4 +1,4 @@
-//! Clocks, sequence numbers and timeouts of statements that restart after a wait.
+//! Clocks, sequence numbers and timeouts of statements that wait.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -35,30 +35,29 @@ fn pairs() -> [(Client, Client); 2] {
     })
 }
 
-/// The other client runs a query at the tenth look at the clock, 10 ms after the start.
-fn meanwhile(client: &mut Client, other: Client, query: &'static str) {
-    let (looks, other) = (AtomicI64::new(0), std::sync::Mutex::new(other));
-    client.session.set_clock(Box::new(move || {
-        let looks = looks.fetch_add(1, Ordering::Relaxed);
-        if looks == 10 {
-            other.lock().unwrap().measure(query);
+/// The other client runs a query during the third sleep.
+fn meanwhile(client: &mut Client, mut other: Client, query: &'static str) {
+    let mut sleeps = 0;
+    client.while_asleep = Some(Box::new(move || {
+        sleeps += 1;
+        if sleeps == 3 {
+            other.measure(query);
         }
-        START_MICROS + 1000 * looks
     }));
 }
 
 fn time_out(client: &mut Client, millis: u64) -> String {
-    assert_eq!(client.session.timeout(Timeout::Lock), Some(Duration::from_millis(millis)));
-    client.session.interrupter().interrupt(Interrupt::LockTimedOut);
+    assert_eq!(client.lock_timeout(), Some(Duration::from_millis(millis)));
+    client.interrupt(Interrupt::LockTimedOut);
     client.resume()
 }
 
 #[test]
-fn a_poll_ends_at_its_deadline_or_with_a_new_row_and_a_later_time() {
+fn a_poll_ends_at_its_deadline_or_with_a_new_row() {
     let [(producer, mut consumer), _] = pairs();
     consumer.measure(
         "create function await() returns int language plpgsql as $$
-        declare deadline timestamptz := clock_timestamp() + '100ms';
+        declare deadline timestamptz := clock_timestamp() + '10ms';
         begin
             for polls in 1..20 loop
                 if exists (select from ledger) then return 1; end if;
@@ -69,8 +68,8 @@ fn a_poll_ends_at_its_deadline_or_with_a_new_row_and_a_later_time() {
     );
     assert_eq!(rows(&mut consumer, "select await()"), "0");
     meanwhile(&mut consumer, producer, "select post(1, 1)");
-    let poll = "select await(), clock_timestamp() > to_timestamp(1800000000.010)";
-    assert_eq!(rows(&mut consumer, poll), "1|t");
+    consumer.sleeps = 0;
+    assert_eq!((rows(&mut consumer, "select await()").as_str(), consumer.sleeps), ("1", 3));
 }
 
 #[test]
@@ -105,18 +104,14 @@ fn a_program_that_sleeps_for_each_row_does_not_chase_new_rows() {
         "do $$ declare c cursor for select id from ledger; r record; begin open c;
             loop fetch c into r; exit when not found; perform pg_sleep(1); end loop; end $$",
     ] {
-        let [(writer, mut client), _] = pairs();
+        let [(mut writer, mut client), _] = pairs();
         client.measure(
             "select post(1, 1);
             create function slow() returns void language sql as 'select pg_sleep(1)'",
         );
-        let (looks, writer) = (AtomicI64::new(0), std::sync::Mutex::new(writer));
-        client.session.set_clock(Box::new(move || {
-            assert!(looks.fetch_add(1, Ordering::Relaxed) < 50, "{query}");
-            writer.lock().unwrap().measure("select post(1, 1)");
-            START_MICROS
-        }));
+        client.while_asleep = Some(Box::new(move || _ = writer.measure("select post(1, 1)")));
         client.measure(query);
+        assert_eq!(client.sleeps, 1, "{query}");
     }
 }
 
@@ -151,14 +146,20 @@ fn a_wait_leaves_no_gap_unless_numbers_would_be_out_of_order() {
 }
 
 #[test]
-fn keys_from_the_clock_are_the_same_in_each_run_and_differ_between_rows() {
-    let [_, (_, mut client)] = pairs();
-    client
-        .measure("create table log (at timestamptz primary key default clock_timestamp(), n int)");
-    for statement in ["insert into log (n) values (1), (2), (3)", "copy log (n) from stdin"] {
-        client.lock_requests = 0;
-        assert!(client.query(statement, "1\n2\n3\n").ends_with(" 3\n"), "{statement}");
-        assert_eq!(client.lock_requests, 2, "{statement}");
+fn keys_from_the_clock_are_locked_in_few_requests_and_differ_between_rows() {
+    // A UUID's time is the same in each run. Other keys show only in the second run that they vary.
+    for (key, requests) in
+        [("uuid default uuidv7()", 2), ("timestamptz default clock_timestamp()", 3)]
+    {
+        let mut host = MemoryHost::with_leader_for_writes();
+        host.set_feature_level(8);
+        let mut client = host.connect();
+        client.measure(&format!("create table log (at {key} primary key, n int)"));
+        for statement in ["insert into log (n) values (1), (2), (3)", "copy log (n) from stdin"] {
+            client.lock_requests = 0;
+            assert!(client.query(statement, "1\n2\n3\n").ends_with(" 3\n"), "{statement}");
+            assert_eq!(client.lock_requests, requests, "{key}: {statement}");
+        }
     }
 }
 
@@ -200,9 +201,8 @@ fn a_handler_catches_each_lock_timeout_that_its_program_has_set() {
                 end; end loop; end $$"
             );
             assert_eq!(client.query(&retries, ""), "waits\n", "{wanted}");
-            assert_eq!(time_out(&mut client, 100), "waits\n", "{wanted}");
-            let caught = "NOTICE:  00000: 1\nNOTICE:  00000: 2\nDO\n";
-            assert_eq!(time_out(&mut client, 200), caught, "{wanted}");
+            assert_eq!(time_out(&mut client, 100), "NOTICE:  00000: 1\nwaits\n", "{wanted}");
+            assert_eq!(time_out(&mut client, 200), "NOTICE:  00000: 2\nDO\n", "{wanted}");
             holder.measure("rollback");
         }
     }
@@ -237,7 +237,7 @@ fn a_lock_timeout_applies_only_where_it_is_set() {
         assert!(time_out(&mut client, 50).starts_with("ERROR:  55P03"));
         let lifted = "do $$ begin set local lock_timeout = 0; delete from accounts; end $$";
         assert_eq!(client.query(lifted, ""), "waits\n");
-        assert_eq!(client.session.timeout(Timeout::Lock), None);
+        assert_eq!(client.lock_timeout(), None);
     }
 }
 
@@ -248,7 +248,7 @@ fn each_statement_of_a_script_gets_its_own_deadline() {
     client.session.start(Request::Query { text: text.to_owned() });
     let mut deadlines = Vec::new();
     while let Some(step) = client.next().filter(|step| !matches!(step, Step::Done)) {
-        if matches!(step, Step::Need(Need::RestartTimer(Timeout::Statement))) {
+        if matches!(step, Step::Need(Need::RestartDeadline)) {
             deadlines.push(client.session.timeout(Timeout::Statement).map(|it| it.as_millis()));
         }
     }

@@ -7,7 +7,7 @@ use sql::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Str
 use sql_rows::Timestamp;
 use sql_transactions::{
     FreedLocks, GivenEnd, LockAsk, LockKeeper, LockMode, LockName, LockTable, OpenChanges,
-    RecentReferences, Scope, WaitPolicy, Wakes, WantedLock, guard_key,
+    RecentHolders, Scope, WaitPolicy, Wakes, WantedLock, guard_key,
 };
 
 use super::Store;
@@ -26,7 +26,7 @@ pub(super) struct SharedLocks {
     pub(super) asks_for_writes: bool,
     /// All locks are delegated to this node after all.
     pub(super) is_delegate: bool,
-    pub(super) references: Mutex<RecentReferences>,
+    pub(super) holders: Mutex<RecentHolders>,
     pub(super) catalogs: Arc<sql::SharedCatalogs>,
 }
 
@@ -108,12 +108,15 @@ impl Locks for SharedLocks {
         store.prepared.contains(key) || last.is_some_and(|(written, _)| *written > seen)
     }
 
-    fn note_reference(&self, lock: &Bytes, at: Timestamp) {
-        self.references.lock().unwrap().note(lock, at);
+    fn note_commit(&self, locks: &mut dyn Iterator<Item = (&Bytes, Strength)>, at: Timestamp) {
+        let holders = &mut self.holders.lock().unwrap();
+        for (key, strength) in locks {
+            holders.note(key, strength == Strength::Exclusive, at);
+        }
     }
 
-    fn is_referred_after(&self, lock: &Bytes, seen: Timestamp) -> bool {
-        self.references.lock().unwrap().has_after(lock, seen)
+    fn last_conflicting_commit(&self, key: &Bytes, strength: Strength) -> Timestamp {
+        self.holders.lock().unwrap().last_conflicting(key, strength == Strength::Exclusive)
     }
 
     fn unlock(&self, owner: Owner, keys: &[Bytes]) {

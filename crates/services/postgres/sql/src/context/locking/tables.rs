@@ -14,8 +14,6 @@
 //!
 //! Not here: which tables a statement locks (`ddl::locked_tables`).
 
-mod changed_rows;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -25,10 +23,10 @@ use sql_rows::{Span, Timestamp};
 use sql_transactions::{Check, LockMode, LockName, ROW_SETS_LEVEL, WaitPolicy, is_advisory};
 use sql_types::error::{Error, state};
 
-pub(crate) use self::changed_rows::ChangedRows;
-use super::{Claim, Context, Isolation, LazyMap, LazySet};
+use super::{Claim, LockManager, Locker};
 use crate::catalog::temporary;
 use crate::catalog::{Relation, RelationKind, descriptor_key, storage_prefix};
+use crate::context::{LazyMap, LazySet};
 use crate::limits::{TABLE_LOCK_RESTARTS, TABLE_LOCK_YIELDS};
 use crate::locks::Strength;
 use crate::outcome::{Fail, Result};
@@ -37,9 +35,9 @@ use crate::step::Need;
 
 /// Ends the JSON of a descriptor that the holder of its table's lock has written, from feature
 /// level 7. A GRANT that changes nothing writes the same JSON without it.
-pub(super) const HOLDER_MARK: &[u8] = b" ";
+pub(in crate::context) const HOLDER_MARK: &[u8] = b" ";
 /// The mark of a holder that has kept away only writers. It ends with [`HOLDER_MARK`].
-pub(super) const SHARE_HOLDER_MARK: &[u8] = b"\t ";
+pub(in crate::context) const SHARE_HOLDER_MARK: &[u8] = b"\t ";
 /// Below this level, a node would leave that mark in place when it holds a stronger lock.
 const SHARE_HOLDER_LEVEL: u32 = 8;
 
@@ -82,28 +80,38 @@ struct Grant {
 #[derive(Default)]
 pub(super) struct TableLocks {
     granted: LazyMap<u32, Grant>,
-    /// By table: the spans in which it changes many rows, and those that are to be reserved next.
-    reserved: LazyMap<u32, Span>,
-    wanted: LazyMap<u32, Span>,
+    /// By table: the spans in which it changes many rows.
+    pub(super) reserved: LazyMap<u32, Span>,
     /// Tables whose locks it shares.
     used: BTreeSet<u32>,
     /// Relations that no other transaction sees.
     pub(super) created: LazySet<u32>,
-    /// How often the running statement has restarted for a reservation.
-    restarts: u32,
+}
+
+/// Of one statement.
+#[derive(Default)]
+pub(super) struct StatementTables {
+    /// By table: the spans that are to be reserved next.
+    pub(super) wanted: LazyMap<u32, Span>,
+    /// How often it has restarted for a reservation.
+    pub(super) restarts: u32,
     /// How often it has freed some tables to wait for another one.
     yields: u32,
-    /// Locks that the running statement takes at its end, all at once.
+    /// Locks that it takes at its end, all at once.
     postponed: Vec<TableLock>,
     are_skipped: bool,
-    /// A statement other than LOCK TABLE has ended with the transaction's snapshot.
-    pub(super) is_snapshot_used: bool,
+}
+
+impl StatementTables {
+    pub(super) fn forget_postponed(&mut self) {
+        self.postponed.clear();
+    }
 }
 
 impl TableLocks {
-    pub(super) fn begin_statement(&mut self) {
-        (self.restarts, self.yields) = (0, 0);
-        self.wanted.clear();
+    /// Whether no other transaction can write to the table.
+    pub(super) fn is_own(&self, table: u32) -> bool {
+        self.created.contains(&table) || self.granted.contains_key(&table)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -111,7 +119,7 @@ impl TableLocks {
     }
 
     /// What the host is to reserve.
-    fn spans(&self) -> Vec<Span> {
+    pub(super) fn spans(&self) -> Vec<Span> {
         let tables = self.granted.values().filter_map(|grant| grant.rows.clone());
         tables.chain(self.reserved.values().cloned()).collect()
     }
@@ -131,53 +139,31 @@ impl TableLocks {
     }
 }
 
-impl Context {
+impl Locker<'_> {
     /// Locks tables in this order until the transaction ends. What the statement reads afterwards
     /// is all that they have.
     pub(crate) fn lock_tables(&mut self, mut wanted: Vec<TableLock>, waits: bool) -> Result<()> {
-        let locks = &mut self.transaction.table_locks;
-        wanted.retain(|lock| !locks.are_skipped && locks.lacks(lock));
+        wanted.retain(|lock| !self.statement.tables.are_skipped && self.tables.lacks(lock));
         if wanted.is_empty() {
             return Ok(());
         }
-        let restarts = locks.restarts;
-        if waits {
-            wanted.iter().try_for_each(|lock| self.check_table_timeout(lock.table.oid))?;
-        }
-        // Otherwise a program that changes n tables would run n times.
-        if restarts >= TABLE_LOCK_RESTARTS && waits && self.can_unwind() {
-            self.transaction.table_locks.postponed.extend(wanted);
+        // Otherwise a statement that comes to n tables one by one would run n times.
+        if self.statement.tables.restarts >= TABLE_LOCK_RESTARTS && waits && self.unwinds() {
+            self.statement.tables.postponed.extend(wanted);
             return Ok(());
         }
         self.take_tables(wanted, waits)
     }
 
-    /// Must follow each run of a statement. A run that has left locks for now counts only if it had
-    /// them already.
-    pub(crate) fn lock_postponed<T>(&mut self, result: Result<T>) -> Result<T> {
-        let wanted = std::mem::take(&mut self.transaction.table_locks.postponed);
-        if !wanted.is_empty() && !matches!(result, Err(Fail::Pause(_))) {
-            self.take_tables(wanted, true)?;
-        }
-        result
-    }
-
-    /// For changes that PostgreSQL lets writers pass. They depend on the rows that they read.
-    pub(crate) fn without_table_locks<T>(
-        &mut self,
-        inside: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<T> {
-        let before = std::mem::replace(&mut self.transaction.table_locks.are_skipped, true);
-        let result = inside(self);
-        self.transaction.table_locks.are_skipped = before;
-        result
+    /// A run that has left locks for later counts only if it had them already.
+    pub(super) fn lock_postponed_tables(&mut self) -> Result<()> {
+        let wanted = std::mem::take(&mut self.statement.tables.postponed);
+        if wanted.is_empty() { Ok(()) } else { self.take_tables(wanted, true) }
     }
 
     fn take_tables(&mut self, wanted: Vec<TableLock>, waits: bool) -> Result<()> {
         self.stop_guess()?;
-        if let Some(refusal) = self.write_refusal() {
-            return Err(refusal.clone().into());
-        }
+        self.refuse_if_reader()?;
         let wanted = each_once(wanted);
         let keys: Vec<Bytes> = wanted.iter().map(|lock| self.leader_lock(lock.table.oid)).collect();
         let wait_policy = if waits { WaitPolicy::Waits } else { WaitPolicy::Refuses };
@@ -200,7 +186,7 @@ impl Context {
     fn exclude_users(&mut self, wanted: &[TableLock], waits: bool) -> Result<Vec<Bytes>> {
         // A session that shares the second lock never asks for the first one.
         let uses = [(TableMode::Exclusive, TableUse::Refer), (TableMode::Share, TableUse::Write)];
-        if self.locks.are_delegated() {
+        if self.are_delegated() {
             // One request for all that is free, up to the first lock that is not.
             let context = &*self;
             let keys = wanted.iter().flat_map(|lock| {
@@ -221,13 +207,14 @@ impl Context {
                         return Err(not_available(table));
                     }
                     // The writer may come to the earlier tables next.
-                    if earlier > 0 && self.transaction.table_locks.yields < TABLE_LOCK_YIELDS {
-                        self.transaction.table_locks.yields += 1;
+                    let yields = self.statement.tables.yields;
+                    if earlier > 0 && yields < TABLE_LOCK_YIELDS && self.unwinds() {
+                        self.statement.tables.yields += 1;
                         let earlier: BTreeSet<&Bytes> = taken[..earlier].iter().collect();
                         self.free_new_locks(|key| earlier.contains(key));
                     }
                     self.lock_here(&key, Strength::Exclusive, true)?;
-                    return Err(self.wait_for(&key));
+                    self.restart_if_plain(&key)?;
                 }
                 taken.push(key);
             }
@@ -237,9 +224,9 @@ impl Context {
 
     /// Notes the grants. If one is new, the host reserves its rows, and the statement restarts.
     fn reserve_rows(&mut self, granted: &[TableLock]) -> Result<()> {
-        let (locks, mut is_new) = (&mut self.transaction.table_locks, false);
+        let (locks, mut is_new) = (&mut self.locks.tables, false);
         for TableLock { table, mode } in granted {
-            let number = self.known_catalog.cluster_number(table.oid);
+            let number = self.catalog.cluster_number(table.oid);
             let rows = match table.kind {
                 RelationKind::Table => Some(Span::prefix(&storage_prefix(table.storage))),
                 RelationKind::Sequence => Some(Span::key(&sequence_key(number))),
@@ -259,18 +246,17 @@ impl Context {
         if !is_new {
             return Ok(());
         }
-        locks.restarts += 1;
         let spans = locks.spans();
+        self.statement.tables.restarts += 1;
         self.renew_unused_snapshot();
         Err(Need::Reserve(spans).into())
     }
 
     fn add_dependency(&mut self, table: &Relation) -> Result<()> {
-        let grant = self.transaction.table_locks.granted.get(&table.oid);
+        let grant = self.locks.tables.granted.get(&table.oid);
         let Some(Grant { rows, since: None, .. }) = grant else { return Ok(()) };
-        let (rows, descriptor) =
-            (rows.clone(), descriptor_key(self.known_catalog.database, table.oid));
-        let transaction = self.transaction()?;
+        let (rows, descriptor) = (rows.clone(), descriptor_key(self.catalog.database, table.oid));
+        let transaction = self.transaction.current()?;
         transaction.get(&descriptor, Check::Never)?;
         if let Some(rows) = rows {
             // A group that is behind the snapshot could still commit within it, unless it was read.
@@ -279,27 +265,23 @@ impl Context {
             }
         }
         let since = Some(transaction.timestamp());
-        self.transaction
-            .table_locks
-            .granted
-            .entry(table.oid)
-            .and_modify(|grant| grant.since = since);
+        self.tables.granted.entry(table.oid).and_modify(|grant| grant.since = since);
         Ok(())
     }
 
     /// Makes the locks a part of the commit. No savepoint takes that back.
     pub(crate) fn commit_table_locks(&mut self) -> Result<()> {
-        if self.transaction.table_locks.granted.is_empty() || !self.has_writes() {
+        if self.locks.tables.granted.is_empty() || !self.transaction.has_writes() {
             return Ok(());
         }
-        let granted = self.transaction.table_locks.granted.iter();
+        let granted = self.locks.tables.granted.iter();
         let granted: Vec<_> = granted
             .filter_map(|(oid, grant)| Some((*oid, grant.mode, grant.rows.clone(), grant.since?)))
             .collect();
         for (oid, mode, rows, since) in granted {
-            let key = descriptor_key(self.known_catalog.database, oid);
-            let number = self.cluster_number(oid);
-            let transaction = self.transaction()?;
+            let key = descriptor_key(self.catalog.database, oid);
+            let number = self.catalog.cluster_number(oid);
+            let transaction = self.transaction.current()?;
             if mode >= TableMode::Share
                 && let Some(descriptor) = transaction.get(&key, Check::Never)?
             {
@@ -317,46 +299,40 @@ impl Context {
         Ok(())
     }
 
-    /// Waits for a holder, and has the commit refused if one comes first all the same.
-    pub(crate) fn use_table(&mut self, table: u32, usage: TableUse) -> Result<()> {
-        self.share_table(table, usage, true)?;
-        self.depend_on_descriptor(table)
-    }
-
     /// Keeps holders away until the transaction ends. Returns whether it does.
     pub(crate) fn share_table(&mut self, table: u32, usage: TableUse, waits: bool) -> Result<bool> {
         let writers = self.users_lock(table, TableUse::Write);
-        if temporary::is_number(table) || self.transaction.held.contains_key(&writers) {
+        if temporary::is_number(table) || self.held.contains(&writers) {
             return Ok(true);
         }
         let key = if usage == TableUse::Write { writers } else { self.users_lock(table, usage) };
-        if self.transaction.held.contains_key(&key) {
+        if self.held.contains(&key) {
             return Ok(true);
         }
-        // Otherwise a program that uses n tables for the first time would run n times.
-        if waits
-            && (self.postpones() || self.has_assumed_rows() || self.is_guessing())
-            && self.assume(&key, LockMode::Shared)?
-        {
+        // Otherwise a statement that uses n tables for the first time would run n times.
+        let may_assume =
+            self.has_restarted_often() || self.has_assumed_rows() || self.is_guessing();
+        if waits && may_assume && !self.has_effects() && self.assume(&key, LockMode::Shared)? {
             return Ok(true);
         }
         let is_free = self.lock_here(&key, Strength::Shared, false);
-        self.statement.postponed_claims.restarts += u32::from(is_free.is_err());
+        self.statement.restarts += u32::from(is_free.is_err());
         if !is_free? {
             if !waits {
                 return Ok(false);
             }
-            self.check_lock_timeout(&key)?;
             // The holder may want what this statement has locked so far.
-            self.free_new_locks(|key| !is_advisory(key));
+            if self.unwinds() {
+                self.free_new_locks(|key| !is_advisory(key));
+            }
             self.renew_unused_snapshot();
             self.lock_here(&key, Strength::Shared, true)?;
-            return Err(self.wait_for(&key));
+            self.restart_if_plain(&key)?;
         }
-        self.transaction.table_locks.used.insert(table);
+        self.tables.used.insert(table);
         // A holder has committed since the statement got its snapshot.
-        let descriptor = descriptor_key(self.known_catalog.database, table);
-        if usage == TableUse::Write
+        let descriptor = descriptor_key(self.catalog.database, table);
+        if (usage == TableUse::Write || self.has_effects())
             && self.has_write_conflict(&descriptor)?
             && self.renew_unused_snapshot()
         {
@@ -365,53 +341,55 @@ impl Context {
         Ok(true)
     }
 
-    /// Has a newer snapshot taken, unless the isolation keeps the one that the client knows.
-    pub(super) fn renew_unused_snapshot(&mut self) -> bool {
-        let may_renew = self.may_renew_snapshot();
-        if may_renew {
-            self.transaction.snapshot_is_current = false;
-            self.transaction.catalog_is_current = false;
-        }
-        may_renew
-    }
-
-    pub(super) fn may_renew_snapshot(&self) -> bool {
-        self.transaction.isolation == Isolation::ReadCommitted
-            || !self.transaction.table_locks.is_snapshot_used
-    }
-
-    /// Whether a statement of the transaction has had this table as its target.
-    pub(super) fn is_writer_of(&self, table: u32) -> bool {
-        self.transaction.held.contains_key(&self.users_lock(table, TableUse::Write))
-    }
-
-    /// Whether the transaction has locked a table, or reserved rows of one.
-    pub(crate) fn holds_tables(&self) -> bool {
-        !self.transaction.table_locks.is_empty()
-    }
-
-    pub(crate) fn holds_table(&self, table: u32, mode: TableMode) -> bool {
-        self.transaction.table_locks.granted.get(&table).is_some_and(|grant| grant.mode >= mode)
-    }
-
     /// What the leader calls the tables that the transaction uses and has not locked.
     pub(crate) fn used_table_locks(&self) -> Vec<Bytes> {
-        let TableLocks { used, granted, reserved, .. } = &self.transaction.table_locks;
+        let TableLocks { used, granted, reserved, .. } = &self.locks.tables;
         let is_held = |oid: &u32| granted.contains_key(oid) || reserved.contains_key(oid);
         used.iter().filter(|oid| !is_held(oid)).map(|oid| self.leader_lock(*oid)).collect()
     }
 
     /// It has the name of the row of a sequence with the table's number.
-    fn leader_lock(&self, table: u32) -> Bytes {
-        LockName::Table(self.cluster_number(table)).key()
+    pub(super) fn leader_lock(&self, table: u32) -> Bytes {
+        LockName::Table(self.catalog.cluster_number(table)).key()
     }
 
     /// The lock that sessions share for this use.
     fn users_lock(&self, table: u32, usage: TableUse) -> Bytes {
         match usage {
-            TableUse::Write => LockName::Writers(self.cluster_number(table)).key(),
-            TableUse::Refer => LockName::Referrers(self.cluster_number(table)).key(),
+            TableUse::Write => LockName::Writers(self.catalog.cluster_number(table)).key(),
+            TableUse::Refer => LockName::Referrers(self.catalog.cluster_number(table)).key(),
         }
+    }
+}
+
+impl LockManager {
+    /// Whether the transaction has locked a table, or reserved rows of one.
+    pub(crate) fn holds_tables(&self) -> bool {
+        !self.tables.is_empty()
+    }
+
+    pub(crate) fn holds_table(&self, table: u32, mode: TableMode) -> bool {
+        self.tables.granted.get(&table).is_some_and(|grant| grant.mode >= mode)
+    }
+
+    /// Whether a statement of the transaction has written to the table with this cluster number.
+    pub(in crate::context) fn is_writer_of(&self, number: u32) -> bool {
+        self.held.contains(&LockName::Writers(number).key())
+    }
+
+    /// Relations that no other transaction sees need no locks.
+    pub(in crate::context) fn note_created(&mut self, relations: impl Iterator<Item = u32>) {
+        self.tables.created.extend(relations);
+    }
+
+    pub(in crate::context) fn has_created(&self, relation: u32) -> bool {
+        self.tables.created.contains(&relation)
+    }
+
+    /// For changes that PostgreSQL lets writers pass. They depend on the rows that they read.
+    /// Returns what was set before.
+    pub(in crate::context) fn skip_table_locks(&mut self, are_skipped: bool) -> bool {
+        std::mem::replace(&mut self.statement.tables.are_skipped, are_skipped)
     }
 }
 

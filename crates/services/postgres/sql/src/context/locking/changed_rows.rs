@@ -1,6 +1,6 @@
 //! Changed rows: how a statement keeps other writers away from the existing rows that it changes.
 //!
-//! Up to `LOCKED_ROWS` rows are locked one by one, and more as a set (`row_locks::row_sets`).
+//! Up to `LOCKED_ROWS` rows are locked one by one, and more as a set (`row_sets`).
 //!
 //! Below feature level 7, the statement instead takes the leader's lock of their table, has the
 //! span from the first row to the last reserved, and restarts. Commits that meet the span then
@@ -15,8 +15,8 @@ use sql_rows::Span;
 use sql_transactions::{Check, LockMode, WaitPolicy};
 use sql_types::error::state;
 
+use super::Locker;
 use crate::catalog::temporary;
-use crate::context::Context;
 use crate::limits::{LOCKED_ROWS, TABLE_LOCK_RESTARTS};
 use crate::outcome::{Fail, Result};
 use crate::step::Need;
@@ -30,6 +30,8 @@ pub(crate) struct ChangedRows {
     uses_sets: bool,
     /// The keys were too many, and go to a set.
     is_gathered: bool,
+    /// Triggers or functions run before the rows are deleted, so their keys are locked at once.
+    locks_keys_early: bool,
     count: usize,
     /// Those that `spans` do not cover yet.
     keys: Vec<Bytes>,
@@ -38,24 +40,29 @@ pub(crate) struct ChangedRows {
 }
 
 impl ChangedRows {
-    pub(crate) fn new(mode: LockMode, context: &Context) -> Self {
-        let (uses_sets, keys, spans) = (context.has_row_sets(), Vec::new(), BTreeMap::new());
-        Self { mode, uses_sets, is_gathered: false, count: 0, keys, spans }
+    pub(crate) fn new(mode: LockMode, locker: &Locker<'_>) -> Self {
+        let (uses_sets, keys, spans) = (locker.has_row_sets(), Vec::new(), BTreeMap::new());
+        Self { mode, uses_sets, is_gathered: false, locks_keys_early: false, count: 0, keys, spans }
     }
 
-    pub(crate) fn add(&mut self, key: &Bytes, context: &mut Context) {
+    /// For a statement that runs code of users before it changes the rows.
+    pub(crate) fn before_code(self) -> Self {
+        Self { locks_keys_early: self.mode == LockMode::WithKeys, ..self }
+    }
+
+    pub(crate) fn add(&mut self, key: &Bytes, locker: &mut Locker<'_>) {
         if self.uses_sets {
             self.count += 1;
-            if !temporary::is_key(key) && !context.transaction.row_sets.has(key, self.mode.into()) {
+            if !temporary::is_key(key) && !locker.is_in_set(key, self.mode.into()) {
                 self.keys.push(key.clone());
             }
             if self.is_gathered || Threshold::ReservedRows.is_exceeded(self.keys.len(), LOCKED_ROWS)
             {
-                self.gather(context);
+                self.gather(locker);
             }
             return;
         }
-        if context.transaction.table_locks.reserved.values().any(|span| span.contains(key)) {
+        if locker.tables.reserved.values().any(|span| span.contains(key)) {
             return;
         }
         self.count += 1;
@@ -66,21 +73,22 @@ impl ChangedRows {
     }
 
     /// Whether a statement with so many rows has found new ones too often.
-    fn is_chasing(&self, context: &Context) -> bool {
-        context.chases_rows() && self.count > Threshold::ReservedRows.of(LOCKED_ROWS)
+    fn is_chasing(&self, locker: &Locker<'_>) -> bool {
+        locker.chases_rows() && self.count > Threshold::ReservedRows.of(LOCKED_ROWS)
     }
 
-    fn gather(&mut self, context: &mut Context) {
-        let (mode, is_chasing) = (self.mode.into(), self.is_chasing(context));
+    fn gather(&mut self, locker: &mut Locker<'_>) {
+        let (mode, is_chasing) = (self.mode.into(), self.is_chasing(locker));
         self.is_gathered = true;
-        if context.look() == Check::AtCommit && self.count > Threshold::ReservedRows.of(LOCKED_ROWS)
+        if locker.transaction.look() == Check::AtCommit
+            && self.count > Threshold::ReservedRows.of(LOCKED_ROWS)
         {
-            context.transaction.row_sets.prefer_ranges();
+            locker.prefer_ranges();
         }
         for key in self.keys.drain(..) {
-            context.transaction.row_sets.gather(&key, mode);
+            locker.gather(&key, mode);
             if is_chasing {
-                context.widen_gathered(&key, mode);
+                locker.widen_gathered(&key, mode);
             }
         }
     }
@@ -101,7 +109,7 @@ fn widen(span: &mut Span, other: Span) {
         Span { start: other.start.min(span.start.clone()), end: other.end.max(span.end.clone()) };
 }
 
-impl Context {
+impl Locker<'_> {
     /// Locks or reserves rows that the statement is about to change.
     pub(crate) fn lock_changed(&mut self, mut rows: ChangedRows) -> Result<()> {
         let mode = rows.mode;
@@ -113,9 +121,11 @@ impl Context {
         let fits = self.has_room_for(rows.keys.len())
             || rows.keys.iter().all(|key| self.is_single(key, mode.into()));
         if fits && !rows.is_gathered && !rows.is_chasing(self) {
-            return self.lock_all(&rows.keys, mode);
+            self.lock_all(&rows.keys, mode)?;
+            let mut deleted = rows.keys.iter().filter(|_| rows.locks_keys_early);
+            return deleted.try_for_each(|row| self.lock_key_of_locked(row));
         }
-        // The many small statements of a program share their sets.
+        // The rows that foreign keys change in small rounds share their sets.
         if rows.count <= Threshold::ReservedRows.of(SHARING_ROWS) {
             return self.lock_all(&rows.keys, mode);
         }
@@ -144,24 +154,22 @@ impl Context {
         if !Threshold::ReservedRows.is_exceeded(rows.count, LOCKED_ROWS) {
             return Ok(rows.keys);
         }
-        let restarts = self.transaction.table_locks.restarts;
-        if restarts >= TABLE_LOCK_RESTARTS || !self.can_unwind() || !self.transaction()?.may_stage()
+        let restarts = self.statement.tables.restarts;
+        if restarts >= TABLE_LOCK_RESTARTS
+            || !self.can_restart()
+            || !self.transaction.current()?.may_stage()
         {
             return Ok(Vec::new());
         }
         rows.cover_keys();
-        let (catalog, locks) = (self.catalog()?, &mut self.transaction.table_locks);
-        for table in catalog.relations.values().filter(|table| table.has_rows()) {
+        let (locks, wanted) = (&self.locks.tables, &mut self.locks.statement.tables.wanted);
+        for table in self.catalog.relations.values().filter(|table| table.has_rows()) {
             let storage = table.storage.to_be_bytes();
             let Some(span) = rows.spans.remove(&storage) else { continue };
-            let is_own =
-                locks.created.contains(&table.oid) || locks.granted.contains_key(&table.oid);
-            if !is_own && !table.is_temporary() {
-                // A program that changes a table piece by piece would restart for each piece.
+            if !locks.is_own(table.oid) && !table.is_temporary() {
+                // A statement that changes a table piece by piece would restart for each piece.
                 let is_again = restarts > 1 && locks.reserved.contains_key(&table.oid);
-                locks
-                    .wanted
-                    .insert(table.oid, if is_again { Span::prefix(&storage) } else { span });
+                wanted.insert(table.oid, if is_again { Span::prefix(&storage) } else { span });
             }
         }
         self.reserve_wanted().map(|()| Vec::new())
@@ -171,19 +179,17 @@ impl Context {
     /// looked for, so that a wait does not repeat the search.
     pub(crate) fn reserve_wanted(&mut self) -> Result<()> {
         self.resume_row_sets()?;
-        if self.transaction.table_locks.wanted.is_empty() {
+        if self.statement.tables.wanted.is_empty() {
             return Ok(());
         }
-        if let Some(refusal) = self.write_refusal() {
-            return Err(refusal.clone().into());
-        }
-        let tables = self.transaction.table_locks.wanted.keys();
+        self.refuse_if_reader()?;
+        let tables = self.statement.tables.wanted.keys();
         let keys: Vec<Bytes> = tables.map(|table| self.leader_lock(*table)).collect();
         match self.claim_all(&keys, LockMode::Exclusive, WaitPolicy::Waits, usize::MAX) {
             // The holder waits for this transaction, so it goes without.
             Err(Fail::Error(error)) if error.code == state::DEADLOCK_DETECTED => {
-                self.transaction.table_locks.wanted.clear();
-                self.transaction.table_locks.restarts = TABLE_LOCK_RESTARTS;
+                self.statement.tables.wanted.clear();
+                self.statement.tables.restarts = TABLE_LOCK_RESTARTS;
                 return Ok(());
             }
             claimed => claimed?,
@@ -192,12 +198,12 @@ impl Context {
             self.hold(&key);
             self.hold_to_the_end(key);
         }
-        let locks = &mut self.transaction.table_locks;
-        for (table, span) in std::mem::take(&mut *locks.wanted) {
+        let locks = &mut self.locks.tables;
+        for (table, span) in std::mem::take(&mut *self.locks.statement.tables.wanted) {
             widen(locks.reserved.entry(table).or_insert_with(|| span.clone()), span);
         }
-        locks.restarts += 1;
         let spans = locks.spans();
+        self.statement.tables.restarts += 1;
         self.renew_unused_snapshot();
         Err(Need::Reserve(spans).into())
     }

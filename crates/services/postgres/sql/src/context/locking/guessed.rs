@@ -1,7 +1,7 @@
 //! Guessed locks: those that a statement finds in a stale snapshot, to save the barrier before its
 //! first run. The leader's answer brings a read index, so locks and snapshot take one round trip.
 //!
-//! The *guess* is a run that assumes all its locks (`assumed_locks`). It takes none at its node,
+//! The *guess* is a run that assumes all its locks (`assumed`). It takes none at its node,
 //! and stops before anything that a restart would not undo. Its request waits for no lock, since
 //! the row may be one that a current snapshot would not lead to.
 //!
@@ -14,7 +14,8 @@ use bytes::Bytes;
 use sql_syntax::tree::Query;
 use sql_transactions::{LockName, RowSnapshot, Scope, WaitPolicy, WantedLock};
 
-use super::{Context, Isolation, is_interruption};
+use super::{LockManager, Locker, is_interruption};
+use crate::context::Context;
 use crate::locks::{LockAnswer, LockRequest};
 use crate::outcome::{Fail, Pause, Result};
 use crate::session::prepared::Command;
@@ -44,18 +45,16 @@ pub(crate) fn locks_rows(command: &Command) -> bool {
 }
 
 impl Context {
-    /// For a statement that has just begun, and [locks rows](locks_rows).
-    pub(crate) fn allow_guess(&mut self) {
-        if self.transaction.isolation == Isolation::ReadCommitted
-            && !self.transaction.catalog_is_changed
-            && !self.holds_tables()
-        {
-            self.statement.guess = Guess::Allowed;
-        }
+    pub(in crate::context) fn begin_guess(&mut self, snapshot: Arc<dyn RowSnapshot>) {
+        assert!(self.locks.may_guess(), "only the first run of a statement reads a stale snapshot");
+        self.read_from(snapshot);
+        self.locks.statement.guess = Guess::Running;
     }
+}
 
+impl LockManager {
     /// The statement gets a snapshot.
-    pub(super) fn forbid_guess(&mut self) {
+    pub(in crate::context) fn forbid_guess(&mut self) {
         if !matches!(self.statement.guess, Guess::Granted(_)) {
             self.statement.guess = Guess::None;
         }
@@ -65,14 +64,22 @@ impl Context {
         self.statement.guess == Guess::Allowed
     }
 
-    pub(crate) fn begin_guess(&mut self, snapshot: Arc<dyn RowSnapshot>) {
-        assert!(self.may_guess(), "only the first run of a statement reads a stale view");
-        self.provide_snapshot(snapshot);
-        self.statement.guess = Guess::Running;
+    pub(in crate::context) fn is_guessing(&self) -> bool {
+        self.statement.guess == Guess::Running
     }
 
-    pub(super) fn is_guessing(&self) -> bool {
-        self.statement.guess == Guess::Running
+    pub(crate) fn asks_for_guess(&self) -> bool {
+        self.statement.guess == Guess::Asking
+    }
+}
+
+impl Locker<'_> {
+    /// For a statement that has just begun, and [locks rows](locks_rows).
+    pub(crate) fn allow_guess(&mut self) {
+        if self.is_read_committed() && !self.transaction.catalog_is_changed && !self.holds_tables()
+        {
+            self.statement.guess = Guess::Allowed;
+        }
     }
 
     /// Must come before a step that needs a current snapshot. A guess ends here, and asks for the
@@ -116,23 +123,18 @@ impl Context {
     }
 
     /// The statement has ended, perhaps by an interruption before its guess could run.
-    pub(super) fn forget_guess(&mut self) {
+    pub(in crate::context) fn forget_guess(&mut self) {
         if std::mem::take(&mut self.statement.guess) == Guess::Running {
             self.renew_unused_snapshot();
         }
     }
 
-    pub(crate) fn asks_for_guess(&self) -> bool {
-        self.statement.guess == Guess::Asking
-    }
-
     /// The statement keeps all of these locks or none. It learns nothing else from the answer.
-    pub(crate) fn note_guessed_locks(&mut self, answer: LockAnswer) {
+    pub(super) fn note_guessed_locks(&mut self, answer: LockAnswer) {
         self.statement.guess = Guess::None;
         let LockAnswer::Given(mut given) = answer else { return };
         let is_whole = given.held.take().is_none();
         let names = given.taken.iter().flat_map(|(lock, _)| lock.names()).collect();
-        self.note_competitors(&given);
         self.note_locks(LockAnswer::Given(given));
         self.statement.guess = Guess::Granted(names);
         if !is_whole {
@@ -146,7 +148,7 @@ impl Context {
         let Guess::Granted(mut names) = std::mem::take(&mut self.statement.guess) else {
             return false;
         };
-        names.retain(|key| self.is_unused_claim(key) && !self.transaction.held.contains_key(key));
+        names.retain(|key| self.is_unused_claim(key));
         if !names.is_empty() {
             self.unlock(&names);
         }

@@ -14,15 +14,14 @@ use sql_transactions::{
 };
 use sql_types::error::{Error, state};
 
-use super::Session;
+use super::Context;
 use crate::catalog::{Relation, databases, descriptor_key, load_sequence};
-use crate::context::Context;
 use crate::limits::SINGLE_SEQUENCE_READS;
 use crate::outcome::{Fail, Pause, Result};
 use crate::sequences::{LeftOver, Source, new_epoch, next_block, read_row, sequence_key};
-use crate::step::{Need, Outcome, Step};
+use crate::step::{Answer, Need, Outcome};
 
-pub(super) struct AutonomousTransaction {
+pub(crate) struct AutonomousTransaction {
     oid: u32,
     /// The sequence's cluster number.
     number: u32,
@@ -33,6 +32,7 @@ pub(super) struct AutonomousTransaction {
     outcome: Option<Outcome>,
     /// What the session gets once the change is committed.
     block: Option<NumberBlock>,
+    is_done: bool,
 }
 
 enum Change {
@@ -60,9 +60,32 @@ enum Work {
 }
 
 impl AutonomousTransaction {
+    /// The error is a need that the host supplies by itself.
+    pub(crate) fn for_pause(pause: Pause, context: &Context) -> Result<Self, Need> {
+        Ok(match pause {
+            Pause::Host(need) => return Err(need),
+            Pause::Numbers { least, count } => {
+                Self::new(Change::Catalog(least..least.saturating_add(count)))
+            }
+            Pause::Sequence { sequence, count } => Self::take_numbers(context, sequence, count),
+            Pause::ReadSequence { oid, start } => Self::read_sequence(context, oid, start),
+            Pause::ReadOtherSequences(wanted) => Self::read_sequences(context, wanted),
+            Pause::SetSequence { oid, state } => Self::set_sequence(context, oid, state),
+        })
+    }
+
     fn new(change: Change) -> Self {
         let requests = Vec::new();
-        Self { oid: 0, number: 0, change, requests, snapshot: None, outcome: None, block: None }
+        Self {
+            oid: 0,
+            number: 0,
+            change,
+            requests,
+            snapshot: None,
+            outcome: None,
+            block: None,
+            is_done: false,
+        }
     }
 
     fn for_sequence(context: &Context, oid: u32, change: Change) -> Self {
@@ -75,57 +98,48 @@ impl AutonomousTransaction {
         Self { requests: Vec::from_iter(request), ..self }
     }
 
-    pub(super) fn take_numbers(context: &Context, oid: u32, count: u32) -> Option<Self> {
-        let (relation, database) =
-            (context.known_catalog.relation(oid)?.clone(), context.known_catalog.database);
-        let sequence = relation.sequence.as_ref()?;
+    fn take_numbers(context: &Context, relation: Arc<Relation>, count: u32) -> Self {
+        let (oid, database) = (relation.oid, context.known_catalog.database);
+        let sequence = relation.sequence.as_ref().expect("only a sequence gives numbers");
         let action = context.snapshot_for_counters().map(|seen| {
             let (start, steps) = (sequence.start, sequence.steps());
             let definition =
                 SequenceDefinition { start, steps, key: descriptor_key(database, oid), seen };
             SequenceAction::Take { count, definition }
         });
-        Some(
-            Self::for_sequence(context, oid, Change::Take { database, relation, count })
-                .asking(action),
-        )
+        Self::for_sequence(context, oid, Change::Take { database, relation, count }).asking(action)
     }
 
-    pub(super) fn take_catalog_numbers(least: u32, count: u32) -> Self {
-        let change = Change::Catalog(least..least.saturating_add(count));
-        Self::new(change)
-    }
-
-    /// Each read restarts the statement. So one that reads several sequences gets all others.
-    pub(super) fn read_sequence(context: &Context, oid: u32) -> Option<Self> {
+    /// Each read is a round trip. So a statement that reads several sequences gets all others.
+    fn read_sequence(context: &Context, oid: u32, own_start: i64) -> Self {
         let (catalog, known) = (&context.known_catalog, &context.sequences);
         let start = |one: &Arc<Relation>| {
             Some((catalog.cluster_number(one.oid), one.sequence.as_ref()?.start))
         };
-        let mut wanted = vec![start(catalog.relation(oid)?)?];
+        let mut wanted = vec![(catalog.cluster_number(oid), own_start)];
         if known.seen_count() >= SINGLE_SEQUENCE_READS {
             let others = catalog.relations.values().filter(|one| !one.is_temporary());
             let others = others.filter(|one| one.oid != oid).filter_map(start);
             wanted.extend(others.filter(|(other, _)| known.seen(*other).is_none()));
         }
-        Some(Self::read_sequences(context, wanted))
+        Self::read_sequences(context, wanted)
     }
 
     /// Takes cluster numbers, each with the start of its sequence.
-    pub(super) fn read_sequences(context: &Context, wanted: Vec<(u32, i64)>) -> Self {
+    fn read_sequences(context: &Context, wanted: Vec<(u32, i64)>) -> Self {
         let asked = if context.snapshot_for_counters().is_some() { &wanted[..] } else { &[] };
         let request = |&(sequence, _)| SequenceRequest { sequence, action: SequenceAction::Read };
         let requests = asked.iter().map(request).collect();
         Self { requests, ..Self::new(Change::Read(wanted)) }
     }
 
-    pub(super) fn set_sequence(context: &Context, oid: u32, next: SequenceState) -> Self {
+    fn set_sequence(context: &Context, oid: u32, next: SequenceState) -> Self {
         let sequence = context.known_catalog.relation(oid).and_then(|one| one.sequence.as_ref());
         let change = Change::Set { next, increment: sequence.map_or(1, |one| one.increment) };
         Self::for_sequence(context, oid, change)
     }
 
-    pub(super) fn give_back(
+    pub(crate) fn give_back(
         context: &Context,
         LeftOver { oid, numbers, source }: LeftOver,
     ) -> Self {
@@ -133,16 +147,8 @@ impl AutonomousTransaction {
         Self::for_sequence(context, oid, Change::GiveBack(numbers)).asking(action)
     }
 
-    pub(super) fn provide_snapshot(&mut self, snapshot: Arc<dyn RowSnapshot>) {
-        self.snapshot = Some(snapshot);
-    }
-
-    pub(super) fn provide_outcome(&mut self, outcome: Outcome) {
-        self.outcome = Some(outcome);
-    }
-
     /// Whether it only counts on or back, which a transaction that runs again does not undo.
-    pub(super) fn takes_numbers(&self) -> bool {
+    fn takes_numbers(&self) -> bool {
         matches!(self.change, Change::Take { .. } | Change::GiveBack(_) | Change::Catalog(_))
     }
 
@@ -187,18 +193,23 @@ impl AutonomousTransaction {
         transaction.put(sequence_key(self.number), next.encode());
         Ok(Work::Commit(transaction.commit()))
     }
-}
 
-impl Session {
-    /// Answers [`Need::Sequences`], in the order of its requests.
-    pub fn provide_sequences(&mut self, answers: &[SequenceAnswer]) {
-        let (Some(autonomous), sequences) = (&mut self.autonomous, &mut self.context.sequences)
-        else {
-            return;
-        };
-        let is_done = match (&mut autonomous.change, answers) {
+    /// Takes the answer to its last need.
+    pub(crate) fn provide(&mut self, answer: Answer, context: &mut Context) {
+        match answer {
+            Answer::Snapshot(snapshot) => self.snapshot = Some(snapshot),
+            Answer::Outcome(outcome) => self.outcome = Some(outcome),
+            Answer::Sequences(answers) => self.is_done = self.note_counted(&answers, context),
+            _ => {}
+        }
+    }
+
+    /// Returns whether the counters have done all its work.
+    fn note_counted(&mut self, answers: &[SequenceAnswer], context: &mut Context) -> bool {
+        let sequences = &mut context.sequences;
+        match (&mut self.change, answers) {
             (Change::Take { .. }, [SequenceAnswer::Taken(block)]) => {
-                sequences.provide(autonomous.oid, *block, Source::Counter);
+                sequences.provide(self.oid, *block, Source::Counter);
                 true
             }
             (Change::GiveBack(_), [SequenceAnswer::Done]) => true,
@@ -212,80 +223,65 @@ impl Session {
                 wanted.is_empty()
             }
             _ => false,
-        };
-        if is_done {
-            self.autonomous = None;
         }
     }
 
-    /// Goes on with the autonomous transaction, if there is one. Returns what the host has to do
-    /// for it.
-    pub(super) fn run_autonomous(&mut self) -> Option<Step> {
-        let autonomous = self.autonomous.as_mut()?;
-        if !autonomous.requests.is_empty() {
-            return Some(Step::Need(Need::Sequences(std::mem::take(&mut autonomous.requests))));
+    /// What the host has to do for it next. `None` once the context has its result.
+    pub(crate) fn next(&mut self, context: &mut Context) -> Result<Option<Need>, Box<Error>> {
+        if !self.requests.is_empty() {
+            return Ok(Some(Need::Sequences(std::mem::take(&mut self.requests))));
         }
-        if autonomous.outcome.is_some() && matches!(autonomous.change, Change::GiveBack(_)) {
-            self.autonomous = None;
-            return None;
+        // The statement has ended, and loses nothing if its numbers stay taken.
+        let is_optional = matches!(self.change, Change::GiveBack(_));
+        if self.is_done || (is_optional && self.outcome.is_some()) {
+            return Ok(None);
         }
-        match autonomous.outcome.take() {
+        match self.outcome.take() {
             Some(Outcome::Committed(_)) => {
-                let AutonomousTransaction { oid, change, block, .. } = self.autonomous.take()?;
-                match change {
-                    Change::Take { .. } => self.context.sequences.provide(oid, block?, Source::Row),
-                    Change::Set { next, .. } => self.context.sequences.set_done(oid, next),
-                    Change::Catalog(numbers) => self.context.provide_numbers(numbers),
-                    Change::GiveBack(_) | Change::Read(_) => {}
-                }
-                return None;
+                self.note_committed(context);
+                return Ok(None);
             }
-            Some(Outcome::Refused(error)) => {
-                self.autonomous = None;
-                self.fail(*error);
-                return self.steps.pop_front();
-            }
+            Some(Outcome::Refused(error)) => return Err(error),
             // By now others may have taken numbers, which a second attempt would give out again.
-            Some(Outcome::Unknown) if matches!(autonomous.change, Change::Set { .. }) => {
-                self.autonomous = None;
+            Some(Outcome::Unknown) if matches!(self.change, Change::Set { .. }) => {
                 let message = "it is unknown whether the sequence was set";
-                self.fail(Error::new(state::COMPLETION_UNKNOWN, message));
-                return self.steps.pop_front();
+                return Err(Error::new(state::COMPLETION_UNKNOWN, message).into());
             }
             // Numbers that were taken without our knowledge are left out.
             Some(Outcome::Conflict | Outcome::Unknown) | None => {}
         }
-        let Some(snapshot) = autonomous.snapshot.take() else {
-            return Some(Step::Need(Need::Snapshot));
+        let Some(snapshot) = self.snapshot.take() else {
+            return Ok(Some(Need::AutonomousSnapshot));
         };
-        match autonomous.work(snapshot.clone()) {
-            Ok(Work::Commit(commit)) => Some(Step::Need(Need::Commit(Box::new(commit)))),
+        match self.work(snapshot.clone()) {
+            Ok(Work::Commit(commit)) => {
+                let (commit, takes_numbers) = (Box::new(commit), self.takes_numbers());
+                Ok(Some(Need::AutonomousCommit { commit, takes_numbers }))
+            }
             Ok(Work::Seen(states)) => {
-                self.autonomous = None;
-                let sequences = &mut self.context.sequences;
-                states.into_iter().for_each(|(oid, state)| sequences.note_seen(oid, state));
-                None
+                states.into_iter().for_each(|(oid, state)| context.sequences.note_seen(oid, state));
+                Ok(None)
             }
-            Ok(Work::Nothing) => {
-                self.autonomous = None;
-                None
-            }
+            Ok(Work::Nothing) => Ok(None),
             // It waits for a settlement, or for a thread that may read at another member.
             Err(Fail::Pause(pause)) => {
-                autonomous.snapshot = Some(snapshot);
-                let is_remote = matches!(pause, Pause::Host(Need::Thread));
-                Some(Step::Need(if is_remote { Need::Thread } else { Need::Settle }))
+                self.snapshot = Some(snapshot);
+                Ok(Some(if let Pause::Host(need) = pause { need } else { Need::Settle }))
             }
-            // The statement has ended, and loses nothing.
-            Err(Fail::Error(_)) if matches!(autonomous.change, Change::GiveBack(_)) => {
-                self.autonomous = None;
-                None
+            Err(Fail::Error(_)) if is_optional => Ok(None),
+            Err(Fail::Error(error)) => Err(error),
+        }
+    }
+
+    fn note_committed(&mut self, context: &mut Context) {
+        match &self.change {
+            Change::Take { .. } => {
+                let block = self.block.take().expect("its commit has taken a block");
+                context.sequences.provide(self.oid, block, Source::Row);
             }
-            Err(Fail::Error(error)) => {
-                self.autonomous = None;
-                self.fail(*error);
-                self.steps.pop_front()
-            }
+            Change::Set { next, .. } => context.sequences.note_set(self.oid, *next),
+            Change::Catalog(numbers) => context.provide_numbers(numbers.clone()),
+            Change::GiveBack(_) | Change::Read(_) => {}
         }
     }
 }

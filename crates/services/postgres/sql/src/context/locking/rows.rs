@@ -1,28 +1,24 @@
 //! Row locks: a statement locks a row before it writes it, and restarts if the row has changed.
 //!
 //! A session holds each of its locks in the table of its node. It has the leader's consent first,
-//! unless the lock is delegated to the node (`assumed_locks`, `shared_locks`).
-
-mod new_keys;
-mod open_changes;
-mod row_sets;
+//! unless the lock is delegated to the node (`assumed`, `claims`).
 
 use bytes::Bytes;
 use sql_transactions::{LockMode, WaitPolicy, WantedLock};
 use sql_types::error::{Error, state};
 
-pub(super) use self::row_sets::RowSets;
-use self::row_sets::SINGLE_LOCKS_MAX;
-use super::{Claim, Context, Isolation};
+use super::row_sets::SINGLE_LOCKS_MAX;
+use super::{Claim, Locker};
 use crate::catalog::temporary;
+use crate::context::Isolation;
 use crate::limits::LOCKED_ROWS;
 use crate::locks::{Attempt, Strength};
-use crate::outcome::{Fail, Result, refuse};
+use crate::outcome::{Fail, Result};
 use crate::step::Need;
 
 /// Why a row is locked.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Purpose {
+pub(super) enum Purpose {
     Write,
     Select { waits: bool },
 }
@@ -33,7 +29,7 @@ impl Purpose {
     }
 }
 
-impl Context {
+impl Locker<'_> {
     /// Locks a row that the statement reads. Returns false if `waits` is false and others hold it.
     pub(crate) fn lock(&mut self, key: &Bytes, strength: Strength, waits: bool) -> Result<bool> {
         self.lock_row(key, strength.into(), Purpose::Select { waits })
@@ -49,9 +45,15 @@ impl Context {
     }
 
     /// Locks all rows that a statement writes. Below feature level 7, very many get no locks.
-    pub(crate) fn lock_all(&mut self, keys: &[Bytes], mode: LockMode) -> Result<()> {
-        if self.transaction.held.len() + keys.len() > LOCKED_ROWS && !self.has_row_sets() {
+    pub(super) fn lock_all(&mut self, keys: &[Bytes], mode: LockMode) -> Result<()> {
+        if self.held.len() + keys.len() > LOCKED_ROWS && !self.has_row_sets() {
             return Ok(());
+        }
+        if self.has_effects() && self.has_room_for(keys.len()) {
+            let lacking = keys.iter().filter(|key| self.lacks_claim(key, mode));
+            let lacking = lacking.filter(|key| !self.is_in_set(key, mode.into()));
+            let lacking: Vec<Bytes> = lacking.cloned().collect();
+            self.claim_all(&lacking, mode, WaitPolicy::Waits, usize::MAX)?;
         }
         for key in keys {
             if let Err(fail) = self.lock_row(key, mode, Purpose::Write) {
@@ -70,13 +72,16 @@ impl Context {
     }
 
     /// The leader is asked in this mode. At this node, the keys of the row are locked later.
-    fn lock_single_row(&mut self, key: &Bytes, mode: LockMode, purpose: Purpose) -> Result<bool> {
+    pub(super) fn lock_single_row(
+        &mut self,
+        key: &Bytes,
+        mode: LockMode,
+        purpose: Purpose,
+    ) -> Result<bool> {
         if temporary::is_key(key) {
             return Ok(true);
         }
-        if let Some(refusal) = self.write_refusal() {
-            return Err(refusal.clone().into());
-        }
+        self.refuse_if_reader()?;
         let waits = purpose.waits();
         if waits && self.assume(key, mode)? {
             return Ok(true);
@@ -91,7 +96,7 @@ impl Context {
                 return Ok(false);
             }
             if only_selects {
-                self.locks.note_unchanged(key);
+                self.table.note_unchanged(key);
             }
         }
         // This node may not have applied the change that the leader has seen.
@@ -112,63 +117,59 @@ impl Context {
     ) -> Result<bool> {
         self.stop_guess()?;
         self.claim_assumed_rows()?;
-        let attempt = match self.locks.lock_if_delegated(self.owner, key, strength, waits) {
-            Some(attempt) => attempt,
-            None if self.may_lock_here(key, strength.into()) => {
-                self.locks.lock(self.owner, key, strength, waits)
+        if !self.acquire(key, waits, |locker| locker.attempt(key, strength, waits))? {
+            return Ok(false);
+        }
+        if self.hold_with(key, Some(strength))
+            && self.table.last_conflicting_commit(key, strength) > self.transaction.newest_seen()
+        {
+            self.note_later_holder();
+        }
+        Ok(true)
+    }
+
+    fn attempt(&mut self, key: &Bytes, strength: Strength, waits: bool) -> Result<Attempt> {
+        loop {
+            if let Some(attempt) = self.table.lock_if_delegated(self.owner, key, strength, waits) {
+                return Ok(attempt);
             }
-            None if !waits && self.claim_of(key) == Claim::Others => return Ok(false),
-            None => {
-                self.raise_lock_failure()?;
-                let locks = vec![WantedLock { key: key.clone(), mode: strength.into() }];
-                let wait_policy = if waits { WaitPolicy::Waits } else { WaitPolicy::Refuses };
-                return Err(self.ask_leader(self.request(locks, wait_policy)));
+            if self.may_lock_here(key, strength.into()) {
+                return Ok(self.table.lock(self.owner, key, strength, waits));
             }
-        };
-        match attempt {
-            Attempt::Taken => {
-                self.hold_with(key, Some(strength));
-                Ok(true)
+            if !waits && self.claim_of(key) == Claim::Others {
+                return Ok(Attempt::Held);
             }
-            Attempt::Held if waits => Err(self.wait_for(key)),
-            Attempt::Held => Ok(false),
-            Attempt::Deadlock => refuse(state::DEADLOCK_DETECTED, "deadlock detected"),
+            self.raise_lock_failure()?;
+            let locks = vec![WantedLock { key: key.clone(), mode: strength.into() }];
+            let wait_policy = if waits { WaitPolicy::Waits } else { WaitPolicy::Refuses };
+            self.ask_leader(self.request(locks, wait_policy))?;
         }
     }
 
     /// Whether the row with this key was written since the transaction got its snapshot.
     pub(super) fn has_write_conflict(&mut self, key: &Bytes) -> Result<bool> {
-        let transaction = self.transaction()?;
+        let transaction = self.transaction.current()?;
         transaction.check_thread(key)?;
         let seen = transaction.timestamp();
-        Ok(self.locks.is_written_after(key, seen))
+        Ok(self.is_written_after(key, seen))
     }
 
     /// Has the statement restart, because a row that it locks was changed since it was read.
     pub(super) fn write_conflict(&mut self, key: &Bytes) -> Fail {
         self.statement.write_conflicts.push(key.clone());
-        if self.transaction.isolation == Isolation::ReadCommitted {
-            self.transaction.snapshot_is_current = false;
+        if self.is_read_committed() {
+            self.renew_snapshot();
+            self.sequences.note_wait();
             return Need::Snapshot.into();
         }
         let message = "could not serialize access due to concurrent update";
         Error::new(state::SERIALIZATION_FAILURE, message).into()
     }
 
-    /// Tells once what kept a statement from writing, so that the host can keep others away.
-    pub(crate) fn take_write_conflicts(&mut self) -> Vec<Bytes> {
-        std::mem::take(&mut self.statement.write_conflicts)
-    }
-
     /// Beyond that, sets, reservations and the check at commit keep others away.
     pub(crate) fn locks_single_rows(&self) -> bool {
-        let held = self.transaction.held.len();
+        let held = self.held.len();
         // The last rows may still need the locks of their keys.
         held < LOCKED_ROWS || (held < SINGLE_LOCKS_MAX + LOCKED_ROWS && self.has_row_sets())
-    }
-
-    /// Whether the leader's locks are those of the nodes, as from feature level 6.
-    pub(crate) fn has_delegated_locks(&self) -> bool {
-        self.locks.are_delegated()
     }
 }

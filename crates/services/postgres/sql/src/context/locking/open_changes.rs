@@ -7,36 +7,39 @@
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use sql_transactions::LockMode;
-use sql_types::error::state;
 
+use super::Locker;
 use crate::catalog::temporary;
-use crate::context::{Context, Isolation};
 use crate::locks::Attempt;
-use crate::outcome::{Result, refuse};
+use crate::outcome::Result;
 
-impl Context {
-    /// Whether [`Context::await_change`] waits. Otherwise all that a writer can do is to lock.
+impl Locker<'_> {
+    /// Whether [`Self::await_change`] waits. Otherwise all that a writer can do is to lock.
     pub(crate) fn awaits_changes(&self) -> bool {
         self.has_row_sets() && !planted(Bug::OpenChangeIgnored)
     }
 
     /// Waits until no other transaction has an open change of a row that the statement has found.
     pub(crate) fn await_change(&mut self, row: &Bytes) -> Result<()> {
-        if !self.awaits_changes() || temporary::is_key(row) || self.transaction()?.writes(row) {
+        if !self.awaits_changes()
+            || temporary::is_key(row)
+            || self.transaction.current()?.writes(row)
+        {
             return Ok(());
         }
+        // A wait at this node ends if the leader takes the delegation back.
+        let attempt = |it: &mut Self| match it.assume(row, LockMode::WaitOnly)? {
+            // The leader answers for this node too.
+            false if !it.table.needs_leader(it.owner, row, LockMode::WaitOnly) => {
+                Ok(it.table.await_change(it.owner, row))
+            }
+            _ => Ok(Attempt::Taken),
+        };
         if self.assume(row, LockMode::WaitOnly)? {
             return Ok(());
         }
-        // Otherwise the leader has answered, also for this node.
-        if !self.locks.needs_leader(self.owner, row, LockMode::WaitOnly) {
-            match self.locks.await_change(self.owner, row) {
-                Attempt::Taken => {}
-                Attempt::Held => return Err(self.wait_for(row)),
-                Attempt::Deadlock => return refuse(state::DEADLOCK_DETECTED, "deadlock detected"),
-            }
-        }
-        if self.transaction.isolation == Isolation::ReadCommitted {
+        self.acquire(row, true, attempt)?;
+        if self.is_read_committed() {
             return self.look_again_if_changed(row);
         }
         if self.has_write_conflict(row)? { Err(self.write_conflict(row)) } else { Ok(()) }

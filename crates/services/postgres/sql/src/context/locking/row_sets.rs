@@ -12,10 +12,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
 use sql_rows::Span;
-use sql_transactions::{LockMode, LockName, ROW_SETS_LEVEL, RowParts, RowSet, row_hash};
+use sql_transactions::{LockMode, LockName, RowParts, RowSet, row_hash};
 
+use super::{Claim, LockManager, Locker, TableMode};
 use crate::catalog::temporary;
-use crate::context::{Claim, Context, Isolation, LazyMap, TableMode};
+use crate::context::LazyMap;
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
 use crate::locks::Strength;
 use crate::outcome::{Fail, Result};
@@ -39,26 +40,26 @@ const RESTARTS_MAX: u32 = 32;
 
 /// Of one transaction.
 #[derive(Default)]
-pub(in crate::context) struct RowSets {
+pub(super) struct RowSets {
     names: Vec<(Bytes, RowLock)>,
     /// What these sets have.
     listed: LazyMap<u64, RowLock>,
     ranges: Vec<(Span, RowLock)>,
     /// Locks of new keys. They do not count as locks of rows.
-    pub(in crate::context) new_keys: usize,
+    pub(super) new_keys: usize,
     /// The node has no room for another list.
-    is_full: bool,
-    statement: StatementSets,
+    pub(super) is_full: bool,
 }
 
 #[derive(Default)]
-struct StatementSets {
+pub(super) struct StatementSets {
     /// By storage and mode.
     gathered: BTreeMap<([u8; 4], RowLock), Gathered>,
     /// Sets that it has to take next, also in another run.
     wanted: VecDeque<(Bytes, RowLock)>,
     single_locks_before: usize,
-    new_keys_before: usize,
+    /// Single locks of new keys that the transaction had before the statement.
+    pub(super) new_keys_before: usize,
     has_asked: bool,
     /// The commit depends on the rows between those that it changes.
     needs_ranges: bool,
@@ -132,23 +133,45 @@ impl RowSets {
         }
         self.names.push((name, mode));
     }
+}
 
+impl StatementSets {
+    /// For a statement whose transaction has so many single locks, and so many of new keys.
+    pub(super) fn after(single_locks_before: usize, new_keys_before: usize) -> Self {
+        Self { single_locks_before, new_keys_before, ..Self::default() }
+    }
+
+    pub(super) fn forget_gathered(&mut self) {
+        if !self.gathered.is_empty() {
+            self.gathered.clear();
+        }
+    }
+}
+
+impl LockManager {
     /// A stronger mode excludes all that a weaker one does.
-    pub(in crate::context) fn has(&self, row: &Bytes, mode: RowLock) -> bool {
-        self.ranges.iter().any(|(span, held)| *held >= mode && span.contains(row))
-            || (!self.listed.is_empty() && self.listed.get(&row_hash(row)) >= Some(&mode))
-            || self.statement.gathered.iter().any(|((_, own), rows)| *own >= mode && rows.has(row))
+    pub(super) fn is_in_set(&self, row: &Bytes, mode: RowLock) -> bool {
+        self.row_sets.ranges.iter().any(|(span, held)| *held >= mode && span.contains(row))
+            || (!self.row_sets.listed.is_empty()
+                && self.row_sets.listed.get(&row_hash(row)) >= Some(&mode))
+            || self
+                .statement
+                .sets
+                .gathered
+                .iter()
+                .any(|((_, own), rows)| *own >= mode && rows.has(row))
     }
 
     /// Returns whether the row completes a list that is large enough to be taken.
-    pub(in crate::context) fn gather(&mut self, row: &Bytes, mode: RowLock) -> bool {
+    fn gather_row(&mut self, row: &Bytes, mode: RowLock, keeps_keys: bool) -> bool {
         let storage = row.first_chunk().copied().unwrap_or_default();
-        let rows = self.statement.gathered.entry((storage, mode)).or_insert_with(|| Gathered {
-            first: row.clone(),
-            last: row.clone(),
-            hashes: Some(BTreeSet::new()),
-            keys: Some(Vec::new()),
-        });
+        let rows =
+            self.statement.sets.gathered.entry((storage, mode)).or_insert_with(|| Gathered {
+                first: row.clone(),
+                last: row.clone(),
+                hashes: Some(BTreeSet::new()),
+                keys: Some(Vec::new()),
+            });
         if rows.first > row {
             rows.first = row.clone();
         } else if rows.last < row {
@@ -156,85 +179,90 @@ impl RowSets {
         }
         let Some(hashes) = &mut rows.hashes else { return false };
         hashes.insert(row_hash(row));
-        rows.keys.take_if(|keys| keys.len() > many());
+        rows.keys.take_if(|keys| keys.len() > many() && !keeps_keys);
         rows.keys.iter_mut().for_each(|keys| keys.push(row.clone()));
         let is_large = Threshold::ReservedRows.is_exceeded(hashes.len(), LOCKED_ROWS);
-        let is_full = self.is_full || self.names.len() >= SETS_MAX;
-        let is_listed = !is_full && !self.statement.needs_ranges;
-        if is_large && (!is_listed || self.listed.len() + hashes.len() > RANGE_FACTOR * many()) {
+        let is_full = self.row_sets.is_full || self.row_sets.names.len() >= SETS_MAX;
+        let is_listed = !is_full && !self.statement.sets.needs_ranges;
+        if is_large
+            && (!is_listed || self.row_sets.listed.len() + hashes.len() > RANGE_FACTOR * many())
+        {
             (rows.hashes, rows.keys) = (None, None);
         }
         is_large && rows.keys.is_some()
     }
 
-    /// Single locks of new keys that the transaction had before the statement.
-    pub(super) fn new_keys_before(&self) -> usize {
-        self.statement.new_keys_before
-    }
-
     /// The rows that are listed or about to be. `None` if the statement should list no more.
     pub(super) fn listed_rows(&self) -> Option<usize> {
-        let StatementSets { gathered, needs_ranges, restarts, .. } = &self.statement;
-        let is_full = self.is_full || self.names.len() >= SETS_MAX;
+        let StatementSets { gathered, needs_ranges, restarts, .. } = &self.statement.sets;
+        let is_full = self.row_sets.is_full || self.row_sets.names.len() >= SETS_MAX;
         let gathered = gathered.values().flat_map(|rows| &rows.hashes).map(BTreeSet::len);
         (!is_full && !needs_ranges && *restarts <= 2 * ROW_LOCK_RESTARTS)
-            .then(|| self.listed.len() + gathered.sum::<usize>())
+            .then(|| self.row_sets.listed.len() + gathered.sum::<usize>())
     }
 
     /// Has many rows locked as a range.
-    pub(in crate::context) fn prefer_ranges(&mut self) {
-        self.statement.needs_ranges = true;
+    pub(super) fn prefer_ranges(&mut self) {
+        self.statement.sets.needs_ranges = true;
     }
 
     /// The host cannot keep this lock. Returns whether the statement can ask for a range instead.
-    pub(in crate::context) fn note_no_room(&mut self, name: &Bytes) -> bool {
+    pub(super) fn note_no_room(&mut self, name: &Bytes) -> bool {
         let is_list = matches!(LockName::of(name), LockName::Rows(set) if !set.hashes.is_empty());
         if is_list {
-            self.is_full = true;
-            self.statement.wanted.clear();
+            self.row_sets.is_full = true;
+            self.statement.sets.wanted.clear();
         }
         is_list
     }
 
-    pub(in crate::context) fn forget_gathered(&mut self) {
-        if !self.statement.gathered.is_empty() {
-            self.statement.gathered.clear();
+    /// Each row of a COPY can take as many single locks as a statement.
+    pub(crate) fn allow_few_locks(&mut self) {
+        self.statement.sets.single_locks_before = self.held.len();
+    }
+
+    /// How many locks of new keys the transaction has. A savepoint takes the count back.
+    pub(in crate::context) fn new_keys(&self) -> usize {
+        self.row_sets.new_keys
+    }
+
+    pub(in crate::context) fn set_new_keys(&mut self, count: usize) {
+        self.row_sets.new_keys = count;
+    }
+
+    /// Must follow whatever frees locks.
+    pub(super) fn forget_freed_sets(&mut self, freed: &[Bytes]) {
+        let (sets, held) = (&mut self.row_sets, &self.held);
+        let is_set = |key: &Bytes| matches!(LockName::of(key), LockName::Rows(_));
+        if sets.names.is_empty() || !freed.iter().any(is_set) {
+            return;
         }
+        (sets.listed, sets.ranges) = Default::default();
+        let kept = std::mem::take(&mut sets.names).into_iter();
+        kept.filter(|(name, _)| held.contains(name)).for_each(|(name, mode)| sets.add(name, mode));
     }
 }
 
-impl Context {
-    pub(in crate::context) fn has_row_sets(&self) -> bool {
-        self.transaction.rows.as_ref().is_some_and(|rows| rows.feature_level() >= ROW_SETS_LEVEL)
-            && self.locks.are_delegated()
-    }
-
-    pub(in crate::context) fn begin_row_sets(&mut self) {
-        let (sets, single_locks_before) =
-            (&mut self.transaction.row_sets, self.transaction.held.len());
-        let new_keys_before = sets.new_keys;
-        sets.statement =
-            StatementSets { single_locks_before, new_keys_before, ..StatementSets::default() };
-    }
-
-    /// Each row of a COPY can take as many single locks as a statement.
-    pub(in crate::context) fn allow_few_locks(&mut self) {
-        self.transaction.row_sets.statement.single_locks_before = self.transaction.held.len();
+impl Locker<'_> {
+    /// Returns whether the row completes a list that is large enough to be taken. A run with
+    /// effects keeps the keys of a list, so that only a change of one restarts it.
+    pub(super) fn gather(&mut self, row: &Bytes, mode: RowLock) -> bool {
+        self.locks.gather_row(row, mode, self.waiter.has_effects())
     }
 
     /// Whether the statement can lock so many more rows one by one.
-    pub(in crate::context) fn has_room_for(&self, rows: usize) -> bool {
-        let sets = &self.transaction.row_sets;
-        let few = sets.statement.single_locks_before + FEW_LOCKS.min(many());
+    pub(super) fn has_room_for(&self, rows: usize) -> bool {
+        let sets = &self.row_sets;
+        let few = self.statement.sets.single_locks_before + FEW_LOCKS.min(many());
         let most = (many() + sets.new_keys).max(few).min(SINGLE_LOCKS_MAX);
-        self.transaction.held.len() + self.statement.assumed.count() + rows <= most
+        self.held.len() + self.statement.assumed.count() + rows <= most
     }
 
     /// Returns whether the row is in a set, or will be before the run ends. Otherwise it needs a
     /// lock of its own.
     pub(crate) fn lock_in_set(&mut self, row: &Bytes, mode: RowLock, waits: bool) -> Result<bool> {
         self.resume_row_sets()?;
-        if self.transaction.row_sets.has(row, mode) {
+        if self.is_in_set(row, mode) {
             return Ok(true);
         }
         let can_gather = waits && self.statement.assumed.are_allowed && !temporary::is_key(row);
@@ -243,18 +271,16 @@ impl Context {
             return Ok(false);
         }
         // A request to the leader would have the statement restart for each list.
-        if self.transaction.row_sets.gather(row, mode)
-            && !self.lacks_claim(row, strength(mode).into())
-        {
+        if self.gather(row, mode) && !self.lacks_claim(row, strength(mode).into()) {
             self.lock_gathered_early()?;
         }
         Ok(true)
     }
 
     /// Whether the row has a lock of its own already, or is about to.
-    pub(in crate::context) fn is_single(&self, row: &Bytes, mode: RowLock) -> bool {
+    pub(super) fn is_single(&self, row: &Bytes, mode: RowLock) -> bool {
         let is_known = |key: &Bytes| {
-            self.transaction.held.contains_key(key)
+            self.held.contains(key)
                 || self.statement.assumed.has(key)
                 || self.claim_of(key) == Claim::Ours
         };
@@ -262,26 +288,22 @@ impl Context {
     }
 
     /// Whether others keep adding rows that the statement has to change.
-    pub(in crate::context) fn chases_rows(&self) -> bool {
-        self.transaction.row_sets.statement.restarts >= WIDENING_RESTARTS
+    pub(super) fn chases_rows(&self) -> bool {
+        self.statement.sets.restarts >= WIDENING_RESTARTS
     }
 
     /// Has the lock for this gathered row take its whole table.
-    pub(in crate::context) fn widen_gathered(&mut self, row: &Bytes, mode: RowLock) {
+    pub(super) fn widen_gathered(&mut self, row: &Bytes, mode: RowLock) {
         let storage = row.first_chunk().copied().unwrap_or_default();
-        let rows = self.transaction.row_sets.statement.gathered.get_mut(&(storage, mode));
+        let rows = self.statement.sets.gathered.get_mut(&(storage, mode));
         rows.into_iter().for_each(|rows| rows.widen(storage));
     }
 
     /// For a statement that finds its rows while it writes. If they are too many for a list, it
     /// takes their table now, and not a range after all its work.
-    pub(in crate::context) fn lock_table_ahead(
-        &mut self,
-        row: &Bytes,
-        mode: RowLock,
-    ) -> Result<()> {
+    pub(super) fn lock_table_ahead(&mut self, row: &Bytes, mode: RowLock) -> Result<()> {
         let storage = row.first_chunk().copied().unwrap_or_default();
-        let rows = self.transaction.row_sets.statement.gathered.get(&(storage, mode));
+        let rows = self.statement.sets.gathered.get(&(storage, mode));
         if rows.is_none_or(|rows| rows.hashes.is_some()) {
             return Ok(());
         }
@@ -289,47 +311,52 @@ impl Context {
         self.lock_gathered_early()
     }
 
-    /// Comes before much work that a wait would waste. A program that has restarted too often
-    /// takes all further sets at its end.
-    pub(in crate::context) fn lock_gathered_early(&mut self) -> Result<()> {
-        let is_late = self.transaction.row_sets.statement.restarts >= ROW_LOCK_RESTARTS;
+    /// Comes before much work that a wait would waste. A plain statement that has restarted too
+    /// often takes all further sets at its end.
+    pub(super) fn lock_gathered_early(&mut self) -> Result<()> {
+        let is_late = self.statement.sets.restarts >= ROW_LOCK_RESTARTS && !self.has_effects();
         if is_late && self.statement.assumed.are_allowed { Ok(()) } else { self.lock_gathered() }
     }
 
-    pub(in crate::context) fn lock_gathered(&mut self) -> Result<()> {
-        if self.transaction.row_sets.statement.gathered.is_empty() {
+    pub(super) fn lock_gathered(&mut self) -> Result<()> {
+        if self.statement.sets.gathered.is_empty() {
             return Ok(());
         }
         self.stop_guess()?;
         let mut taken = Vec::new();
-        for ((storage, mode), rows) in
-            std::mem::take(&mut self.transaction.row_sets.statement.gathered)
-        {
-            if let Some(refusal) = self.write_refusal().filter(|_| mode != RowLock::KeyShare) {
-                return Err(refusal.clone().into());
+        for ((storage, mode), rows) in std::mem::take(&mut self.statement.sets.gathered) {
+            if mode != RowLock::KeyShare {
+                self.refuse_if_reader()?;
             }
             let is_own = self.has_table_alone(u32::from_be_bytes(storage));
-            let sets = &mut self.transaction.row_sets;
+            let sets = &self.row_sets;
             let is_full = sets.is_full
                 || sets.listed.len() >= LISTED_ROWS_MAX
                 || sets.names.len() >= SETS_MAX;
             if is_own {
-                sets.ranges.push((Span::prefix(&storage), RowLock::Update));
-            } else if sets.statement.restarts >= RESTARTS_MAX
+                self.row_sets.ranges.push((Span::prefix(&storage), RowLock::Update));
+            } else if self.statement.sets.restarts >= RESTARTS_MAX
                 || (is_full && rows.hashes.is_some())
                 || planted(Bug::RowSetsNotLocked)
             {
                 self.transaction.dependencies.lacks_locks = true;
             } else {
-                sets.statement.has_asked = true;
-                sets.statement.wanted.push_back((rows.name(mode), mode));
+                self.statement.sets.has_asked = true;
+                self.statement.sets.wanted.push_back((rows.name(mode), mode));
                 taken.push((rows.keys, mode));
             }
         }
+        let needs_leader = |(name, mode): &(Bytes, RowLock)| {
+            self.table.needs_leader(self.owner, name, strength(*mode).into())
+        };
+        let is_given_by_leader = self.statement.sets.wanted.iter().any(needs_leader);
         self.take_wanted_sets()?;
+        if is_given_by_leader && self.has_effects() {
+            self.catch_up()?;
+        }
         taken.into_iter().try_for_each(|(keys, mode)| match keys {
             Some(keys) => {
-                self.remote().inspect(|rows| rows.prefetch_keys(keys.iter().cloned()));
+                self.transaction.remote().inspect(|rows| rows.prefetch_keys(keys.iter().cloned()));
                 keys.iter().try_for_each(|key| self.refuse_changed(key, mode))
             }
             None => self.begin_after_sets(),
@@ -337,22 +364,21 @@ impl Context {
     }
 
     fn has_table_alone(&self, storage: u32) -> bool {
-        let mut tables = self.known_catalog.relations.values();
+        let mut tables = self.catalog.relations.values();
         tables.find(|table| table.has_rows() && table.storage == storage).is_some_and(|table| {
-            self.transaction.table_locks.created.contains(&table.oid)
+            self.locks.tables.created.contains(&table.oid)
                 || self.holds_table(table.oid, TableMode::Exclusive)
         })
     }
 
     /// For a row of a set that this node has just given.
     fn refuse_changed(&mut self, row: &Bytes, mode: RowLock) -> Result<()> {
-        let matters =
-            mode != RowLock::KeyShare || self.transaction.isolation == Isolation::ReadCommitted;
+        let matters = mode != RowLock::KeyShare || self.is_read_committed();
         if matters && self.has_write_conflict(row)? {
             return Err(self.write_conflict(row));
         }
-        self.shared_locks.staleness.lacks_children |= mode == RowLock::Update
-            && self.locks.is_referred_after(&LockName::KeysOf(row).key(), self.seen());
+        self.statement.staleness.lacks_children |=
+            mode == RowLock::Update && self.has_later_holder(&LockName::KeysOf(row).key());
         // Gathered rows may have been searched for before their lock.
         self.look_for_children();
         Ok(())
@@ -361,7 +387,7 @@ impl Context {
     /// Takes the sets that an earlier run has waited for. It comes before rows are looked for, so
     /// that a wait does not repeat the search.
     pub(crate) fn resume_row_sets(&mut self) -> Result<()> {
-        if self.transaction.row_sets.statement.wanted.is_empty() {
+        if self.statement.sets.wanted.is_empty() {
             return Ok(());
         }
         self.take_wanted_sets()?;
@@ -373,36 +399,22 @@ impl Context {
     }
 
     fn take_wanted_sets(&mut self) -> Result<()> {
-        while let Some((name, mode)) = self.transaction.row_sets.statement.wanted.front().cloned() {
+        while let Some((name, mode)) = self.statement.sets.wanted.front().cloned() {
             let taken = self.lock_here(&name, strength(mode), true);
-            let sets = &mut self.transaction.row_sets;
             if matches!(taken, Err(Fail::Error(_))) {
-                sets.statement.wanted.clear();
+                self.statement.sets.wanted.clear();
             }
             taken?;
-            sets.statement.wanted.pop_front();
-            sets.add(name, mode);
+            self.statement.sets.wanted.pop_front();
+            self.row_sets.add(name, mode);
         }
         Ok(())
     }
 
     /// The run has ended for a lock or a newer snapshot. Waits for the same lock count once.
-    pub(in crate::context) fn count_set_restart(&mut self) {
-        let (sets, locks) = (&mut self.transaction.row_sets.statement, self.transaction.held.len());
+    pub(super) fn count_set_restart(&mut self) {
+        let (sets, locks) = (&mut self.locks.statement.sets, self.locks.held.len());
         let is_further = std::mem::replace(&mut sets.locks_at_restart, locks) != locks;
         sets.restarts += u32::from(is_further && sets.has_asked);
-    }
-
-    /// Must follow whatever frees locks.
-    pub(in crate::context) fn forget_freed_sets(&mut self, freed: &[Bytes]) {
-        let (sets, held) = (&mut self.transaction.row_sets, &self.transaction.held);
-        let is_set = |key: &Bytes| matches!(LockName::of(key), LockName::Rows(_));
-        if sets.names.is_empty() || !freed.iter().any(is_set) {
-            return;
-        }
-        (sets.listed, sets.ranges) = Default::default();
-        let kept = std::mem::take(&mut sets.names).into_iter();
-        kept.filter(|(name, _)| held.contains_key(name))
-            .for_each(|(name, mode)| sets.add(name, mode));
     }
 }

@@ -1,0 +1,211 @@
+//! Held locks: those that end with the transaction, or with a savepoint or a failed block.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use sql_rows::Timestamp;
+use sql_transactions::is_advisory;
+
+use super::LockManager;
+use crate::locks::Strength;
+
+#[derive(Default)]
+pub(super) struct HeldLocks {
+    by_name: BTreeMap<Bytes, Held>,
+    /// How many savepoints and blocks with exception handlers are open.
+    depth: usize,
+    /// Locks that were taken within these, the innermost last. Some are free again.
+    nested: Vec<(usize, Bytes)>,
+    /// Those that the functions of the client's statement have taken, in their order.
+    of_functions: Vec<Bytes>,
+    /// The number of the client's statement. Those of its functions have greater ones.
+    outermost: u64,
+}
+
+struct Held {
+    /// The depth at which it was taken.
+    depth: usize,
+    /// The statement that took it; 0 if it stays whatever that one does.
+    statement: u64,
+    /// As the table of this node has it. `None` if only the leader has it.
+    strength: Option<Strength>,
+    /// For the lock of a new unique value: when no row had it.
+    free_at: Option<Timestamp>,
+}
+
+impl HeldLocks {
+    pub(super) fn len(&self) -> usize {
+        self.by_name.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_name.is_empty()
+    }
+
+    pub(super) fn contains(&self, key: &Bytes) -> bool {
+        self.by_name.contains_key(key)
+    }
+
+    pub(super) fn begin_statement(&mut self, number: u64) {
+        (self.outermost, self.of_functions) = (number, Vec::new());
+    }
+
+    /// No row had the unique value of this lock at that time.
+    pub(super) fn note_free(&mut self, key: &Bytes, at: Timestamp) {
+        self.by_name.get_mut(key).into_iter().for_each(|held| held.free_at = Some(at));
+    }
+
+    /// Those that were taken at this depth or a greater one.
+    fn take_nested(&mut self, depth: usize) -> Vec<Bytes> {
+        let outer = self.nested.partition_point(|(own, _)| *own < depth);
+        self.nested.drain(outer..).map(|(_, key)| key).collect()
+    }
+
+    fn remove_nested(&mut self, depth: usize) -> Vec<Bytes> {
+        let mut keys = self.take_nested(depth);
+        keys.retain(|key| {
+            self.by_name.get(key).is_some_and(|held| held.depth >= depth)
+                && self.by_name.remove(key).is_some()
+        });
+        keys
+    }
+}
+
+impl LockManager {
+    /// The session has this lock until its transaction ends.
+    pub(crate) fn hold(&mut self, key: &Bytes) {
+        self.hold_with(key, None);
+    }
+
+    /// Returns whether the transaction has not had the lock so strongly before.
+    pub(super) fn hold_with(&mut self, key: &Bytes, strength: Option<Strength>) -> bool {
+        self.statement.claims.note_used(key);
+        let HeldLocks { by_name, depth, nested, of_functions, outermost } = &mut self.held;
+        let (depth, statement) = (*depth, self.statement.number);
+        let held = by_name.entry(key.clone()).or_insert_with(|| {
+            nested.extend((depth > 0).then(|| (depth, key.clone())));
+            of_functions.extend((statement > *outermost).then(|| key.clone()));
+            Held { depth, statement, strength: None, free_at: None }
+        });
+        let is_stronger = held.strength < strength;
+        held.strength = held.strength.max(strength);
+        is_stronger
+    }
+
+    /// As [`Self::hold`], also past ROLLBACK TO.
+    pub(super) fn hold_to_the_end(&mut self, key: Bytes) {
+        let held = Held { depth: 0, statement: 0, strength: None, free_at: None };
+        self.held.by_name.insert(key, held);
+    }
+
+    /// Whether the transaction has this lock of a row, at least as strongly.
+    pub(super) fn holds(&self, key: &Bytes, strength: Strength) -> bool {
+        self.held.by_name.get(key).is_some_and(|held| held.strength >= Some(strength))
+    }
+
+    pub(in crate::context) fn holds_any(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// The names of advisory locks come first.
+    pub(in crate::context) fn holds_advisory(&self) -> bool {
+        self.held.by_name.keys().next().is_some_and(|key| is_advisory(key))
+    }
+
+    /// `None` without this lock. Otherwise when no row had its unique value, if that was new.
+    pub(in crate::context) fn free_at(&self, key: &Bytes) -> Option<Option<Timestamp>> {
+        self.held.by_name.get(key).map(|held| held.free_at)
+    }
+
+    /// Must come before a committed transaction frees its locks.
+    pub(crate) fn note_commit(&self, at: Timestamp) {
+        let at_leader =
+            |key| if self.has_claimed_alone(key) { Strength::Exclusive } else { Strength::Shared };
+        let held = self.held.by_name.iter();
+        let mut locks =
+            held.map(|(key, held)| (key, held.strength.unwrap_or_else(|| at_leader(key))));
+        self.table.note_commit(&mut locks, at);
+    }
+
+    /// Frees some of the locks that the running statement has taken. It may ask for them again.
+    pub(super) fn free_new_locks(&mut self, is_meant: impl Fn(&Bytes) -> bool) {
+        let statement = self.statement.number;
+        let is_new = |key: &Bytes, held: &mut Held| held.statement == statement && is_meant(key);
+        let new: Vec<Bytes> = self.held.by_name.extract_if(.., is_new).map(|it| it.0).collect();
+        if !new.is_empty() {
+            self.unlock(&new);
+        }
+    }
+
+    pub(in crate::context) fn function_lock_count(&self) -> usize {
+        self.held.of_functions.len()
+    }
+
+    /// The running statement is undone, and its functions will run again. Frees what they have
+    /// locked since that count. The statement keeps its own locks, so its next run gets further.
+    pub(in crate::context) fn free_function_locks(&mut self, count: usize) {
+        let HeldLocks { by_name, of_functions, .. } = &mut self.held;
+        let is_inner = |held: &Held| held.statement > self.statement.number;
+        let is_free = |key: &mut Bytes| {
+            by_name.get(key).is_some_and(is_inner) && by_name.remove(key).is_some()
+        };
+        let free: Vec<Bytes> = of_functions.extract_if(count.., is_free).collect();
+        if !free.is_empty() {
+            self.free_unless_of_session(free);
+        }
+    }
+
+    pub(crate) fn depth(&self) -> usize {
+        self.held.depth
+    }
+
+    /// So many savepoints and blocks with handlers are open now.
+    pub(crate) fn set_depth(&mut self, depth: usize) {
+        self.held.depth = depth;
+        for key in self.held.take_nested(depth + 1) {
+            let Some(held) = self.held.by_name.get_mut(&key) else { continue };
+            held.depth = depth.min(held.depth);
+            self.held.nested.extend((depth > 0).then_some((depth, key)));
+        }
+    }
+
+    /// A block with handlers has failed, which began at this depth. Frees what it has locked.
+    pub(crate) fn free_above(&mut self, depth: usize) {
+        let free = self.held.remove_nested(depth + 1);
+        self.held.depth = depth;
+        self.free_unless_of_session(free);
+    }
+
+    /// Frees what the transaction has locked since it had so many savepoints.
+    pub(crate) fn free_from(&mut self, depth: usize) {
+        let mut free = match depth {
+            0 => {
+                self.tables.end_grants();
+                self.held.nested.clear();
+                std::mem::take(&mut self.held.by_name).into_keys().collect()
+            }
+            _ => self.held.remove_nested(depth),
+        };
+        if let Some(unused) = self.statement.claims.take_unused() {
+            free.extend(unused.into_iter().filter(|key| !self.held.contains(key)));
+            free.sort_unstable();
+            free.dedup();
+        }
+        self.held.depth = self.held.depth.min(depth);
+        self.free_unless_of_session(free);
+    }
+
+    fn free_unless_of_session(&mut self, mut keys: Vec<Bytes>) {
+        keys.retain(|key| !self.advisory.has(key));
+        if !keys.is_empty() || std::mem::take(&mut self.has_waited) {
+            self.unlock(&keys);
+        }
+    }
+
+    /// Gives locks back, and the session's place in line for another one.
+    pub(super) fn unlock(&mut self, keys: &[Bytes]) {
+        self.table.unlock(self.owner, keys);
+        self.forget_freed_sets(keys);
+        self.forget_claims(keys);
+    }
+}
