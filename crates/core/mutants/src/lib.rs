@@ -379,6 +379,10 @@ pub enum Bug {
     FetchedRowOutlivesView,
     /// The read index in a grant of locks is taken before the locks are granted.
     IndexBeforeGrant,
+    /// A transaction frees its locks before it is replayed.
+    ReplayFreesLocks,
+    /// A replay commits although it writes other rows, or others have changed those that it locked.
+    ReplayUnchecked,
 }
 
 impl Bug {
@@ -397,8 +401,13 @@ impl Bug {
     pub const OF_CHAOS: [Bug; 1] = [Bug::PipelineAnsweredEarly];
 
     /// Those that scripted tests of tables catch. Random seeds rarely meet them.
-    pub const OF_SCRIPTS: [Bug; 3] =
-        [Bug::AbortForgotten, Bug::ClockBeforeBarrier, Bug::LateOpenUsesOldRoutes];
+    pub const OF_SCRIPTS: [Bug; 5] = [
+        Bug::AbortForgotten,
+        Bug::ClockBeforeBarrier,
+        Bug::LateOpenUsesOldRoutes,
+        Bug::ReplayFreesLocks,
+        Bug::ReplayUnchecked,
+    ];
 
     /// Those that a simulation catches.
     pub const ALL: [Bug; 129] = [

@@ -97,6 +97,7 @@ impl Isolation {
 }
 
 /// See [`Context::random_mark`].
+#[derive(Clone, Default)]
 pub(crate) struct RandomMark {
     state: u64,
     secrets: SecretMark,
@@ -152,6 +153,7 @@ pub(crate) struct Context {
     tuple_ids: TupleIds,
     random_state: u64,
     first_random_state: u64,
+    replay: dependencies::ReplayGuard,
     pub(crate) secrets: SecretNumbers,
     pub(crate) outside: Arc<dyn Outside>,
     pub(crate) notifications: Notifications,
@@ -206,6 +208,7 @@ impl Context {
             tuple_ids: TupleIds::default(),
             random_state: 0,
             first_random_state: 0,
+            replay: Default::default(),
             secrets: SecretNumbers::new(login.random_key),
             outside: Arc::new(Nothing),
             notifications: Notifications::default(),

@@ -315,7 +315,8 @@ impl Session {
 
     /// The transaction has run again, or the client gets an error after all.
     pub fn end_retry(&mut self, is_same: bool) {
-        if !is_same {
+        self.context.end_replay();
+        if !is_same && self.context.locks.is_retrying() {
             self.context.statements.restore_unnamed();
         }
         self.context.locks.end_retry(is_same);
@@ -653,6 +654,7 @@ fn missing(code: crate::SqlState, what: &str, name: &str) -> Fail {
 impl Drop for Session {
     fn drop(&mut self) {
         self.context.end_transaction();
+        self.context.end_replay();
         self.context.locks.end_retry(false);
         self.context.locks.free_session_locks();
         self.context.tally.counts.rollbacks += u64::from(self.block.is_some());

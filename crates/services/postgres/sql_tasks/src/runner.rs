@@ -183,7 +183,7 @@ impl SessionRunner {
             let retried = Box::pin(self.run(client, session, request.clone(), now));
             Answered { session, result } = retried.await?;
         }
-        if retries > 0 {
+        if retries > 0 || result.is_err() {
             session.end_retry(result.is_ok());
             session.take_answered();
         }
@@ -255,6 +255,9 @@ impl SessionRunner {
             return Ok((session, false));
         };
         self.is_retrying = true;
+        if self.commits.take_deadlock() {
+            session.free_kept_locks();
+        }
         session.prepare_retry();
         let mut is_same = true;
         for Asked { request, now, answer } in asked {

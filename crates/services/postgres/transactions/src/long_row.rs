@@ -50,6 +50,12 @@ impl Pieces {
         rest.is_empty().then_some(Pieces { storage, name: *name, count, bytes })
     }
 
+    /// Whether a piece lies at this key.
+    #[must_use]
+    pub fn is_key(key: &[u8]) -> bool {
+        key.get(STORAGE_BYTES..).is_some_and(|rest| rest.starts_with(&BEHIND_ROWS))
+    }
+
     /// Cuts a row. Returns the pieces with their content, and what to store in the row's place.
     pub(crate) fn cut(
         storage: [u8; STORAGE_BYTES],

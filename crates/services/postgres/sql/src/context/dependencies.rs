@@ -6,9 +6,11 @@
 //! - FOR UPDATE depends on getting no new rows that refer to its row, from the lock on. That
 //!   matters only to a transaction that goes on to search the referring table.
 //! - At READ COMMITTED, a commit that is refused over unlocked rows is sent again (`recheck`).
+//! - Otherwise the host runs the transaction again, which must not change its effect (`replay`).
 
 mod duplicates;
 mod recheck;
+mod replay;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,6 +20,8 @@ use sql_transactions::{ReadMark, RowSnapshot, Transaction};
 
 use self::duplicates::NewKeys;
 use self::recheck::{KeptCommit, Recheck};
+pub(super) use self::replay::ReplayGuard;
+use self::replay::SentCommit;
 use super::{Context, Isolation, TableUse};
 use crate::catalog::{Relation, Routine, descriptor_key};
 use crate::execute::Children;
@@ -41,6 +45,8 @@ pub(super) struct CommitDependencies {
     /// The same for the functions that it has called.
     routines: Vec<Arc<Routine>>,
     kept: Option<Box<KeptCommit>>,
+    /// The commit of a transaction block, unless it is kept.
+    sent: SentCommit,
     /// It depends on rows that it has not locked, and cannot check them again.
     pub(super) lacks_locks: bool,
     /// The reads that are being made will be taken out again, so a spill has to wait.
@@ -202,8 +208,8 @@ impl Context {
         }
     }
 
-    /// The commit was refused. A replay would come after the transactions that wait for its locks,
-    /// so it is left to faults, schema changes and the stricter levels.
+    /// The commit was refused. A replay cannot tell whether an advisory lock was lost, or whether
+    /// others have changed rows that it has written without locks.
     pub(crate) fn limit_replay(&mut self, is_explicit: bool) {
         let state = &self.transaction;
         let has_advisory = self.locks.holds_advisory();

@@ -8,7 +8,8 @@
 //!
 //! - A statement that ends well has each lock that it has assumed, deferred or gathered.
 //! - If a conflicting holder may have committed after the newest snapshot, that is marked outdated.
-//! - A transaction has freed its locks when it ends. Only advisory locks of the session stay.
+//! - A transaction has freed its locks when it ends, unless it will be replayed. Advisory locks
+//!   of the session stay.
 
 mod advisory;
 mod assumed;

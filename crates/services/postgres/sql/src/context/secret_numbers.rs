@@ -1,8 +1,8 @@
 //! Secure random numbers for UUIDs and salts: SHA-256 of the session's secret key and a counter.
 //! `setseed` does not affect them.
 //!
-//! Invariant: a counter is used again only by a query or statement that begins again. For that,
-//! each query has a sequence of its own. Not here: `random()`.
+//! Invariant: a counter is used again only by a query, statement or transaction that begins again.
+//! For that, each query has a sequence of its own. Not here: `random()`.
 
 use sha2::{Digest, Sha256};
 
@@ -30,6 +30,7 @@ pub(crate) struct SecretNumbers {
     pub(crate) place: SecretPlace,
 }
 
+#[derive(Clone, Default)]
 pub(super) struct SecretMark {
     last_sequence: u64,
     last_tick: u64,
@@ -57,6 +58,12 @@ impl SecretNumbers {
     pub(super) fn go_back_to(&mut self, mark: &SecretMark) {
         (self.last_sequence, self.place) = (mark.last_sequence.max(self.last_kept), mark.place);
         self.last_tick = mark.last_tick;
+    }
+
+    /// No number up to this mark comes again.
+    pub(super) fn skip_past(&mut self, mark: &SecretMark) {
+        self.last_sequence = self.last_sequence.max(mark.last_sequence);
+        self.last_tick = self.last_tick.max(mark.last_tick);
     }
 
     /// The last query stays open, even if the statement that has opened it is undone.

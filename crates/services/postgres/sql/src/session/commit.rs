@@ -35,6 +35,17 @@ impl Session {
         &self.context.transaction.account_changes
     }
 
+    /// Tells whether the client has got answers within the transaction, and the host would replay
+    /// it after a conflict. The session then keeps its locks until [`Session::end_retry`].
+    pub fn expect_replay(&mut self, is_expected: bool) {
+        self.context.expect_replay(is_expected);
+    }
+
+    /// Frees the locks that were kept for a replay, because their waiters keep it from committing.
+    pub fn free_kept_locks(&mut self) {
+        self.context.locks.free_kept_locks();
+    }
+
     /// Sends the transaction. Returns early until its outcome is known.
     pub(super) fn commit(&mut self) -> Result<End> {
         if self.context.has_kept_commit() {
@@ -99,6 +110,7 @@ impl Session {
                 self.context.end_attempts(true);
             }
             self.context.close_pack();
+            self.context.check_locks_of_replay()?;
             self.context.locker().check_guard()?;
             self.context.prepare_listens()?;
             self.context.locker().commit_table_locks()?;
@@ -107,20 +119,28 @@ impl Session {
                 if let Some(commit) = self.take_commit(bulk.is_some()) {
                     self.context.keep_commit(bulk, commit, frees_space);
                 }
-                return Ok(None);
+                return self.context.check_writes_of_replay().map(|()| None);
             }
             self.context.commit_dependencies();
             let bulk = self.context.take_bulk();
             // From here on, nothing may take the transaction back to a savepoint.
             self.committing = self.context.is_sealed();
             if let Some(bulk) = bulk {
+                if self.is_in_explicit_block() {
+                    self.context.note_sent_bulk(&bulk);
+                }
                 self.context.temp_space.progress.begin(Some(Phase::Staging));
                 return Err(Need::Stage(Box::new(bulk)).into());
             }
         }
         crate::ddl::register_copy(&mut self.context)?;
         self.context.commit_catalog()?;
-        Ok(self.take_commit(self.context.transaction.is_staged))
+        let commit = self.take_commit(self.context.transaction.is_staged);
+        if self.is_in_explicit_block() {
+            self.context.note_sent_commit(commit.as_ref());
+            self.context.check_writes_of_replay()?;
+        }
+        Ok(commit)
     }
 
     fn is_in_explicit_block(&self) -> bool {
@@ -156,12 +176,16 @@ impl Session {
         match self.outcome.take().unwrap_or(Outcome::Unknown) {
             Outcome::Committed(at) => {
                 self.context.locks.note_commit(at);
+                self.context.end_replay();
                 self.context.keep_catalog();
                 self.end_block();
                 Ok(End::Committed)
             }
             other => {
                 self.context.limit_replay(self.is_in_explicit_block());
+                if other == Outcome::Conflict && self.is_in_explicit_block() {
+                    self.context.keep_for_replay();
+                }
                 self.outcome = Some(other.clone());
                 self.roll_back();
                 match other {

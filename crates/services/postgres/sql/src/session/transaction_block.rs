@@ -68,6 +68,7 @@ impl Session {
             self.placeholders_before = context.placeholders.clone();
             context.sequences.begin_transaction();
             context.locks.begin_transaction();
+            context.mark_random_numbers();
             context.transaction.isolation = context.settings.default_isolation;
             context.transaction.read_only = context.settings.default_read_only;
             Block {

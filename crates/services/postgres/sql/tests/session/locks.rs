@@ -4,6 +4,7 @@ mod advisory_locks;
 mod guesses;
 mod open_changes;
 mod read_committed;
+mod replays;
 mod row_locks;
 mod row_sets;
 mod schedules;

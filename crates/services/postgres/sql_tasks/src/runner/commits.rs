@@ -30,6 +30,8 @@ pub(super) struct Commits {
     autonomous_commits: Arc<Attempts>,
     /// How often the request was refused.
     refusals: u32,
+    /// It was refused because its own locks keep the holder of a table from ending.
+    is_deadlocked: bool,
     /// Locks of tables that it shares at the leader.
     shared: Vec<Bytes>,
     /// The bulk of a large transaction, until its commit.
@@ -56,9 +58,20 @@ impl Commits {
             attempts: fresh(host),
             autonomous_commits: fresh(host),
             refusals: 0,
+            is_deadlocked: false,
             shared: Vec::new(),
             staging: None,
         }
+    }
+
+    /// The transaction must free its locks, also if it is replayed.
+    pub(super) fn note_deadlock(&mut self) -> Outcome {
+        self.is_deadlocked = true;
+        Outcome::Conflict
+    }
+
+    pub(super) fn take_deadlock(&mut self) -> bool {
+        std::mem::take(&mut self.is_deadlocked)
     }
 
     pub(super) fn attempts_of(&self, sender: Sender) -> Arc<Attempts> {
@@ -197,6 +210,7 @@ impl SessionRunner {
             return outcome;
         }
         self.commits.refusals += 1;
+        session.expect_replay(self.history.whole().is_some_and(|asked| !asked.is_empty()));
         // A writer that is slower than the holders never comes as far as their reservations.
         if self.commits.refusals == REFUSALS_UNSHARED && self.commits.shared.is_empty() {
             let locks = session.used_table_locks();
@@ -254,7 +268,7 @@ impl SessionRunner {
                 Outcome::Refused(Error::new(state::DEADLOCK_DETECTED, "deadlock detected").into())
             }
             // The transaction frees its locks and is repeated, so the holder can go on.
-            Sender::Transaction => Outcome::Conflict,
+            Sender::Transaction => self.commits.note_deadlock(),
         }
     }
 
@@ -343,7 +357,7 @@ impl SessionRunner {
     pub(super) fn end_commits(&mut self) {
         self.unshare_tables();
         let commits = &mut self.commits;
-        (commits.refusals, commits.staging) = (0, None);
+        (commits.refusals, commits.is_deadlocked, commits.staging) = (0, false, None);
         if commits.attempts.have_tables() {
             commits.attempts.end_statement();
         } else if commits.attempts.are_used() {

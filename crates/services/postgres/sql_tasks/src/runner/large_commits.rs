@@ -94,7 +94,7 @@ impl SessionRunner {
         *setbacks += 1;
         if *setbacks > DEADLOCK_LOOKS {
             // The transaction frees its locks, so the others can go on.
-            return Err(Outcome::Conflict);
+            return Err(self.commits.note_deadlock());
         }
         let Blocker::Reservation(reservation) = blocker else { return Ok(()) };
         let (locks, host) = (session.used_table_locks(), self.host.clone());

@@ -13,9 +13,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use sql_rows::limits::FIXED_STORAGES;
-use sql_rows::{Commit, Intent, Read, Span, StagedKey, Timestamp, Write};
-use sql_transactions::{Bulk, Check, KeyStream, ReadMark, compact_reads};
+use sql_rows::{Commit, Intent, Read, StagedKey, Timestamp, Write};
+use sql_transactions::{Bulk, Check, ReadMark, compact_reads};
 
+use super::replay::SentCommit;
 use super::{CommitDependencies, References};
 use crate::catalog::temporary;
 use crate::catalog::{Index, Relation, Routine, descriptor_key};
@@ -45,8 +46,7 @@ pub(super) struct Recheck {
 
 /// A transaction that was sent. Its bulk and commit have only the final reads.
 pub(super) struct KeptCommit {
-    bulk: Option<Bulk>,
-    commit: Commit,
+    pub(super) sent: SentCommit,
     references: Vec<References>,
     rechecks: Vec<Recheck>,
     frees_space: bool,
@@ -55,21 +55,10 @@ pub(super) struct KeptCommit {
 }
 
 impl KeptCommit {
-    /// The staged keys, and then the other writes.
-    fn keys(&self) -> KeyStream {
-        let all = Span { start: Bytes::new(), end: Bytes::from_static(&[0xff; 5]) };
-        let staged = self.bulk.as_ref().map(|bulk| bulk.keys.clone().within(&all));
-        let rest = self.commit.writes.clone().into_iter().map(|write| {
-            let intent = write.value.map_or(Intent::Delete, Intent::Put);
-            Ok(StagedKey { key: write.key, since: None, intent })
-        });
-        Box::new(staged.into_iter().flatten().chain(rest))
-    }
-
     /// The holder of a table lock writes the descriptor with its mark. It must write the newest
     /// one, or it would undo a GRANT or REVOKE. Returns false if that write is staged.
     fn renew_held_descriptor(&mut self, key: &Bytes, stored: &[u8]) -> bool {
-        let write = self.commit.writes.iter_mut().find(|write| write.key == key);
+        let write = self.sent.commit.writes.iter_mut().find(|write| write.key == key);
         let Some(written) = write.and_then(|write| write.value.as_mut()) else { return false };
         let mark = &written[written.trim_ascii_end().len()..];
         *written = [stored.trim_ascii_end(), mark].concat().into();
@@ -77,7 +66,7 @@ impl KeptCommit {
     }
 
     fn writes_rows_of(&self, table: &Relation) -> Result<bool> {
-        for staged in self.keys() {
+        for staged in self.sent.keys() {
             let StagedKey { key, intent, .. } = staged?;
             if key.starts_with(&table.storage.to_be_bytes()) && !matches!(intent, Intent::Read) {
                 return Ok(true);
@@ -87,9 +76,9 @@ impl KeptCommit {
     }
 
     fn has_final_range(&self) -> bool {
-        let staged = self.bulk.iter().flat_map(|bulk| &bulk.ranges);
+        let staged = self.sent.bulk.iter().flat_map(|bulk| &bulk.ranges);
         let is_range = |read: &Read| !read.span.is_key() && !read.span.is_empty();
-        staged.chain(&self.commit.reads).any(is_range)
+        staged.chain(&self.sent.commit.reads).any(is_range)
     }
 
     fn resends(&self) -> u32 {
@@ -158,8 +147,7 @@ impl Context {
         references.retain(|one| one.counts && !one.children.table.is_temporary());
         let rechecks = std::mem::take(&mut dependencies.rechecks);
         let kept = KeptCommit {
-            bulk,
-            commit,
+            sent: SentCommit { bulk, commit },
             references,
             rechecks,
             frees_space,
@@ -189,7 +177,9 @@ impl Context {
     pub(crate) fn send_kept(&mut self, is_explicit: bool) -> Result<Option<Need>> {
         let Some(mut kept) = self.transaction.dependencies.kept.take() else { return Ok(None) };
         let holds = match kept.is_refused.then(|| self.recheck(&mut kept)) {
-            Some(Ok(false)) => self.refuse_duplicates(kept.keys(), is_explicit).map(|()| false),
+            Some(Ok(false)) => {
+                self.refuse_duplicates(kept.sent.keys(), is_explicit).map(|()| false)
+            }
             holds => holds.unwrap_or(Ok(true)),
         };
         if holds.is_ok() {
@@ -204,12 +194,12 @@ impl Context {
             reads.extend(reads_of(&kept.references, &kept.rechecks));
             reads.sort_unstable();
         };
-        if let Some(mut bulk) = kept.bulk.clone().filter(|_| !self.transaction.is_staged) {
+        if let Some(mut bulk) = kept.sent.bulk.clone().filter(|_| !self.transaction.is_staged) {
             add_reads(&mut bulk.ranges);
             return Ok(Some(Need::Stage(Box::new(bulk))));
         }
-        let mut commit = kept.commit.clone();
-        if kept.bulk.is_none() {
+        let mut commit = kept.sent.commit.clone();
+        if kept.sent.bulk.is_none() {
             add_reads(&mut commit.reads);
         }
         Ok(Some(Need::Commit(Box::new(commit))))
@@ -233,7 +223,7 @@ impl Context {
         }
         let Some(reads) = self.renew_descriptors(kept)? else { return Ok(false) };
         // Without a range, the cause was no change: a commit over several groups was aborted.
-        let is_same = reads == kept.commit.reads && kept.rechecks.is_empty();
+        let is_same = reads == kept.sent.commit.reads && kept.rechecks.is_empty();
         if is_same && kept.references.is_empty() && kept.has_final_range() {
             return Ok(false);
         }
@@ -246,7 +236,7 @@ impl Context {
             let Some(newer) = newer.flatten() else { return Ok(false) };
             *reads = newer;
         }
-        kept.commit.reads = reads;
+        kept.sent.commit.reads = reads;
         Ok(true)
     }
 
@@ -255,7 +245,7 @@ impl Context {
     /// holder of a table lock writes the descriptor unchanged, to refuse writers that have lost
     /// their locks.
     fn renew_descriptors(&mut self, kept: &mut KeptCommit) -> Result<Option<Vec<Read>>> {
-        let (catalog, mut reads) = (self.catalog()?, kept.commit.reads.clone());
+        let (catalog, mut reads) = (self.catalog()?, kept.sent.commit.reads.clone());
         for Read { span, since } in reads.iter_mut().filter(|read| read.span.is_key()) {
             self.charge(1)?;
             if !self.is_changed_after(&span.start, *since)? {
@@ -329,7 +319,7 @@ impl Context {
 
     /// Lets the checks see the kept writes. Returns false if others have changed a staged key.
     fn write_again(&mut self, kept: &KeptCommit) -> Result<bool> {
-        for staged in kept.keys() {
+        for staged in kept.sent.keys() {
             let StagedKey { key, since, intent } = staged?;
             self.charge(1)?;
             if let Some(since) = since

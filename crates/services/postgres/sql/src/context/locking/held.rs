@@ -1,6 +1,6 @@
 //! Held locks: those that end with the transaction, or with a savepoint or a failed block.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use sql_rows::Timestamp;
@@ -20,6 +20,8 @@ pub(super) struct HeldLocks {
     of_functions: Vec<Bytes>,
     /// The number of the client's statement. Those of its functions have greater ones.
     outermost: u64,
+    /// Those of a transaction that is replayed. They stay until the replay ends.
+    kept: BTreeSet<Bytes>,
 }
 
 struct Held {
@@ -80,7 +82,7 @@ impl LockManager {
     /// Returns whether the transaction has not had the lock so strongly before.
     pub(super) fn hold_with(&mut self, key: &Bytes, strength: Option<Strength>) -> bool {
         self.statement.claims.note_used(key);
-        let HeldLocks { by_name, depth, nested, of_functions, outermost } = &mut self.held;
+        let HeldLocks { by_name, depth, nested, of_functions, outermost, .. } = &mut self.held;
         let (depth, statement) = (*depth, self.statement.number);
         let held = by_name.entry(key.clone()).or_insert_with(|| {
             nested.extend((depth > 0).then(|| (depth, key.clone())));
@@ -101,6 +103,10 @@ impl LockManager {
     /// Whether the transaction has this lock of a row, at least as strongly.
     pub(super) fn holds(&self, key: &Bytes, strength: Strength) -> bool {
         self.held.by_name.get(key).is_some_and(|held| held.strength >= Some(strength))
+    }
+
+    pub(in crate::context) fn is_held(&self, key: &Bytes) -> bool {
+        self.held.contains(key)
     }
 
     pub(in crate::context) fn holds_any(&self) -> bool {
@@ -204,8 +210,26 @@ impl LockManager {
 
     /// Gives locks back, and the session's place in line for another one.
     pub(super) fn unlock(&mut self, keys: &[Bytes]) {
-        self.table.unlock(self.owner, keys);
+        if self.held.kept.is_empty() {
+            self.table.unlock(self.owner, keys);
+        } else {
+            let free = keys.iter().filter(|key| !self.held.kept.contains(*key));
+            self.table.unlock(self.owner, &free.cloned().collect::<Vec<_>>());
+        }
+        // A replay asks again for those that are kept, since they may have been lost.
         self.forget_freed_sets(keys);
         self.forget_claims(keys);
+    }
+
+    /// The transaction will be replayed. Those who wait for its locks go on waiting.
+    pub(in crate::context) fn keep_locks(&mut self) {
+        self.held.kept.extend(self.held.by_name.keys().cloned());
+    }
+
+    /// Frees what [`Self::keep_locks`] has kept, unless the running transaction has taken it too.
+    pub(crate) fn free_kept_locks(&mut self) {
+        let mut kept = std::mem::take(&mut self.held.kept);
+        kept.retain(|key| !self.held.contains(key));
+        self.free_unless_of_session(kept.into_iter().collect());
     }
 }
