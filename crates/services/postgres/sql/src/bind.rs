@@ -54,7 +54,7 @@ use crate::context::Context;
 use crate::execute::evaluate::evaluate as evaluate_expr;
 use crate::names;
 use crate::outcome::{Result, refuse};
-use crate::plan::{AggregateCall, Expr, Plan, PlanKind, WindowCall};
+use crate::plan::{AggregateCall, Expr, Plan, PlanKind, SystemColumns, WindowCall};
 use crate::planner::KeptPlan;
 use crate::session::prepared::{Command, Prepared};
 
@@ -120,10 +120,10 @@ pub(crate) struct Binder<'a> {
     next_result: usize,
     uses_catalog: bool,
     has_effects: bool,
-    /// Tables return the keys of their rows, as `ctid`.
-    reads_keys: bool,
-    /// The statement names `ctid`, and its tables do not return it.
-    wants_keys: bool,
+    /// What all tables return, for `ctid` and `xmin`.
+    system_columns: SystemColumns,
+    /// What they would have to return for the names that the statement has used so far.
+    wanted_system_columns: SystemColumns,
     /// Steps of the set operations around the query at hand.
     combined: usize,
     views: usize,
@@ -177,16 +177,8 @@ pub(crate) fn plan_within(
     Ok(Plan { resolved, ..plan? })
 }
 
-fn plan_by(mut binder: Binder<'_>, command: &Command) -> Result<Plan> {
-    let (parameters, variables) = (binder.parameters.clone(), binder.variables.clone());
-    let next_result = binder.next_result;
-    let mut bound = binder.command(command);
-    if bound.is_err() && binder.wants_keys {
-        let again = Binder::new(binder.context, parameters);
-        binder = Binder { variables, next_result, reads_keys: true, ..again };
-        bound = binder.command(command);
-    }
-    let (kind, columns) = bound?;
+fn plan_by(binder: Binder<'_>, command: &Command) -> Result<Plan> {
+    let (mut binder, (kind, columns)) = binder.with_system_columns(|it| it.command(command))?;
     if let Some(position) = binder.parameters.iter().position(|kind| kind.oid == oid::UNKNOWN) {
         // PostgreSQL takes a text where nothing tells the type, unless it was never named.
         let _ = position;
@@ -199,16 +191,10 @@ fn plan_by(mut binder: Binder<'_>, command: &Command) -> Result<Plan> {
     Ok(Plan { parameters, columns, uses_catalog, resolved, calls_programs, kind, kept })
 }
 
-/// Binds the query of a COPY or of `create table as`, which may name `ctid`.
+/// Binds the query of a COPY or of `create table as`, which may name `ctid` and `xmin`.
 pub(crate) fn query_with_keys(context: &mut Context, query: &ast::Query) -> Result<query::Bound> {
     let parameters = context.statement.run.parameter_types();
-    let mut binder = Binder::new(context, parameters.clone());
-    match binder.settled_query(query) {
-        Err(_) if binder.wants_keys => {
-            Binder { reads_keys: true, ..Binder::new(context, parameters) }.settled_query(query)
-        }
-        bound => bound,
-    }
+    Ok(Binder::new(context, parameters).with_system_columns(|it| it.settled_query(query))?.1)
 }
 
 /// Binds an expression of a program that needs no query.
@@ -301,8 +287,8 @@ impl<'a> Binder<'a> {
             next_result: 0,
             uses_catalog: false,
             has_effects: false,
-            reads_keys: false,
-            wants_keys: false,
+            system_columns: SystemColumns::Omitted,
+            wanted_system_columns: SystemColumns::Omitted,
             combined: 0,
             views: 0,
             opened_snapshots: 0,

@@ -29,7 +29,9 @@ pub(crate) use node::{
     WindowCall, WindowFunction,
 };
 pub(crate) use row_checks::{RowCheck, RowChecks};
-pub(crate) use scan::{Access, ElementSearch, Guard, KeyBound, KeyPart, KeyRange, Pattern, Scan};
+pub(crate) use scan::{
+    Access, ElementSearch, Guard, KeyBound, KeyPart, KeyRange, Pattern, Scan, SystemColumns,
+};
 
 use crate::catalog::Relation;
 use crate::planner::KeptPlan;
@@ -185,8 +187,10 @@ pub(crate) struct Insert {
     pub(crate) source: Arc<Node>,
     pub(crate) conflict: Option<OnConflict>,
     pub(crate) checks: RowChecks,
-    /// Over the new row.
+    /// Over the new row, and its `xmax`.
     pub(crate) returning: Vec<Expr>,
+    /// The table's `xmin` follows the other columns of RETURNING and of DO UPDATE.
+    pub(crate) with_xmin: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -216,6 +220,8 @@ pub(crate) struct Update {
     pub(crate) has_where: bool,
     /// Over the new row, its key, and what FROM adds.
     pub(crate) returning: Vec<Expr>,
+    /// RETURNING reads the new row's `xmin`, which follows the key.
+    pub(crate) returns_xmin: bool,
 }
 
 /// `source` returns the row, its key, and what USING adds.

@@ -16,6 +16,7 @@ mod new_entries;
 mod partitions;
 mod prefetch;
 mod queue;
+mod row_versions;
 mod stored_rows;
 mod triggers;
 mod updates;
@@ -37,6 +38,10 @@ pub(crate) use key_checks::Comparison;
 pub(crate) use keys::witness_key;
 pub(crate) use prefetch::{Window, prefetch_rows};
 pub(crate) use queue::{Queue, Queued};
+pub(crate) use row_versions::{
+    FIRST_XID, checksum, columns_by_name, keep_checksums, kept_version, next_version, stored_xmin,
+    written_xmin,
+};
 pub(crate) use triggers::fire_for_truncate;
 pub(crate) use updates::{Change, in_turn};
 
@@ -336,12 +341,18 @@ impl TableWriter {
     ) -> Result<Option<Row>> {
         let Some(row) = self.prepared(row, context)? else { return Ok(None) };
         check_policies(checks, &row, context)?;
-        self.insert_prepared(row, context).map(Some)
+        self.insert_prepared(row, None, context).map(Some)
     }
 
-    pub(crate) fn insert_prepared(&self, row: Row, context: &mut Context) -> Result<Row> {
+    /// A row that comes from another partition brings its `version`.
+    pub(crate) fn insert_prepared(
+        &self,
+        row: Row,
+        version: Option<u32>,
+        context: &mut Context,
+    ) -> Result<Row> {
         if let Some(parts) = &self.parts {
-            let row = parts.insert_prepared(row, context)?;
+            let row = parts.insert_prepared(row, version, context)?;
             self.capture(TriggerEvent::Insert, None, Some(&row), context)?;
             return Ok(row);
         }
@@ -353,7 +364,7 @@ impl TableWriter {
         self.write_entries(&key, &row, context)?;
         self.queue_key_checks(&key, &row, None, context)?;
         self.write_witness(&key, context)?;
-        self.put_row(key.clone(), &row, context)?;
+        self.put_row(key.clone(), &row, version, context)?;
         capture::record(context, &self.table, &key, RowChange::Create(&row))?;
         context.tally.of(self.table.oid).inserted += 1;
         context.note_written(&key)?;
@@ -450,6 +461,7 @@ impl TableWriter {
         &self,
         old_key: &Bytes,
         row: &[Datum],
+        version: Option<u32>,
         entries: &mut RowSorter,
         context: &mut Context,
     ) -> Result<()> {
@@ -460,6 +472,6 @@ impl TableWriter {
         };
         self.collect_entries(None, &key, row, entries, context)?;
         self.write_witness(&key, context)?;
-        self.put_row(key, row, context)
+        self.put_row(key, row, version, context)
     }
 }

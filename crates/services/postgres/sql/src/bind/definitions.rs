@@ -258,9 +258,8 @@ impl<'a> Definition<'a> {
 
     fn bind(context: &mut Context, site: Site<'a>, tree: Tree) -> Result<Self> {
         let bind = |context: &mut Context| -> Result<Notes> {
-            let mut binder = Binder::of_kept(context);
-            binder.definition(site, &tree)?;
-            Ok(binder.notes)
+            let binder = Binder::of_kept(context);
+            Ok(binder.with_system_columns(|binder| binder.definition(site, &tree))?.0.notes)
         };
         // Privileges on what a query reads are checked when it runs.
         let notes = match site {

@@ -20,7 +20,7 @@ use super::place::Place;
 use super::query::Bound;
 use super::row_locks::Keys;
 use super::scope::ScopeColumn;
-use super::system_columns::{ROW_KEY, system_column};
+use super::system_columns::{ROW_KEY, scanned_columns};
 use crate::catalog::{Relation, RelationKind, stored_text, system};
 use crate::names;
 use crate::outcome::{Result, refuse};
@@ -441,9 +441,9 @@ impl Binder<'_> {
 
     fn table_source(&mut self, relation: &Arc<Relation>, table: &str) -> Source {
         super::indexed::report_unused(self.context, relation);
-        let with_key = self.calls.with_keys || self.reads_keys;
-        let columns = table_columns(relation, table, with_key);
-        Source::new(Node::Scan(Scan::of(relation, with_key)), columns)
+        let system_columns = self.scanned_system_columns();
+        let columns = scanned_columns(relation, table, system_columns);
+        Source::new(Node::Scan(Scan::with(relation, system_columns)), columns)
     }
 
     /// `SELECT last_value FROM a_sequence`.
@@ -465,7 +465,7 @@ impl Binder<'_> {
     }
 }
 
-pub(super) fn table_columns(relation: &Relation, table: &str, with_key: bool) -> Vec<ScopeColumn> {
+pub(super) fn table_columns(relation: &Relation, table: &str) -> Vec<ScopeColumn> {
     let column = |(position, column): (usize, &crate::catalog::Column)| {
         let origin = (relation.oid, i16::try_from(position + 1).unwrap_or(0));
         let (table, name) = match column.dropped {
@@ -475,9 +475,7 @@ pub(super) fn table_columns(relation: &Relation, table: &str, with_key: bool) ->
         let known = ScopeColumn::new(table, name, column.data_type, origin);
         ScopeColumn { hidden: column.dropped, is_direct: true, ..known }
     };
-    let columns = relation.columns.iter().enumerate().map(column);
-    let key = || system_column(table, relation.oid, ROW_KEY, oid::TID);
-    columns.chain(with_key.then(key)).collect()
+    relation.columns.iter().enumerate().map(column).collect()
 }
 
 fn derived(bound: Bound, table: Option<String>) -> Source {

@@ -147,7 +147,7 @@ impl Binder<'_> {
         self.checks.open_policies.push(table.oid);
         let bound = self.in_stored_text(|binder| {
             binder.calls.place = Place::Other("policy expressions");
-            let columns = table_columns(table, &table.name, false);
+            let columns = table_columns(table, &table.name);
             binder.in_scope(columns, |binder| binder.condition(condition, "POLICY"))
         });
         self.checks.open_policies.pop();

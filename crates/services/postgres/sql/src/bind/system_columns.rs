@@ -1,23 +1,25 @@
 //! System columns: what every row of a table has besides the columns that its table names.
 //!
-//! `ctid` is the key that a row is stored under. Scans leave keys out, so a statement that turns
-//! out to name `ctid` is bound once more, with them (`Binder::reads_keys`).
+//! `ctid` is the key that a row is stored under, and `xmin` is its version (`write::row_versions`).
+//! Scans leave both out, so a statement that turns out to name one is bound once more, with them
+//! ([`Binder::with_system_columns`]).
 //!
-//! A row does not record the transaction that wrote it. Its `xmin` is a checksum of its values,
-//! which serves optimistic locking, and has no order.
+//! Policies, the check options of views and `excluded` are bound over a row's values alone. There
+//! `xmin` is a checksum of these.
 
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
-use sql_types::value::row_encoding::encode_row;
 
+use super::from::table_columns;
 use super::scope::ScopeColumn;
+use super::writes::target::Target;
 use super::{Binder, Typed};
-use crate::catalog::system;
+use crate::catalog::{Relation, system};
 use crate::context::Context;
 use crate::functions::{Body, Function};
 use crate::outcome::Result;
-use crate::partitions::hash_of_bytes;
-use crate::plan::{Call, Expr, Signature};
+use crate::plan::{Call, Expr, Signature, SystemColumns};
+use crate::write::{FIRST_XID, checksum, columns_by_name};
 
 /// PostgreSQL's numbers of these columns.
 pub(super) const ROW_KEY: i16 = -1;
@@ -25,21 +27,15 @@ const XMIN: i16 = -2;
 const XMAX: i16 = -4;
 pub(super) const TABLE_OID: i16 = -6;
 
-/// Lower transaction numbers have special meanings in PostgreSQL.
-const FIRST_XID: u32 = 3;
-
-static ROW_VERSION: Function =
-    Function::new("xmin", &[], oid::XID, Body::OfSession(checksum)).lenient();
+static CHECKSUM: Function =
+    Function::new("xmin", &[], oid::XID, Body::OfSession(checksum_unless_null)).lenient();
 
 /// NULL if all values are, as where an outer join has found no row.
-fn checksum(context: &mut Context, row: &[Datum], _: &Signature) -> Result<Datum> {
+fn checksum_unless_null(context: &mut Context, row: &[Datum], _: &Signature) -> Result<Datum> {
     if row.iter().all(Datum::is_null) {
         return Ok(Datum::Null);
     }
-    context.work.reserve_for(row, 1)?;
-    let encoded = encode_row(row);
-    context.charge(1 + encoded.len() / 1024)?;
-    Ok(Datum::Int(i64::from((hash_of_bytes(&encoded, 0) as u32).max(FIRST_XID))))
+    Ok(Datum::Int(checksum(row, context)?.into()))
 }
 
 /// A column that only its own name finds.
@@ -60,6 +56,23 @@ pub(super) fn system_column(
     }
 }
 
+/// The columns that a scan of a table returns.
+pub(super) fn scanned_columns(
+    relation: &Relation,
+    table: &str,
+    system_columns: SystemColumns,
+) -> Vec<ScopeColumn> {
+    let added = [(ROW_KEY, oid::TID), (XMIN, oid::XID)].into_iter().take(system_columns.count());
+    let mut columns = table_columns(relation, table);
+    columns.extend(added.map(|(number, kind)| system_column(table, relation.oid, number, kind)));
+    columns
+}
+
+/// Whether it is the system column itself, and not a subquery's copy of it.
+pub(super) fn is_xmin(column: &ScopeColumn) -> bool {
+    column.origin.1 == XMIN && column.name.is_empty() && column.table.is_some()
+}
+
 /// What INSERT adds to the rows that it returns: not 0 for those that were there.
 pub(super) fn was_there(table: &str, relation: u32) -> ScopeColumn {
     system_column(table, relation, XMAX, oid::XID)
@@ -76,18 +89,54 @@ fn number_of(name: &str) -> Option<i16> {
 }
 
 impl Binder<'_> {
+    /// Binds a whole statement or definition with this new binder, and again if its tables have to
+    /// return more system columns. Stored definitions cannot name `ctid`.
+    pub(crate) fn with_system_columns<T>(
+        mut self,
+        mut bind: impl FnMut(&mut Self) -> Result<T>,
+    ) -> Result<(Self, T)> {
+        let (parameters, variables) = (self.parameters.clone(), self.variables.clone());
+        let (next_result, is_kept) = (self.next_result, self.is_kept);
+        loop {
+            let (bound, wanted) = (bind(&mut self), self.wanted_system_columns);
+            if wanted <= self.system_columns || (is_kept && wanted == SystemColumns::Key) {
+                return Ok((self, bound?));
+            }
+            let (new, variables) =
+                (Binder::new(self.context, parameters.clone()), variables.clone());
+            self = Self { variables, next_result, is_kept, system_columns: wanted, ..new };
+        }
+    }
+
+    /// What a table in the FROM at hand returns.
+    pub(super) fn scanned_system_columns(&self) -> SystemColumns {
+        self.system_columns.max(SystemColumns::key_if(self.calls.with_keys))
+    }
+
+    /// The `xmin` of the table of an INSERT, if the statement names any.
+    pub(super) fn xmin_of_target(&self, target: &Target, alias: &str) -> Option<ScopeColumn> {
+        (self.system_columns == SystemColumns::KeyAndXmin && target.table.has_rows()).then(|| {
+            let mut column = system_column(alias, target.table.oid, XMIN, oid::XID);
+            target.access.guard(std::slice::from_mut(&mut column));
+            column
+        })
+    }
+
     /// Finds the column in the innermost query that has the table.
     pub(super) fn system_column(&mut self, table: Option<&str>, name: &str) -> Option<Typed> {
         let number = number_of(name)?;
-        if number == ROW_KEY && !self.reads_keys {
-            self.wants_keys = true;
+        if number == ROW_KEY && self.system_columns == SystemColumns::Omitted {
+            self.wanted_system_columns = self.wanted_system_columns.max(SystemColumns::Key);
             return None;
         }
         for depth in (0..self.scopes.len()).rev() {
             let columns = &self.scopes[depth].columns;
             let is_of_table =
                 |column: &&ScopeColumn| table.is_none() || column.table.as_deref() == table;
-            let is_wanted = |column: &ScopeColumn| column.origin.1 == number;
+            let is_wanted = |column: &ScopeColumn| match number {
+                XMIN => is_xmin(column),
+                _ => column.origin.1 == number,
+            };
             if let Some(place) =
                 columns.iter().position(|column| is_of_table(&column) && is_wanted(column))
             {
@@ -105,10 +154,21 @@ impl Binder<'_> {
                 self.note_constant_column(depth);
                 return Some(found);
             }
-            if number == XMIN
-                && let Some(found) = stored.and_then(|one| self.all_of(columns, one))
-            {
-                return Some(self.row_version(depth, &found));
+            if number == XMIN {
+                let catalog = &self.context.known_catalog;
+                let has_xmin = |column: &&ScopeColumn| {
+                    column.is_direct
+                        && catalog.relation(column.origin.0).is_some_and(|it| it.has_rows())
+                };
+                let direct = columns.iter().filter(is_of_table).find(has_xmin);
+                if direct.is_some() {
+                    self.wanted_system_columns = SystemColumns::KeyAndXmin;
+                }
+                // Earlier releases have stored views that take `xmin` from a subquery's `*`.
+                let one = direct.or(stored.filter(|_| self.is_kept || self.views > 0));
+                if let Some(found) = one.and_then(|one| self.all_of(columns, one)) {
+                    return Some(self.checksum_of(depth, &found));
+                }
             }
             if table.is_some() && columns.iter().any(|column| is_of_table(&column)) {
                 return None;
@@ -120,21 +180,19 @@ impl Binder<'_> {
     /// The positions of all columns of the table that has this one, in the order of their names.
     fn all_of(&self, columns: &[ScopeColumn], one: &ScopeColumn) -> Option<Vec<usize>> {
         let table = self.context.known_catalog.relation(one.origin.0).filter(|it| it.has_rows())?;
-        let mut own: Vec<_> = table.live_columns().collect();
-        own.sort_by_key(|(_, column)| &column.name);
-        let found = own.into_iter().map(|(position, _)| {
+        let found = columns_by_name(table).into_iter().map(|position| {
             let origin = (table.oid, i16::try_from(position + 1).ok()?);
             columns.iter().position(|column| column.table == one.table && column.origin == origin)
         });
         found.collect()
     }
 
-    fn row_version(&mut self, depth: usize, columns: &[usize]) -> Typed {
+    fn checksum_of(&mut self, depth: usize, columns: &[usize]) -> Typed {
         let values = columns.iter().map(|column| self.column_at(depth, *column));
         let (arguments, types) = values.map(|one| (one.expr, one.data_type)).unzip();
         let signature =
             Signature { arguments: types, result: DataType::plain(oid::XID), spreads: false };
-        let call = Call { function: &ROW_VERSION, arguments, signature };
+        let call = Call { function: &CHECKSUM, arguments, signature };
         Typed::new(Expr::Call(Box::new(call)), oid::XID)
     }
 

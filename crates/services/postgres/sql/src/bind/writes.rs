@@ -27,7 +27,7 @@ use super::place::Place;
 use super::query::is_bare;
 use super::scope::{Scope, ScopeColumn};
 use super::select::Item;
-use super::system_columns::was_there;
+use super::system_columns::{is_xmin, was_there};
 use super::{Binder, Typed, bind_over};
 use crate::access::Privileges;
 use crate::catalog::{Column, Identity, Relation, stored_text};
@@ -107,22 +107,23 @@ impl Binder<'_> {
             },
         };
         let alias = target.alias(&insert.target);
-        let columns = target.named(table_columns(&table, &alias, false), &alias);
+        let columns = target.named(table_columns(&table, &alias), &alias);
         let writer = Arc::new(self.writer(&target)?);
         let conflict = insert.on_conflict.as_ref();
-        let conflict = conflict.map(|on| self.on_conflict(&target, &columns, on)).transpose()?;
+        let xmin = self.xmin_of_target(&target, &alias);
+        let conflict = conflict.map(|on| self.on_conflict(&target, &columns, xmin.clone(), on));
+        let (conflict, with_xmin) = (conflict.transpose()?, xmin.is_some());
         let mut columns = columns;
         columns.push(was_there(&alias, table.oid));
+        columns.extend(xmin);
         let (returning, output) = self.returning(&insert.returning, columns)?;
         let source = Arc::new(source);
         let mut checks = self.check_insert(&target.access, conflict.as_ref())?;
         if conflict.as_ref().is_some_and(|conflict| conflict.update.is_some()) {
             checks.before_update.extend(self.visibility_checks(&target)?);
         }
-        Ok((
-            PlanKind::Insert(Insert { table, writer, source, conflict, checks, returning }),
-            output,
-        ))
+        let insert = Insert { table, writer, source, conflict, checks, returning, with_xmin };
+        Ok((PlanKind::Insert(insert), output))
     }
 
     /// Values for the columns that a statement does not name.
@@ -310,6 +311,7 @@ impl Binder<'_> {
         &mut self,
         target: &Target,
         columns: &[ScopeColumn],
+        xmin: Option<ScopeColumn>,
         on: &ast::OnConflict,
     ) -> Result<OnConflict> {
         let table = &target.table;
@@ -339,12 +341,13 @@ impl Binder<'_> {
             return refuse(state::WRONG_OBJECT_TYPE, message);
         }
         let mut all = columns.to_vec();
-        let excluded = target.named(table_columns(table, "excluded", false), "excluded");
+        let excluded = target.named(table_columns(table, "excluded"), "excluded");
         all.extend(excluded.into_iter().map(|column| ScopeColumn {
             // A plain name means the row that is there.
             hidden: true,
             ..column
         }));
+        all.extend(xmin);
         let (assignments, condition) = self.in_scope(all, |binder| {
             let assignments = binder.assignments(target, assignments)?;
             let condition = filter.as_ref().map(|condition| binder.row_condition(condition));
@@ -458,7 +461,10 @@ impl Binder<'_> {
             Ok((assignments, condition.transpose()?))
         })?;
         let source = source.node.filtered(condition.unwrap_or(Expr::TRUE));
+        let xmin = Some(table.columns.len() + 1).filter(|at| columns.get(*at).is_some_and(is_xmin));
         let (returning, output) = self.returning(&update.returning, columns)?;
+        let returns_xmin =
+            xmin.is_some_and(|xmin| returning.iter().any(|one| one.columns().contains(&xmin)));
         let mut writer = self.writer(&target)?;
         let has_where = update.filter.is_some();
         let checks = self.check_update(&target.access, &assignments)?;
@@ -467,7 +473,16 @@ impl Binder<'_> {
         exprs.extend(checks.conditions().chain(&returning));
         writer.leave_unread(&assigned, &exprs, &source);
         let (writer, source) = (Arc::new(writer), Arc::new(source));
-        let update = Update { table, writer, source, assignments, checks, has_where, returning };
+        let update = Update {
+            table,
+            writer,
+            source,
+            assignments,
+            checks,
+            has_where,
+            returning,
+            returns_xmin,
+        };
         Ok((PlanKind::Update(update), output))
     }
 

@@ -58,6 +58,10 @@ pub(crate) struct Relation {
     pub(crate) lacks_witnesses: bool,
     /// Dropped columns keep their places, so that positions never change.
     pub(crate) columns: Vec<Column>,
+    /// The positions that the checksum of a row without a version covers, in its order. `None` for
+    /// all columns in the order of their names. See `write::row_versions`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) checksum_columns: Option<Vec<usize>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) indexes: Vec<Index>,
     /// Some of the indexes once more, in the order of a language: see `ddl::collations::collated`.
@@ -474,6 +478,7 @@ impl Relation {
             witness: None,
             lacks_witnesses: false,
             columns: Vec::new(),
+            checksum_columns: None,
             indexes: Vec::new(),
             collated_copies: Vec::new(),
             constraints: Vec::new(),

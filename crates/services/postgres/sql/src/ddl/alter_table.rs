@@ -35,7 +35,7 @@ use crate::execute::evaluate::evaluate;
 use crate::names::{folded, qualified};
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::Expr;
-use crate::write::named_columns;
+use crate::write::{keep_checksums, named_columns};
 
 pub(super) fn run(context: &mut Context, alter: &AlterTable) -> Result<()> {
     if matches!(alter.kind, ObjectKind::Table | ObjectKind::Index)
@@ -171,6 +171,7 @@ pub(super) fn change_table(
     let mut table = Table { relation: before.clone(), work: Work::default() };
     context.change_catalog(|context, catalog| {
         change(context, catalog, &mut table)?;
+        keep_checksums(before, &mut table.relation, context)?;
         if table.work.rewrite {
             rebuild::new_storages(context, catalog, &mut table.relation)?;
         }

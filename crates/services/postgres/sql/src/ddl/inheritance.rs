@@ -234,6 +234,7 @@ pub(super) fn follow(
                 return Err(partition.securable().not_owned());
             }
             table.schedule(fill);
+            crate::write::keep_checksums(&partition, &mut table.relation, context)?;
             if table.work.rewrite {
                 rebuild::new_storages(context, catalog, &mut table.relation)?;
             }

@@ -28,7 +28,7 @@ use crate::execute::evaluate::evaluate;
 use crate::execute::{self, RowSpool, stored_row};
 use crate::outcome::{Fail, Result};
 use crate::plan::{Expr, Node};
-use crate::write::TableWriter;
+use crate::write::{TableWriter, kept_version};
 
 /// Rows that one read fetches.
 const CHUNK: usize = 200;
@@ -85,7 +85,7 @@ pub(super) fn new_storages(
     let mut old = vec![relation.storage];
     let schema = relation.schema;
     relation.storage = catalog.take_oid_in(schema);
-    relation.lacks_witnesses = false;
+    (relation.lacks_witnesses, relation.checksum_columns) = (false, None);
     if let Some(witness) = &mut relation.witness {
         old.push(std::mem::replace(witness, catalog.take_oid_in(schema)));
     }
@@ -202,7 +202,8 @@ fn change_rows(context: &mut Context, before: &Relation, work: &Work) -> Result<
         let mark = context.transaction()?.read_mark();
         let row = new_row(context, &writer, &table, &work, row)?;
         let written = match work.rewrite {
-            true => writer.load(key, &row, &mut entries, context),
+            true => kept_version(before, key, value, context)
+                .and_then(|version| writer.load(key, &row, version, &mut entries, context)),
             false if has_entries => {
                 writer.collect_entries(Some(&work.new_indexes), key, &row, &mut entries, context)
             }

@@ -32,7 +32,7 @@ use crate::context::Context;
 use crate::functions::TextOrder;
 use crate::limits::{CHUNK_BYTES, PREFETCHED_KEYS, PREFETCHED_ROWS};
 use crate::outcome::Result;
-use crate::plan::{Access, Expr, KeyPart, Node, Scan};
+use crate::plan::{Access, Expr, KeyPart, Node, Scan, SystemColumns};
 use crate::planner::{GET_COST, SEEK_COST, plan_without_probes, unless_refused};
 
 /// Rows that one read fetches. It grows, so that few rows cost little and a whole table few reads.
@@ -331,7 +331,7 @@ impl Cursor for TableScan {
                 }
             };
             self.position += 1;
-            let scan @ Scan { table, covering, with_key, .. } = scan_of(&self.node);
+            let scan @ Scan { table, covering, system_columns, .. } = scan_of(&self.node);
             let covering = covering.as_ref().filter(|_| self.seen.is_none());
             if let Some(searched) = self.searched {
                 let counts = context.tally.of(searched);
@@ -340,7 +340,12 @@ impl Cursor for TableScan {
             }
             row.truncate(table.columns.len());
             if covering.and_then(|one| one.decode(key, value, row)).is_some() {
-                row.extend(with_key.then(|| Datum::Bytes(row_key(table, value)[..].into())));
+                match system_columns {
+                    SystemColumns::Omitted => {}
+                    SystemColumns::Key => row.push(Datum::Bytes(row_key(table, value)[..].into())),
+                    // An entry covers the scan only if neither is used.
+                    SystemColumns::KeyAndXmin => row.extend([Datum::Null, Datum::Null]),
+                }
                 match meets_condition(scan, row, context)? {
                     true => return Ok(true),
                     false => continue,
@@ -452,7 +457,7 @@ pub(crate) fn visit_rows(
     };
     let condition = Expr::and(columns.iter().zip(values).enumerate().map(equal).collect());
     let all = match table.partitioning {
-        Some(_) => partition_rows(context, table, true)?,
+        Some(_) => partition_rows(context, table, SystemColumns::Key)?,
         None => {
             bind_indexes(context, table)?;
             Node::Scan(Scan::of(table, true))

@@ -17,7 +17,9 @@ use crate::catalog::TriggerEvent;
 use crate::context::{ChangedRows, Context};
 use crate::outcome::{Result, refuse};
 use crate::plan::{Delete, Expr, Insert, Merge, MergeStep, Node, OnConflict, PlanKind, Update};
-use crate::write::{Change, Queue, Window, check_policies, in_turn, prefetch_rows};
+use crate::write::{
+    Change, Queue, Window, check_policies, in_turn, next_version, prefetch_rows, written_xmin,
+};
 
 /// Of the rows that a DELETE has found. Beyond it, only their keys are kept.
 const KEPT_TARGET_BYTES: usize = 1 << 20;
@@ -160,33 +162,50 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
             None => insert
                 .writer
                 .insert_checked(row, &insert.checks.inserted, context)?
-                .map(|row| (row, false)),
+                .map(Inserted::new),
         };
-        let Some((mut written, was_there)) = written else { continue };
+        let Some(Inserted { row: mut written, was_there, version }) = written else { continue };
         count += 1;
         if !insert.returning.is_empty() {
             written.push(Datum::Int(i64::from(was_there)));
+            if insert.with_xmin {
+                let xmin = written_xmin(&insert.table, &written, version, context)?;
+                written.push(Datum::Int(xmin.into()));
+            }
             returned.push(evaluate_all(&insert.returning, &written, context)?, context)?;
         }
     }
     Ok(Written { rows: returned, tag: format!("INSERT 0 {count}") })
 }
 
-/// Inserts a row, or does what ON CONFLICT says. Returns what was written, if anything, and whether
-/// the row was there.
+/// A row that an INSERT has written.
+struct Inserted {
+    row: Row,
+    was_there: bool,
+    /// Of a row that was there, if RETURNING may ask for it.
+    version: Option<u32>,
+}
+
+impl Inserted {
+    fn new(row: Row) -> Self {
+        Self { row, was_there: false, version: None }
+    }
+}
+
+/// Inserts a row, or does what ON CONFLICT says. Returns what was written, if anything.
 fn upsert(
-    Insert { writer, checks, .. }: &Insert,
+    Insert { writer, checks, with_xmin, .. }: &Insert,
     conflict: &OnConflict,
     row: Row,
     changed: &mut ChangedRows,
     context: &mut Context,
-) -> Result<Option<(Row, bool)>> {
+) -> Result<Option<Inserted>> {
     let Some(row) = writer.prepared(row, context)? else { return Ok(None) };
     check_policies(&checks.inserted, &row, context)?;
     // An insert checks its keys again under their locks, and an update depends on its row.
     let find = |context: &mut Context| writer.find_conflict(&row, &conflict.indexes, context);
     let Some((key, old)) = context.only_looking(find)? else {
-        return writer.insert_prepared(row, context).map(|row| Some((row, false)));
+        return writer.insert_prepared(row, None, context).map(|row| Some(Inserted::new(row)));
     };
     let Some(update) = &conflict.update else {
         return context.locker().await_change(&key).map(|()| None);
@@ -201,6 +220,9 @@ fn upsert(
     check_policies(&checks.before_update, &old, context)?;
     let mut both = old.clone();
     both.extend(row);
+    if *with_xmin {
+        both.push(Datum::Int(writer.xmin_at(&key, context)?.into()));
+    }
     if let Some(condition) = &update.condition
         && !is_true(condition, &both, context)?
     {
@@ -209,9 +231,11 @@ fn upsert(
     let mut new = old.clone();
     assign(&update.assignments, &both, &mut new, context)?;
     let set = set_columns(&update.assignments);
-    Ok(writer
-        .update_one(Change::new(key, old, new), &set, &checks.updated, context)?
-        .map(|new| (new, true)))
+    let version = if *with_xmin { next_version(&key, context)? } else { None };
+    let mut change = Change::new(key, old, new);
+    change.version = version;
+    let written = writer.update_one(change, &set, &checks.updated, context)?;
+    Ok(written.map(|row| Inserted { row, was_there: true, version }))
 }
 
 pub(super) fn set_columns(assignments: &[(usize, Expr)]) -> Vec<usize> {
@@ -309,6 +333,9 @@ fn update_rows(
         row.truncate(width);
         let mut change = Change::new(key, row, new);
         change.joined = joined;
+        if update.returns_xmin {
+            change.return_xmin(context)?;
+        }
         changes.add(change, context)?;
     }
     let written = update.writer.update(
@@ -322,8 +349,12 @@ fn update_rows(
         return Ok(());
     }
     for change in written.into_items() {
-        let Change { mut new, joined, .. } = change?;
+        let mut change = change?;
         context.charge(1)?;
+        if update.returns_xmin {
+            change.joined[1] = Datum::Int(update.writer.xmin_after(&change, context)?.into());
+        }
+        let Change { mut new, joined, .. } = change;
         new.extend(joined);
         updated.rows.push(evaluate_all(&update.returning, &new, context)?, context)?;
     }

@@ -16,17 +16,39 @@ pub(crate) struct Scan {
     pub(crate) access: Access,
     /// Over the table's columns.
     pub(crate) condition: Option<Expr>,
-    /// Adds the row's key as the last column.
-    pub(crate) with_key: bool,
+    pub(crate) system_columns: SystemColumns,
     pub(crate) direction: Direction,
     /// The rows come in this order. If the access cannot give it in some run, they are sorted.
     pub(crate) order: Vec<SortKey>,
-    /// Whether each column is used; the others may be NULL. `None` if all are.
+    /// Whether each column is used; the others may be NULL. `None` if all are. It has
+    /// [`Scan::flagged_columns`] entries.
     pub(crate) columns: Option<Vec<bool>>,
     /// The same for the nodes above alone.
     pub(crate) returned: Option<Vec<bool>>,
     /// The entries of the index have these columns, so the rows are not read.
     pub(crate) covering: Option<Arc<Covering>>,
+}
+
+/// What follows the table's columns in the rows of a scan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SystemColumns {
+    Omitted,
+    Key,
+    KeyAndXmin,
+}
+
+impl SystemColumns {
+    pub(crate) fn key_if(with_key: bool) -> Self {
+        if with_key { Self::Key } else { Self::Omitted }
+    }
+
+    pub(crate) fn count(self) -> usize {
+        match self {
+            Self::Omitted => 0,
+            Self::Key => 1,
+            Self::KeyAndXmin => 2,
+        }
+    }
 }
 
 /// Which rows of a table are read.
@@ -126,17 +148,27 @@ pub(crate) struct Guard {
 impl Scan {
     /// Reads all rows.
     pub(crate) fn of(table: &Arc<Relation>, with_key: bool) -> Self {
+        Self::with(table, SystemColumns::key_if(with_key))
+    }
+
+    pub(crate) fn with(table: &Arc<Relation>, system_columns: SystemColumns) -> Self {
         Self {
             table: table.clone(),
             access: Access::All,
             condition: None,
-            with_key,
+            system_columns,
             direction: Direction::Ascending,
             order: Vec::new(),
             columns: None,
             returned: None,
             covering: None,
         }
+    }
+
+    /// How many of the first columns can be left out if they are not used.
+    pub(crate) fn flagged_columns(&self) -> usize {
+        let has_xmin = self.system_columns == SystemColumns::KeyAndXmin;
+        self.table.columns.len() + if has_xmin { self.system_columns.count() } else { 0 }
     }
 
     /// The conditions that all have to hold.
@@ -150,7 +182,7 @@ impl Scan {
     /// The same scan with only the columns that these conditions use.
     pub(crate) fn for_checking<'a>(&self, conditions: impl IntoIterator<Item = &'a Expr>) -> Self {
         let used: Vec<usize> = conditions.into_iter().flat_map(Expr::columns).collect();
-        let columns = (0..self.table.columns.len()).map(|column| used.contains(&column));
+        let columns = (0..self.flagged_columns()).map(|column| used.contains(&column));
         Self { columns: Some(columns.collect()), ..self.clone() }
     }
 }

@@ -61,7 +61,7 @@ pub(super) fn narrow(node: &mut Arc<Node>, used: Used) {
 
 fn flags(used: &Used, scan: &Scan) -> Option<Vec<bool>> {
     let used = used.as_ref()?;
-    Some((0..scan.table.columns.len()).map(|column| used.contains(&column)).collect())
+    Some((0..scan.flagged_columns()).map(|column| used.contains(&column)).collect())
 }
 
 fn narrow_join(join: &mut Join, used: Used) {

@@ -299,7 +299,7 @@ impl Planner<'_> {
             });
         }
         let has_index = |node: &Node| match node {
-            Node::Scan(scan) => !scan.table.indexes.is_empty() || scan.with_key,
+            Node::Scan(scan) => !scan.table.indexes.is_empty() || scan.system_columns.count() > 0,
             Node::SystemScan { relation, .. } => !key_columns(relation).is_empty(),
             node => matches!(node, Node::Append { .. }),
         };

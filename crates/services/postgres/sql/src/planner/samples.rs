@@ -30,8 +30,9 @@ const SAMPLED_ROW_BYTES: f64 = 8192.0;
 impl Planner<'_> {
     /// The share of a table's rows that meet all these conditions.
     pub(super) fn share_of(&mut self, table: &Relation, conditions: Vec<&Expr>) -> Result<f64> {
-        let (known, open): (Vec<&Expr>, Vec<&Expr>) =
-            conditions.into_iter().partition(|one| self.takes_samples && self.is_of_row(one));
+        let (known, open): (Vec<&Expr>, Vec<&Expr>) = conditions
+            .into_iter()
+            .partition(|one| self.takes_samples && self.is_of_row(table, one));
         let (guess, rest) = (selectivity_of_all(known.iter().copied()), selectivity_of_all(open));
         if known.is_empty() || self.statistics.is_blind {
             return Ok(guess * rest);
@@ -46,10 +47,11 @@ impl Planner<'_> {
         Ok(rest * if met > 0.0 { met / rows } else { guess.min(0.5 / rows) })
     }
 
-    /// Whether the planner can compute a condition for a row.
-    fn is_of_row(&self, condition: &Expr) -> bool {
+    /// Whether the planner can compute a condition for a row. Samples have no system columns.
+    fn is_of_row(&self, table: &Relation, condition: &Expr) -> bool {
         !matches!(condition, Expr::Implied(_))
             && !condition.contains(|part, _| !matches!(part, Expr::Column(_)) && self.is_open(part))
+            && condition.columns().into_iter().all(|column| column < table.columns.len())
     }
 
     fn sample_of(&mut self, table: &Relation) -> Result<Rc<[Row]>> {

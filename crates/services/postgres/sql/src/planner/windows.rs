@@ -92,7 +92,7 @@ fn highest(column: usize, condition: &Expr) -> Option<Expr> {
 /// The number of a bound node's columns, where the node tells it.
 fn width(node: &Node) -> Option<usize> {
     match node {
-        Node::Scan(scan) => Some(scan.table.columns.len() + usize::from(scan.with_key)),
+        Node::Scan(scan) => Some(scan.table.columns.len() + scan.system_columns.count()),
         Node::Project { values, .. } => Some(values.len()),
         Node::Join(join) => Some(join.left_width + join.right_width),
         Node::Append { inputs, .. } => width(inputs.first()?),

@@ -94,10 +94,14 @@ impl TableWriter {
             for check in &mut checks {
                 check.condition.map_columns(&mut |column| child.layout.place(column).unwrap_or(0));
             }
-            for change in
-                child.writer(context)?.update_own(changes, &set, &checks, context)?.into_items()
-            {
-                let change = child.layout.change_for_table(change?);
+            let writer = child.writer(context)?;
+            for change in writer.update_own(changes, &set, &checks, context)?.into_items() {
+                let mut change = change?;
+                if change.version.is_none() && change.is_xmin_returned {
+                    // A checksum also covers the columns that the parent lacks.
+                    change.version = Some(writer.xmin_after(&change, context)?);
+                }
+                let change = child.layout.change_for_table(change);
                 self.capture(TriggerEvent::Update, Some(&change.old), Some(&change.new), context)?;
                 self.check_views(&change.new, context)?;
                 written.add(change, context)?;

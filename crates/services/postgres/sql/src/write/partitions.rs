@@ -9,7 +9,7 @@ use sql_types::value::datum::{Datum, Row};
 use sql_types::value::text_form::to_text;
 
 use super::updates::Pass;
-use super::{Change, TableWriter};
+use super::{Change, TableWriter, next_version};
 use crate::catalog::Relation;
 use crate::catalog::stored_text::key_in_message;
 use crate::context::{Context, TableUse};
@@ -101,6 +101,10 @@ impl Parts {
         self.by_storage.get(&storage).copied().unwrap_or(0)
     }
 
+    pub(super) fn writer_of_key(&self, key: &Bytes, context: &mut Context) -> Result<&TableWriter> {
+        self.writer(self.place_of_key(key), context)
+    }
+
     pub(super) fn prepared(&self, row: Row, context: &mut Context) -> Result<Option<Row>> {
         let place = self.place(&row, context)?;
         let layout = &self.layouts[place];
@@ -108,11 +112,16 @@ impl Parts {
         Ok(row.map(|row| layout.for_table(row)))
     }
 
-    pub(super) fn insert_prepared(&self, row: Row, context: &mut Context) -> Result<Row> {
+    pub(super) fn insert_prepared(
+        &self,
+        row: Row,
+        version: Option<u32>,
+        context: &mut Context,
+    ) -> Result<Row> {
         let place = self.place(&row, context)?;
         let layout = &self.layouts[place];
         let row = layout.for_partition(row);
-        Ok(layout.for_table(self.writer(place, context)?.insert_prepared(row, context)?))
+        Ok(layout.for_table(self.writer(place, context)?.insert_prepared(row, version, context)?))
     }
 
     pub(super) fn find_conflict(
@@ -152,8 +161,9 @@ impl Parts {
     pub(super) fn settled(&self, change: Change, context: &mut Context) -> Result<Option<Change>> {
         let place = self.place_of_key(&change.key);
         if place != self.place(&change.new, context)? {
+            let version = next_version(&change.key, context)?;
             let is_deleted = self.remove(&change.key, &change.old, Some(&change.new), context)?;
-            return Ok(is_deleted.then_some(Change { leaves: true, ..change }));
+            return Ok(is_deleted.then_some(Change { leaves: true, version, ..change }));
         }
         let layout = &self.layouts[place];
         let change = layout.change_for_partition(change);

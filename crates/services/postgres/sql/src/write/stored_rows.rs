@@ -15,9 +15,13 @@ use sql_transactions::{Check, Pieces, REFERENCE_BYTES, RowName};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{category, oid};
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::row_encoding::{Field, encode, encode_row, encoded_bytes, fields, is_old};
+use sql_types::value::row_encoding::{
+    Field, VERSION_BYTES, encode, encode_row, encode_version, encoded_bytes, fields, is_old,
+    split_version,
+};
 
 use super::foreign_keys::foreign_key;
+use super::row_versions::{VERSIONS_LEVEL, first_version, version_after};
 use super::{Change, TableWriter};
 use crate::catalog::Column;
 use crate::context::Context;
@@ -214,10 +218,17 @@ impl TableWriter {
         Ok(())
     }
 
-    /// Writes a row under a key that has none.
-    pub(super) fn put_row(&self, key: Bytes, row: &[Datum], context: &mut Context) -> Result<()> {
+    /// Writes a row under a key that has none. A new row has no `version` yet.
+    pub(super) fn put_row(
+        &self,
+        key: Bytes,
+        row: &[Datum],
+        version: Option<u32>,
+        context: &mut Context,
+    ) -> Result<()> {
         assert!(self.read.is_none(), "a row that gets a new key has all its values");
-        let mut builder = RowBuilder::new(key, row, context)?;
+        let version = version.unwrap_or_else(|| first_version(context));
+        let mut builder = RowBuilder::new(key, version, row, context)?;
         row.iter().try_for_each(|value| builder.push_value(value, context))?;
         builder.finish(context)
     }
@@ -230,8 +241,12 @@ impl TableWriter {
         context: &mut Context,
     ) -> Result<()> {
         let Change { key, old, new, .. } = change;
+        let version = match change.version {
+            Some(version) => version,
+            None => version_after(key, split_version(stored).0, context)?,
+        };
         let (mut builder, mut fields) =
-            (RowBuilder::new(key.clone(), new, context)?, fields(stored));
+            (RowBuilder::new(key.clone(), version, new, context)?, fields(stored));
         for (place, column) in self.table.columns.iter().enumerate() {
             let field = fields.next().transpose()?.unwrap_or_else(|| missing(column));
             let is_kept = match field {
@@ -264,13 +279,17 @@ struct RowBuilder {
 }
 
 impl RowBuilder {
-    fn new(key: Bytes, row: &[Datum], context: &mut Context) -> Result<Self> {
+    fn new(key: Bytes, version: u32, row: &[Datum], context: &mut Context) -> Result<Self> {
         context.work.reserve_for(row, 1)?;
-        let keeps_apart = context.transaction()?.keeps_apart(&key);
+        let transaction = context.transaction()?;
+        let (keeps_apart, level) = (transaction.keeps_apart(&key), transaction.feature_level());
         let inline_bytes = keeps_apart.then(|| Threshold::InlineBytes.of(INLINE_BYTES));
         let bytes = row.iter().map(encoded_bytes);
-        let bytes = bytes.map(|bytes| bytes.min(inline_bytes.unwrap_or(usize::MAX))).sum();
-        let (name, encoded) = (context.hidden_key(), Vec::with_capacity(bytes));
+        let bytes: usize = bytes.map(|bytes| bytes.min(inline_bytes.unwrap_or(usize::MAX))).sum();
+        let (name, mut encoded) = (context.hidden_key(), Vec::with_capacity(VERSION_BYTES + bytes));
+        if level >= VERSIONS_LEVEL {
+            encode_version(version, &mut encoded);
+        }
         Ok(Self { key, name, inline_bytes, encoded, columns: 0, is_old: true })
     }
 

@@ -3,12 +3,12 @@
 //! All old entries go before new ones come, so that rows can exchange their values. Checks and
 //! conditions can call functions that write: none runs while a row lacks entries.
 
-use bytes::Bytes;
+use bytes::{Buf, BufMut, Bytes};
 use sql_transactions::Phase;
 use sql_types::error::state;
 use sql_types::value::datum::Row;
 
-use super::{Queue, Queued, TableWriter};
+use super::{Queue, Queued, TableWriter, next_version};
 use crate::catalog::TriggerEvent;
 use crate::changefeeds::{RowChange, capture};
 use crate::context::Context;
@@ -23,13 +23,23 @@ pub(crate) struct Change {
     pub(crate) new: Row,
     /// What the statement has joined to the row. It passes through unchanged.
     pub(crate) joined: Row,
+    /// That of the new row, if it is needed before the row is written, or afterwards.
+    pub(crate) version: Option<u32>,
+    pub(super) is_xmin_returned: bool,
     /// The row was deleted from its partition, and is to be inserted into another one.
     pub(super) leaves: bool,
 }
 
 impl Change {
     pub(crate) fn new(key: Bytes, old: Row, new: Row) -> Self {
-        Self { key, old, new, joined: Row::new(), leaves: false }
+        let joined = Row::new();
+        Self { key, old, new, joined, version: None, is_xmin_returned: false, leaves: false }
+    }
+
+    /// Must come before the write, if [`TableWriter::xmin_after`] is to follow it.
+    pub(crate) fn return_xmin(&mut self, context: &mut Context) -> Result<()> {
+        (self.version, self.is_xmin_returned) = (next_version(&self.key, context)?, true);
+        Ok(())
     }
 }
 
@@ -39,12 +49,14 @@ impl Queued for Change {
     }
 
     fn is_like(&self, other: &Self) -> bool {
-        self.leaves == other.leaves
+        (self.leaves, self.is_xmin_returned) == (other.leaves, other.is_xmin_returned)
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
         self.key.encode(out);
         [&self.old, &self.new, &self.joined].into_iter().for_each(|row| row.encode(out));
+        // No version is 0.
+        out.put_u32(self.version.unwrap_or(0));
     }
 
     fn decode(&self, bytes: &mut &[u8]) -> Result<Self> {
@@ -53,6 +65,8 @@ impl Queued for Change {
             old: self.old.decode(bytes)?,
             new: self.new.decode(bytes)?,
             joined: self.joined.decode(bytes)?,
+            version: Some(bytes.get_u32()).filter(|version| *version != 0),
+            is_xmin_returned: self.is_xmin_returned,
             leaves: self.leaves,
         })
     }
@@ -189,7 +203,7 @@ impl TableWriter {
             if change.leaves {
                 let Some(new) = parts.prepared(change.new, context)? else { return Ok(None) };
                 super::check_policies(checks, &new, context)?;
-                change.new = parts.insert_prepared(new, context)?;
+                change.new = parts.insert_prepared(new, change.version, context)?;
             }
             self.capture(TriggerEvent::Update, Some(&change.old), Some(&change.new), context)?;
             Ok(Some(change))
@@ -238,10 +252,15 @@ impl TableWriter {
                 // The error shows the whole row.
                 self.read_rest(&change.key, &mut change.new, context)?;
                 self.complete(&mut change.new, context)?;
-                Err(Fail::Error(error))
+                return Err(Fail::Error(error));
             }
-            completed => completed.map(|()| Some(change)),
+            completed => completed?,
         }
+        if change.version.is_none() && self.moves(&change.old, &change.new) {
+            // The old row is gone by the time that the new one is written.
+            change.version = next_version(&change.key, context)?;
+        }
+        Ok(Some(change))
     }
 
     pub(super) fn pass(
@@ -310,7 +329,7 @@ impl TableWriter {
         };
         capture::record(context, &self.table, &key, captured)?;
         if moves {
-            self.put_row(key, &change.new, context)?;
+            self.put_row(key, &change.new, change.version, context)?;
         }
         context.tally.of(self.table.oid).updated += 1;
         self.queue_references(&change.new, Some(&change.old), context)?;

@@ -19,6 +19,7 @@ mod online_ddl;
 mod plans;
 mod programs;
 mod roles;
+mod row_versions;
 mod rows_read;
 mod schema_changes;
 mod scripts;

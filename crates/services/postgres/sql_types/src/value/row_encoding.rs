@@ -1,7 +1,8 @@
 //! Row encoding: the values of a row, one after another, each with a byte that tells its kind.
 //!
 //! Invariant: a row can be read without its table's descriptor. So a column that was added later is
-//! missing at the end, and one that was dropped is still there.
+//! missing at the end, and one that was dropped is still there. For the same reason, the version of
+//! a table's row precedes its values.
 
 mod exact;
 
@@ -37,6 +38,11 @@ const FOLDED: u8 = 12;
 const WIDE_NUMERIC: u8 = 13;
 /// A reference to a column's value that lies apart from the row, in the same encoding.
 const APART: u8 = 14;
+/// Begins a table's row that has a version, and is no value.
+const VERSION: u8 = 15;
+
+/// A version with its tag.
+pub const VERSION_BYTES: usize = 5;
 
 /// Shorter arrays are read even if memory is short.
 const UNCHECKED_ELEMENTS: usize = 1 << 16;
@@ -68,7 +74,23 @@ impl Field<'_> {
 pub struct Fields<'a>(&'a [u8]);
 
 pub fn fields(row: &[u8]) -> Fields<'_> {
-    Fields(row)
+    Fields(split_version(row).1)
+}
+
+/// Begins a table's row.
+#[inline]
+pub fn encode_version(version: u32, out: &mut Vec<u8>) {
+    let [first, second, third, fourth] = version.to_be_bytes();
+    out.extend_from_slice(&[VERSION, first, second, third, fourth]);
+}
+
+/// The version of a table's row, if it has one, and its fields.
+#[inline]
+pub fn split_version(row: &[u8]) -> (Option<u32>, &[u8]) {
+    match row.split_first_chunk::<VERSION_BYTES>() {
+        Some((&[VERSION, ref version @ ..], rest)) => (Some(u32::from_be_bytes(*version)), rest),
+        _ => (None, row),
+    }
 }
 
 impl<'a> Iterator for Fields<'a> {
@@ -196,7 +218,7 @@ fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(bytes);
 }
 
-/// For a row whose values all lie within it.
+/// For a row without a version, whose values all lie within it.
 pub fn decode_row(bytes: &[u8]) -> Result<Row, Error> {
     let (mut reader, mut row) = (Reader { rest: bytes, failure: None }, Row::with_capacity(8));
     while !reader.rest.is_empty() {
@@ -225,7 +247,8 @@ pub fn decode_columns<'a>(
 ) -> Result<Decoded<'a>, Error> {
     let last = |wanted: &[bool]| wanted.iter().rposition(|is_wanted| *is_wanted);
     let width = wanted.map_or(usize::MAX, |wanted| last(wanted).map_or(0, |last| last + 1));
-    let (width, mut rest, mut decoded) = (width.min(row.len()), bytes, Decoded::default());
+    let (width, mut decoded) = (width.min(row.len()), Decoded::default());
+    let (_, mut rest) = split_version(bytes);
     for (column, place) in row[..width].iter_mut().enumerate() {
         let is_wanted = wanted.is_none_or(|wanted| wanted[column]);
         let behind = if is_wanted { read_common(rest, place) } else { pass_common(rest) };
@@ -465,6 +488,20 @@ mod tests {
         assert!(
             fields(&bytes).map(Result::unwrap).eq(encoded.iter().map(|one| Field::Inline(one)))
         );
+    }
+
+    #[test]
+    fn a_version_is_no_column() {
+        let (mut bytes, mut row) = (Vec::new(), vec![Datum::Null; 2]);
+        encode_version(0x0102_0304, &mut bytes);
+        encode(&Datum::Bool(true), &mut bytes);
+        assert_eq!(bytes, [15, 1, 2, 3, 4, TRUE]);
+        assert_eq!(split_version(&bytes), (Some(0x0102_0304), &[TRUE][..]));
+        assert_eq!(decode_columns(&bytes, None, &mut row).unwrap().missing, 1..2);
+        assert_eq!(row[0], Datum::Bool(true));
+        assert!(fields(&bytes).map(Result::unwrap).eq([Field::Inline(&[TRUE])]));
+        assert!(decode_columns(&bytes[..4], None, &mut row).is_err());
+        assert!(fields(&bytes[..4]).next().unwrap().is_err());
     }
 
     #[test]

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 
-use super::{Source, table_columns};
+use super::Source;
 use crate::bind::Binder;
-use crate::bind::system_columns::{TABLE_OID, system_column};
+use crate::bind::system_columns::{TABLE_OID, scanned_columns, system_column};
 use crate::catalog::Relation;
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::partitions::{Layout, Router};
-use crate::plan::{Expr, Node, Scan};
+use crate::plan::{Expr, Node, Scan, SystemColumns};
 
 impl Binder<'_> {
     pub(in crate::bind) fn partitioned_source(
@@ -21,10 +21,10 @@ impl Binder<'_> {
         relation: &Arc<Relation>,
         table: &str,
     ) -> Result<Source> {
-        let with_key = self.calls.with_keys || self.reads_keys;
-        let mut columns = table_columns(relation, table, with_key);
+        let system_columns = self.scanned_system_columns();
+        let mut columns = scanned_columns(relation, table, system_columns);
         columns.push(system_column(table, relation.oid, TABLE_OID, oid::OID));
-        Ok(Source::new(partition_rows(self.context, relation, with_key)?, columns))
+        Ok(Source::new(partition_rows(self.context, relation, system_columns)?, columns))
     }
 }
 
@@ -36,12 +36,12 @@ pub(in crate::bind) fn without_children(table: Arc<Relation>) -> Arc<Relation> {
     }
 }
 
-/// All rows of a partitioned table: its columns, the key of the row if wanted, and the number of
-/// the partition.
+/// All rows of a partitioned table: its columns, these system columns, and the number of the
+/// partition.
 pub(crate) fn partition_rows(
     context: &mut Context,
     table: &Arc<Relation>,
-    with_key: bool,
+    system_columns: SystemColumns,
 ) -> Result<Node> {
     let router = match table.has_children {
         true => Router::of_family(&*context.catalog()?, table),
@@ -53,13 +53,13 @@ pub(crate) fn partition_rows(
         let width = part.columns.len();
         let (input, number) = match part.partitioning {
             Some(_) => {
-                let number = Expr::Column(width + usize::from(with_key));
-                (partition_rows(context, part, with_key)?, number)
+                let number = Expr::Column(width + system_columns.count());
+                (partition_rows(context, part, system_columns)?, number)
             }
             None => {
                 crate::bind::bind_indexes(context, part)?;
                 crate::bind::indexed::report_unused(context, part);
-                let scan = Scan::of(part, with_key);
+                let scan = Scan::with(part, system_columns);
                 (Node::Scan(scan), Expr::Constant(Datum::Int(i64::from(part.oid))))
             }
         };
@@ -69,7 +69,7 @@ pub(crate) fn partition_rows(
             None => Expr::Constant(Datum::Null),
         };
         let mut values: Vec<Expr> = layout.places().iter().map(value).collect();
-        values.extend(with_key.then_some(Expr::Column(width)));
+        values.extend((width..width + system_columns.count()).map(Expr::Column));
         values.push(number);
         inputs.push(Arc::new(Node::Project { input: Arc::new(input), values }));
     }

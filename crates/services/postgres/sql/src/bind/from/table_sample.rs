@@ -46,7 +46,7 @@ impl Binder<'_> {
         let source = self.stored_source(relation, table);
         self.calls.with_keys = with_keys;
         let source = self.sampled(source?, clause)?;
-        Ok(if with_keys || self.reads_keys { source } else { without_keys(source) })
+        Ok(if self.scanned_system_columns().count() > 0 { source } else { without_keys(source) })
     }
 
     /// Filters the rows of a table. They are identified by their keys, or without keys by all their

@@ -17,6 +17,7 @@ use crate::bind::from::{Source, table_columns};
 use crate::bind::place::Place;
 use crate::bind::privileges::Reached;
 use crate::bind::scope::ScopeColumn;
+use crate::bind::system_columns::is_xmin;
 use crate::catalog::{Relation, RelationKind, TriggerEvent, stored_text};
 use crate::context::Context;
 use crate::names::folded;
@@ -147,6 +148,9 @@ pub(in crate::bind) fn renamed(
         }
     }
     let rename = |(position, column): (usize, ScopeColumn)| {
+        if is_xmin(&column) {
+            return ScopeColumn { table: Some(alias.to_owned()), ..column };
+        }
         if position >= width {
             return column;
         }
@@ -447,7 +451,7 @@ impl Binder<'_> {
     /// Rejects an old row that the target's views hide. ON CONFLICT finds rows past the views.
     pub(in crate::bind) fn visibility_checks(&mut self, target: &Target) -> Result<Vec<RowCheck>> {
         let check = |one: &ViewCondition| {
-            let columns = table_columns(&target.table, &one.layer.alias, false);
+            let columns = table_columns(&target.table, &one.layer.alias);
             let condition = self.view_filter(target, one, columns)?;
             let view = &one.layer.view.name;
             let message = format!("conflicting row is not visible through view \"{view}\"");
@@ -466,7 +470,7 @@ impl Binder<'_> {
                 let what = "Writing through WITH CHECK OPTION to a partitioned table";
                 return Err(Error::unsupported(what).into());
             }
-            let columns = table_columns(table, &one.layer.alias, false);
+            let columns = table_columns(table, &one.layer.alias);
             let condition = self.view_condition(target, one, columns)?;
             writer.views.push((one.layer.view.name.clone(), condition));
         }

@@ -19,7 +19,8 @@ pub(in crate::ddl) fn create(
     context: &mut Context,
     create: &CreateTableAs,
 ) -> Result<Option<usize>> {
-    let bound = Binder::of_kept(context).settled_query(&create.query)?;
+    let (_, bound) =
+        Binder::of_kept(context).with_system_columns(|it| it.settled_query(&create.query))?;
     let query = stored_query(context, &create.query)?;
     let created = context.change_catalog(|context, catalog| {
         let kind = RelationKind::MaterializedView;
@@ -53,7 +54,7 @@ pub(in crate::ddl) fn refresh(context: &mut Context, refresh: &Refresh) -> Resul
 }
 
 fn fill_again(context: &mut Context, view: &Relation, with_data: bool) -> Result<()> {
-    let bound = Binder::of_kept(context).view_rows(view)?;
+    let (_, bound) = Binder::of_kept(context).with_system_columns(|it| it.view_rows(view))?;
     let oid = view.oid;
     context.change_catalog(|context, catalog| {
         let mut view = (*view).clone();

@@ -15,7 +15,8 @@ use crate::catalog::Relation;
 use crate::context::Context;
 use crate::execute::is_true;
 use crate::outcome::Result;
-use crate::plan::Scan;
+use crate::plan::{Scan, SystemColumns};
+use crate::write::stored_xmin;
 
 /// Two passes over a row pay while at most so many rows pass for each rejected one.
 const PASSED_PER_REJECTED: u64 = 4;
@@ -38,7 +39,7 @@ struct Split {
 }
 
 impl Split {
-    /// `None` if the condition reads all columns in use, or the key behind them.
+    /// `None` if the condition reads all columns in use, or a system column.
     fn of(scan: &Scan) -> Option<Self> {
         let mut tested = vec![false; scan.table.columns.len()];
         for column in scan.condition.as_ref()?.columns() {
@@ -78,7 +79,7 @@ fn widen(row: &mut Row, width: usize) {
 
 impl Decoder {
     /// Returns whether the row meets the scan's condition. Only then `row` has its values. It was
-    /// [prepared](prepare), and has no key.
+    /// [prepared](prepare), and has no system columns.
     pub(super) fn read(
         &mut self,
         scan: &Scan,
@@ -88,20 +89,19 @@ impl Decoder {
         context: &mut Context,
     ) -> Result<bool> {
         let rejects_many = self.passed <= PASSED_PER_REJECTED * self.rejected;
-        let key_column = || scan.with_key.then(|| Datum::Bytes(key.into()));
         let passes = match self.split.as_ref().filter(|_| rejects_many) {
             Some(split) => {
                 decode(&scan.table, key, stored, Some(&split.tested), row, context)?;
                 let passes = meets_condition(scan, row, context)?;
                 if passes {
                     decode(&scan.table, key, stored, Some(&split.others), row, context)?;
-                    row.extend(key_column());
+                    add_system_columns(scan, key, stored, row, context)?;
                 }
                 passes
             }
             None => {
                 decode(&scan.table, key, stored, scan.columns.as_deref(), row, context)?;
-                row.extend(key_column());
+                add_system_columns(scan, key, stored, row, context)?;
                 meets_condition(scan, row, context)?
             }
         };
@@ -111,6 +111,40 @@ impl Decoder {
         *(if passes { &mut self.passed } else { &mut self.rejected }) += 1;
         Ok(passes)
     }
+}
+
+#[inline]
+fn add_system_columns(
+    scan: &Scan,
+    key: &[u8],
+    stored: &[u8],
+    row: &mut Row,
+    context: &mut Context,
+) -> Result<()> {
+    match scan.system_columns {
+        SystemColumns::Omitted => {}
+        SystemColumns::Key => row.push(Datum::Bytes(key.into())),
+        SystemColumns::KeyAndXmin => row.extend(key_and_xmin(scan, key, stored, context)?),
+    }
+    Ok(())
+}
+
+fn key_and_xmin(
+    scan: &Scan,
+    key: &[u8],
+    stored: &[u8],
+    context: &mut Context,
+) -> Result<[Datum; 2]> {
+    let width = scan.table.columns.len();
+    let is_used = |column: usize| scan.columns.as_ref().is_none_or(|used| used[column]);
+    let mut values = [Datum::Null, Datum::Null];
+    if is_used(width) {
+        values[0] = Datum::Bytes(key.into());
+    }
+    if is_used(width + 1) {
+        values[1] = Datum::Int(stored_xmin(&scan.table, key, stored, context)?.into());
+    }
+    Ok(values)
 }
 
 pub(super) fn meets_condition(scan: &Scan, row: &[Datum], context: &mut Context) -> Result<bool> {
@@ -217,7 +251,7 @@ pub(crate) fn whole_bytes(key: &[u8], stored: &[u8]) -> usize {
     fields(stored).flatten().map(bytes).fold(0, usize::saturating_add)
 }
 
-/// That row, for a reader whose transaction is not its session's.
+/// That row without its version, for a reader whose transaction is not its session's.
 pub(crate) fn whole_row(transaction: &Transaction, key: &[u8], stored: &[u8]) -> Result<Bytes> {
     let mut whole = Vec::new();
     for field in fields(&transaction.whole(key, stored)?) {
