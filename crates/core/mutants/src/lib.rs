@@ -219,6 +219,12 @@ pub enum Bug {
     RowLocksNotHandedOver,
     /// At READ COMMITTED, a commit that is refused over rows that it only passed is not sent again.
     CommitNotRechecked,
+    /// A commit leaves no marks for the rows that it has locked FOR SHARE or FOR KEY SHARE.
+    SharedLocksUnmarked,
+    /// A function keeps its snapshot after it has locked an unchanged row without a wait.
+    EarlierHolderMissed,
+    /// A function that has waited for a lock runs again from its beginning.
+    FunctionRestarts,
     /// A statement over many rows locks none of them.
     RowSetsNotLocked,
     /// A duplicate key does not wait for the open deletion of the conflicting row.
@@ -394,8 +400,13 @@ impl Bug {
         [Bug::RangesNotReversed, Bug::LastRowUnchecked, Bug::BoundNotWidened];
 
     /// Those that generated schedules catch in running servers, beside PostgreSQL.
-    pub const OF_SCHEDULES: [Bug; 3] =
-        [Bug::CommitNotRechecked, Bug::RowSetsNotLocked, Bug::OpenChangeIgnored];
+    pub const OF_SCHEDULES: [Bug; 5] = [
+        Bug::CommitNotRechecked,
+        Bug::RowSetsNotLocked,
+        Bug::OpenChangeIgnored,
+        Bug::EarlierHolderMissed,
+        Bug::FunctionRestarts,
+    ];
 
     /// Those that `quorate chaos` catches in running servers.
     pub const OF_CHAOS: [Bug; 1] = [Bug::PipelineAnsweredEarly];
@@ -410,7 +421,7 @@ impl Bug {
     ];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 129] = [
+    pub const ALL: [Bug; 131] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -489,6 +500,8 @@ impl Bug {
         Bug::MigrationUnchecked,
         Bug::RowLocksNotHandedOver,
         Bug::CommitNotRechecked,
+        Bug::SharedLocksUnmarked,
+        Bug::EarlierHolderMissed,
         Bug::FeedMarkUnchecked,
         Bug::FeedCopyUnchecked,
         Bug::UncopiedRowsSend,

@@ -3,7 +3,8 @@
 
 use crate::commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write};
 use crate::fence::RepairCommand;
-use crate::limits::{LEVEL_4_STORAGE, PIECES_LEVEL, REPAIR_LEVEL, STAGES_LEVEL};
+use crate::limits::{LEVEL_4_STORAGE, LOCK_MARKS_LEVEL, PIECES_LEVEL, REPAIR_LEVEL, STAGES_LEVEL};
+use crate::lock_mark::is_lock_mark;
 use crate::piece::is_piece;
 use crate::reservations::Reservation;
 use crate::shards::shard_command::ShardCommand;
@@ -430,11 +431,12 @@ impl Proposable for Command {
     }
 }
 
-/// See [`LEVEL_4_STORAGE`] and [`PIECES_LEVEL`].
+/// See [`LEVEL_4_STORAGE`], [`PIECES_LEVEL`] and [`LOCK_MARKS_LEVEL`].
 fn level_of(writes: &[Write]) -> u32 {
     let mark = LEVEL_4_STORAGE.to_be_bytes();
     let level = |write: &Write| match write.key.starts_with(&mark) {
         true => 4,
+        false if is_lock_mark(&write.key) => LOCK_MARKS_LEVEL,
         false if is_piece(&write.key) => PIECES_LEVEL,
         false => 3,
     };
@@ -462,6 +464,8 @@ mod tests {
         assert_eq!(level(Command::Commit(commit(marked))), 4);
         let piece = Write { key: crate::piece_key(b"tab:row", &[0; 26]), value: None };
         assert_eq!(level(Command::Commit(commit(vec![write(LEVEL_4_STORAGE), piece]))), 7);
+        let mark = crate::LockMark::RowShared.write(b"tab:row");
+        assert_eq!(level(Command::Commit(commit(vec![mark]))), 8);
     }
 
     #[test]

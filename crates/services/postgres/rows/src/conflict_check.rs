@@ -9,6 +9,7 @@ use crate::commit::{Read, Timestamp};
 use crate::garbage::collection;
 use crate::key_layout;
 use crate::limits::{CHECKED_BYTES, MOVES_LEVEL, RECENT_BYTES, RECENT_CHANGES};
+use crate::lock_mark::is_marked_since;
 use crate::piece::is_piece;
 use crate::reader::Reader;
 use crate::span::Span;
@@ -30,6 +31,8 @@ pub(crate) struct RecentChanges {
     order: VecDeque<RecentChange>,
     /// Of the keys in `order`.
     bytes: usize,
+    /// Invariant: no lock mark is newer. Later reads of marks need not ask the engine.
+    last_lock_mark: Timestamp,
 }
 
 #[derive(Debug)]
@@ -43,7 +46,12 @@ struct RecentChange {
 impl RecentChanges {
     /// Knows no change until `clock`.
     pub(crate) fn from(clock: Timestamp) -> RecentChanges {
-        RecentChanges { after: clock, rows: BTreeMap::new(), order: VecDeque::new(), bytes: 0 }
+        let (rows, order) = (BTreeMap::new(), VecDeque::new());
+        RecentChanges { after: clock, rows, order, bytes: 0, last_lock_mark: clock }
+    }
+
+    pub(crate) fn add_lock_mark(&mut self, at: Timestamp) {
+        self.last_lock_mark = self.last_lock_mark.max(at);
     }
 
     /// Rows were changed at this timestamp that it does not learn of.
@@ -163,8 +171,18 @@ pub(crate) fn has_conflict(
 ) -> Result<bool, Stop> {
     let is_checked = |read: &&Read| read.span.is_key() || !planted(Bug::SpansUnchecked);
     let reads = reads.iter().filter(|read| !read.span.is_empty()).filter(is_checked);
-    let (known, older): (Vec<&Read>, Vec<&Read>) =
-        reads.partition(|read| read.since >= recent.after);
+    let (mut known, mut older) = (Vec::new(), Vec::new());
+    for read in reads {
+        if read.is_of_lock_mark() {
+            if read.since < recent.last_lock_mark && is_marked_since(batch, read)? {
+                return Ok(true);
+            }
+        } else if read.since >= recent.after {
+            known.push(read);
+        } else {
+            older.push(read);
+        }
+    }
     if recent.has_changed(&ReadPieces::of(&known)) {
         return Ok(true);
     }
@@ -225,7 +243,8 @@ impl Reader {
     /// Checks reads as a commit would, and moves their timestamps up to now. The commit then looks
     /// at later changes only, so it stays short. Returns whether all reads are unchanged.
     ///
-    /// A read that is too old, or whose rows are not all here, is left to the commit.
+    /// A read that is too old, whose rows are not all here, or of a lock mark, is left to the
+    /// commit.
     ///
     /// # Errors
     /// If the engine fails.
@@ -233,7 +252,10 @@ impl Reader {
         let shards = self.shards()?;
         let is_checked = |read: &Read| {
             let is_here = shards.is_empty() || shards.has(&read.span);
-            is_here && !read.span.is_empty() && read.since >= self.horizon()
+            is_here
+                && !read.is_of_lock_mark()
+                && !read.span.is_empty()
+                && read.since >= self.horizon()
         };
         let checked: Vec<&Read> = reads.iter().filter(|read| is_checked(read)).collect();
         let (state, layout) = (self.view.snapshot(), self.view.layout());

@@ -34,6 +34,7 @@ mod garbage;
 mod group_load;
 mod key_layout;
 pub mod limits;
+mod lock_mark;
 mod main_record;
 mod packed_rows;
 mod piece;
@@ -56,6 +57,7 @@ pub use commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write, is_share
 pub use commit_feed::{Feed, FeedPosition, Lookahead};
 pub use deleted_runs::DeletedRuns;
 pub use fence::{ChangeList, FENCED, Fence, RepairCommand, RepairStep, Rollback};
+pub use lock_mark::{LockMark, is_lock_mark};
 pub use packed_rows::PackedRows;
 pub use piece::{PIECE_KEY_BYTES, PieceName, is_piece, piece_key, row_of_piece};
 pub use reader::{Committed, Direction, ReadError, Reader, Row};

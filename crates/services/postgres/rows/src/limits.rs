@@ -62,6 +62,8 @@ pub const STAGES_LEVEL: u32 = 6;
 pub const REPAIR_LEVEL: u32 = 6;
 /// The feature level from which rows have pieces.
 pub const PIECES_LEVEL: u32 = 7;
+/// The feature level from which commits leave lock marks.
+pub const LOCK_MARKS_LEVEL: u32 = 8;
 /// Keys in one entry of a stage. A transaction with more is staged.
 pub const STAGED_KEYS: usize = 2_000;
 /// The same in bytes. A larger row is an entry of its own.

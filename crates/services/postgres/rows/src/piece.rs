@@ -4,10 +4,13 @@
 //! move together. The engine keeps them in a space of their own (`key_layout`). Otherwise they are
 //! written, staged, versioned and collected as rows are.
 //!
-//! Invariant: a commit that writes a piece writes its row too. So the conflict check ignores
-//! pieces. Not here: what pieces hold (`sql_transactions`, large values).
+//! Invariant: a commit that writes a piece of a value writes its row too. So the conflict check
+//! ignores these. Lock marks are pieces with a check of their own (`lock_mark`).
+//!
+//! Not here: what pieces hold (`sql_transactions`, large values).
 
 use crate::limits::{FIXED_STORAGES, STORAGE_BYTES};
+use crate::lock_mark::{MARK_KEY_BYTES, is_lock_mark};
 use bytes::Bytes;
 
 /// Follows the row's key. It sorts before the mark with which a split by size ends a range.
@@ -28,10 +31,15 @@ pub fn piece_key(row: &[u8], name: &PieceName) -> Bytes {
     [row, &SEPARATOR, name, SUFFIX].concat().into()
 }
 
-/// Whether this is the key of a piece.
+/// Whether this is the key of a piece of a value, or of a lock mark.
 #[inline]
 #[must_use]
 pub fn is_piece(key: &[u8]) -> bool {
+    is_of_value(key) || is_lock_mark(key)
+}
+
+#[inline]
+fn is_of_value(key: &[u8]) -> bool {
     key.last_chunk() == Some(SUFFIX)
         && key.len() >= STORAGE_BYTES + PIECE_KEY_BYTES
         && key[..] >= FIXED_STORAGES.to_be_bytes()[..]
@@ -40,5 +48,6 @@ pub fn is_piece(key: &[u8]) -> bool {
 /// The key of the row that a piece belongs to. `None` for the key of a row.
 #[must_use]
 pub fn row_of_piece(key: &[u8]) -> Option<&[u8]> {
-    is_piece(key).then(|| &key[..key.len() - PIECE_KEY_BYTES])
+    let added = if is_lock_mark(key) { MARK_KEY_BYTES } else { PIECE_KEY_BYTES };
+    is_piece(key).then(|| &key[..key.len() - added])
 }

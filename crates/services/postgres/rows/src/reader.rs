@@ -4,6 +4,7 @@ use crate::commit::{Holder, Timestamp};
 use crate::fence::Fence;
 use crate::key_layout::{self, DECISIONS, HELD_ROWS, NOW, PIECES};
 use crate::limits::{KEY_BYTES_MAX, SHARED_STORAGES};
+use crate::lock_mark::is_lock_mark;
 use crate::main_record::MainRecord;
 use crate::row_counts::RowCount;
 use crate::shards::shard_table::ShardTable;
@@ -123,6 +124,13 @@ impl Reader {
         self.main.clock
     }
 
+    /// No transaction that is decided by now writes here after this. `None` while one is prepared:
+    /// another group may have committed it at any later timestamp.
+    #[must_use]
+    pub fn last_decided(&self) -> Option<Timestamp> {
+        (!self.has_held()).then_some(self.main.clock)
+    }
+
     /// Versions that were replaced at or before this may be gone.
     #[must_use]
     pub fn horizon(&self) -> Timestamp {
@@ -171,7 +179,7 @@ impl Reader {
     pub fn settled(&self, rows: &Span) -> Result<Timestamp, StoreFailure> {
         let unfolded = self.first_unfolded(rows)?;
         let mut settled = unfolded.map_or(self.main.clock, |at| Timestamp(at.0 - 1));
-        for held in self.held_rows(rows) {
+        for held in self.held_rows(rows, |_| true) {
             let (_, prepared) = held?;
             settled = settled.min(Timestamp(prepared.0 - 1));
         }
@@ -214,7 +222,7 @@ impl Reader {
                 return Ok(Some(held.holder));
             }
         }
-        for held in self.held_rows(rows) {
+        for held in self.held_rows(rows, |_| true) {
             let (holder, prepared) = held?;
             if prepared <= at {
                 return Ok(Some(holder));
@@ -308,14 +316,16 @@ impl Reader {
             Ok((_, prepared)) => *prepared <= at,
             Err(_) => true,
         };
-        self.held_rows(span).find(is_early).transpose()
+        // Lock marks change no row, so readers pass them.
+        self.held_rows(span, |key| !is_lock_mark(key)).find(is_early).transpose()
     }
 
-    /// For each row of a span that a prepared transaction will write: the transaction, and its
-    /// earliest timestamp.
+    /// For each key of a span that counts, and that a prepared transaction will write: the
+    /// transaction, and its earliest timestamp.
     fn held_rows(
         &self,
         span: &Span,
+        counts: fn(&[u8]) -> bool,
     ) -> impl Iterator<Item = Result<(Holder, Timestamp), StoreFailure>> {
         let pairs = (self.main.held > 0).then(|| {
             let (layout, span) = (self.view.layout(), span.with_short_bounds());
@@ -332,7 +342,11 @@ impl Reader {
             ),
             false => Vec::new(),
         };
-        staged.into_iter().chain(pairs.into_iter().flatten().map(move |pair| decode(pair?.1)))
+        let pairs = pairs.into_iter().flatten().filter(move |pair| match pair {
+            Ok((key, _)) => counts(&key[PREFIX_LENGTH..]),
+            Err(_) => true,
+        });
+        staged.into_iter().chain(pairs.map(move |pair| decode(pair?.1)))
     }
 
     fn check_held(&self, span: &Span, at: Timestamp) -> Result<(), ReadError> {

@@ -15,6 +15,7 @@ use crate::command::{Outcome, get_list, put_list};
 use crate::commit::{Timestamp, Write};
 use crate::key_layout::{self, RESERVATIONS};
 use crate::limits::{RESERVATIONS_MAX, RESERVED_SPANS_MAX};
+use crate::lock_mark::is_lock_mark;
 use crate::reader::Reader;
 use crate::row_machine::RowMachine;
 use crate::span::Span;
@@ -88,7 +89,7 @@ impl Reservations {
     /// The transaction that has reserved one of these rows, if that is not `own`.
     pub(crate) fn meets<'a>(
         &self,
-        mut writes: impl Iterator<Item = &'a Write>,
+        writes: impl Iterator<Item = &'a Write>,
         own: Option<u128>,
     ) -> Option<u128> {
         if self.spans.is_empty() {
@@ -99,7 +100,7 @@ impl Reservations {
             let (_, (end, holder)) = self.spans.range::<[u8], _>(until).next_back()?;
             (write.key < *end && Some(*holder) != own).then_some(*holder)
         };
-        writes.find_map(holder)
+        writes.filter(|write| !is_lock_mark(&write.key)).find_map(holder)
     }
 
     /// Each reserved span with its transaction.

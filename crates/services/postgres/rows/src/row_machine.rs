@@ -15,6 +15,7 @@ use crate::limits::{
     CHANGES_PER_PART, KEY_BYTES_MAX, MOVES_LEVEL, REFUSED_PARTS_LEVEL, REPAIR_LEVEL, RETENTION,
     STORAGE_BYTES,
 };
+use crate::lock_mark::is_lock_mark;
 use crate::main_record::MainRecord;
 use crate::refounding::Refounding;
 use crate::reservations::Reservations;
@@ -150,7 +151,7 @@ pub(crate) struct RowMachine {
 
 /// Gathers the changes of one timestamp.
 pub(crate) struct VersionWriter {
-    at: Timestamp,
+    pub(crate) at: Timestamp,
     /// The number of the next list of changes.
     part: u32,
     changes: Vec<Change>,
@@ -277,6 +278,10 @@ impl RowMachine {
         }
         let mut writer = self.writer(batch, (at, part));
         for write in lists.into_iter().flatten() {
+            if is_lock_mark(&write.key) {
+                self.put_lock_mark(batch, &mut writer, write.key)?;
+                continue;
+            }
             let now = key_layout::now(batch.layout, &write.key);
             let before = batch.overlay.get(&now)?.map(Version::decode).transpose()?;
             if !changes_nothing(&write, before.as_ref()) {
@@ -376,9 +381,12 @@ impl RowMachine {
 }
 
 /// Whether it deletes a row that is not there. That counts for a shared row: a group that joined
-/// later never had it.
+/// later never had it. A lock mark is such a deletion, and counts too.
 fn changes_nothing(write: &Write, before: Option<&Version>) -> bool {
-    write.value.is_none() && before.and_then(Version::size).is_none() && !is_shared(&write.key)
+    write.value.is_none()
+        && before.and_then(Version::size).is_none()
+        && !is_shared(&write.key)
+        && !is_lock_mark(&write.key)
 }
 
 /// Drops the parts of a refused transaction. Another attempt logs its own.

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use sql_rows::Timestamp;
 pub use sql_transactions::Attempt;
+pub(crate) use sql_transactions::GrantTime;
 use sql_transactions::{LockMode, WaitPolicy, WantedLock};
 use sql_types::error::Error;
 
@@ -110,6 +111,7 @@ pub struct GivenLocks {
     /// Others have this one. The session asks again, if it waits.
     pub held: Option<Bytes>,
     pub has_waited: bool,
+    pub granted: GrantTime,
     /// `None` if the leader has not answered.
     pub guard: Option<Guard>,
 }

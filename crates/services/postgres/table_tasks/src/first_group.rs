@@ -121,6 +121,11 @@ impl FirstGroup {
         self.routes.of(row) == Route::In(self.group)
     }
 
+    /// See [`Reader::last_decided`].
+    pub(crate) fn last_decided(&self) -> Option<Timestamp> {
+        self.reader.last_decided()
+    }
+
     /// See [`Reader::changed_at`].
     pub(crate) fn changed_at(&self, row: &[u8]) -> Timestamp {
         self.reader.changed_at(row).unwrap_or_default()

@@ -18,9 +18,9 @@ use clocks::{GroupId, LogIndex, NodeId, Term};
 use mutants::{Bug, planted};
 use sql_rows::Timestamp;
 use sql_transactions::{
-    FreedLocks, Given, GivenEnd, Grant, Handover, LockAnswer, LockAsk, LockCall, LockMode,
-    LockName, Recall, RowSnapshot, Scope, SessionLock, SessionReport, WaitPolicy, WantedLock,
-    is_advisory,
+    FreedLocks, Given, GivenEnd, Grant, GrantTime, Handover, LockAnswer, LockAsk, LockCall,
+    LockMode, LockName, Recall, RowSnapshot, Scope, SessionLock, SessionReport, WaitPolicy,
+    WantedLock, is_advisory,
 };
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -57,6 +57,7 @@ pub enum LockEnding {
         guard: u64,
         /// For [`Tables::read_from`].
         index: Option<LogIndex>,
+        granted: GrantTime,
     },
     /// Those who have the lock wait for this session.
     Deadlock {
@@ -611,7 +612,8 @@ fn ending(wish: &LockWish, given: &Given) -> LockEnding {
         GivenEnd::Whole => None,
     };
     let (taken, examined) = (taken.collect(), given.examined as usize);
-    LockEnding::Given { taken, examined, held, guard: given.guard, index: given.index }
+    let Given { guard, index, granted, .. } = *given;
+    LockEnding::Given { taken, examined, held, guard, index, granted }
 }
 
 /// `None`: the member does not answer in time.

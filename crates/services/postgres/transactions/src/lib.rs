@@ -34,8 +34,8 @@ pub use delegations::{Admission, Delegation, Delegations, Extent, Grant, OwnDele
 pub use large_value::{LargeValue, REFERENCE_BYTES};
 pub use load_balance::{Changed, LoadMove, Weights, choose_load_move, from, middle, united, weigh};
 pub use lock_call::{
-    CommitNotice, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Handover, LockAnswer, LockAsk,
-    LockCall, SessionReport, WaitPolicy, guard_key,
+    CommitNotice, FreedLocks, GUARD_STORAGE, Given, GivenEnd, GrantTime, Handover, LockAnswer,
+    LockAsk, LockCall, SessionReport, WaitPolicy, guard_key,
 };
 pub use lock_keeper::{LockKeeper, Locked, OpenChanges, Wakes};
 pub use lock_names::{LockMode, LockName, Scope, WantedLock, is_advisory};

@@ -114,6 +114,23 @@ pub struct Given {
     pub grant: Option<Grant>,
     /// A read index of the first group, confirmed after the locks were given.
     pub index: Option<LogIndex>,
+    /// Is unknown below feature level 8.
+    pub granted: GrantTime,
+}
+
+/// When locks were given, among the timestamps of commits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GrantTime {
+    /// No earlier holder has committed later, and no snapshot from now on is older.
+    At(Timestamp),
+    /// Only the next snapshot is sure to have the commits of all earlier holders.
+    Unknown,
+}
+
+impl Default for GrantTime {
+    fn default() -> GrantTime {
+        GrantTime::At(Timestamp(0))
+    }
 }
 
 /// The answer to a [`Recall`].
@@ -178,6 +195,9 @@ const HANDED_OVER: u8 = 8;
 const CHANGED: u8 = 9;
 const GIVEN_WITH_INDEX: u8 = 10;
 const GIVEN_WITH_BOTH: u8 = 11;
+/// Added to the four tags of [`Given`] if it ends with its time.
+const WITH_TIME: u8 = 128;
+const GIVEN_TAGS: [u8; 4] = [GIVEN, GIVEN_WITH_GRANT, GIVEN_WITH_INDEX, GIVEN_WITH_BOTH];
 
 const WHOLE: u8 = 0;
 const HELD: u8 = 1;
@@ -442,6 +462,7 @@ impl LockCall {
 
 impl Given {
     fn get(input: &mut Bytes, tag: u8) -> Reading<Given> {
+        let (has_time, tag) = (tag & WITH_TIME != 0, tag & !WITH_TIME);
         let has_grant = matches!(tag, GIVEN_WITH_GRANT | GIVEN_WITH_BOTH);
         let has_index = matches!(tag, GIVEN_WITH_INDEX | GIVEN_WITH_BOTH);
         let taken = |input: &mut Bytes| Ok((get_u32(input)?, Timestamp(get_u64(input)?)));
@@ -458,6 +479,10 @@ impl Given {
             },
             grant: has_grant.then(|| get_grant(input)).transpose()?,
             index: has_index.then(|| get_u64(input)).transpose()?,
+            granted: match has_time {
+                true => GrantTime::At(Timestamp(get_u64(input)?)),
+                false => GrantTime::Unknown,
+            },
         })
     }
 
@@ -478,6 +503,9 @@ impl Given {
         out.put_u32(place);
         self.grant.iter().for_each(|grant| put_grant(out, grant));
         self.index.iter().for_each(|index| out.put_u64(*index));
+        if let GrantTime::At(at) = self.granted {
+            out.put_u64(at.0);
+        }
     }
 }
 
@@ -494,7 +522,7 @@ impl LockAnswer {
                 LockAnswer::Elsewhere((leader != 0).then_some(NodeId(leader)))
             }
             LATER => LockAnswer::Later,
-            tag @ (GIVEN | GIVEN_WITH_GRANT | GIVEN_WITH_INDEX | GIVEN_WITH_BOTH) => {
+            tag if GIVEN_TAGS.contains(&(tag & !WITH_TIME)) => {
                 LockAnswer::Given(Given::get(input, tag)?)
             }
             FREED => LockAnswer::Freed(Term(get_u64(input)?)),
@@ -520,12 +548,13 @@ impl LockAnswer {
             }
             LockAnswer::Later => out.put_u8(LATER),
             LockAnswer::Given(given) => {
-                out.put_u8(match (&given.grant, given.index) {
+                let tag = match (&given.grant, given.index) {
                     (None, None) => GIVEN,
                     (Some(_), None) => GIVEN_WITH_GRANT,
                     (None, Some(_)) => GIVEN_WITH_INDEX,
                     (Some(_), Some(_)) => GIVEN_WITH_BOTH,
-                });
+                };
+                out.put_u8(if given.granted == GrantTime::Unknown { tag } else { tag | WITH_TIME });
                 given.put(&mut out);
             }
             LockAnswer::Freed(term) => {
@@ -615,7 +644,7 @@ mod tests {
 
     #[test]
     fn answers_survive_the_round_trip() {
-        let given = |end, grant, index| {
+        let dated = |end, grant, index, granted| {
             let taken = vec![(0, Timestamp(9))];
             LockAnswer::Given(Given {
                 term: Term(1),
@@ -625,8 +654,10 @@ mod tests {
                 end,
                 grant,
                 index,
+                granted,
             })
         };
+        let given = |end, grant, index| dated(end, grant, index, GrantTime::Unknown);
         let locks = vec![(Bytes::from_static(b"row"), true)];
         let sessions = vec![SessionReport { session: 8, locks }];
         let delegations = vec![
@@ -640,6 +671,8 @@ mod tests {
             LockAnswer::Elsewhere(Some(NodeId(7))),
             LockAnswer::Later,
             given(GivenEnd::Whole, grant.clone(), None),
+            dated(GivenEnd::Whole, grant.clone(), Some(4), GrantTime::At(Timestamp(6))),
+            dated(GivenEnd::Whole, None, None, GrantTime::default()),
             given(GivenEnd::Whole, grant, Some(4)),
             given(GivenEnd::Held(1), None, Some(4)),
             given(GivenEnd::Deadlock(1), None, None),

@@ -85,7 +85,9 @@ impl<'a> RowSet<'a> {
         LockName::Table(u32::from_be_bytes(self.storage())).key()
     }
 
-    pub(crate) fn overlaps(&self, name: LockName) -> bool {
+    /// Whether it takes this lock, or some of this set's.
+    #[must_use]
+    pub fn overlaps(&self, name: LockName) -> bool {
         let takes = |parts: RowParts| self.parts as u8 & parts as u8 != 0;
         match name {
             LockName::Row(row) => takes(RowParts::Row) && self.has(row),

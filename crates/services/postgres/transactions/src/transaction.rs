@@ -411,6 +411,25 @@ impl Transaction {
         }
     }
 
+    /// Whether it will delete this row.
+    #[must_use]
+    pub fn deletes(&self, key: &[u8]) -> bool {
+        let written = self.writes.get(key, self.visible(u64::MAX));
+        matches!(written.map_err(|failure| self.failure.get_or_init(|| failure)), Ok(Some(None)))
+    }
+
+    /// The first `limit` keys of a span that it will write or delete, without pieces.
+    pub fn written_keys(&self, span: &Span, limit: usize) -> Vec<Bytes> {
+        let written = self.writes.scan(span, Direction::Ascending, self.visible(u64::MAX));
+        let keys = written.map_while(|write| {
+            write
+                .map(|write| write.key)
+                .map_err(|failure| self.failure.get_or_init(|| failure))
+                .ok()
+        });
+        keys.filter(|key| !is_piece(key)).take(limit).collect()
+    }
+
     pub fn put(&mut self, key: Bytes, value: Bytes) {
         self.has_put = true;
         self.writes.write(key, Some(value));

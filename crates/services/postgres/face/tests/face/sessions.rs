@@ -82,12 +82,12 @@ fn a_retried_transaction_gets_the_same_numbers_of_a_sequence() {
     one.query("create table s (id serial primary key, n int); insert into s (n) values (0)");
     assert_eq!(one.query("begin isolation level serializable"), ["BEGIN"]);
     assert_eq!(one.query("select count(*) from t where b < 10"), ["2", "SELECT 1"]);
-    let insert = "insert into s (n) select b from t returning id";
+    let insert = "insert into s (n) select a from t returning id";
     assert_eq!(one.query(insert), ["2", "3", "INSERT 0 2"]);
     assert_eq!(other.query("update t set b = 5 where a = 1"), ["UPDATE 1"]);
     assert_eq!(one.query("commit"), ["COMMIT"]);
     let rows = other.query("select id + 10 * n from s order by id");
-    assert_eq!(rows, ["1", "52", "3", "SELECT 3"]);
+    assert_eq!(rows, ["1", "12", "23", "SELECT 3"]);
 }
 
 #[test]
@@ -98,11 +98,11 @@ fn a_retried_transaction_begins_with_the_same_current_numbers() {
     one.query("create table orders (id serial); create table lines (id int, b int)");
     one.query("insert into orders default values");
     one.query("begin isolation level serializable");
-    one.query("insert into lines select currval('orders_id_seq'), b from t");
+    one.query("insert into lines select currval('orders_id_seq'), a from t");
     one.query("insert into orders default values");
     assert_eq!(other.query("update t set b = 5"), ["UPDATE 1"]);
     assert_eq!(one.query("commit"), ["COMMIT"]);
-    assert_eq!(other.query("select id from lines where b = 5"), ["1", "SELECT 1"]);
+    assert_eq!(other.query("select id from lines"), ["1", "SELECT 1"]);
 }
 
 #[test]

@@ -5,11 +5,12 @@
 //! commit with strict locks). Nothing waits in the state: a command that meets a held part is
 //! refused, and the answer names the holder.
 //!
-//! Invariant: no two held transactions meet.
+//! Invariant: no two held transactions meet. A lock mark meets only a read of that mark.
 
 use crate::command::{get_list, put_list};
 use crate::commit::{Holder, Read, Timestamp, Write};
 use crate::key_layout::{self, HELD, HELD_ROWS, TRANSACTION_BYTES};
+use crate::lock_mark::{held_key, held_keys, is_lock_mark};
 use crate::span::Span;
 use crate::two_phase::held_ranges::HeldRanges;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -116,7 +117,7 @@ pub(crate) fn decode_row(mut record: Bytes) -> Result<(Holder, Timestamp), Decod
 #[derive(Debug, Default)]
 pub(crate) struct HeldTransactions {
     all: BTreeMap<u128, Held>,
-    /// Rows that will be written. Each has one writer.
+    /// Rows that will be written. Each has one writer: see [`held_key`].
     written: BTreeMap<Bytes, u128>,
     /// Single rows that were read, often by several.
     read_keys: BTreeMap<Bytes, BTreeSet<u128>>,
@@ -177,8 +178,10 @@ impl HeldTransactions {
             return None;
         }
         let written = reads.iter().filter(|read| !read.span.is_empty()).find_map(|read| {
-            let rows = self.written.range(read.span.start.clone()..read.span.end.clone());
-            rows.into_iter().next().map(|(_, transaction)| *transaction)
+            let is_of_mark = read.is_of_lock_mark();
+            let span = if is_of_mark { &held_keys(&read.span.start) } else { &read.span };
+            let mut keys = self.written.range::<Bytes, _>(&span.start..&span.end);
+            keys.find(|(key, _)| is_lock_mark(key) == is_of_mark).map(|(_, holder)| *holder)
         });
         let holder = written.or_else(|| writes.find_map(|write| self.holder_of(&write.key)))?;
         Some(self.all[&holder].holder)
@@ -187,7 +190,7 @@ impl HeldTransactions {
     fn holder_of(&self, key: &Bytes) -> Option<u128> {
         let writer = self.written.get(key);
         let holder = writer.or_else(|| self.read_keys.get(key)?.first());
-        if holder.is_some() || !self.read_ranges.cover(key) {
+        if holder.is_some() || is_lock_mark(key) || !self.read_ranges.cover(key) {
             return holder.copied();
         }
         // Looks at all ranges, but only for the first row that meets one.
@@ -205,9 +208,10 @@ impl HeldTransactions {
             batch.bytes += record.len();
             batch.overlay.put(key_layout::held(layout, transaction, number), record.freeze());
             for write in list {
-                batch.overlay.put(key_layout::held_row(layout, &write.key), row.clone());
-                // The key may be a part of a large log entry.
-                self.written.insert(Bytes::copy_from_slice(&write.key), transaction);
+                // This copies the key, which may be a part of a large log entry.
+                let key = held_key(&write.key, transaction);
+                batch.overlay.put(key_layout::held_row(layout, &key), row.clone());
+                self.written.insert(key, transaction);
             }
         }
         let record = held.encode();
@@ -240,8 +244,9 @@ impl HeldTransactions {
             let mut record = record.ok_or(DecodeError("writes of a held transaction are gone"))?;
             let writes = crate::command::get_writes(&mut record)?;
             for write in &writes {
-                self.written.remove(&write.key);
-                batch.overlay.delete(key_layout::held_row(layout, &write.key));
+                let key = held_key(&write.key, transaction);
+                self.written.remove(&key);
+                batch.overlay.delete(key_layout::held_row(layout, &key));
             }
             batch.overlay.delete(key);
             lists.push(writes);

@@ -5,6 +5,7 @@ mod collection;
 mod commit_feed;
 mod deleted_runs;
 mod holds;
+mod lock_marks;
 mod metered_engine;
 mod moves;
 mod participants;

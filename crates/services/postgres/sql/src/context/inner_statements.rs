@@ -9,6 +9,7 @@
 
 use std::sync::Arc;
 
+use mutants::{Bug, planted};
 use sql_syntax::session::SessionStatement;
 
 use super::locking::{AdvisoryMark, StatementLocks, locks_rows};
@@ -17,7 +18,7 @@ use super::waits::RunState;
 use super::{Context, Isolation, LazySet, RandomMark};
 use crate::catalog::Routine;
 use crate::limits::{CONTENDED_RESTARTS, SNAPSHOT_WORK};
-use crate::outcome::{Fail, Result};
+use crate::outcome::{Fail, Pause, Result};
 use crate::plpgsql::cursors::Cursors;
 use crate::sequences::SequenceMark;
 use crate::session::prepared::Command;
@@ -88,6 +89,7 @@ impl Context {
         if !self.waits.has_effects() || self.programs.may_only_read() {
             return Ok(());
         }
+        self.locks.note_inner_statement();
         if self.work.charged() >= self.statement.renewed_at + SNAPSHOT_WORK {
             self.note_time_passed();
         }
@@ -131,6 +133,11 @@ impl Context {
                 (true, outer.first_held_notice());
             let result = run(self);
             let pause = match self.end_run(result) {
+                Err(whole @ Fail::Pause(Pause::Host(Need::LocalLock(_))))
+                    if planted(Bug::FunctionRestarts) =>
+                {
+                    break Err(whole);
+                }
                 Err(Fail::Pause(pause)) => pause,
                 ended => break ended,
             };

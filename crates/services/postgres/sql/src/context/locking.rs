@@ -18,6 +18,7 @@ mod claims;
 mod guessed;
 mod held;
 mod keys;
+mod marks;
 mod new_keys;
 mod open_changes;
 mod row_sets;
@@ -28,6 +29,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use mutants::{Bug, planted};
 use sql_rows::Timestamp;
 use sql_transactions::ROW_SETS_LEVEL;
 use sql_types::error::{Error, state};
@@ -43,6 +45,8 @@ use self::guessed::Guess;
 pub(crate) use self::guessed::locks_rows;
 use self::held::HeldLocks;
 use self::keys::Staleness;
+use self::marks::LockMarks;
+pub(super) use self::marks::reads_of_table_marks;
 use self::row_sets::{RowSets, StatementSets};
 pub(super) use self::tables::{HOLDER_MARK, SHARE_HOLDER_MARK};
 use self::tables::{StatementTables, TableLocks};
@@ -63,6 +67,7 @@ pub(crate) struct LockManager {
     owner: Owner,
     claims: Claims,
     held: HeldLocks,
+    marks: LockMarks,
     row_sets: RowSets,
     tables: TableLocks,
     advisory: SessionLocks,
@@ -145,6 +150,7 @@ impl LockManager {
             owner,
             claims: Claims::default(),
             held: HeldLocks::default(),
+            marks: LockMarks::default(),
             row_sets: RowSets::default(),
             tables: TableLocks::default(),
             advisory: SessionLocks::default(),
@@ -194,7 +200,7 @@ impl LockManager {
         self.free_from(0);
         assert!(self.held.is_empty(), "a transaction frees its locks before it ends");
         self.forget_assumed_rows();
-        (self.row_sets, self.tables) = Default::default();
+        (self.marks, self.row_sets, self.tables) = Default::default();
         (self.statement.staleness, self.statement.guess) = Default::default();
     }
 
@@ -310,7 +316,7 @@ impl Locker<'_> {
     /// The last holder of a new lock may have committed after the newest snapshot, and may have
     /// taken numbers from sequences.
     fn note_later_holder(&mut self) {
-        self.transaction.is_outdated = true;
+        self.transaction.is_outdated |= !planted(Bug::EarlierHolderMissed);
         self.sequences.note_wait();
     }
 

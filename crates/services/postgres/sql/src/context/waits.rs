@@ -248,7 +248,10 @@ impl Context {
     pub(crate) fn provide(&mut self, answer: Answer) {
         match answer {
             Answer::Done => {}
-            Answer::Snapshot(snapshot) => self.provide_snapshot(snapshot),
+            Answer::Snapshot(snapshot) => {
+                self.locks.date_grants(snapshot.timestamp());
+                self.provide_snapshot(snapshot);
+            }
             Answer::StaleSnapshot(snapshot) => self.begin_guess(snapshot),
             Answer::Locks(answer) => self.locker().note_answer(answer),
             Answer::Activity(activity) => self.statement.activity = Some(Arc::new(*activity)),

@@ -10,7 +10,8 @@
 //! | FOR UPDATE        | the row, and rows that refer  | the row and its keys    |
 //!
 //! The keys are the witness and the entries of referred unique indexes: what the check of a foreign
-//! key reads. FOR SHARE writes nothing, or sharers would refuse each other.
+//! key reads. The shared modes write no row, or sharers would refuse each other. They leave marks
+//! (`context::locking::marks`).
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -184,6 +185,7 @@ impl LockedRows {
 
     /// Makes the lock on a row a part of the commit, whatever the isolation.
     pub(super) fn add(&self, key: &Bytes, context: &mut Context) -> Result<()> {
+        context.locks.note_selected(key, self.mode);
         let witness = witness_key(&self.table, key);
         let check = if self.mode == RowLock::KeyShare { Check::Never } else { Check::AtCommit };
         let Some(stored) = context.get(key, check)? else { return Ok(()) };

@@ -114,6 +114,8 @@ impl Session {
             self.context.locker().check_guard()?;
             self.context.prepare_listens()?;
             self.context.locker().commit_table_locks()?;
+            let is_lone = |one: &Block| !one.explicit && one.statements == 1;
+            self.context.locker().prepare_marks(self.block.as_ref().is_none_or(is_lone));
             if self.keeps_commit() {
                 let (bulk, frees_space) = (self.context.take_bulk(), self.context.frees_space());
                 if let Some(commit) = self.take_commit(bulk.is_some()) {
@@ -160,13 +162,14 @@ impl Session {
             return None;
         }
         let commit = self.context.take_transaction()?.commit();
-        let commit = self.context.temporary_rows.take_from(commit);
+        let mut commit = self.context.temporary_rows.take_from(commit);
         if commit.writes.is_empty() && !has_bulk {
             // The host does not learn that temporary tables were changed.
             self.context.statements.forbid_retry();
             self.context.keep_catalog();
             return None;
         }
+        self.context.locks.add_marks_to(&mut commit);
         Some(commit)
     }
 

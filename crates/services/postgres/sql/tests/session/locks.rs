@@ -2,6 +2,7 @@
 
 mod advisory_locks;
 mod guesses;
+mod lost_locks;
 mod open_changes;
 mod read_committed;
 mod replays;

@@ -14,7 +14,7 @@ use sql::{
     Activity, Answer, DataRow, Error, Interrupt, Login, Need, Outcome, Outside, Request, Session,
     StatementCost, Step, WorkflowStart, state,
 };
-use sql_rows::{Commit, Read, RowCount, Span, Timestamp, is_piece};
+use sql_rows::{Commit, Read, RowCount, Span, Timestamp, is_lock_mark, is_piece};
 use sql_transactions::{Bulk, Direction, LockKeeper, Row, RowSnapshot, Unready};
 
 use self::shared_locks::SharedLocks;
@@ -31,6 +31,7 @@ struct Store {
     pieces_read: usize,
     /// Keys that a refused commit over several groups holds, until a read has settled it.
     prepared: BTreeSet<Bytes>,
+    hides_grant_times: bool,
     /// Members of an earlier release are left.
     /// `None` for the newest one.
     feature_level: Option<u32>,
@@ -82,7 +83,8 @@ impl Store {
         let changed = |read: &Read| {
             let mut inside = self.rows.range(read.span.start.clone()..read.span.end.clone());
             let is_newer = |(written, _): &(Timestamp, _)| *written > read.since;
-            inside.any(|(_, versions)| versions.last().is_some_and(is_newer))
+            let counts = |key: &Bytes| is_lock_mark(key) == read.is_of_lock_mark();
+            inside.any(|(key, versions)| counts(key) && versions.last().is_some_and(is_newer))
         };
         if commit.reads.iter().any(changed) {
             return Outcome::Conflict;
@@ -92,7 +94,8 @@ impl Store {
         for write in commit.writes {
             let is_there = self.rows.get(&write.key).and_then(|versions| versions.last());
             let is_absent = is_there.is_none_or(|(_, value)| value.is_none());
-            if is_absent && write.value.is_none() && !sql_rows::is_shared(&write.key) {
+            let is_recorded = sql_rows::is_shared(&write.key) || is_lock_mark(&write.key);
+            if is_absent && write.value.is_none() && !is_recorded {
                 continue;
             }
             self.rows.entry(write.key).or_default().push((now, write.value));

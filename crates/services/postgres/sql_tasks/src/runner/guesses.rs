@@ -42,10 +42,10 @@ impl SessionRunner {
             self.tables.lock(&self.host, &wish).await
         });
         let ending = self.wait_unseen(client, Limits::OF_WORK, asking).await.flatten();
-        let Some(LockEnding::Given { taken, examined, held, index, .. }) = ending else {
+        let Some(LockEnding::Given { taken, examined, held, index, granted, .. }) = ending else {
             return LockAnswer::Unknown;
         };
-        let given = GivenLocks { taken, examined, held, ..GivenLocks::default() };
+        let given = GivenLocks { taken, examined, held, granted, ..GivenLocks::default() };
         self.running.read_index = index;
         LockAnswer::Given(given)
     }

@@ -83,7 +83,8 @@ impl SessionRunner {
             let woken = self.locks.expect(self.number);
             read_index = None;
             match self.ask_leader(client, &mut wish).await {
-                Some(LockEnding::Given { taken, examined, held, guard, index }) => {
+                Some(LockEnding::Given { taken, examined, held, guard, index, granted }) => {
+                    given.granted = given.granted.max(granted);
                     read_index = index;
                     given.taken.extend(taken);
                     (given.examined, given.held) = (given.examined + examined, held);

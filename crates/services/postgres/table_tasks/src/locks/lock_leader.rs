@@ -20,11 +20,12 @@ use crate::{CaughtUp, Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
 use mutants::{Bug, planted};
+use sql_rows::limits::LOCK_MARKS_LEVEL;
 use sql_rows::{Command, Commit, Direction, Outcome, Read, Reader, Span, Timestamp, Write};
 use sql_transactions::{
-    Admission, Delegations, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Grant, LockAnswer, LockAsk,
-    LockCall, LockKeeper, LockName, Locked, OpenChanges, Route, Scope, SessionReport, WaitPolicy,
-    Wakes, WantedLock, guard_key,
+    Admission, Delegations, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Grant, GrantTime,
+    LockAnswer, LockAsk, LockCall, LockKeeper, LockName, Locked, OpenChanges, Route, Scope,
+    SessionReport, WaitPolicy, Wakes, WantedLock, guard_key,
 };
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -73,6 +74,17 @@ struct Examined {
     examined: u32,
     end: GivenEnd,
     index: Option<LogIndex>,
+    granted: GrantTime,
+}
+
+/// What the leader has read after it gave some locks.
+struct Changes {
+    /// For each lock: when its row was changed last.
+    changed: Vec<Timestamp>,
+    /// The read index of the first group, if that was confirmed.
+    index: Option<LogIndex>,
+    /// Of the locks of single rows.
+    granted: GrantTime,
 }
 
 impl Reach {
@@ -359,10 +371,12 @@ impl Tables {
             match self.after_recalls(host, ask, changes.as_ref()).await? {
                 Admitted::HeldRows(held) => changes = Some(open_changes(&**host, held).await),
                 Admitted::Locks { term, guard, grant, locked } => {
-                    let Examined { taken, examined, end, index } =
+                    let Examined { taken, examined, end, index, granted } =
                         self.examine(host, ask, locked).await?;
                     let index = early.or(index);
-                    return Ok(Given { term, guard, taken, examined, end, grant, index });
+                    let is_understood = self.has_level(&**host, LOCK_MARKS_LEVEL);
+                    let granted = if is_understood { granted } else { GrantTime::Unknown };
+                    return Ok(Given { term, guard, taken, examined, end, grant, index, granted });
                 }
             }
         }
@@ -438,7 +452,7 @@ impl Tables {
         ask: &LockAsk,
         mut locked: Locked,
     ) -> Result<Examined, LockAnswer> {
-        let mut taken = Vec::new();
+        let (mut taken, mut granted) = (Vec::new(), GrantTime::default());
         loop {
             let places = std::mem::take(&mut locked.taken);
             let keys: Vec<&Bytes> = places.iter().map(|place| &ask.locks[*place].key).collect();
@@ -446,12 +460,15 @@ impl Tables {
             let reads_next = locked.end == GivenEnd::Whole || ask.wait_policy != WaitPolicy::Waits;
             let has_scope = |lock: &WantedLock| Scope::of(&lock.key).is_some();
             let wants_index = ask.wants_index && reads_next && ask.locks.iter().any(has_scope);
-            let Some((changed, index)) = self.changed(&**host, &keys, wants_index).await else {
+            let Some(changes) = self.changed(&**host, &keys, wants_index).await else {
                 let (session, turn) = (ask.session, ask.turn + 1);
                 let keys = ask.locks.iter().flat_map(WantedLock::names).collect();
                 let _ = self.free_now(host, &[FreedLocks { session, turn, keys }]);
                 return Err(LockAnswer::Later);
             };
+            let Changes { changed, index, .. } = changes;
+            let has_set = keys.iter().any(|key| matches!(LockName::of(key), LockName::Rows(_)));
+            granted = granted.max(if has_set { GrantTime::Unknown } else { changes.granted });
             let (mut stale, at) = (Vec::new(), |place| u32::try_from(place).unwrap_or(u32::MAX));
             for (place, changed) in places.into_iter().zip(changed) {
                 if ask.wait_policy == WaitPolicy::Skips && changed > ask.seen {
@@ -463,7 +480,7 @@ impl Tables {
             let missing = (ask.enough as usize).saturating_sub(taken.len());
             if stale.is_empty() {
                 let (examined, index) = (at(locked.examined), index.filter(|_| wants_index));
-                return Ok(Examined { taken, examined, end: locked.end, index });
+                return Ok(Examined { taken, examined, end: locked.end, index, granted });
             }
             // The turn after the session's own frees only what it has got in this one.
             let freed = FreedLocks { session: ask.session, turn: ask.turn + 1, keys: stale };
@@ -482,7 +499,6 @@ impl Tables {
         }
     }
 
-    /// When rows were changed last, and the read index of the first group if that was confirmed.
     /// All sessions that had these locks before have committed, so a read barrier suffices.
     /// `None`: this member may not lead any more.
     async fn changed(
@@ -490,10 +506,11 @@ impl Tables {
         host: &dyn Host,
         keys: &[&Bytes],
         wants_index: bool,
-    ) -> Option<(Vec<Timestamp>, Option<LogIndex>)> {
+    ) -> Option<Changes> {
         let mut rows = keys.iter().filter_map(|key| row_of(key));
         if !wants_index && rows.clone().next().is_none() {
-            return Some((vec![Timestamp::default(); keys.len()], None));
+            let changed = vec![Timestamp::default(); keys.len()];
+            return Some(Changes { changed, index: None, granted: GrantTime::default() });
         }
         // Rows of the first group need no word from the others.
         if self.first_group(host).is_some_and(|first| rows.clone().all(|row| first.has(row))) {
@@ -505,31 +522,36 @@ impl Tables {
             {
                 let changed = |key: &&Bytes| row_of(key).map(|row| first.changed_at(row));
                 let changed = keys.iter().map(changed).map(Option::unwrap_or_default);
-                return Some((changed.collect(), Some(index)));
+                let granted = first.last_decided().map_or(GrantTime::Unknown, GrantTime::At);
+                return Some(Changes { changed: changed.collect(), index: Some(index), granted });
             }
         }
-        Some((Box::pin(self.changed_in_any_group(host, keys)).await?, None))
+        Box::pin(self.changed_in_any_group(host, keys)).await
     }
 
-    async fn changed_in_any_group(
-        &self,
-        host: &dyn Host,
-        keys: &[&Bytes],
-    ) -> Option<Vec<Timestamp>> {
+    async fn changed_in_any_group(&self, host: &dyn Host, keys: &[&Bytes]) -> Option<Changes> {
         host.within(LOCK_CALL, self.catch_up_with_routes(host)).await?.ok()?;
         let routes = self.routes()?;
         let remote = remote_changes(host, &routes, keys.iter().filter_map(|key| row_of(key))).await;
-        let mut readers = BTreeMap::new();
+        let (mut readers, mut granted) = (BTreeMap::new(), GrantTime::default());
         let mut changed = |key: &[u8]| {
             if let Some(changed) = remote.get(key) {
+                granted = GrantTime::Unknown;
                 return *changed;
             }
-            let Route::In(group) = routes.of(key) else { return Timestamp::default() };
+            let Route::In(group) = routes.of(key) else {
+                granted = GrantTime::Unknown;
+                return Timestamp::default();
+            };
             let reader = readers.entry(group).or_insert_with(|| self.newest.of(host, group).ok());
+            let decided = reader.as_ref().and_then(|reader| reader.last_decided());
+            granted = granted.max(decided.map_or(GrantTime::Unknown, GrantTime::At));
             let changed = reader.as_ref().and_then(|reader| reader.changed_at(key).ok());
             changed.unwrap_or_default()
         };
-        Some(keys.iter().map(|key| row_of(key).map(&mut changed).unwrap_or_default()).collect())
+        let changed = keys.iter().map(|key| row_of(key).map(&mut changed).unwrap_or_default());
+        let changed = changed.collect();
+        Some(Changes { changed, index: None, granted })
     }
 
     /// As `look_again`, with the readers that all tasks share.

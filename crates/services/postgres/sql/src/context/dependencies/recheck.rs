@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mutants::{Bug, planted};
-use sql_rows::limits::FIXED_STORAGES;
+use sql_rows::limits::{FIXED_STORAGES, LOCK_MARKS_LEVEL};
 use sql_rows::{Commit, Intent, Read, StagedKey, Timestamp, Write};
 use sql_transactions::{Bulk, Check, ReadMark, compact_reads};
 
@@ -20,7 +20,7 @@ use super::replay::SentCommit;
 use super::{CommitDependencies, References};
 use crate::catalog::temporary;
 use crate::catalog::{Index, Relation, Routine, descriptor_key};
-use crate::context::locking::{HOLDER_MARK, SHARE_HOLDER_MARK};
+use crate::context::locking::{HOLDER_MARK, SHARE_HOLDER_MARK, reads_of_table_marks};
 use crate::context::{Context, TableMode};
 use crate::outcome::Result;
 use crate::step::Need;
@@ -147,7 +147,7 @@ impl Context {
         references.retain(|one| one.counts && !one.children.table.is_temporary());
         let rechecks = std::mem::take(&mut dependencies.rechecks);
         let kept = KeptCommit {
-            sent: SentCommit { bulk, commit },
+            sent: SentCommit { bulk, commit, catalog: Some(self.known_catalog.clone()) },
             references,
             rechecks,
             frees_space,
@@ -246,6 +246,7 @@ impl Context {
     /// their locks.
     fn renew_descriptors(&mut self, kept: &mut KeptCommit) -> Result<Option<Vec<Read>>> {
         let (catalog, mut reads) = (self.catalog()?, kept.sent.commit.reads.clone());
+        let mut marks = Vec::new();
         for Read { span, since } in reads.iter_mut().filter(|read| read.span.is_key()) {
             self.charge(1)?;
             if !self.is_changed_after(&span.start, *since)? {
@@ -282,8 +283,15 @@ impl Context {
             if !passes || (is_held && !kept.renew_held_descriptor(&span.start, &stored)) {
                 return Ok(None);
             }
+            if let Some(table) = now.filter(|table| table.has_rows() && !table.is_temporary())
+                && self.transaction()?.feature_level() >= LOCK_MARKS_LEVEL
+            {
+                let is_writer = self.locks.is_writer_of(catalog.cluster_number(table.oid));
+                marks.extend(reads_of_table_marks(table.storage, is_writer, *since));
+            }
             *since = self.transaction.seen();
         }
+        reads.extend(marks);
         Ok(Some(reads))
     }
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use sql_rows::limits::{FIXED_STORAGES, STORAGE_BYTES};
-use sql_rows::{Commit, Intent, Span, StagedKey, Timestamp, row_of_piece};
+use sql_rows::{Commit, Intent, Span, StagedKey, Timestamp, is_lock_mark, row_of_piece};
 use sql_transactions::{Bulk, KeyStream, LargeValue, Pieces};
 use sql_types::error::{Error, state};
 use sql_types::value::row_encoding::{Field, fields};
@@ -28,14 +28,17 @@ use crate::outcome::{Fail, Result};
 pub(super) struct SentCommit {
     pub(super) bulk: Option<Bulk>,
     pub(super) commit: Commit,
+    /// That of a kept commit, whose recheck reads a newer one.
+    pub(super) catalog: Option<Arc<Catalog>>,
 }
 
 impl SentCommit {
-    /// The staged keys, and then the other writes.
+    /// The staged keys, and then the other writes, without lock marks.
     pub(super) fn keys(&self) -> KeyStream {
         let all = Span { start: Bytes::new(), end: Bytes::from_static(&[0xff; 5]) };
         let staged = self.bulk.as_ref().map(|bulk| bulk.keys.clone().within(&all));
-        let rest = self.commit.writes.clone().into_iter().map(|write| {
+        let rest = self.commit.writes.clone().into_iter().filter(|it| !is_lock_mark(&it.key));
+        let rest = rest.map(|write| {
             let intent = write.value.map_or(Intent::Delete, Intent::Put);
             Ok(StagedKey { key: write.key, since: None, intent })
         });
@@ -102,12 +105,13 @@ impl Context {
         written.sort_unstable();
         let is_locked =
             |key: &Bytes| written.binary_search(&key).is_ok() || self.locks.is_held(key);
-        let reads = sent.commit.reads.iter().filter(|read| read.span.is_key());
+        let reads = sent.commit.reads.iter().filter(|it| it.span.is_key() && !it.is_of_lock_mark());
         let locked_reads = reads
             .filter(|read| !is_definition(&read.span.start) && is_locked(&read.span.start))
             .map(|read| (read.span.start.clone(), read.since))
             .collect();
-        let (catalog, random_after) = (self.known_catalog.clone(), self.random_mark());
+        let catalog = sent.catalog.clone().unwrap_or_else(|| self.known_catalog.clone());
+        let random_after = self.random_mark();
         self.replay.first_run =
             Some(Box::new(FirstRun { sent, catalog, locked_reads, random_after }));
     }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use mutants::{Bug, planted};
 use sql_rows::Timestamp;
 use sql_transactions::{Check, LockMode, LockName, Scope, WaitPolicy, WantedLock, is_advisory};
 use sql_types::error::{Error, state};
@@ -14,7 +15,7 @@ use super::{LockManager, Locker};
 use crate::catalog::temporary::is_key;
 use crate::context::LazySet;
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
-use crate::locks::{GivenLocks, Guard, LockAnswer, LockRequest, Strength};
+use crate::locks::{GivenLocks, GrantTime, Guard, LockAnswer, LockRequest, Strength};
 use crate::outcome::Result;
 use crate::step::{Answer, Need};
 
@@ -51,6 +52,7 @@ pub(super) struct StatementClaims {
 struct Taken {
     is_exclusive: bool,
     written: Timestamp,
+    granted: GrantTime,
 }
 
 /// What a session knows of a lock.
@@ -60,6 +62,17 @@ pub(crate) enum Claim {
     Others,
     /// Only the check at commit keeps others away.
     Unknown,
+}
+
+impl Claims {
+    /// When the leader has given this lock, if it has.
+    pub(super) fn granted(&self, key: &Bytes) -> GrantTime {
+        self.taken.get(key).map(|taken| taken.granted).unwrap_or_default()
+    }
+
+    pub(super) fn granted_mut(&mut self, key: &Bytes) -> Option<&mut GrantTime> {
+        self.taken.get_mut(key).map(|taken| &mut taken.granted)
+    }
 }
 
 impl StatementClaims {
@@ -170,7 +183,7 @@ impl LockManager {
     }
 
     fn note_given(&mut self, request: LockRequest, given: GivenLocks) {
-        let GivenLocks { taken, examined, held, guard, .. } = given;
+        let GivenLocks { taken, examined, held, guard, granted, .. } = given;
         // What was taken first is lost first.
         if self.claims.guard.is_none() && taken.iter().any(|(lock, _)| is_advisory(&lock.key)) {
             self.claims.guard = guard;
@@ -183,8 +196,11 @@ impl LockManager {
             for key in lock.names() {
                 let is_exclusive = lock.mode.is_exclusive() || self.has_claimed_alone(&key);
                 self.statement.claims.refused.remove(&key);
-                if self.claims.taken.insert(key.clone(), Taken { is_exclusive, written }).is_none()
-                {
+                if granted == GrantTime::Unknown {
+                    self.marks.undated.push(key.clone());
+                }
+                let taken = Taken { is_exclusive, written, granted };
+                if self.claims.taken.insert(key.clone(), taken).is_none() {
                     self.statement.claims.unused.insert(key);
                 }
             }
@@ -403,7 +419,8 @@ impl Locker<'_> {
     /// function needs a newer snapshot in any case.
     fn note_competitors(&mut self, given: &GivenLocks) {
         self.waiter.set_awaited_lock(given.held.clone());
-        self.transaction.is_outdated |= !given.taken.is_empty();
+        self.transaction.is_outdated |=
+            !given.taken.is_empty() && !planted(Bug::EarlierHolderMissed);
         // A function keeps numbers for its later statements, whose rows are read after this.
         let in_function = self.waiter.is_in_function();
         let seen = if in_function { Timestamp::default() } else { self.transaction.seen() };

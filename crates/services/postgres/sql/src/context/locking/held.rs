@@ -7,7 +7,8 @@ use sql_rows::Timestamp;
 use sql_transactions::is_advisory;
 
 use super::LockManager;
-use crate::locks::Strength;
+use super::marks::HeldLock;
+use crate::locks::{GrantTime, Strength};
 
 #[derive(Default)]
 pub(super) struct HeldLocks {
@@ -33,6 +34,8 @@ struct Held {
     strength: Option<Strength>,
     /// For the lock of a new unique value: when no row had it.
     free_at: Option<Timestamp>,
+    /// When it got its strength.
+    since: GrantTime,
 }
 
 impl HeldLocks {
@@ -57,6 +60,18 @@ impl HeldLocks {
         self.by_name.get_mut(key).into_iter().for_each(|held| held.free_at = Some(at));
     }
 
+    /// The locks of rows that exist. The lock of a new key has no row that others could share.
+    pub(super) fn of_rows(&self) -> impl Iterator<Item = HeldLock<'_>> + Clone {
+        let held = self.by_name.iter().filter(|(_, held)| held.free_at.is_none());
+        held.filter_map(|(name, held)| {
+            Some(HeldLock { name, strength: held.strength?, since: held.since })
+        })
+    }
+
+    pub(super) fn since_mut(&mut self, key: &Bytes) -> Option<&mut GrantTime> {
+        self.by_name.get_mut(key).map(|held| &mut held.since)
+    }
+
     /// Those that were taken at this depth or a greater one.
     fn take_nested(&mut self, depth: usize) -> Vec<Bytes> {
         let outer = self.nested.partition_point(|(own, _)| *own < depth);
@@ -76,27 +91,35 @@ impl HeldLocks {
 impl LockManager {
     /// The session has this lock until its transaction ends.
     pub(crate) fn hold(&mut self, key: &Bytes) {
-        self.hold_with(key, None);
+        self.hold_with(key, None, GrantTime::default());
     }
 
     /// Returns whether the transaction has not had the lock so strongly before.
-    pub(super) fn hold_with(&mut self, key: &Bytes, strength: Option<Strength>) -> bool {
+    pub(super) fn hold_with(
+        &mut self,
+        key: &Bytes,
+        strength: Option<Strength>,
+        since: GrantTime,
+    ) -> bool {
         self.statement.claims.note_used(key);
         let HeldLocks { by_name, depth, nested, of_functions, outermost, .. } = &mut self.held;
         let (depth, statement) = (*depth, self.statement.number);
         let held = by_name.entry(key.clone()).or_insert_with(|| {
             nested.extend((depth > 0).then(|| (depth, key.clone())));
             of_functions.extend((statement > *outermost).then(|| key.clone()));
-            Held { depth, statement, strength: None, free_at: None }
+            Held { depth, statement, strength: None, free_at: None, since }
         });
         let is_stronger = held.strength < strength;
-        held.strength = held.strength.max(strength);
+        if is_stronger {
+            (held.strength, held.since) = (strength, since);
+        }
         is_stronger
     }
 
     /// As [`Self::hold`], also past ROLLBACK TO.
     pub(super) fn hold_to_the_end(&mut self, key: Bytes) {
-        let held = Held { depth: 0, statement: 0, strength: None, free_at: None };
+        let since = GrantTime::default();
+        let held = Held { depth: 0, statement: 0, strength: None, free_at: None, since };
         self.held.by_name.insert(key, held);
     }
 

@@ -12,7 +12,7 @@ use super::{Claim, Locker};
 use crate::catalog::temporary;
 use crate::context::Isolation;
 use crate::limits::LOCKED_ROWS;
-use crate::locks::{Attempt, Strength};
+use crate::locks::{Attempt, GrantTime, Strength};
 use crate::outcome::{Fail, Result};
 use crate::step::Need;
 
@@ -120,9 +120,10 @@ impl Locker<'_> {
         if !self.acquire(key, waits, |locker| locker.attempt(key, strength, waits))? {
             return Ok(false);
         }
-        if self.hold_with(key, Some(strength))
-            && self.table.last_conflicting_commit(key, strength) > self.transaction.newest_seen()
-        {
+        let (last_holder, seen) =
+            (self.table.last_conflicting_commit(key, strength), self.transaction.newest_seen());
+        let since = GrantTime::At(last_holder.max(seen)).max(self.claims.granted(key));
+        if self.hold_with(key, Some(strength), since) && last_holder > seen {
             self.note_later_holder();
         }
         Ok(true)

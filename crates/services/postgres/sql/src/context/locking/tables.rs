@@ -299,6 +299,14 @@ impl Locker<'_> {
         Ok(())
     }
 
+    /// The storages of the tables whose writers it has kept away, each with its mode.
+    pub(super) fn held_storages(&self) -> Vec<(u32, TableMode)> {
+        let held = self.locks.tables.granted.iter().filter(|(_, it)| it.mode >= TableMode::Share);
+        let with_table = held.filter_map(|(oid, it)| Some((self.catalog.relation(*oid)?, it.mode)));
+        let with_rows = with_table.filter(|(table, _)| table.has_rows() && !table.is_temporary());
+        with_rows.map(|(table, mode)| (table.storage, mode)).collect()
+    }
+
     /// Keeps holders away until the transaction ends. Returns whether it does.
     pub(crate) fn share_table(&mut self, table: u32, usage: TableUse, waits: bool) -> Result<bool> {
         let writers = self.users_lock(table, TableUse::Write);

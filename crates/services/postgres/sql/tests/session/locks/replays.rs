@@ -30,11 +30,11 @@ fn state_after_a_waiter() -> Vec<String> {
     let states = clusters(ORDERS).map(|[mut holder, mut waiter, mut other]| {
         let block = format!("begin isolation level serializable; select from prices; {PAY}");
         works(&mut holder, &block);
-        assert_eq!(waiter.query(CANCEL, ""), "WAITS\n");
+        assert_eq!(waiter.query(CANCEL, ""), "waits\n");
         works(&mut other, "update prices set price = 11");
         holder.session.expect_replay(true);
         assert!(holder.query("commit", "").contains("40001"));
-        let waits = waiter.resume() == "WAITS\n";
+        let waits = waiter.resume() == "waits\n";
         let answer = holder.repeat(&format!("{block}; commit"));
         if waits {
             assert_eq!(waiter.resume(), "UPDATE 1\n");
@@ -55,11 +55,11 @@ fn a_waiter_goes_on_waiting_and_writes_last() {
 fn the_locks_are_free_once_the_host_gives_up() {
     for [mut holder, mut waiter, mut other] in clusters(ORDERS) {
         works(&mut holder, &format!("begin isolation level serializable; table prices; {PAY}"));
-        assert_eq!(waiter.query(CANCEL, ""), "WAITS\n");
+        assert_eq!(waiter.query(CANCEL, ""), "waits\n");
         works(&mut other, "update prices set price = 11");
         holder.session.expect_replay(true);
         assert!(holder.query("commit", "").contains("40001"));
-        assert_eq!(waiter.resume(), "WAITS\n");
+        assert_eq!(waiter.resume(), "waits\n");
         holder.session.end_retry(false);
         assert_eq!(waiter.resume(), "UPDATE 1\n");
     }
@@ -109,7 +109,7 @@ fn values_that_the_client_has_not_read_must_be_the_same() {
         "update orders set total = (table prices) where id = 1",
         "insert into log (a) select price from prices",
         "insert into log (a) select repeat(price::text, 300000) from prices",
-        "delete from orders where id = (table prices) - 9",
+        "delete from orders where id = (table prices) - 8",
         "do 'begin insert into log (a) select 1 from prices where price = 10; end'",
         "create table copy as table prices",
     ] {

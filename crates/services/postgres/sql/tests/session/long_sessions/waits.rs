@@ -154,7 +154,7 @@ fn keys_from_the_clock_are_locked_in_few_requests_and_differ_between_rows() {
         let mut host = MemoryHost::with_leader_for_writes();
         host.set_feature_level(8);
         let mut client = host.connect();
-        let time = AtomicI64::new(1 << 50);
+        let time = AtomicI64::new(1 << 51);
         client.session.set_clock(Box::new(move || time.fetch_add(1000, Ordering::Relaxed)));
         client.measure(&format!("create table log (at {key} primary key, n int)"));
         for statement in ["insert into log (n) values (1), (2), (3)", "copy log (n) from stdin"] {

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use sql::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 use sql_rows::Timestamp;
 use sql_transactions::{
-    FreedLocks, GivenEnd, LockAsk, LockKeeper, LockMode, LockName, LockTable, OpenChanges,
-    RecentHolders, Scope, WaitPolicy, Wakes, WantedLock, guard_key,
+    FreedLocks, GivenEnd, GrantTime, LockAsk, LockKeeper, LockMode, LockName, LockTable,
+    OpenChanges, RecentHolders, Scope, WaitPolicy, Wakes, WantedLock, guard_key,
 };
 
-use super::Store;
+use super::{MemoryHost, Store};
 
 /// Locks that all nodes know, and how many calls there were about them.
 type Keeper = Arc<Mutex<(LockKeeper, u64)>>;
@@ -28,6 +28,13 @@ pub(super) struct SharedLocks {
     pub(super) is_delegate: bool,
     pub(super) holders: Mutex<RecentHolders>,
     pub(super) catalogs: Arc<sql::SharedCatalogs>,
+}
+
+impl MemoryHost {
+    /// The leader cannot tell when it gives locks, as while a transaction is prepared.
+    pub(crate) fn hide_grant_times(&self) {
+        self.locks.store.lock().unwrap().hides_grant_times = true;
+    }
 }
 
 impl SharedLocks {
@@ -85,7 +92,12 @@ impl SharedLocks {
         let guard = Some(Guard { key: guard_key(Default::default()), value: None });
         let taken = locked.taken.iter().map(taken).collect();
         let has_waited = held.is_some() && request.wait_policy == WaitPolicy::Waits;
-        LockAnswer::Given(GivenLocks { taken, examined: locked.examined, held, has_waited, guard })
+        let granted = match store.hides_grant_times {
+            true => GrantTime::Unknown,
+            false => GrantTime::At(Timestamp(store.clock)),
+        };
+        let examined = locked.examined;
+        LockAnswer::Given(GivenLocks { taken, examined, held, has_waited, granted, guard })
     }
 }
 
