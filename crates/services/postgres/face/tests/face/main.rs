@@ -15,6 +15,7 @@ mod sessions;
 mod shards;
 mod statistics;
 mod stops;
+mod waits;
 
 use memory::CountingAllocator;
 use std::alloc::System;
