@@ -71,7 +71,7 @@ pub(super) fn files(context: &Context, tally: &mut Tally) {
 pub(super) fn sql(context: &Context, tally: &mut Tally) {
     let worlds = [
         ("Sql,Changefeeds,Sequences", 100),
-        ("Sql,Changefeeds,Sequences,SqlShards,RivalMigrations,StalledMigrations", 200),
+        ("Sql,Changefeeds,Sequences,Periods,SqlShards,RivalMigrations,StalledMigrations", 200),
     ];
     many_with(context, tally, &worlds);
 }

@@ -12,6 +12,7 @@ mod feeds;
 mod handover;
 mod ledger;
 mod migrations;
+mod periods;
 mod probes;
 mod sequences;
 mod sql_client;
@@ -46,12 +47,14 @@ impl Feature {
     pub const SEQUENCES: Feature = Feature::new(57, "Sequences", 50).late();
     /// Clients write at one member after the other, and look whether each write sees the last one.
     pub const PROBES: Feature = Feature::new(193, "Probes", 50).late();
+    /// Functions and transaction blocks keep an invariant with shared and exclusive locks.
+    pub const PERIODS: Feature = Feature::new(196, "Periods", 50).late();
 }
 
 /// How long members keep replaced versions. A migration that was stalled can still commit.
 const RETENTION: Duration = Duration::from_secs(30);
 
-const ROLES: [(Feature, Role, usize); 9] = [
+const ROLES: [(Feature, Role, usize); 11] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
     (Feature::CONCURRENT_MIGRATIONS, Role::Migrator, 1),
@@ -61,6 +64,8 @@ const ROLES: [(Feature, Role, usize); 9] = [
     (Feature::CHANGEFEEDS, Role::FeedManager, 1),
     (Feature::SEQUENCES, Role::SequenceUser, 4),
     (Feature::PROBES, Role::Prober, 2),
+    (Feature::PERIODS, Role::Poster, 4),
+    (Feature::PERIODS, Role::Closer, 2),
 ];
 
 pub(super) struct Sql;
@@ -75,6 +80,7 @@ impl Workload for Sql {
             Feature::CHANGEFEEDS,
             Feature::SEQUENCES,
             Feature::PROBES,
+            Feature::PERIODS,
         ]
     }
 
@@ -132,6 +138,7 @@ pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
         | Bug::DeposedCounterCounts
         | Bug::NumberDuringWriteBack => &[Feature::SQL, Feature::SEQUENCES],
         Bug::IndexBeforeGrant => &[Feature::SQL, Feature::PROBES],
+        Bug::SharedLocksUnmarked | Bug::EarlierHolderMissed => &[Feature::SQL, Feature::PERIODS],
         _ => &[],
     }
 }

@@ -270,6 +270,11 @@ macro_rules! recorded {
                 Mutant::Core(Bug::RowLocksNotHandedOver), 0, "one writer holds a row at a time";
             fn a_commit_that_is_not_checked_again_is_caught() =
                 Mutant::Core(Bug::CommitNotRechecked), 3, "without a fault, READ COMMITTED commits";
+            fn a_function_that_misses_an_earlier_holder_is_caught() =
+                Mutant::Core(Bug::EarlierHolderMissed), 0,
+                "a closed round has the postings that were counted";
+            fn shared_locks_without_marks_are_caught() = Mutant::Core(Bug::SharedLocksUnmarked), 0,
+                "a closed round has the postings that were counted";
             fn a_read_index_from_before_the_grant_is_caught() =
                 Mutant::Core(Bug::IndexBeforeGrant), 0, "a write sees what was acknowledged";
             fn a_writer_that_ignores_the_mark_is_caught() =

@@ -4,6 +4,7 @@
 //! Clients note that from within their tasks, which can end at any wait.
 
 use super::feeds::FeedLedger;
+use super::periods::Periods;
 use super::probes::Probes;
 use super::sequences::SequenceLedger;
 use crate::cluster::witness::Violation;
@@ -38,6 +39,7 @@ pub(super) struct Ledger {
     pub(super) feeds: FeedLedger,
     pub(super) sequence: SequenceLedger,
     pub(super) probes: Probes,
+    pub(super) periods: Periods,
     marks: Marks,
     violation: Option<Violation>,
 }

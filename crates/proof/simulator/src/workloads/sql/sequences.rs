@@ -32,8 +32,12 @@ pub(super) struct SequenceLedger {
 }
 
 impl SequenceLedger {
+    pub(super) fn reached(&self) -> i64 {
+        self.reached
+    }
+
     /// Judges the numbers of a statement that began when the sequence had reached `floor`.
-    fn note(&mut self, mut floor: i64, numbers: &[i64]) -> Result<(), Violation> {
+    pub(super) fn note(&mut self, mut floor: i64, numbers: &[i64]) -> Result<(), Violation> {
         for &number in numbers {
             if !self.given.insert(number) {
                 return Err(Violation {

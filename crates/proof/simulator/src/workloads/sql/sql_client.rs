@@ -8,6 +8,7 @@ use super::feeds::{create_items, manage_feeds, write_items};
 use super::handover::Handover;
 use super::ledger::{SharedLedger, Stop};
 use super::migrations::{Migration, create_tables, move_rows};
+use super::periods::{audit_periods, close, post};
 use super::probes::probe;
 use super::sequences::{self, use_sequence};
 use super::writes::write;
@@ -51,6 +52,8 @@ pub(super) enum Role {
     FeedManager,
     SequenceUser,
     Prober,
+    Poster,
+    Closer,
 }
 
 /// One transaction.
@@ -67,6 +70,8 @@ pub(super) enum Work {
     JudgeFeeds,
     UseSequence,
     Probe,
+    Post,
+    Close,
 }
 
 /// A client within its member.
@@ -106,6 +111,8 @@ impl Client for SqlClient {
             Role::FeedManager => Work::ManageFeeds { may_move: false },
             Role::SequenceUser => Work::UseSequence,
             Role::Prober => Work::Probe,
+            Role::Poster => Work::Post,
+            Role::Closer => Work::Close,
         };
         let call = SqlCall { work, rng: Seed(self.rng.bits()).stream("transaction", 0) };
         Request { group: GroupId::CONSISTENT_CORE, caller: None, action: Action::call(call) }
@@ -127,7 +134,8 @@ impl Client for SqlClient {
             Role::SequenceUser => return sequences::pause(now, &mut self.rng),
             Role::FeedWriter => 60 * MILLISECOND,
             Role::FeedManager => 900 * MILLISECOND,
-            Role::Writer | Role::Prober => 150 * MILLISECOND,
+            Role::Writer | Role::Prober | Role::Poster => 150 * MILLISECOND,
+            Role::Closer => 300 * MILLISECOND,
             Role::Auditor => 700 * MILLISECOND,
             Role::Migrator | Role::Mover => 1_500 * MILLISECOND,
         })
@@ -143,6 +151,10 @@ impl Call for SqlCall {
         let SqlCall { mut work, mut rng } = *self;
         if let Work::ManageFeeds { may_move } = &mut work {
             *may_move = world.swarm.features.contains(&Feature::SQL_SHARDS);
+        }
+        // Lost locks are noticed only at the newest feature level.
+        if matches!(work, Work::Post | Work::Close) && !world.is_level_used() {
+            work = Work::Write;
         }
         let ledger = world.judges.of::<SharedLedger>().clone();
         // A stall before the first rows would only delay the writers.
@@ -203,13 +215,18 @@ impl Visitor {
                 contention.run(step, (member, connection), ledger, rng).await
             }
             Work::Migrate(migration) => migration.run(connection, ledger, rng).await,
-            Work::Audit => audit(connection, ledger).await,
+            Work::Audit => {
+                audit_periods(connection, ledger).await?;
+                audit(connection, ledger).await
+            }
             Work::Move => move_rows(connection, ledger, rng).await,
             Work::WriteItems => write_items(connection, ledger, rng).await,
             Work::ManageFeeds { may_move } => manage_feeds(connection, ledger, rng, may_move).await,
             Work::JudgeFeeds => judge_feeds(connection, ledger).await,
             Work::UseSequence => use_sequence(connection, ledger, rng).await,
             Work::Probe => probe(connection, ledger, rng).await,
+            Work::Post => post(connection, ledger, rng).await,
+            Work::Close => close(connection, ledger, rng).await,
         }
     }
 
