@@ -17,6 +17,7 @@ pub(in crate::suites) const DEEP: &[Step] = &[
     ("vectors", vectors),
     ("planted-values", planted_values),
     ("schedules", schedules),
+    ("function-schedules", function_schedules),
     ("planted-schedules", planted_schedules),
 ];
 
@@ -29,7 +30,10 @@ const PGVECTOR: [&str; 2] = ["pgvector=0.8.1", "postgresql=18"];
 const SCHEDULES: &str = "5000";
 /// `Bug::OF_SCHEDULES`. Each must show within so many schedules.
 const PLANTED_BUGS: [&str; 3] = ["CommitNotRechecked", "RowSetsNotLocked", "OpenChangeIgnored"];
+/// The same for schedules with functions.
+const PLANTED_IN_FUNCTIONS: [&str; 2] = ["EarlierHolderMissed", "FunctionRestarts"];
 const FIRST_SCHEDULES: &str = "500";
+const FUNCTION_SCHEDULES: &str = "3000";
 const FIRST_PORT: &str = "2100";
 const TIMEOUT_SECONDS: &str = "3600";
 
@@ -78,13 +82,41 @@ fn schedules(context: &Context, tally: &mut Tally) {
     }
 }
 
+/// A single node grants all locks itself, which a node of a cluster does only at times.
+fn function_schedules(context: &Context, tally: &mut Tally) {
+    for (nodes, name) in [("1", "one node"), ("3", "three nodes")] {
+        let checks = function_checks(context, &context.binary(), nodes, FUNCTION_SCHEDULES);
+        if let Err(why) = checks.and_then(|mut checks| told(tally, name, &mut checks)) {
+            tally.fail(&format!("{name}: the suite runs to its end"), &why);
+        }
+    }
+}
+
+fn function_checks(
+    context: &Context,
+    binary: &Path,
+    nodes: &str,
+    count: &str,
+) -> Result<Command, String> {
+    install_postgres()?;
+    let program = "function_checks.py";
+    let mut checks = python_program_within(context, "schedules", program, TIMEOUT_SECONDS)?;
+    let directory = context.scratch(&format!("function-schedules-{nodes}"))?;
+    checks.arg(binary).arg(directory).args([FIRST_PORT, "1", count]);
+    checks.env("NODES", nodes);
+    Ok(checks)
+}
+
 /// Only the unoptimised server holds planted bugs.
 fn planted_schedules(context: &Context, tally: &mut Tally) {
     let mut debug = context.cargo(&["build", "--quiet"]);
     tally.check("the debug binary builds", || run_to_end(&mut debug));
-    for bug in PLANTED_BUGS {
-        let checks =
-            schedule_checks(context, &context.target.join("debug/quorate"), FIRST_SCHEDULES);
+    let binary = context.target.join("debug/quorate");
+    for bug in PLANTED_BUGS.into_iter().chain(PLANTED_IN_FUNCTIONS) {
+        let checks = match PLANTED_IN_FUNCTIONS.contains(&bug) {
+            true => function_checks(context, &binary, "1", FIRST_SCHEDULES),
+            false => schedule_checks(context, &binary, FIRST_SCHEDULES),
+        };
         let run = |mut checks: Command| told(tally, "planted", checks.env("PLANTED_BUG", bug));
         if let Err(why) = checks.and_then(run) {
             tally.fail(&format!("{bug}: the suite runs to its end"), &why);
