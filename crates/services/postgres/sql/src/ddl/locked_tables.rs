@@ -1,7 +1,7 @@
 //! Locked tables: which ones a schema change or LOCK TABLE locks, and how.
 //!
 //! The list follows from the catalog before and after a change, so that no statement can forget a
-//! table. Not here: what a lock does (`context::table_locks`).
+//! table. Not here: what a lock does (`context::locking::tables`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
