@@ -82,6 +82,9 @@ def check_all(
             counts["equal once the innermost statement restarts"] += result.has_restarted
             if not result.difference:
                 continue
+            if result.difference.known:
+                counts[f"known: {result.difference.known}"] += 1
+                continue
             # One fault can fail hundreds of seeds.
             is_first = result.difference.kind not in failures
             if is_first:
@@ -106,7 +109,8 @@ def find_planted_bug(
     postgres: FunctionServer, tested: FunctionServer, arguments: list[str]
 ) -> None:
     for name, schedule in schedules(arguments):
-        if difference := compare(postgres, tested, schedule).difference:
+        difference = compare(postgres, tested, schedule).difference
+        if difference and not difference.known:
             print(f"{name} finds it: {difference.text}")
             return
     raise AssertionError("no schedule differs")

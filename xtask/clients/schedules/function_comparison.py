@@ -12,6 +12,7 @@ from collections import Counter
 from dataclasses import dataclass, replace
 
 from comparison import DEADLOCK, has_race, removals
+from function_differences import Delay, known_name
 from function_generator import FunctionSchedule
 from function_run import Conflicts, FunctionRun, FunctionServer
 from generator import Step
@@ -32,6 +33,8 @@ class Difference:
     # What shrinking preserves.
     kind: str
     text: str
+    # The name of its reason, if it is accepted.
+    known: str | None = None
 
 
 @dataclass
@@ -66,6 +69,7 @@ def follow(run: FunctionRun, model: FunctionRun) -> Difference | None:
                 return Difference(
                     f"{category(found[step])} instead of {category(wanted[step])}",
                     f"session {step.session} gets {found[step]}, PostgreSQL {wanted[step]}",
+                    known_name(delay_of(run, step, found[step], wanted[step])),
                 )
     run.finish()
     rows, wanted_rows = run.final_rows["all"], model.final_rows["all"]
@@ -76,6 +80,12 @@ def follow(run: FunctionRun, model: FunctionRun) -> Difference | None:
         "other final rows" + (" after a commit during a computation" if is_busy else ""),
         f"the final rows have {surplus(rows, wanted_rows)}, PostgreSQL {surplus(wanted_rows, rows)}",
     )
+
+
+def delay_of(run: FunctionRun, step: Step, found: str, expected: str) -> Delay:
+    others = [event.step for event in run.events if event.step.session != step.session]
+    code_of = run.functions.code_of
+    return Delay(found, expected, code_of(step), " ".join(map(code_of, others)))
 
 
 def can_overlap(event: Event, following: Event) -> bool:
@@ -154,6 +164,10 @@ def is_uncertain(
         for step in event.outcomes()
         if step in event.responses or event.waits[step] != earlier_waits.get(step)
     ]
+    # A holder frees its locks one after the other, so a woken step may still meet the next one.
+    woken = (schedule.code_of(step) for step in advanced if before.get(step) == "relation")
+    if any("mode nowait" in code for code in woken):
+        return True
     for (waiter, kind), step in itertools.product([*before.items(), *after.items()], advanced):
         if step == waiter:
             continue
@@ -181,6 +195,7 @@ def shrink(
         rest = {place: step for place, step in steps.items() if place not in removed}
         if len(rest) < len(steps):
             smaller = compare(postgres, tested, replace(schedule, steps=list(rest.values())))
-            if smaller.difference and smaller.difference.kind == kind:
+            found = smaller.difference
+            if found and found.kind == kind and not found.known:
                 steps, result = rest, smaller
     return result

@@ -58,7 +58,7 @@ class FunctionRun(Run):
         conflicts: Conflicts = Conflicts.RECHECK_ROW,
     ) -> None:
         super().__init__(server, schedule)
-        self.conflicts = conflicts
+        self.functions, self.conflicts = schedule, conflicts
         used = schedule.definitions_for(" ".join(step.sql for step in schedule.steps))
         server.install({name: self.as_sent(sql) for name, sql in used.items()})
         # A deferred trigger on `periods` adds readings when the reset commits.
