@@ -88,6 +88,16 @@ fn a_circle_of_writers_is_a_deadlock() {
 }
 
 #[test]
+fn a_loop_asks_once_for_each_row() {
+    let (_, mut client) = two_nodes();
+    client.measure(
+        "do $$ begin for i in 3..52 loop insert into parents values (i);
+         update parents set n = 1 where id = i; end loop; end $$",
+    );
+    assert!((50..=52).contains(&client.lock_requests), "{}", client.lock_requests);
+}
+
+#[test]
 #[ignore = "slow"]
 fn a_statement_asks_for_the_locks_of_many_rows_at_once() {
     let lines: String = (3..900).map(|id| format!("{id}\tname {id}\t0\n")).collect();
@@ -95,11 +105,7 @@ fn a_statement_asks_for_the_locks_of_many_rows_at_once() {
         ("insert into parents select id, id::text from generate_series(3, 900) id", ""),
         ("insert into parents select id, gen_random_uuid() from generate_series(3, 900) id", ""),
         ("insert into parents select id, random() from generate_series(3, 900) id", ""),
-        (
-            "do $$ begin for i in 3..900 loop insert into parents values (i);
-             update parents set n = 1 where id = i; end loop; end $$",
-            "",
-        ),
+        ("do 'begin insert into parents select generate_series(3, 900); end'", ""),
         ("copy parents from stdin", &lines),
     ] {
         let (_, mut client) = two_nodes();

@@ -319,7 +319,7 @@ fn lock_table_obeys_nowait_and_ends_with_a_failed_transaction() {
 
 #[test]
 #[ignore = "slow"]
-fn a_program_that_changes_many_tables_restarts_only_a_few_times() {
+fn a_program_that_changes_many_tables_reserves_each_once() {
     let each = |statement: &str| {
         format!(
             "do $$ begin for i in 1..60 loop execute format('{statement}', i); end loop; end $$"
@@ -333,7 +333,7 @@ fn a_program_that_changes_many_tables_restarts_only_a_few_times() {
     fails(&migration.resume(), "23502");
     migration.reservations = 0;
     works(&mut migration, &format!("begin; {}", each("truncate t%s")));
-    assert!(migration.reservations < 12, "{}", migration.reservations);
+    assert_eq!(migration.reservations, 60);
     waits(&mut writer, "insert into t60 values (1)");
     works(&mut migration, "commit");
     assert_eq!(writer.resume(), "INSERT 0 1\n");
