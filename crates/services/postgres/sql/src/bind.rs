@@ -137,8 +137,6 @@ pub(crate) struct Binder<'a> {
     variables: Option<Arc<Variables>>,
     /// Whether functions of users are called that may write.
     calls_programs: bool,
-    /// The next call is that of a CALL.
-    calls_procedure: bool,
     /// What the function in FROM returns, as its alias says.
     wanted_fields: Option<Fields>,
 }
@@ -209,9 +207,10 @@ pub(crate) fn value_with(
     })
 }
 
-/// The type that a name stands for.
+/// The type that a name stands for, with its domain.
 pub(crate) fn data_type(context: &mut Context, name: &ast::TypeName) -> Result<DataType> {
-    Binder::new(context, Vec::new()).data_type(name)
+    let (data_type, domain) = Binder::new(context, Vec::new()).type_with_domain(name)?;
+    Ok(data_type.in_domain(domain))
 }
 
 /// Computes an expression that refers to no row.
@@ -297,7 +296,6 @@ impl<'a> Binder<'a> {
             checks: privileges::Checks::default(),
             variables: None,
             calls_programs: false,
-            calls_procedure: false,
             wanted_fields: None,
         }
     }

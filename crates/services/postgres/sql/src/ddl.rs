@@ -38,7 +38,7 @@ use sql_syntax::definition::{
 };
 use sql_syntax::tree::Name;
 use sql_types::error::{Error, state};
-use sql_types::value::data_type::DataType;
+use sql_types::value::data_type::{DataType, element_of};
 use sql_types::value::datum::Row;
 
 pub(crate) use changefeeds::{check_changefeeds, follow_partitions};
@@ -46,6 +46,7 @@ pub(crate) use collations::collated::settle_collations;
 pub(crate) use collations::warn_of_ignored_collation;
 pub(crate) use constraints::deferral::set_constraints;
 pub(crate) use databases::template::{DatabaseCopy, register_copy};
+pub(crate) use dependents::settle_drops;
 pub(crate) use drops::drop_temporary;
 pub(crate) use indexes::index_build::{BuildStatement, IndexBuild};
 pub(crate) use indexes::reindex::reset_witnesses;
@@ -67,6 +68,8 @@ use crate::outcome::{Result, refuse};
 /// Descriptors have aggregates, nondeterministic collations and the grants of PostgreSQL 17 from
 /// this feature level on.
 const LEVEL_7: u32 = 7;
+/// Descriptors have arrays of domains, and functions that differ only in domains, from this one on.
+const DOMAIN_TYPES_LEVEL: u32 = 8;
 
 /// Runs the statement, and returns its command tag.
 pub(crate) fn run(context: &mut Context, definition: &Definition) -> Result<String> {
@@ -205,10 +208,19 @@ pub(crate) fn find_table(context: &mut Context, name: &Name) -> Result<Arc<Relat
 /// A type with its collation, and the domain that names it.
 fn declared_type(context: &mut Context, kind: &CollatedType) -> Result<(DataType, Option<u32>)> {
     let mut binder = Binder::new(context, Vec::new());
-    let (data_type, domain) = binder.type_with_domain(&kind.name)?;
-    match &kind.collation {
-        Some(name) => Ok((binder.declared(data_type, &names::parts(name))?, domain)),
-        None => Ok((data_type, domain)),
+    let (mut data_type, domain) = binder.type_with_domain(&kind.name)?;
+    if let Some(name) = &kind.collation {
+        data_type = binder.declared(data_type, &names::parts(name))?;
+    }
+    require_stored(context, domain)?;
+    Ok((data_type, domain))
+}
+
+/// Rejects a domain that older nodes would not check.
+fn require_stored(context: &mut Context, domain: Option<u32>) -> Result<()> {
+    match domain.and_then(element_of) {
+        Some(_) => require_level(context, DOMAIN_TYPES_LEVEL, "an array of a domain"),
+        None => Ok(()),
     }
 }
 

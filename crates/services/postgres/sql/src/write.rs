@@ -119,7 +119,7 @@ impl Referring {
 pub(crate) fn named_columns(table: &Relation) -> Vec<(String, DataType)> {
     let named = |column: &crate::catalog::Column| {
         let name = if column.dropped { String::new() } else { column.name.clone() };
-        (name, column.data_type)
+        (name, column.declared_type())
     };
     table.columns.iter().map(named).collect()
 }
@@ -198,18 +198,27 @@ impl TableWriter {
         })
     }
 
+    /// For the rows of a query whose columns have these domains already. As in PostgreSQL, the
+    /// NULL of an outer join passes.
+    pub(crate) fn without_domains(self) -> Self {
+        Self { domains: Vec::new(), ..self }
+    }
+
     /// Fills in generated columns, and checks what a row alone can violate.
     pub(crate) fn completed(&self, mut row: Row, context: &mut Context) -> Result<Row> {
-        self.complete(&mut row, context)?;
+        self.complete(&mut row, &[], context)?;
         Ok(row)
     }
 
-    fn complete(&self, row: &mut [Datum], context: &mut Context) -> Result<()> {
+    /// A NULL that stays from the `old` row has entered its domain before.
+    fn complete(&self, row: &mut [Datum], old: &[Datum], context: &mut Context) -> Result<()> {
         for (column, value) in &self.generated {
             row[*column] = evaluate_stored(value, row, context)?;
         }
         for (position, rules) in &self.domains {
-            rules.check(&row[*position], context)?;
+            if !(row[*position].is_null() && old.get(*position).is_some_and(Datum::is_null)) {
+                rules.check(&row[*position], context)?;
+            }
         }
         for (position, column) in self.table.live_columns() {
             // A variable can hold a value from before ALTER TYPE.

@@ -12,6 +12,7 @@ pub mod date_text;
 pub mod date_time;
 pub mod datum;
 pub mod derivation;
+pub mod domain;
 pub mod folded;
 pub mod hstore;
 pub mod interval;

@@ -184,7 +184,7 @@ impl Binder<'_> {
 
     /// The type of a call or cast of these values. A domain keeps its own collation.
     pub(super) fn result_type(&mut self, result: DataType, values: &[Typed]) -> Result<DataType> {
-        Ok(result.or_collated(self.derived(values)?))
+        Ok(result.in_domain(None).or_collated(self.derived(values)?))
     }
 
     pub(super) fn common_collation(

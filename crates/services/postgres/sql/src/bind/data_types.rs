@@ -4,6 +4,7 @@ use sql_syntax::tree::TypeName;
 use sql_types::error::{Error, state};
 use sql_types::geometry::is_geometric;
 use sql_types::value::cast::{Strictness, strictness};
+use sql_types::value::composite::relation_within;
 use sql_types::value::data_type::{
     DataType, array_of, builtin_by_name, category, display_name, element_of, is_textual, oid,
 };
@@ -15,6 +16,7 @@ use sql_types::value::time_zone::Zone;
 
 use super::{Binder, Typed};
 use crate::catalog::extensions::of_type;
+use crate::functions::domain::{checked, has_domains};
 use crate::outcome::{Result, refuse};
 use crate::plan::Expr;
 
@@ -74,16 +76,36 @@ impl Binder<'_> {
         if !name.is_array {
             return Ok((element, domain));
         }
-        if domain.is_some() {
-            return Err(Error::unsupported("An array of a domain").into());
+        if domain.is_some() && element_of(element.oid).is_some() {
+            return Err(Error::unsupported("An array of a domain over an array").into());
         }
         let array = element_of(element.oid).map(|_| element.oid).or_else(|| array_of(element.oid));
         let array = array.ok_or_else(|| Error::unsupported(format!("The type {name}")))?;
-        Ok((DataType::new(array, element.modifier), None))
+        let array = DataType::new(array, element.modifier).collated(element.collation);
+        Ok((array, domain.and_then(array_of)))
     }
 
     pub(crate) fn data_type(&mut self, name: &TypeName) -> Result<DataType> {
         Ok(self.type_with_domain(name)?.0)
+    }
+
+    /// What an OID stands for, which may be that of a domain or of an array of one.
+    pub(crate) fn type_of_oid(&self, kind: u32) -> DataType {
+        let element = element_of(kind);
+        let domain = self.context.known_catalog.domains.get(&element.unwrap_or(kind));
+        let Some(base) = domain.filter(|it| !it.is_range()).map(|it| it.base) else {
+            return DataType::plain(kind);
+        };
+        let oid = element.and(array_of(base.oid)).unwrap_or(base.oid);
+        DataType { oid, ..base }.in_domain(Some(kind))
+    }
+
+    /// Adds the checks for a value that enters a domain, or a row type whose fields have domains.
+    pub(super) fn entering(&mut self, value: Expr, to: DataType) -> Result<Expr> {
+        let is_row = to.domain().is_none() && relation_within(to.oid).is_some();
+        let is_checked =
+            to.domain().is_some() || (is_row && has_domains(&*self.catalog()?, to.oid));
+        Ok(if is_checked { checked(value, to) } else { value })
     }
 
     /// As [`Self::type_with_domain`], without the brackets behind the name.
@@ -100,10 +122,9 @@ impl Binder<'_> {
             return refuse(state::UNDEFINED_OBJECT, message);
         };
         self.note_type(name, kind);
-        if let Some(domain) = self.context.known_catalog.domains.get(&kind)
-            && !domain.is_range()
-        {
-            return Ok((domain.base, Some(kind)));
+        let found = self.type_of_oid(kind);
+        if found.domain().is_some() {
+            return Ok((found.in_domain(None), found.domain()));
         }
         Ok((with_checked_length(DataType::new(kind, modifier(kind, name)?))?, None))
     }
@@ -252,7 +273,8 @@ impl Binder<'_> {
                 _ => DataType::plain(common.oid),
             };
         }
-        Ok(common)
+        let is_shared = types.iter().all(|kind| kind.domain() == first.domain());
+        Ok(common.in_domain(first.domain().filter(|_| is_shared)))
     }
 
     /// Gives all expressions one type, and returns it.

@@ -1,14 +1,20 @@
 //! Stored definitions: the SQL of views, policies, defaults, checks, generated columns, indexes,
-//! domains, trigger conditions and partition keys.
+//! domains, trigger conditions, partition keys and function bodies in standard SQL.
 //!
 //! All take one path. The binder notes what each name, constant and `*` means (`notes`). The tree
 //! is rewritten to say that under a given catalog and search path (`rewrite`), and printed. So
 //! stored text names every schema, a rename prints it under the new catalog (`ddl::renames`), and a
 //! client sees the shortest names that work for it (`shown`).
 //!
-//! Invariant: stored text means the same under every search path, time zone and date style. Text of
-//! earlier releases may lack schemas, so all stored text is bound under [`home_path`].
+//! Invariant: stored text means the same under every search path, time zone and date style, and
+//! whatever is created later. Names identify all objects but functions, which have overloads; so
+//! the text also lists the function of each call (`catalog::stored_text::callees`). What it names
+//! cannot be dropped without it (`uses`).
+//!
+//! Text of earlier releases may lack schemas, so all stored text is bound under [`home_path`]. It
+//! gets its list of functions before the first overload is created (`ddl::renames`).
 
+mod bodies;
 mod constants;
 mod namesakes;
 mod notes;
@@ -17,6 +23,7 @@ mod previous_release;
 mod rewrite;
 mod shown;
 mod sources;
+mod uses;
 mod views;
 
 use std::sync::Arc;
@@ -27,19 +34,24 @@ use sql_syntax::{Parentheses, Printer};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, oid};
 
+pub(crate) use self::bodies::stored_body;
 use self::notes::Named;
 pub(super) use self::notes::Notes;
 use self::rewrite::{Reader, Rewriter};
 pub(crate) use self::shown::Shown;
-pub(crate) use self::views::{ViewUses, relations_of_view, views_of, views_of_column};
+pub(crate) use self::uses::{Object, Part, Stored, User, users_of};
+pub(crate) use self::views::{relations_of_view, views_of, views_of_column};
 use super::scope::Scope;
 use super::{Binder, Typed};
-use crate::catalog::{Catalog, Relation, stored_text};
+use crate::catalog::{Catalog, Relation, Routine, stored_text};
 use crate::context::Context;
 use crate::functions::domain::VALUE;
 use crate::outcome::{Fail, Result};
 use crate::plan::Expr;
 use crate::write::named_columns;
+
+/// The feature level from which stored text lists the functions of its calls.
+pub(crate) const CALLEES_LEVEL: u32 = 8;
 
 /// Where a definition stands, which decides what it can name.
 #[derive(Clone, Copy)]
@@ -54,11 +66,14 @@ pub(crate) enum Site<'a> {
     Domain(DataType),
     Policy(&'a Relation),
     View,
+    /// BEGIN ATOMIC or RETURN.
+    Body(&'a Routine),
 }
 
 enum Tree {
     Expression(ast::Expr),
     Query(ast::Query),
+    Statements(Vec<ast::Query>),
 }
 
 /// A definition with the meaning of its parts.
@@ -129,7 +144,12 @@ pub(crate) fn objects_of_policy(
 ) -> Result<Vec<u32>> {
     let catalog = context.catalog()?;
     let definition = Definition::bind_text(context, Site::Policy(table), table.schema, text)?;
-    Ok(definition.objects(&catalog))
+    let securable = |object| match object {
+        Object::Relation(oid) | Object::Routine(oid) | Object::Collation(oid) => Some(oid),
+        Object::Type(kind) => catalog.securable_of_type(kind).map(|found| found.oid),
+        Object::Column(..) | Object::Key(..) | Object::Extension(_) => None,
+    };
+    Ok(definition.uses(&catalog).into_iter().filter_map(securable).collect())
 }
 
 /// Binds a stored expression over the row of a table.
@@ -208,11 +228,14 @@ impl Binder<'_> {
         self.notes.level = Some(usize::from(matches!(site, Site::View | Site::Policy(_))));
         let expr = match tree {
             Tree::Query(query) => return self.view_query(query).map(drop),
+            Tree::Statements(all) => {
+                return all.iter().try_for_each(|query| self.statement(query).map(drop));
+            }
             Tree::Expression(expr) => expr,
         };
         let (scope, data_type) = match site {
             Site::Policy(table) => return self.policy_condition(table, expr).map(drop),
-            Site::View => (Scope::default(), DataType::plain(oid::ANY)),
+            Site::View | Site::Body(_) => (Scope::default(), DataType::plain(oid::ANY)),
             Site::Default(data_type) => (Scope::default(), data_type),
             Site::Row(table, kind) => (Scope::of_columns(None, &named_columns(table)), kind),
             Site::Domain(base) => {
@@ -248,22 +271,22 @@ impl<'a> Definition<'a> {
     }
 
     fn bind_text(context: &mut Context, site: Site<'a>, schema: u32, text: &str) -> Result<Self> {
-        let tree = match site {
-            Site::View => Tree::Query(stored_text::query(text)?),
-            _ => Tree::Expression(stored_text::expression(text)?),
-        };
+        let tree = Tree::parse(site, text)?;
         let bind = |context: &mut Context| context.describing(|it| Self::bind(it, site, tree));
         Ok(Self { stored: Some(text.to_owned()), ..at_home(context, schema, bind)? })
     }
 
     fn bind(context: &mut Context, site: Site<'a>, tree: Tree) -> Result<Self> {
         let bind = |context: &mut Context| -> Result<Notes> {
-            let binder = Binder::of_kept(context);
+            let binder = match site {
+                Site::Body(routine) => Binder::of_program(context, bodies::arguments_of(routine)),
+                _ => Binder::of_kept(context),
+            };
             Ok(binder.with_system_columns(|binder| binder.definition(site, &tree))?.0.notes)
         };
         // Privileges on what a query reads are checked when it runs.
         let notes = match site {
-            Site::View | Site::Policy(_) => context.describing(bind)?,
+            Site::View | Site::Policy(_) | Site::Body(_) => context.describing(bind)?,
             _ => bind(context)?,
         };
         Ok(Self { site, tree, stored: None, notes })
@@ -271,14 +294,18 @@ impl<'a> Definition<'a> {
 
     /// The text to store, with the names that `catalog` has.
     pub(crate) fn stored(&self, context: &mut Context, catalog: &Catalog) -> Result<String> {
-        let tree = self.rewritten(catalog, Reader::Catalog);
-        let text = self.print(&tree);
+        let has_callees = context.transaction()?.feature_level() >= CALLEES_LEVEL;
+        let tree =
+            self.rewritten(catalog, if has_callees { Reader::Bound } else { Reader::Catalog });
+        let mut text = self.print(&tree);
         // The casts that were added count towards the limits of the parser, too.
-        match tree {
-            Tree::Expression(_) => drop(stored_text::expression(&text)?),
-            Tree::Query(_) => drop(stored_text::query(&text)?),
+        let parsed = Tree::parse(self.site, &text)?;
+        if has_callees {
+            stored_text::append_callees(&mut text, &tree.nodes(), &parsed.nodes());
         }
-        previous_release::require_readable(context, self.site, tree.node(), &text)?;
+        for node in tree.nodes() {
+            previous_release::require_readable(context, self.site, node, &text)?;
+        }
         Ok(text)
     }
 
@@ -301,6 +328,11 @@ impl<'a> Definition<'a> {
                 rewriter.node(NodeMut::Query(&mut query));
                 Tree::Query(query)
             }
+            Tree::Statements(all) => {
+                let mut all = all.clone();
+                all.iter_mut().for_each(|query| rewriter.node(NodeMut::Query(query)));
+                Tree::Statements(all)
+            }
         }
     }
 
@@ -310,38 +342,40 @@ impl<'a> Definition<'a> {
         let printer = |parentheses| Printer { parentheses, quoted_words, domain_value };
         match tree {
             Tree::Query(query) => printer(Parentheses::Few).query(query),
+            Tree::Statements(all) => {
+                all.iter().map(|query| printer(Parentheses::Few).query(query) + ";\n").collect()
+            }
             Tree::Expression(expr) => {
                 printer(stored_text::within_limits(Parentheses::Full, expr)).unenclosed(expr)
             }
         }
     }
 
-    /// The relations, types, functions and collations that it names.
-    pub(crate) fn objects(&self, catalog: &Catalog) -> Vec<u32> {
-        let object = |named: &Named| match named {
+    /// The relations that it reads or writes.
+    fn relations(&self) -> Vec<u32> {
+        let relation = |named: &Named| match named {
             Named::Source(source) => source.relation.filter(|_| !source.is_function),
-            Named::Type(oid) | Named::Constructor(oid) => {
-                catalog.securable_of_type(*oid).map(|found| found.oid)
-            }
-            Named::Routine { oid, .. } => Some(*oid),
-            Named::Collation(oid) => catalog.securable(*oid).map(|found| found.oid),
-            Named::Column(_) | Named::Field { .. } | Named::Star(_) | Named::Fields(..) => None,
+            Named::Target { relation, .. } => Some(*relation),
+            _ => None,
         };
-        self.notes.names.values().filter_map(object).collect()
-    }
-
-    /// The columns that a query or policy reads, as relations and positions.
-    pub(crate) fn columns(&self) -> impl Iterator<Item = (u32, usize)> {
-        let columns = self.notes.columns.iter();
-        columns.filter_map(|(oid, number)| Some((*oid, usize::try_from(number - 1).ok()?)))
+        self.notes.names.values().filter_map(relation).collect()
     }
 }
 
 impl Tree {
-    fn node(&self) -> Node<'_> {
+    fn parse(site: Site<'_>, text: &str) -> Result<Self> {
+        Ok(match site {
+            Site::View => Self::Query(stored_text::query(text)?),
+            Site::Body(_) => Self::Statements(stored_text::statements(text)?.unwrap_or_default()),
+            _ => Self::Expression(stored_text::expression(text)?),
+        })
+    }
+
+    fn nodes(&self) -> Vec<Node<'_>> {
         match self {
-            Self::Expression(expr) => Node::Expr(expr),
-            Self::Query(query) => Node::Query(query),
+            Self::Expression(expr) => vec![Node::Expr(expr)],
+            Self::Query(query) => vec![Node::Query(query)],
+            Self::Statements(all) => all.iter().map(Node::Query).collect(),
         }
     }
 }

@@ -27,7 +27,10 @@ impl Binder<'_> {
         if self.is_repeatable_subquery(ast) {
             return self.repeatable_subquery(ast);
         }
-        let typed = self.by_kind(ast)?;
+        let mut typed = self.by_kind(ast)?;
+        if matches!(ast.kind, ExprKind::Prefix { .. } | ExprKind::Binary { .. }) {
+            typed.data_type = typed.data_type.in_domain(None);
+        }
         // BETWEEN, NULLIF and others repeat an operand, so nested ones grow exponentially.
         if !matches!(ast.kind, ExprKind::Literal(_) | ExprKind::Parameter(_) | ExprKind::Column(_))
         {
@@ -133,7 +136,13 @@ impl Binder<'_> {
         if self.parameters.len() <= position {
             self.parameters.resize(position + 1, DataType::UNKNOWN);
         }
-        Ok(Typed { expr: Expr::Parameter(position), data_type: self.parameters[position] })
+        let mut data_type = self.parameters[position];
+        if data_type.oid >= oid::FIRST_USER {
+            self.catalog()?;
+            data_type = self.type_of_oid(data_type.declared_oid());
+            self.parameters[position] = data_type;
+        }
+        Ok(Typed { expr: self.entering(Expr::Parameter(position), data_type)?, data_type })
     }
 
     fn connective(
@@ -179,12 +188,10 @@ impl Binder<'_> {
             }
             _ => self.expression(ast)?,
         };
-        let result = self.result_type(data_type, std::slice::from_ref(&value))?;
+        let result = self.result_type(data_type, std::slice::from_ref(&value))?.in_domain(domain);
+        let is_inside = value.data_type.declared_oid() == result.declared_oid() && !is_array(ast);
         let expr = self.coerce(value, data_type, Strictness::Explicit)?;
-        let expr = match domain {
-            Some(domain) => crate::functions::domain::checked(expr, data_type, domain),
-            None => expr,
-        };
+        let expr = if is_inside { expr } else { self.entering(expr, result)? };
         Ok(Typed { expr, data_type: result })
     }
 
@@ -348,6 +355,7 @@ impl Binder<'_> {
         let array = nested.map(|_| element.oid).or_else(|| array_of(element.oid));
         let array = array.ok_or_else(|| Error::unsupported("An array of this type"))?;
         let data_type = DataType::plain(array).collated(element.collation);
+        let data_type = data_type.in_domain(element.array_domain());
         let element = nested.unwrap_or(element.oid);
         Ok(Typed { expr: Expr::Array { element, values }, data_type })
     }

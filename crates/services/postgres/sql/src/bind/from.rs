@@ -75,6 +75,9 @@ impl Source {
 
 impl Binder<'_> {
     pub(super) fn from(&mut self, tables: &[FromItem]) -> Result<Source> {
+        if !tables.is_empty() {
+            self.note_tables();
+        }
         let all = self.add_tables(None, tables)?;
         Ok(all.unwrap_or_else(|| Source::new(Node::one_row(), Vec::new())))
     }
@@ -472,7 +475,7 @@ pub(super) fn table_columns(relation: &Relation, table: &str) -> Vec<ScopeColumn
             true => (None, String::new()),
             false => (Some(table), column.name.clone()),
         };
-        let known = ScopeColumn::new(table, name, column.data_type, origin);
+        let known = ScopeColumn::new(table, name, column.declared_type(), origin);
         ScopeColumn { hidden: column.dropped, is_direct: true, ..known }
     };
     relation.columns.iter().enumerate().map(column).collect()

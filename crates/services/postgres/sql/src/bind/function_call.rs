@@ -100,7 +100,7 @@ impl Binder<'_> {
     pub(super) fn function(&mut self, function: &ast::Call) -> Result<Typed> {
         if let Some(found) = json_function(function)
             && (function.json.is_some()
-                || self.routines_named(&function.name, function.arguments.len())?.is_none())
+                || self.routines_named(function, function.arguments.len())?.is_none())
         {
             return self.sql_json(found, function);
         }
@@ -194,7 +194,9 @@ impl Binder<'_> {
         {
             return Ok(range);
         }
-        let called = self.call(name, values);
+        let called = self.call_or(name, values, |it, values, error| {
+            it.overload_of_builtin(function, values, error)
+        });
         called.map_err(|fail| match fail.spotted(state::UNDEFINED_FUNCTION, location) {
             Fail::Error(error)
                 if error.code == state::UNDEFINED_FUNCTION && function.name.0.len() > 1 =>
@@ -295,7 +297,8 @@ impl Binder<'_> {
             array = DataType::plain(kind);
             Ok(SubqueryKind::Array(element))
         })?;
-        Ok(Typed { expr, data_type: array.collated(element.collation) })
+        let data_type = array.collated(element.collation).in_domain(element.array_domain());
+        Ok(Typed { expr, data_type })
     }
 
     /// A `char(n)` with all its blanks, which are not stored.
@@ -308,7 +311,17 @@ impl Binder<'_> {
     }
 
     /// Calls a function by name. Some are no functions, but expressions of their own.
-    pub(super) fn call(&mut self, name: &str, mut values: Vec<Typed>) -> Result<Typed> {
+    pub(super) fn call(&mut self, name: &str, values: Vec<Typed>) -> Result<Typed> {
+        self.call_or(name, values, |_, _, error| Err(error.into()))
+    }
+
+    /// `otherwise` gets the values if no built-in function takes them.
+    fn call_or(
+        &mut self,
+        name: &str,
+        mut values: Vec<Typed>,
+        otherwise: impl FnOnce(&mut Self, Vec<Typed>, Error) -> Result<Typed>,
+    ) -> Result<Typed> {
         match name {
             "coalesce" => {
                 let (values, data_type) = self.unify(values, "COALESCE")?;
@@ -316,6 +329,7 @@ impl Binder<'_> {
             }
             "nullif" if values.len() == 2 => {
                 let data_type = values[0].data_type.settled().collated(self.derived(&values)?);
+                let data_type = data_type.in_domain(None);
                 let value = self.coerce(values[0].clone(), data_type, Strictness::Implicit)?;
                 let right = values.remove(1);
                 let equal =
@@ -325,6 +339,13 @@ impl Binder<'_> {
                     expr: Expr::Case { branches, otherwise: Box::new(value) },
                     data_type,
                 });
+            }
+            "pg_typeof" if values.len() == 1 && values[0].data_type.domain().is_some() => {
+                let declared = DataType::plain(values[0].data_type.declared_oid());
+                let (function, mut signature) = functions::resolve(name, &[values[0].data_type])?;
+                signature.arguments = vec![declared];
+                values[0].data_type = declared;
+                return self.call_function(function, signature, values);
             }
             "pg_collation_for" if values.len() == 1 => {
                 return self.collation_for(values[0].data_type);
@@ -358,8 +379,10 @@ impl Binder<'_> {
             let expr = self.coerce(values.remove(0), data_type, Strictness::Explicit)?;
             return Ok(Typed { expr, data_type });
         }
-        let (function, signature) = resolved?;
-        self.call_function(function, signature, values)
+        match resolved {
+            Ok((function, signature)) => self.call_function(function, signature, values),
+            Err(error) => otherwise(self, values, error),
+        }
     }
 
     pub(super) fn call_function(
@@ -377,7 +400,8 @@ impl Binder<'_> {
             return refuse(state::INVALID_TABLE_DEFINITION, message);
         }
         self.check_search(function.name, &values)?;
-        let data_type = self.result_type(signature.result, &values)?;
+        let domain = values.first().and_then(|it| domain_of_result(function.name, it.data_type));
+        let data_type = self.result_type(signature.result, &values)?.in_domain(domain);
         let wanted = signature.arguments.clone();
         let coerced = values
             .into_iter()
@@ -423,7 +447,7 @@ impl Binder<'_> {
             Ok((wanted, result)) => (aggregate, wanted, result, None),
             Err(error) if !function.within_group.is_empty() => return Err(error.into()),
             Err(_) => {
-                let found = self.fold_call(&function.name, &types)?;
+                let found = self.fold_call(function, &types)?;
                 (&FOLD, found.arguments, found.result, Some(Box::new(found.fold)))
             }
         };
@@ -434,7 +458,9 @@ impl Binder<'_> {
                 "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
             return refuse(state::INVALID_COLUMN_REFERENCE, message);
         }
-        let result = self.result_type(result, &values)?;
+        let domain = types.first().and_then(|it| domain_of_result(function.name.last(), *it));
+        let result =
+            self.result_type(result, &values)?.in_domain(domain.filter(|_| fold.is_none()));
         let by =
             aggregate.extreme().map(|_| self.order_of(&values)).transpose()?.unwrap_or_default();
         let mut equality = TextOrder::default();
@@ -572,6 +598,16 @@ impl Binder<'_> {
             Some((_, spec)) => Ok(spec.clone()),
             None => refuse(state::UNDEFINED_OBJECT, format!("window \"{name}\" does not exist")),
         }
+    }
+}
+
+/// The domain that a built-in function passes on from its first argument.
+fn domain_of_result(function: &str, first: DataType) -> Option<u32> {
+    match function {
+        "subscript" | "unnest" => first.element_domain(),
+        "slice" => first.element_domain().and(first.domain()),
+        "array_agg" => first.array_domain(),
+        _ => None,
     }
 }
 

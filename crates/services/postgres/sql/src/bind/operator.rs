@@ -464,7 +464,7 @@ impl Binder<'_> {
             known => DataType::plain(element_of(known).ok_or_else(no_array)?),
         };
         let left = match value.data_type {
-            DataType::UNKNOWN => functions::literal_before(symbol, element),
+            unknown if unknown == DataType::UNKNOWN => functions::literal_before(symbol, element),
             known => known,
         };
         let missing = |_| no_operator(&display_name(left), symbol, &display_name(element));

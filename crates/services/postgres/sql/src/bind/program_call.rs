@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_syntax::tree as ast;
+use sql_syntax::tree::{self as ast, Callee};
 use sql_types::error::{Error, state};
 use sql_types::functions::json_record;
 use sql_types::value::cast::{Strictness, strictness};
@@ -15,10 +15,11 @@ use super::place::Place;
 use super::{Binder, Typed, is_open};
 use crate::catalog::routine::Volatility;
 use crate::catalog::{Parameter, Routine};
-use crate::functions;
+use crate::functions::domain::{checked, has_domains};
+use crate::functions::{self, Function};
 use crate::names;
 use crate::outcome::{Result, refuse};
-use crate::plan::{Expr, OutputColumn, PlanKind, ProgramCall};
+use crate::plan::{Expr, OutputColumn, PlanKind, ProgramCall, Signature};
 
 pub(super) const NO_COLUMNS: &str =
     "a column definition list is required for functions returning \"record\"";
@@ -32,17 +33,53 @@ impl Binder<'_> {
         if call.distinct || call.star {
             return Ok(None);
         }
-        let found = self.routines_named(&call.name, call.arguments.len())?;
-        found.map(|found| self.call_one_of(call, &found)).transpose()
+        let Some(found) = self.routines_named(call, call.arguments.len())? else { return Ok(None) };
+        let values = self.arguments_of(call)?;
+        self.call_one_of(call, &found, values, false).map(Some)
     }
 
-    /// The stored functions that a name can mean. Without a schema, those that are part of the
+    /// Calls a stored function whose name a built-in one has, which does not take these values.
+    pub(super) fn overload_of_builtin(
+        &mut self,
+        call: &ast::Call,
+        values: Vec<Typed>,
+        error: Error,
+    ) -> Result<Typed> {
+        let is_open = matches!(call.callee, Callee::ByName) && call.name.0.len() == 1;
+        let found =
+            if is_open { self.context.routines(None, call.name.last())? } else { Vec::new() };
+        if found.is_empty() {
+            return Err(error.into());
+        }
+        self.uses_catalog = true;
+        self.call_one_of(call, &found, values, false)
+    }
+
+    fn arguments_of(&mut self, call: &ast::Call) -> Result<Vec<Typed>> {
+        call.arguments.iter().map(|argument| self.expression(&argument.value)).collect()
+    }
+
+    /// The function that a stored call has recorded.
+    pub(super) fn recorded_routine(&mut self, call: &ast::Call, oid: u32) -> Result<Arc<Routine>> {
+        let missing = || {
+            let message = format!("function {} does not exist", call.name.parts().join("."));
+            Error::new(state::UNDEFINED_FUNCTION, message).into()
+        };
+        self.catalog()?.routines.get(&oid).cloned().ok_or_else(missing)
+    }
+
+    /// The stored functions that a call can mean. Without a schema, those that are part of the
     /// server come first.
     pub(super) fn routines_named(
         &mut self,
-        name: &ast::Name,
+        call: &ast::Call,
         arguments: usize,
     ) -> Result<Option<Vec<Arc<Routine>>>> {
+        let name = match call.callee {
+            Callee::ByName => &call.name,
+            Callee::Builtin => return Ok(None),
+            Callee::Routine(oid) => return Ok(Some(vec![self.recorded_routine(call, oid)?])),
+        };
         let schema = name.0.iter().nth_back(1).map(|schema| schema.value.as_str());
         let name = name.last();
         if matches!(schema, Some("pg_catalog" | functions::OWN_SCHEMA)) {
@@ -93,7 +130,15 @@ impl Binder<'_> {
         let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
         let (function, mut signature) = functions::resolve(function, &types)?;
         signature.result = data_type;
-        self.call_function(function, signature, values).map(Some)
+        let mut typed = self.call_function(function, signature, values)?;
+        if base.is_some() && has_domains(&*self.catalog()?, data_type.oid) {
+            let call = match &mut typed.expr {
+                Expr::Set(set) => &mut self.calls.sets[*set],
+                call => call,
+            };
+            *call = checked(call.clone(), data_type.in_domain(None));
+        }
+        Ok(Some(typed))
     }
 
     /// CALL.
@@ -102,11 +147,13 @@ impl Binder<'_> {
         function: &ast::Call,
     ) -> Result<(PlanKind, Option<Arc<[OutputColumn]>>)> {
         super::function_call::refuse_clauses_of_aggregates(function)?;
-        let found = self.routines_named(&function.name, usize::MAX)?.unwrap_or_default();
-        self.calls_procedure = true;
+        let found = self.routines_named(function, usize::MAX)?.unwrap_or_default();
         let place = Place::Other("CALL arguments");
         let call = self.at(place, |binder| {
-            binder.in_scope(Vec::new(), |binder| binder.call_one_of(function, &found))
+            binder.in_scope(Vec::new(), |binder| {
+                let values = binder.arguments_of(function)?;
+                binder.call_one_of(function, &found, values, true)
+            })
         })?;
         let fields = self.fields_of(&call)?;
         let columns = fields.map(|fields| {
@@ -115,12 +162,14 @@ impl Binder<'_> {
         Ok((PlanKind::Call(call.expr), columns))
     }
 
-    fn call_one_of(&mut self, call: &ast::Call, routines: &[Arc<Routine>]) -> Result<Typed> {
+    fn call_one_of(
+        &mut self,
+        call: &ast::Call,
+        routines: &[Arc<Routine>],
+        values: Vec<Typed>,
+        is_call: bool,
+    ) -> Result<Typed> {
         let ast::Call { name, arguments, .. } = call;
-        // Not that of its arguments.
-        let is_call = std::mem::take(&mut self.calls_procedure);
-        let values = arguments.iter().map(|argument| self.expression(&argument.value));
-        let values = values.collect::<Result<Vec<Typed>>>()?;
         let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
         let names: Vec<Option<&str>> =
             arguments.iter().map(|argument| Some(&*argument.name.as_ref()?.value)).collect();
@@ -138,6 +187,17 @@ impl Binder<'_> {
         let best = first.map(|first| {
             fitting.fold(first, |best, next| if next.0 > best.0 { next } else { best })
         });
+        if !is_call
+            && let Some(found) = self.of_extension(call, &types, best.as_ref().map(|it| it.0))
+        {
+            return self.call_function(found.0, found.1, values);
+        }
+        if best.is_none() && matches!(call.callee, Callee::Routine(_)) {
+            // The type of a column has changed, and its expressions find their functions again.
+            let call = ast::Call { callee: Callee::ByName, ..call.clone() };
+            let found = self.routines_named(&call, arguments.len())?.unwrap_or_default();
+            return self.call_one_of(&call, &found, values, is_call);
+        }
         let Some((_, routine, places, values)) = best else {
             let location = self.location(name.span());
             let kind = if is_call { "procedure" } else { "function" };
@@ -171,19 +231,48 @@ impl Binder<'_> {
         self.program_call(&routine, places, values)
     }
 
+    /// The function of an installed extension that fits a call better than those of users do.
+    fn of_extension(
+        &self,
+        call: &ast::Call,
+        types: &[DataType],
+        of_users: Option<Fitness>,
+    ) -> Option<(&'static Function, Signature)> {
+        let is_plain = !call.variadic && call.arguments.iter().all(|one| one.name.is_none());
+        if !is_plain || !matches!(call.callee, Callee::ByName) {
+            return None;
+        }
+        let (function, signature) = functions::resolve(call.name.last(), types).ok()?;
+        let catalog = &self.context.known_catalog;
+        let schema = catalog.extension_named(functions::extension_of(function)?)?.schema;
+        let is_searched = |name: &String| name == catalog.schema_name(schema);
+        let is_visible = match call.name.0.iter().nth_back(1) {
+            Some(written) => is_searched(&written.value),
+            None => self.context.settings.search_path.iter().any(is_searched),
+        };
+        let mut own = Fitness::default();
+        types.iter().zip(&signature.arguments).for_each(|(given, to)| own.add(*given, *to));
+        (is_visible && of_users.is_none_or(|other| own > other)).then_some((function, signature))
+    }
+
     pub(super) fn program_call(
         &mut self,
         routine: &Arc<Routine>,
         places: Places,
         values: Vec<Typed>,
     ) -> Result<Typed> {
-        let data_type = self.result_type(routine.result, &values)?;
+        let data_type = self.result_type(routine.result, &values)?.in_domain(routine.domain);
         let mut values: Vec<Option<Typed>> = values.into_iter().map(Some).collect();
         let mut arguments = Vec::with_capacity(places.len());
         for (parameter, place) in routine.inputs().zip(places) {
             let given = place.and_then(|place| values[place].take());
             arguments.push(match given {
-                Some(value) => self.coerce(value, parameter.data_type, Strictness::Implicit)?,
+                // The call itself checks the domain of a parameter.
+                Some(value) if value.data_type.oid == parameter.data_type.oid => value.expr,
+                Some(value) => {
+                    let value = self.coerce(value, parameter.data_type, Strictness::Implicit)?;
+                    self.entering(value, parameter.data_type.in_domain(None))?
+                }
                 None => self.default_argument(routine, parameter)?,
             });
         }
@@ -223,7 +312,7 @@ impl Binder<'_> {
     ) -> String {
         let (catalog, path) = (&self.context.known_catalog, &self.context.settings.search_path);
         let shown = names.iter().zip(types).map(|(name, kind)| {
-            let kind = catalog.shown_type(DataType::plain(kind.oid), path);
+            let kind = catalog.shown_type(DataType::plain(kind.declared_oid()), path);
             name.map_or(kind.clone(), |name| format!("{name} => {kind}"))
         });
         let shown = shown.collect::<Vec<_>>().join(", ");
@@ -264,18 +353,34 @@ fn places(routine: &Routine, names: &[Option<&str>]) -> Option<Places> {
     places.iter().zip(&inputs).all(is_given).then_some(places)
 }
 
-/// How well arguments fit: exact types first, then preferred ones, then fewer defaults.
-pub(super) fn fitness(
-    routine: &Routine,
-    places: &Places,
-    types: &[DataType],
-) -> Option<(usize, usize, std::cmp::Reverse<usize>)> {
-    let (mut exact, mut preferred, mut defaults) = (0, 0, 0);
+/// How well arguments fit a function. The greater one is called.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Fitness {
+    exact: usize,
+    /// Arguments whose types differ at most in their domains.
+    same_base: usize,
+    preferred: usize,
+    defaults: std::cmp::Reverse<usize>,
+}
+
+impl Fitness {
+    fn add(&mut self, given: DataType, wanted: DataType) {
+        self.exact += usize::from(given.declared_oid() == wanted.declared_oid());
+        let (given, wanted) = (given.oid, wanted.oid);
+        self.same_base += usize::from(given == wanted);
+        let is_preferred = builtin(wanted).is_some_and(|kind| kind.preferred);
+        let is_text = given == oid::UNKNOWN && sql_types::value::data_type::category(wanted) == 'S';
+        self.preferred += usize::from(is_preferred) + 2 * usize::from(is_text);
+    }
+}
+
+pub(super) fn fitness(routine: &Routine, places: &Places, types: &[DataType]) -> Option<Fitness> {
+    let mut fitness = Fitness::default();
     // What the open types of the function stand for.
     let mut element: Option<u32> = None;
     for (input, place) in routine.inputs().zip(places) {
         let Some(place) = *place else {
-            defaults += 1;
+            fitness.defaults.0 += 1;
             continue;
         };
         let (given, wanted) = (types[place].oid, input.data_type.oid);
@@ -291,10 +396,7 @@ pub(super) fn fitness(
         if strictness(given, wanted) != Some(Strictness::Implicit) {
             return None;
         }
-        exact += usize::from(given == wanted);
-        let is_preferred = builtin(wanted).is_some_and(|kind| kind.preferred);
-        let is_text = given == oid::UNKNOWN && sql_types::value::data_type::category(wanted) == 'S';
-        preferred += usize::from(is_preferred) + 2 * usize::from(is_text);
+        fitness.add(types[place], input.declared_type());
     }
-    Some((exact, preferred, std::cmp::Reverse(defaults)))
+    Some(fitness)
 }

@@ -36,6 +36,8 @@ pub(crate) struct ScopeColumn {
     pub(crate) is_result: bool,
     /// No subquery lies between it and its origin.
     pub(crate) is_direct: bool,
+    /// The table or view that the statement writes, if this is a column of it.
+    pub(super) target: Option<u32>,
 }
 
 #[derive(Clone, Default)]
@@ -76,6 +78,7 @@ impl ScopeColumn {
             place_in_table: 0,
             is_result: false,
             is_direct: false,
+            target: None,
         }
     }
 }

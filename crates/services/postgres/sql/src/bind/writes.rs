@@ -93,6 +93,7 @@ impl Binder<'_> {
         target
             .access
             .require(Privileges::INSERT, targets[..given].iter().map(|goal| goal.column))?;
+        self.note_written(table.oid, targets[..given].iter().map(|goal| goal.column));
         let is_listed = !insert.columns.is_empty();
         let overriding = insert.overriding;
         let source = match &insert.source {
@@ -414,6 +415,7 @@ impl Binder<'_> {
         let (name, steps) = written_part(written, target);
         let part = Some(steps).filter(|steps| !steps.is_empty());
         let position = target.column(name)?;
+        self.note_written(target.table.oid, [position].into_iter());
         let column = &target.table.columns[position];
         let known = result.iter().position(|(known, _)| *known == position);
         // Several parts of a column can be assigned, one after the other.

@@ -1,7 +1,7 @@
 //! Descriptors: what is stored about a table, index, sequence, view or type.
 
 use serde::{Deserialize, Serialize};
-use sql_types::value::data_type::DataType;
+use sql_types::value::data_type::{DataType, element_of};
 
 use super::partition::{Partition, Partitioning};
 use super::routine::Trigger;
@@ -110,7 +110,7 @@ pub(crate) struct Column {
     pub(crate) name: String,
     /// What its values are stored as.
     pub(crate) data_type: DataType,
-    /// The domain that the column has for a type.
+    /// The domain that the column has for a type. From feature level 8, also an array of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) domain: Option<u32>,
     #[serde(default)]
@@ -439,6 +439,11 @@ pub(crate) struct DomainCheck {
 }
 
 impl Domain {
+    /// The domain of its elements, if it is made of an array of one.
+    pub(crate) fn element_domain(&self, catalog: &super::Catalog) -> Option<u32> {
+        catalog.domain_chain(self.oid).find_map(|domain| element_of(domain.parent?))
+    }
+
     /// All its SQL.
     pub(crate) fn texts_mut(&mut self) -> impl Iterator<Item = &mut String> {
         self.checks.iter_mut().map(|check| &mut check.condition).chain(&mut self.default)
@@ -446,11 +451,16 @@ impl Domain {
 }
 
 impl Column {
+    /// The type of an expression that reads it.
+    pub(crate) fn declared_type(&self) -> DataType {
+        self.data_type.in_domain(self.domain)
+    }
+
     pub(crate) fn new(name: String, data_type: DataType) -> Self {
         Self {
             name,
-            data_type: data_type.of_column(),
-            domain: None,
+            data_type: data_type.of_column().in_domain(None),
+            domain: data_type.domain(),
             not_null: false,
             default: None,
             generated: false,

@@ -30,6 +30,9 @@ pub(crate) struct Routine {
     pub(crate) returns_set: bool,
     pub(crate) language: Language,
     pub(crate) body: String,
+    /// It runs in the place of `body`. From feature level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) standard_body: Option<StandardBody>,
     pub(crate) volatility: Volatility,
     /// Returns NULL for NULL without being run.
     #[serde(default)]
@@ -60,6 +63,15 @@ pub(crate) struct Routine {
     pub(crate) collation: Derivation,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) comment: Option<String>,
+}
+
+/// BEGIN ATOMIC or RETURN: see `bind::definitions`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StandardBody {
+    /// Statements, each with a semicolon.
+    pub(crate) text: String,
+    /// It was written as RETURN, and is stored as one SELECT.
+    pub(crate) is_return: bool,
 }
 
 /// How CREATE AGGREGATE folds rows. Functions are given by their numbers in `pg_proc`.
@@ -143,7 +155,18 @@ impl Routine {
 
     /// The types that tell functions with the same name apart.
     pub(crate) fn input_types(&self) -> Vec<u32> {
+        self.inputs().map(|parameter| parameter.declared_type().declared_oid()).collect()
+    }
+
+    /// The same without domains, as below feature level 8.
+    pub(crate) fn base_input_types(&self) -> Vec<u32> {
         self.inputs().map(|parameter| parameter.data_type.oid).collect()
+    }
+}
+
+impl Parameter {
+    pub(crate) fn declared_type(&self) -> DataType {
+        self.data_type.in_domain(self.domain)
     }
 }
 

@@ -105,7 +105,8 @@ impl Catalog {
 
     /// The base type stands for a domain that was dropped.
     fn declared(&self, base: DataType, domain: Option<u32>, path: &[String]) -> String {
-        let domain = domain.filter(|oid| self.domains.contains_key(oid));
+        let domain =
+            domain.filter(|oid| self.domains.contains_key(&element_of(*oid).unwrap_or(*oid)));
         self.shown_type(domain.map_or(base, DataType::plain), path)
     }
 
@@ -117,12 +118,18 @@ impl Catalog {
             true => String::new(),
             false => format!("{}.", quoted(self.schema_name(routine.schema))),
         };
-        let types = routine.inputs().map(|input| self.shown_type(input.data_type, path));
+        let types =
+            routine.inputs().map(|input| self.declared(input.data_type, input.domain, path));
         let types = types.collect::<Vec<_>>().join(",");
         format!("{schema}{}({types})", quoted(&routine.name))
     }
 
-    pub(crate) fn routine_definition(&self, routine: &Routine) -> String {
+    /// `standard_body` is shown in the place of a string.
+    pub(crate) fn routine_definition(
+        &self,
+        routine: &Routine,
+        standard_body: Option<&str>,
+    ) -> String {
         let kind = if routine.is_procedure { "PROCEDURE" } else { "FUNCTION" };
         let (schema, name) = (quoted(self.schema_name(routine.schema)), quoted(&routine.name));
         let arguments = self.shown_arguments(routine, true, &[]);
@@ -147,8 +154,8 @@ impl Catalog {
             text.push_str(&format!(" SET {name} TO {value}\n"));
         }
         let delimiter = delimiter(routine);
-        text.push_str(&format!("AS {delimiter}{}{delimiter}\n", routine.body));
-        text
+        let string = || format!("AS {delimiter}{}{delimiter}", routine.body);
+        text + &standard_body.map_or_else(string, str::to_owned) + "\n"
     }
 
     /// `EXECUTE FUNCTION f('a')`
@@ -232,7 +239,8 @@ impl Catalog {
     /// Names and types of what a relation's rows have.
     pub(crate) fn row_fields(&self, kind: u32) -> Option<crate::bind::Fields> {
         let relation = self.relation(relation_of_rows(kind)?)?;
-        let field = |(_, column): (usize, &super::Column)| (column.name.clone(), column.data_type);
+        let field =
+            |(_, column): (usize, &super::Column)| (column.name.clone(), column.declared_type());
         Some(relation.live_columns().map(field).collect())
     }
 
@@ -246,7 +254,7 @@ impl Catalog {
                 "" => format!("column{}", place + 1),
                 name => name.to_owned(),
             };
-            (name, output.data_type)
+            (name, output.declared_type())
         });
         let fields: crate::bind::Fields = outputs.collect();
         (!fields.is_empty()).then_some(fields)

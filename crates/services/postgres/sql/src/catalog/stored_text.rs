@@ -2,21 +2,17 @@
 //!
 //! Not here: how it is written and shown (`bind::definitions`).
 
+mod callees;
 mod markers;
-
-use std::collections::BTreeSet;
 
 use sql_syntax::lexer::{TokenKind, tokenize};
 pub(crate) use sql_syntax::quote_string as quoted_literal;
-use sql_syntax::tree::{Call, Expr, ExprKind, Literal, Name, Query, Special, Step};
+use sql_syntax::tree::{Expr, ExprKind, Literal, Name, Query, Special, Statement};
 use sql_syntax::visit::{Flow, Node, NodeMut};
 use sql_syntax::{Parentheses, Parser, Printer, quote_name};
 use sql_types::error::Error;
-use sql_types::value::cast::split_name;
-use sql_types::value::data_type::oid;
 
-use super::{Catalog, Routine};
-use crate::bind::is_own_function;
+pub(crate) use self::callees::{append_callees, without_callees};
 
 /// The height up to which a tree gets parentheses around each operator. Parsers limit their depth.
 const ENCLOSED_HEIGHT: usize = 20;
@@ -24,13 +20,25 @@ const ENCLOSED_HEIGHT: usize = 20;
 pub(crate) fn expression(text: &str) -> Result<Expr, Error> {
     let mut expr = parsed(text, |parser| parser.expression())?;
     markers::remove(text, NodeMut::Expr(&mut expr));
+    callees::restore(text, NodeMut::Expr(&mut expr));
     Ok(expr)
 }
 
 pub(crate) fn query(text: &str) -> Result<Query, Error> {
     let mut query = parsed(text, |parser| parser.query())?;
     markers::remove(text, NodeMut::Query(&mut query));
+    callees::restore(text, NodeMut::Query(&mut query));
     Ok(query)
+}
+
+/// The body of a function. `None` if it has a statement that neither reads nor writes rows.
+pub(crate) fn statements(text: &str) -> Result<Option<Vec<Query>>, Error> {
+    let query = |statement| {
+        let Statement::Query(mut query) = statement else { return None };
+        callees::restore(text, NodeMut::Query(&mut query));
+        Some(*query)
+    };
+    Ok(sql_syntax::parse(text)?.into_iter().map(query).collect())
 }
 
 fn parsed<T>(text: &str, rule: fn(&mut Parser<'_>) -> sql_syntax::Result<T>) -> Result<T, Error> {
@@ -66,9 +74,14 @@ pub(crate) fn key_in_message(text: &str) -> String {
 
 /// Whether a text may hold a name, also within a string. That is much cheaper than its tree.
 pub(crate) fn may_hold_name(text: &str, name: &str) -> bool {
-    let is_name = |part: &[u8]| part.eq_ignore_ascii_case(name.as_bytes());
+    let (text, length) = (text.as_bytes(), name.len());
+    let is_letter = |at: Option<usize>| text.get(at?).filter(|it| it.is_ascii_alphanumeric());
+    let is_name = |(at, part): (usize, &[u8])| {
+        part.eq_ignore_ascii_case(name.as_bytes())
+            && is_letter(at.checked_sub(1)).or(is_letter(Some(at + length))).is_none()
+    };
     let may_be_escaped = name.bytes().any(|byte| !byte.is_ascii() || b"\"'\\".contains(&byte));
-    may_be_escaped || name.is_empty() || text.as_bytes().windows(name.len()).any(is_name)
+    may_be_escaped || name.is_empty() || text.windows(length).enumerate().any(is_name)
 }
 
 /// Visits the nodes of an expression or a query until one is wanted.
@@ -90,6 +103,11 @@ pub(crate) fn has_expression(
         && has_node(text, |node| matches!(node, Node::Expr(expr) if is_wanted(&expr.kind)))
 }
 
+/// Whether a text calls a function with this name, in any schema.
+pub(crate) fn has_call(text: &str, name: &str) -> bool {
+    has_expression(text, name, |kind| matches!(kind, ExprKind::Call(it) if it.name.last() == name))
+}
+
 /// Whether an expression over a table uses a column.
 pub(crate) fn mentions(text: &str, column: &str) -> bool {
     may_hold_name(text, column) && expression(text).is_ok_and(|expr| mentions_in(&expr, column))
@@ -102,16 +120,6 @@ pub(crate) fn mentions_in(expr: &Expr, column: &str) -> bool {
         }
         _ => Flow::Descend,
     })
-}
-
-/// Whether a text has `(value).field`.
-pub(crate) fn selects_field(text: &str, field: &str) -> bool {
-    let is_field = |step: &Step| matches!(step, Step::Field(name) if name.value == field);
-    has_expression(
-        text,
-        field,
-        |kind| matches!(kind, ExprKind::Indirection { steps, .. } if steps.iter().any(is_field)),
-    )
 }
 
 /// The function's name, if the text is one call.
@@ -185,67 +193,6 @@ fn object_name(node: NodeMut<'_>) -> Option<&mut Name> {
         NodeMut::Expr(Expr { kind: ExprKind::Call(call), .. }) => Some(&mut call.name),
         _ => None,
     }
-}
-
-/// An object that a text names.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Named {
-    /// As a `regclass`, such as the sequence of a default.
-    Relation(u32),
-    Type(u32),
-    Routine(u32),
-    Collation(u32),
-}
-
-/// What a text names outside of FROM. A call counts for each function that takes so many arguments.
-/// `schema` is that of the text's owner: see `bind::definitions`.
-pub(crate) fn named_objects(text: &str, catalog: &Catalog, schema: u32) -> BTreeSet<Named> {
-    let home = [catalog.schema_name(schema).to_owned(), "public".to_owned()];
-    let mut found = BTreeSet::new();
-    let named_type = |name: &Name| {
-        let kind = catalog.find_type(&name.parts(), &home);
-        kind.filter(|kind| *kind >= oid::FIRST_USER).map(Named::Type)
-    };
-    has_node(text, |node| {
-        match node {
-            Node::Type(name) => found.extend(named_type(&name.name)),
-            Node::Expr(Expr { kind: ExprKind::Cast { value, to, .. }, .. }) => {
-                if let ExprKind::Literal(Literal::String(name)) = &value.kind
-                    && to.name.builtin() == Some("regclass")
-                {
-                    let parts = split_name(name);
-                    let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-                    found.extend(catalog.find_relation(&parts, &home).map(Named::Relation));
-                }
-            }
-            Node::Expr(Expr { kind: ExprKind::Collate { collation, .. }, .. }) => {
-                let named = catalog.find_collation(&crate::names::parts(collation), &home);
-                let named = named.filter(|one| one.oid >= oid::FIRST_USER);
-                found.extend(named.map(|one| Named::Collation(one.oid)));
-            }
-            Node::Expr(Expr { kind: ExprKind::Call(call), .. }) => {
-                let routines = catalog.routines.values().filter(|it| may_call(call, it, catalog));
-                found.extend(routines.map(|routine| Named::Routine(routine.oid)));
-            }
-            _ => {}
-        }
-        false
-    });
-    found
-}
-
-/// Whether a call can mean a function, whatever the types of its arguments.
-pub(crate) fn may_call(call: &Call, routine: &Routine, catalog: &Catalog) -> bool {
-    let count = call.arguments.len();
-    let is_in_schema = || match call.name.0.iter().nth_back(1) {
-        Some(schema) => schema.value == catalog.schema_name(routine.schema),
-        // Earlier releases stored names without their schemas.
-        None => !is_own_function(&routine.name, count),
-    };
-    call.name.last() == routine.name
-        && is_in_schema()
-        && routine.inputs().filter(|one| one.default.is_none()).count() <= count
-        && (count <= routine.inputs().count() || routine.inputs().any(|one| one.is_variadic))
 }
 
 /// The text with `"C"` in the place of each collation.

@@ -171,7 +171,9 @@ fn stored_routine(text: &str, kind: u32, catalog: &Catalog, search_path: &[Strin
                 [] => search_path.iter().any(|searched| searched == own),
                 [.., schema] => schema == own,
             }
-            && types.as_ref().is_none_or(|types| *types == routine.input_types())
+            && types.as_ref().is_none_or(|types| {
+                *types == routine.input_types() || *types == routine.base_input_types()
+            })
     });
     found.next().map(|routine| routine.oid)
 }

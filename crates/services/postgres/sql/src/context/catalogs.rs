@@ -114,6 +114,7 @@ impl Context {
         let mut after = (*before).clone();
         let result = self.with_numbers(&mut after, |context, after| {
             let result = change(context, after)?;
+            crate::ddl::settle_drops(context, &before, after)?;
             crate::ddl::follow_renames(context, &before, after)?;
             crate::ddl::settle_collations(context, &before, after)?;
             crate::ddl::follow_partitions(context, &before, after)?;

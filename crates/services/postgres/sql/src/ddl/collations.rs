@@ -16,7 +16,7 @@ use crate::bind::Binder;
 use crate::catalog::Catalog;
 use crate::catalog::collations::{Collation, Locale, builtin_named};
 use crate::context::Context;
-use crate::ddl::{access, drops, has_level_6, require_level_7, skipping, target, user_types};
+use crate::ddl::{access, has_level_6, require_level_7, skipping, target, user_types};
 use crate::names::{folded, parts};
 use crate::outcome::{Fail, Result, refuse};
 
@@ -238,16 +238,6 @@ fn drop_one(context: &mut Context, catalog: &mut Catalog, oid: u32, cascade: boo
     let shown = catalog.shown_collation(oid, &context.settings.search_path).unwrap_or_default();
     let what = format!("collation {shown}");
     user_types::drop_users_of_collation(context, catalog, oid, &what, cascade)?;
-    // CASCADE does not reach the conditions of domains and triggers, nor partition keys.
-    let uses = |text: &mut String| catalog.collations_of(text).iter().any(|one| one.oid == oid);
-    let table = catalog.relations.values().find(|one| (***one).clone().texts_mut().any(uses));
-    let domain = catalog.domains.values().find(|one| (***one).clone().texts_mut().any(uses));
-    if let Some(user) = table.map(|one| &one.name).or(domain.map(|one| &one.name)) {
-        return Err(drops::still_needed(
-            &what,
-            format!("an expression of {user} depends on {what}"),
-        ));
-    }
     catalog.collations.remove(&oid);
     Ok(())
 }

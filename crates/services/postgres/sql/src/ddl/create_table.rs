@@ -289,7 +289,8 @@ pub(super) fn create_as(context: &mut Context, create: &CreateTableAs) -> Result
         else {
             return Ok(None);
         };
-        relation.columns = super::views::columns_of_query(&create.columns, &bound.columns)?;
+        relation.columns =
+            super::views::columns_of_query(context, &create.columns, &bound.columns)?;
         refuse_unstorable_rows(context, &relation.columns)?;
         let oid = relation.oid;
         catalog.put_relation(relation);
@@ -301,7 +302,7 @@ pub(super) fn create_as(context: &mut Context, create: &CreateTableAs) -> Result
 
 /// Writes the rows of a query into a new table, and returns how many there are.
 pub(super) fn fill(context: &mut Context, table: &Arc<Relation>, query: Node) -> Result<usize> {
-    let writer = TableWriter::new(context, table)?;
+    let writer = TableWriter::new(context, table)?.without_domains();
     let root = crate::planner::plan_query(query, context)?;
     super::rebuild::insert_all(context, &writer, &root)
 }

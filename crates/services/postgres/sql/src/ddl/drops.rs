@@ -12,7 +12,7 @@ use sql_types::value::data_type::{relation_of_rows, row_type};
 use super::inheritance::children;
 use super::{changefeeds, collations};
 use super::{dependents, find_in, rebuild, sequences, skipping};
-use crate::bind::definitions::{views_of, views_of_column};
+use crate::bind::definitions::{Object, views_of, views_of_column};
 use crate::catalog::temporary;
 use crate::catalog::{
     Catalog, Constraint, ConstraintKind, Relation, RelationKind, Routine, storage_prefix,
@@ -263,9 +263,9 @@ fn settle_users_of_sequence(
     dropped: &[Arc<Relation>],
     cascade: bool,
 ) -> Result<()> {
-    let users = dependents::of_sequence(catalog, sequence, dropped);
+    let users = dependents::of_sequence(context, catalog, sequence, dropped)?;
     let what = format!("sequence {}", sequence.name);
-    let shown = users.iter().map(|user| (user.shown.clone(), what.clone()));
+    let shown = users.iter().map(|user| user.line(&what));
     settle_dependents(context, &what, &shown.collect::<Vec<_>>(), cascade)?;
     dependents::drop_all(context, catalog, &users)
 }
@@ -358,7 +358,9 @@ pub(super) fn drop_routine(
     let path = context.settings.search_path.clone();
     let what = format!("function {}", catalog.shown_routine(routine, &path));
     let triggers = super::triggers::running(catalog, routine.oid);
-    let users = dependents::of_routine(catalog, routine);
+    // A function does not keep itself.
+    catalog.routines.remove(&routine.oid);
+    let users = dependents::of(context, catalog, Object::Routine(routine.oid))?;
     let of_tables = triggers.iter().map(|(table, name)| {
         format!(
             "trigger {name} on table {}",
@@ -370,8 +372,8 @@ pub(super) fn drop_routine(
     let aggregates: Vec<_> = aggregates.cloned().collect();
     let of_aggregates =
         aggregates.iter().map(|it| format!("function {}", catalog.shown_routine(it, &path)));
-    let shown = of_tables.chain(of_aggregates).chain(users.iter().map(|user| user.shown.clone()));
-    let shown: Vec<_> = shown.map(|user| (user, what.clone())).collect();
+    let shown = of_tables.chain(of_aggregates).map(|user| (user, what.clone()));
+    let shown: Vec<_> = shown.chain(users.iter().map(|user| user.line(&what))).collect();
     settle_dependents(context, &what, &shown, cascade)?;
     dependents::drop_all(context, catalog, &users)?;
     aggregates.iter().try_for_each(|it| drop_routine(context, catalog, it, true))?;
@@ -382,7 +384,6 @@ pub(super) fn drop_routine(
             catalog.put_relation(table);
         }
     }
-    catalog.routines.remove(&routine.oid);
     Ok(())
 }
 
@@ -423,11 +424,11 @@ pub(super) fn settle_users_of_owned_sequences(
         let mut own = partitions::tree(catalog, &Arc::new(table.clone()));
         own.extend_from_slice(dropped);
         own.extend(catalog.descendants(table));
-        let users = dependents::of_sequence(catalog, &sequence, &own);
+        let users = dependents::of_sequence(context, catalog, &sequence, &own)?;
         let of_column = column.map(|place| format!("column {} of ", table.columns[place].name));
         let what = format!("{}table {}", of_column.unwrap_or_default(), table.name);
         let on = format!("sequence {}", sequence.name);
-        let shown: Vec<_> = users.iter().map(|user| (user.shown.clone(), on.clone())).collect();
+        let shown: Vec<_> = users.iter().map(|user| user.line(&on)).collect();
         settle_dependents(context, &what, &shown, cascade)?;
         dependents::drop_all(context, catalog, &users)?;
     }
@@ -587,6 +588,7 @@ fn drop_schema(
     super::user_types::drop_users_of_schema(context, catalog, oid)?;
     catalog.extensions.retain(|_, extension| extension.schema != oid);
     // What else uses them goes, too.
+    catalog.routines.retain(|_, routine| routine.schema != oid);
     for routine in &routines {
         drop_routine(context, catalog, routine, true)?;
     }

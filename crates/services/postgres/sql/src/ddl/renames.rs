@@ -3,19 +3,22 @@
 //! Each change of the catalog is compared with the catalog before it. A definition whose text holds
 //! a changed name is bound under the old catalog, and printed under the new one. All others cost a
 //! search for that name, and nothing if no name has changed.
+//!
+//! The name of a new function counts as changed. So a definition of an earlier release records its
+//! functions before another one could take over its calls.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_types::error::state;
 use sql_types::value::data_type::{DataType, oid, row_type};
 
-use super::drops;
-use crate::bind::definitions::{Definition, Site};
-use crate::catalog::stored_text::may_hold_name;
-use crate::catalog::{Catalog, Column, ConstraintKind, Domain, Enum, Relation, Routine};
+use crate::bind::definitions::{CALLEES_LEVEL, Definition, Site};
+use crate::catalog::stored_text::{has_call, may_hold_name};
+use crate::catalog::{
+    Catalog, Column, ConstraintKind, Domain, Enum, Relation, Routine, differences,
+};
 use crate::context::Context;
-use crate::outcome::{Result, refuse};
+use crate::outcome::Result;
 
 /// Has all that is stored use the names of `after`. The context still knows the catalog `before`.
 pub(crate) fn follow_renames(
@@ -23,7 +26,10 @@ pub(crate) fn follow_renames(
     before: &Catalog,
     after: &mut Catalog,
 ) -> Result<()> {
-    let changes = Changes::between(before, after);
+    let mut changes = Changes::between(before, after);
+    if context.transaction()?.feature_level() >= CALLEES_LEVEL {
+        changes.add_functions(before, after);
+    }
     if changes.is_empty() {
         return Ok(());
     }
@@ -47,8 +53,8 @@ struct Changes<'a> {
     renamed: Vec<String>,
     /// Relations with other columns. Only queries and policies see those of other relations.
     reshaped: Vec<&'a Relation>,
-    /// What is gone. Only policies are searched for it here: see `dependents`.
-    dropped: Vec<&'a str>,
+    /// Functions have got these names. Only calls can mean them.
+    functions: Vec<String>,
     /// Objects whose own definitions all have to follow.
     owners: BTreeSet<u32>,
     /// Enums with other labels.
@@ -75,11 +81,21 @@ impl<'a> Changes<'a> {
                 changes.add_labels(old, new);
             }
         }
-        if after.relations.values().any(|one| !one.row_security.policies.is_empty()) {
-            let dropped = before.securables().filter(|old| after.securable(old.oid).is_none());
-            changes.dropped.extend(dropped.map(|old| old.name));
-        }
         changes
+    }
+
+    fn add_functions(&mut self, before: &Catalog, after: &Catalog) {
+        for changed in differences(&before.routines, &after.routines) {
+            let is_same = |new: &Routine| {
+                changed.old.is_some_and(|old| (old.schema, &old.name) == (new.schema, &new.name))
+            };
+            self.functions
+                .extend(changed.new.filter(|new| !is_same(new)).map(|it| it.name.clone()));
+        }
+    }
+
+    fn has_names(&self) -> bool {
+        !self.renamed.is_empty() || !self.functions.is_empty()
     }
 
     fn add_relation(&mut self, before: &Catalog, old: &'a Relation, new: &Relation) {
@@ -127,11 +143,13 @@ impl<'a> Changes<'a> {
     }
 
     fn is_empty(&self) -> bool {
-        self.renamed.is_empty() && self.reshaped.is_empty() && self.dropped.is_empty()
+        !self.has_names() && self.reshaped.is_empty()
     }
 
     fn affect_expression(&self, owner: u32, text: &str) -> bool {
-        self.owners.contains(&owner) || self.renamed.iter().any(|name| may_hold_name(text, name))
+        self.owners.contains(&owner)
+            || self.renamed.iter().any(|name| may_hold_name(text, name))
+            || self.functions.iter().any(|name| has_call(text, name))
     }
 
     fn affect_query(&self, owner: u32, text: &str) -> bool {
@@ -140,15 +158,12 @@ impl<'a> Changes<'a> {
     }
 
     fn affect_policy(&self, table: u32, text: &str) -> bool {
-        self.affect_query(table, text)
-            || self.reshaped.iter().any(|relation| relation.oid == table)
-            || self.dropped.iter().any(|name| may_hold_name(text, name))
+        self.affect_query(table, text) || self.reshaped.iter().any(|relation| relation.oid == table)
     }
 
     fn affect(&self, relation: &Relation) -> bool {
         let (oid, policies) = (relation.oid, relation.row_security.policies.iter());
-        let has_names = !self.renamed.is_empty();
-        (has_names && relation.texts().any(|text| self.affect_expression(oid, text)))
+        (self.has_names() && relation.texts().any(|text| self.affect_expression(oid, text)))
             || relation.query.as_deref().is_some_and(|text| self.affect_query(oid, text))
             || policies.flat_map(|one| one.conditions()).any(|text| self.affect_policy(oid, text))
     }
@@ -238,63 +253,22 @@ impl Follower<'_> {
         }
     }
 
-    /// Also keeps what policies use from being dropped without CASCADE.
     fn policies(&mut self, old: &Relation, new: &mut Relation) -> Result<bool> {
-        let (changes, mut kept) = (self.changes, Vec::new());
-        for mut policy in new.row_security.policies.clone() {
-            let mut lost = None;
-            let texts = policy.using.iter_mut().chain(&mut policy.check);
-            for text in texts.filter(|text| changes.affect_policy(old.oid, text)) {
-                let read = Definition::read(self.context, Site::Policy(old), old.schema, text)?;
-                let Some(definition) = read else { continue };
-                lost = lost.or(self.lost_object(&definition)?);
-                if lost.is_none() {
-                    *text = definition.stored(self.context, self.after)?;
+        let mut is_changed = false;
+        for policy in &mut new.row_security.policies {
+            for text in policy.using.iter_mut().chain(&mut policy.check) {
+                if self.changes.affect_policy(old.oid, text) {
+                    is_changed |= self.follow(Site::Policy(old), old.schema, text)?;
                 }
             }
-            let Some(lost) = lost else {
-                kept.push(policy);
-                continue;
-            };
-            // Without a restrictive policy, more rows are visible.
-            let principal = self.context.principal()?;
-            if principal.permissions.writes && !principal.owns(&new.access) {
-                return Err(new.securable().not_owned());
-            }
-            let dependent = format!("policy {} on table {}", policy.name, new.name);
-            let cascade = self.context.statement.cascades;
-            drops::settle_dependents(self.context, &lost, &[(dependent, lost.clone())], cascade)?;
         }
-        Ok(std::mem::replace(&mut new.row_security.policies, kept) != new.row_security.policies)
-    }
-
-    /// Describes something that a policy uses and the change drops.
-    fn lost_object(&self, policy: &Definition) -> Result<Option<String>> {
-        let (before, after) = (self.before, self.after);
-        let lost = policy.objects(before).into_iter().find(|oid| after.securable(*oid).is_none());
-        if let Some(object) = lost.and_then(|oid| before.securable(oid)) {
-            return Ok(Some(format!("{} {}", object.noun, object.name)));
-        }
-        for (oid, at) in policy.columns() {
-            let Some((table, new)) = before.relation(oid).zip(after.relation(oid)) else {
-                continue;
-            };
-            let Some((old, new)) = table.columns.get(at).zip(new.columns.get(at)) else { continue };
-            if new.dropped {
-                return Ok(Some(format!("column {} of table {}", old.name, table.name)));
-            }
-            if new.data_type != old.data_type {
-                let message = "cannot alter type of a column used in a policy definition";
-                return refuse(state::FEATURE_NOT_SUPPORTED, message);
-            }
-        }
-        Ok(None)
+        Ok(is_changed)
     }
 
     fn domains(&mut self) -> Result<Vec<Domain>> {
         let (before, after, changes) = (self.before, self.after, self.changes);
         let mut changed = Vec::new();
-        for known in after.domains.values().filter(|_| !changes.renamed.is_empty()) {
+        for known in after.domains.values().filter(|_| changes.has_names()) {
             let Some(old) = before.domains.get(&known.oid) else { continue };
             let (mut new, mut is_changed) = (Domain::clone(known), false);
             let checks = new.checks.iter_mut().map(|check| &mut check.condition);
@@ -313,17 +287,28 @@ impl Follower<'_> {
     fn routines(&mut self) -> Result<Vec<Routine>> {
         let (before, after, changes) = (self.before, self.after, self.changes);
         let mut changed = Vec::new();
-        for known in after.routines.values().filter(|_| !changes.renamed.is_empty()) {
+        for known in after.routines.values() {
             let is_affected = |text: &str| changes.affect_expression(known.oid, text);
             let mut defaults = known.parameters.iter().filter_map(|one| one.default.as_deref());
-            let old = before.routines.get(&known.oid).filter(|_| defaults.any(is_affected));
-            let Some(old) = old else { continue };
+            // A function that this change has replaced has its names already.
+            let old = before.routines.get(&known.oid);
+            let Some(old) = old.filter(|old| old.standard_body == known.standard_body) else {
+                continue;
+            };
+            let mut body = known.standard_body.iter();
+            if !defaults.any(is_affected) && !body.any(|it| changes.affect_query(old.oid, &it.text))
+            {
+                continue;
+            }
             let (mut new, mut is_changed) = (Routine::clone(known), false);
             for parameter in &mut new.parameters {
                 let site = Site::Default(parameter.data_type);
                 if let Some(text) = &mut parameter.default {
                     is_changed |= self.follow(site, old.schema, text)?;
                 }
+            }
+            if let Some(body) = &mut new.standard_body {
+                is_changed |= self.follow(Site::Body(old), old.schema, &mut body.text)?;
             }
             changed.extend(is_changed.then_some(new));
         }

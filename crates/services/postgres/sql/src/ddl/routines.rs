@@ -6,8 +6,8 @@ pub(super) mod overloads;
 use std::sync::Arc;
 
 use sql_syntax::definition::{
-    CreateRoutine, NewParameter, ParameterMode, RoutineChange, RoutineKind, RoutineOption,
-    SettingChange, Signature,
+    BodyForm, CreateRoutine, NewParameter, ParameterMode, RoutineChange, RoutineKind,
+    RoutineOption, SettingChange, Signature,
 };
 use sql_syntax::tree::TypeName;
 use sql_types::error::{Error, state};
@@ -15,10 +15,10 @@ use sql_types::value::data_type::{DataType, display_name, element_of, oid};
 
 use super::{drops, skipping, target};
 use crate::access::{Access, Privileges};
-use crate::bind::definitions::{Site, stored_expression};
+use crate::bind::definitions::{CALLEES_LEVEL, Site, stored_body, stored_expression};
 use crate::bind::{Binder, is_open};
-use crate::catalog::routine::{Language, Mode, Volatility};
-use crate::catalog::{Catalog, Parameter, Routine, TEMPORARY_SCHEMA};
+use crate::catalog::routine::{Language, Mode, StandardBody, Volatility};
+use crate::catalog::{Catalog, Parameter, Routine, TEMPORARY_SCHEMA, stored_text, temporary};
 use crate::context::Context;
 use crate::names::{self, folded};
 use crate::outcome::{Result, refuse};
@@ -42,8 +42,13 @@ pub(super) fn create(context: &mut Context, create: &CreateRoutine) -> Result<()
     }
     context.change_catalog(|context, catalog| {
         (routine.schema, _) = target(catalog, context, &create.name)?;
+        let has_domains = context.transaction()?.feature_level() >= super::DOMAIN_TYPES_LEVEL;
         let is_same = |known: &&Arc<Routine>| {
-            known.schema == routine.schema && known.name == routine.name && is_same(known, &routine)
+            // A function without an owner is so old that it has not kept its domains.
+            let by_base = !has_domains || known.access.owner.is_none();
+            (known.schema, &known.name) == (routine.schema, &routine.name)
+                && (is_same(known, &routine)
+                    || (by_base && known.base_input_types() == routine.base_input_types()))
         };
         match catalog.routines.values().find(is_same) {
             Some(known) => {
@@ -56,18 +61,36 @@ pub(super) fn create(context: &mut Context, create: &CreateRoutine) -> Result<()
             None => routine.oid = catalog.take_oid(),
         }
         let is_overload = !catalog.routines.contains_key(&routine.oid)
-            && catalog.routines.values().any(|known| known.name == routine.name);
-        let routine = Arc::new(routine);
-        catalog.routines.insert(routine.oid, routine.clone());
+            && context.transaction()?.feature_level() < CALLEES_LEVEL;
+        catalog.routines.insert(routine.oid, Arc::new(routine.clone()));
         // It may call itself.
         let known = std::mem::replace(&mut context.known_catalog, Arc::new(catalog.clone()));
-        let mut checked = check(context, &routine);
+        let mut checked = bind_body(context, &mut routine, create.body_form)
+            .and_then(|()| check(context, &routine));
         if is_overload && checked.is_ok() {
             checked = overloads::refuse_if_called(context, catalog, &routine);
         }
         context.known_catalog = known;
+        catalog.routines.insert(routine.oid, Arc::new(routine));
         checked
     })
+}
+
+/// Fixes what the names in a body in standard SQL mean. Where PostgreSQL would reject it, it stays
+/// a string, as in earlier releases.
+fn bind_body(context: &mut Context, routine: &mut Routine, form: BodyForm) -> Result<()> {
+    if form == BodyForm::String || routine.is_open() {
+        return Ok(());
+    }
+    let Some(statements) = stored_text::statements(&routine.body)? else { return Ok(()) };
+    let (text, relations) = stored_body(context, routine, statements)?;
+    routine.body = stored_text::without_callees(&text).to_owned();
+    if context.transaction()?.feature_level() >= CALLEES_LEVEL
+        && !relations.into_iter().any(temporary::is_number)
+    {
+        routine.standard_body = Some(StandardBody { text, is_return: form == BodyForm::Return });
+    }
+    Ok(())
 }
 
 fn check(context: &mut Context, routine: &Routine) -> Result<()> {
@@ -144,6 +167,7 @@ fn declared_type(context: &mut Context, name: &TypeName) -> Result<(DataType, Op
     if matches!(data_type.oid, oid::ANYCOMPATIBLE | oid::ANYCOMPATIBLEARRAY | oid::PG_LSN) {
         super::require_level_7(context, &format!("the type {}", display_name(data_type)))?;
     }
+    super::require_stored(context, domain)?;
     let is_stored = domain.is_some() && context.transaction()?.feature_level() >= DOMAINS_LEVEL;
     Ok((data_type, domain.filter(|_| is_stored)))
 }
@@ -245,6 +269,7 @@ fn described(context: &mut Context, create: &CreateRoutine) -> Result<Routine> {
         returns_set: create.returns_set,
         language,
         body,
+        standard_body: None,
         volatility: Volatility::Volatile,
         strict: false,
         security_definer: false,
@@ -388,15 +413,22 @@ pub(super) fn find(
     });
     let shown = names::parts(&signature.name).join(".");
     if let Some(types) = &types {
-        let wanted: Vec<u32> = types.iter().map(|kind| kind.oid).collect();
-        found.retain(|routine| routine.input_types() == wanted);
+        let wanted: Vec<u32> = types.iter().map(|kind| kind.declared_oid()).collect();
+        let bases: Vec<u32> = types.iter().map(|kind| kind.oid).collect();
+        // Earlier releases did not tell a domain from its base type here.
+        match found.iter().any(|routine| routine.input_types() == wanted) {
+            true => found.retain(|routine| routine.input_types() == wanted),
+            false => found.retain(|routine| routine.base_input_types() == bases),
+        }
         found.truncate(1);
     }
     match (&found[..], types) {
         ([only], _) => Ok(only.clone()),
         ([], Some(types)) => {
             let (catalog, path) = (&context.known_catalog, &context.settings.search_path);
-            let types = types.iter().map(|kind| catalog.shown_type(*kind, path));
+            let types = types
+                .iter()
+                .map(|kind| catalog.shown_type(kind.domain().map_or(*kind, DataType::plain), path));
             let types = types.collect::<Vec<_>>().join(", ");
             let message = format!("{} {shown}({types}) does not exist", kind.noun());
             refuse(state::UNDEFINED_FUNCTION, message)
@@ -421,6 +453,7 @@ pub(super) fn drop(
     if_exists: bool,
     cascade: bool,
 ) -> Result<()> {
+    let mut dropped = Vec::new();
     for signature in routines {
         let routine = match find(context, kind, signature) {
             Ok(routine) => routine,
@@ -443,11 +476,16 @@ pub(super) fn drop(
             context.temporary = Arc::new(all);
             continue;
         }
-        context.change_catalog(|context, catalog| {
-            drops::drop_routine(context, catalog, &routine, cascade)
-        })?;
+        dropped.push(routine);
     }
-    Ok(())
+    if dropped.is_empty() {
+        return Ok(());
+    }
+    context.change_catalog(|context, catalog| {
+        // They do not keep each other.
+        dropped.iter().for_each(|routine| _ = catalog.routines.remove(&routine.oid));
+        dropped.iter().try_for_each(|it| drops::drop_routine(context, catalog, it, cascade))
+    })
 }
 
 fn is_missing(error: &Error) -> bool {

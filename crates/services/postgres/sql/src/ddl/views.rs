@@ -5,6 +5,7 @@ pub(super) mod materialized;
 use sql_syntax::definition::{CreateView, StorageParameter};
 use sql_syntax::tree::Ident;
 use sql_types::error::{Error, state};
+use sql_types::value::data_type::element_of;
 
 use super::{any_target, storage_options};
 use crate::access::Privileges;
@@ -31,7 +32,7 @@ pub(super) fn create_view(context: &mut Context, create: &CreateView) -> Result<
         if catalog.is_taken(schema, &name) && !replaces {
             return refuse(state::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"));
         }
-        let columns = columns_of_query(&create.columns, &bound.columns)?;
+        let columns = columns_of_query(context, &create.columns, &bound.columns)?;
         if let Some(known) = &existing {
             refuse_other_columns(known, &columns)?;
         }
@@ -93,13 +94,20 @@ fn reads_temporary(context: &mut Context, create: &CreateView, query: &str) -> R
 }
 
 /// The columns of a query, of which the first ones get other names.
-pub(super) fn columns_of_query(names: &[Ident], outputs: &[OutputColumn]) -> Result<Vec<Column>> {
+pub(super) fn columns_of_query(
+    context: &mut Context,
+    names: &[Ident],
+    outputs: &[OutputColumn],
+) -> Result<Vec<Column>> {
     if names.len() > outputs.len() {
         return refuse(state::SYNTAX_ERROR, "too many column names were specified");
     }
     let mut names = names.iter().map(folded);
+    let has_arrays = context.transaction()?.feature_level() >= super::DOMAIN_TYPES_LEVEL;
     let column = |output: &OutputColumn| {
-        Column::new(names.next().unwrap_or_else(|| output.name.clone()), output.data_type)
+        let domain = output.data_type.domain().filter(|it| has_arrays || element_of(*it).is_none());
+        let data_type = output.data_type.in_domain(domain);
+        Column::new(names.next().unwrap_or_else(|| output.name.clone()), data_type)
     };
     let columns: Vec<Column> = outputs.iter().map(column).collect();
     refuse_equal_names(&columns)?;

@@ -21,10 +21,12 @@ use crate::outcome::Result;
 
 pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_get_functiondef", &[OID], TEXT, |c, a, _| {
-        // The text names all schemas.
+        let body = standard_body(c, &a[0])?;
+        // The rest of the text names all schemas.
         let own = std::mem::replace(&mut c.settings.search_path, Arc::from([]));
         let text = shown(c, &a[0], |catalog, routine, _| {
-            routine.aggregation.is_none().then(|| catalog.routine_definition(routine))
+            let definition = || catalog.routine_definition(routine, body.as_deref());
+            routine.aggregation.is_none().then(definition)
         });
         c.settings.search_path = own;
         text
@@ -53,8 +55,10 @@ pub(super) static FUNCTIONS: &[Function] = &[
         }
     })
     .stable(),
-    // No body is parsed when it is stored.
-    function("pg_get_function_sqlbody", &[OID], TEXT, |_, _, _| Ok(Datum::Null)).stable(),
+    function("pg_get_function_sqlbody", &[OID], TEXT, |c, a, _| {
+        Ok(standard_body(c, &a[0])?.map_or(Datum::Null, Datum::text))
+    })
+    .stable(),
     function("pg_function_is_visible", &[OID], BOOL, |c, a, _| {
         let (catalog, path) = (c.catalog()?, c.settings.search_path.clone());
         let Some(routine) = routine(&catalog, &a[0]) else { return Ok(Datum::Bool(true)) };
@@ -162,6 +166,12 @@ fn site_in_table<'a>(table: &'a Relation, text: &str) -> Site<'a> {
         None if table.triggers.iter().any(|one| has_text(&one.condition)) => Site::Trigger(table),
         None => Site::Row(table, DataType::plain(ANY)),
     }
+}
+
+fn standard_body(context: &mut Context, oid: &Datum) -> Result<Option<String>> {
+    let catalog = context.catalog()?;
+    let Some(routine) = routine(&catalog, oid) else { return Ok(None) };
+    Shown { context, parentheses: sql_syntax::Parentheses::Full }.body(routine)
 }
 
 fn site_in_domain(catalog: &Catalog, text: &str) -> (Site<'static>, u32) {

@@ -1,5 +1,7 @@
 //! Domains: how a value is checked that becomes one of a domain.
 
+use std::collections::BTreeSet;
+
 use sql_types::error::{Error, state};
 use sql_types::functions::operator::elements;
 use sql_types::limits::STORED_DEPTH;
@@ -8,9 +10,9 @@ use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 
 use super::{Function, function};
-use crate::bind::bind_over;
 use crate::bind::definitions::at_home;
-use crate::catalog::{Column, Domain, stored_text};
+use crate::bind::{Binder, bind_over};
+use crate::catalog::{Catalog, Column, Domain, stored_text};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::outcome::Result;
@@ -19,25 +21,44 @@ use crate::plan::{Call, Expr, Signature};
 /// What the conditions of a domain call the value.
 pub(crate) const VALUE: &str = "value";
 
-/// Returns its value if the domain with this number may have it. No query can call it.
+/// Returns its value if that meets all rules of the type with this OID. No query can call it.
 static CHECK: Function =
-    function("domain_check", &[oid::ANY, oid::OID], oid::ANY, |context, arguments, _| {
-        let domain = u32::try_from(arguments[1].as_int().unwrap_or(0)).unwrap_or(0);
-        DomainRules::of(context, domain)?.check(&arguments[0], context)?;
-        Ok(arguments[0].clone())
-    })
-    .lenient()
-    .stable();
+    function("domain_check", &[oid::ANY, oid::OID], oid::ANY, check).lenient().stable();
+/// The same for all rows of a function.
+static CHECK_SET: Function =
+    function("domain_check", &[oid::ANY, oid::OID], oid::ANY, check).lenient().stable().set();
 
-/// A value that has the domain's base type by now, with its check.
-pub(crate) fn checked(value: Expr, base: DataType, domain: u32) -> Expr {
-    let domain = Expr::Constant(Datum::Int(i64::from(domain)));
-    let arguments = vec![base, DataType::plain(oid::OID)];
+fn check(context: &mut Context, arguments: &[Datum], _: &Signature) -> Result<Datum> {
+    let kind = u32::try_from(arguments[1].as_int().unwrap_or(0)).unwrap_or(0);
+    DomainRules::of(context, kind)?.check(&arguments[0], context)?;
+    Ok(arguments[0].clone())
+}
+
+/// A value that has its base type by now, with the checks of its domain and of those of its fields.
+pub(crate) fn checked(value: Expr, to: DataType) -> Expr {
+    let kind = Expr::Constant(Datum::Int(i64::from(to.declared_oid())));
+    let arguments = vec![to, DataType::plain(oid::OID)];
     Expr::Call(Box::new(Call {
-        function: &CHECK,
-        arguments: vec![value, domain],
-        signature: Signature { arguments, result: base, spreads: false },
+        function: if value.returns_set() { &CHECK_SET } else { &CHECK },
+        arguments: vec![value, kind],
+        signature: Signature { arguments, result: to, spreads: false },
     }))
+}
+
+/// Whether a row type, or an array of one, has a domain among its fields or theirs.
+pub(crate) fn has_domains(catalog: &Catalog, kind: u32) -> bool {
+    let (mut open, mut seen) = (vec![kind], BTreeSet::new());
+    while let Some(kind) = open.pop() {
+        let relation = relation_within(kind).filter(|oid| seen.insert(*oid));
+        let relation = relation.and_then(|oid| catalog.relation(oid));
+        for (_, field) in relation.iter().flat_map(|relation| relation.live_columns()) {
+            if field.domain.is_some() {
+                return true;
+            }
+            open.push(field.data_type.oid);
+        }
+    }
+    false
 }
 
 /// What the values of a domain have to meet, the rules of those that it was made of first.
@@ -46,26 +67,39 @@ pub(crate) struct DomainRules {
     name: String,
     schema: String,
     not_null: bool,
+    /// The conditions are those of an array's elements.
+    is_of_elements: bool,
     checks: Vec<(String, Expr)>,
     /// For the fields of a composite value, or of the elements of an array of such.
     fields: Vec<(usize, Self)>,
+    /// For a domain that is made of an array of another one.
+    elements: Option<Box<Self>>,
 }
 
 impl DomainRules {
     /// The rules of a column's domain and of those within its type. `None` if there are none.
     pub(crate) fn of_column(context: &mut Context, column: &Column) -> Result<Option<Self>> {
-        Self::within(context, column, STORED_DEPTH)
+        Self::within(context, column.declared_type(), STORED_DEPTH)
     }
 
-    fn within(context: &mut Context, column: &Column, depth: usize) -> Result<Option<Self>> {
-        let mut rules = column.domain.map(|domain| Self::of(context, domain)).transpose()?;
-        if let Some(oid) = relation_within(column.data_type.oid).filter(|_| depth > 0)
+    /// The same for a domain, a row type, or an array of either.
+    pub(crate) fn of(context: &mut Context, kind: u32) -> Result<Self> {
+        context.catalog()?;
+        let data_type = Binder::new(context, Vec::new()).type_of_oid(kind);
+        Ok(Self::within(context, data_type, STORED_DEPTH)?.unwrap_or_default())
+    }
+
+    fn within(context: &mut Context, data_type: DataType, depth: usize) -> Result<Option<Self>> {
+        let domain = data_type.element_domain().or(data_type.domain());
+        let mut rules = domain.map(|domain| Self::of_domain(context, domain)).transpose()?;
+        rules.iter_mut().for_each(|it| it.is_of_elements = data_type.element_domain().is_some());
+        if let Some(oid) = relation_within(data_type.oid).filter(|_| depth > 0)
             && let Some(composite) = context.catalog()?.relation(oid)
         {
             context.note_resolved(oid);
             context.charge(composite.columns.len())?;
             for (position, (_, field)) in composite.live_columns().enumerate() {
-                if let Some(inner) = Self::within(context, field, depth - 1)? {
+                if let Some(inner) = Self::within(context, field.declared_type(), depth - 1)? {
                     rules.get_or_insert_default().fields.push((position, inner));
                 }
             }
@@ -73,7 +107,7 @@ impl DomainRules {
         Ok(rules)
     }
 
-    pub(crate) fn of(context: &mut Context, domain: u32) -> Result<Self> {
+    fn of_domain(context: &mut Context, domain: u32) -> Result<Self> {
         let catalog = context.catalog()?;
         let mut chain: Vec<&Domain> = catalog.domain_chain(domain).map(|one| &**one).collect();
         chain.reverse();
@@ -94,7 +128,10 @@ impl DomainRules {
                 checks.push((check.name.clone(), at_home(context, domain.schema, bind)?));
             }
         }
-        Ok(Self { name, schema: schema.unwrap_or_default(), not_null, checks, fields: Vec::new() })
+        let base = catalog.domains.get(&domain).and_then(|it| it.element_domain(&catalog));
+        let elements = base.map(|it| Self::of_domain(context, it)).transpose()?.map(Box::new);
+        let schema = schema.unwrap_or_default();
+        Ok(Self { name, schema, not_null, checks, elements, ..Self::default() })
     }
 
     pub(crate) fn check(&self, value: &Datum, context: &mut Context) -> Result<()> {
@@ -105,6 +142,16 @@ impl DomainRules {
                 }
             }
         }
+        if let Some(rules) = &self.elements {
+            elements(value).iter().try_for_each(|element| rules.check(element, context))?;
+        }
+        match self.is_of_elements {
+            true => elements(value).iter().try_for_each(|it| self.check_conditions(it, context)),
+            false => self.check_conditions(value, context),
+        }
+    }
+
+    fn check_conditions(&self, value: &Datum, context: &mut Context) -> Result<()> {
         let Self { name, schema, .. } = self;
         if self.not_null && value.is_null() {
             let message = format!("domain {name} does not allow null values");

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use sql_syntax::Parser;
 use sql_syntax::lexer::{Token, TokenKind, tokenize};
-use sql_syntax::tree::{self as ast, Query, QueryBody, SelectItem};
+use sql_syntax::tree::{self as ast, Query, QueryBody, SelectItem, Statement};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::derivation::Derivation;
@@ -21,7 +21,7 @@ use sql_types::value::derivation::Derivation;
 use super::code::{Destination, Heights, Instruction, Program, Slot, Sql, Target};
 use super::conditions;
 use crate::bind::{Preferred, Variable};
-use crate::catalog::{Parameter, Routine};
+use crate::catalog::{Parameter, Routine, stored_text};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 use crate::parser;
@@ -97,13 +97,18 @@ pub(super) fn compile(
 
 /// Compiles the statements of a function in SQL, the last of which tells the result.
 pub(super) fn compile_sql(context: &mut Context, routine: &Routine) -> Result<Program> {
-    let mut compiler = Compiler::new(context, &routine.body, Returns::Nothing)?;
+    let standard = routine.standard_body.as_ref().map(|body| body.text.as_str());
+    let mut compiler = Compiler::new(context, standard.unwrap_or(&routine.body), Returns::Nothing)?;
     compiler.preferred = Preferred::Column;
     let (arguments, _) = compiler.parameters(Some(routine));
     // Nothing else is a variable here.
     compiler.names.retain(|known| arguments.contains(&known.slot));
     compiler.shared_names = None;
-    while !compiler.is_done() {
+    for query in standard.map(stored_text::statements).transpose()?.flatten().unwrap_or_default() {
+        let statement = compiler.embedded(Statement::Query(Box::new(query)).into());
+        compiler.code.push(Instruction::Perform(statement));
+    }
+    while standard.is_none() && !compiler.is_done() {
         let tokens = compiler.until(&[";"]);
         if !tokens.is_empty() {
             let statement = compiler.statement(tokens)?;
@@ -147,7 +152,7 @@ impl<'a> Compiler<'a> {
     }
 
     fn finish(self, arguments: Arc<[usize]>, outputs: Vec<usize>) -> Program {
-        let types = self.slots.iter().map(|slot| slot.data_type).collect();
+        let types = self.slots.iter().map(|slot| slot.data_type.in_domain(slot.domain)).collect();
         Program {
             code: self.code,
             slots: self.slots,

@@ -45,6 +45,7 @@ pub(crate) fn numbered(function: u32) -> Option<Arc<Routine>> {
         returns_set: false,
         language: Language::PlPgSql,
         body: String::new(),
+        standard_body: None,
         volatility: Volatility::Volatile,
         strict: false,
         security_definer: false,

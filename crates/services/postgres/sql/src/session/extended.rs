@@ -72,7 +72,7 @@ impl Session {
                 let (name, statement) = (statement, self.statement(statement)?);
                 let plan = self.described_plan(&statement)?;
                 let parameters = &self.named_statement(name)?.parameters;
-                let types = parameters.iter().map(|data_type| data_type.oid).collect();
+                let types = parameters.iter().map(|data_type| data_type.declared_oid()).collect();
                 self.steps.push_back(Step::Parameters(types));
                 self.describe(&statement, &Formats::default(), plan.as_deref())
             }

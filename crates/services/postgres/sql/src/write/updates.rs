@@ -247,11 +247,11 @@ impl TableWriter {
         if let Some(parts) = &self.parts {
             return parts.settled(change, context);
         }
-        match self.complete(&mut change.new, context) {
+        match self.complete(&mut change.new, &change.old, context) {
             Err(Fail::Error(error)) if self.read.is_some() && error.code.0.starts_with("23") => {
                 // The error shows the whole row.
                 self.read_rest(&change.key, &mut change.new, context)?;
-                self.complete(&mut change.new, context)?;
+                self.complete(&mut change.new, &change.old, context)?;
                 return Err(Fail::Error(error));
             }
             completed => completed?,

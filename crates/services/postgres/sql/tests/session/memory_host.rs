@@ -32,8 +32,7 @@ struct Store {
     /// Keys that a refused commit over several groups holds, until a read has settled it.
     prepared: BTreeSet<Bytes>,
     hides_grant_times: bool,
-    /// Members of an earlier release are left.
-    /// `None` for the newest one.
+    /// `None` for level 6.
     feature_level: Option<u32>,
 }
 
@@ -387,6 +386,11 @@ impl MemoryHost {
     /// Sets the feature level of the cluster.
     pub(crate) fn set_feature_level(&self, level: u32) {
         self.locks.store.lock().unwrap().feature_level = Some(level);
+    }
+
+    pub(crate) fn raise_feature_level(&self, level: u32) {
+        let own = &mut self.locks.store.lock().unwrap().feature_level;
+        *own = Some(level).max(*own);
     }
 
     /// The number of keys that tables, indexes and witnesses have.

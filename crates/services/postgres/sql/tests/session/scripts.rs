@@ -15,8 +15,8 @@ use crate::spilling::spill_early;
 
 /// Runs a script, and returns all answers.
 fn run(script: &str, mut host: MemoryHost) -> String {
-    if script.starts_with("-- Needs feature level 7.") {
-        host.set_feature_level(7);
+    if let Some(level) = script.strip_prefix("-- Needs feature level ") {
+        host.raise_feature_level(level[..1].parse().unwrap());
     }
     if script.lines().nth(1).is_some_and(|line| line.starts_with("-- Answered by PostgreSQL")) {
         host.version = PostgresVersion::V17;
@@ -54,7 +54,11 @@ fn has_body(statement: &str) -> bool {
 #[test]
 #[ignore = "slow"]
 fn scripts_are_answered_as_by_postgresql() {
-    check_all(MemoryHost::default);
+    check_all(|| {
+        let host = MemoryHost::default();
+        host.set_feature_level(8);
+        host
+    });
 }
 
 /// Trap: a read that has to wait leaves a query half-way, when some of its rows are used up.

@@ -1,6 +1,7 @@
 //! Stored definitions. Here: indexes that PostgreSQL refuses and older versions have accepted.
 
 mod earlier_releases;
+mod overloads;
 mod random_strings;
 mod renames;
 

@@ -15,9 +15,18 @@ pub struct CreateRoutine {
     pub language: Option<String>,
     /// Also the text of BEGIN ATOMIC, or of RETURN as a query.
     pub body: Option<String>,
+    pub body_form: BodyForm,
     pub options: Vec<RoutineOption>,
     /// Of CREATE AGGREGATE, which has no language and no body.
     pub aggregate: Option<AggregateOptions>,
+}
+
+/// How the body of a function is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BodyForm {
+    String,
+    Atomic,
+    Return,
 }
 
 /// Without the options that only serve parallel plans, moving frames and indexes.

@@ -231,6 +231,26 @@ pub struct Call {
     pub filter: Option<Expr>,
     pub over: Option<Over>,
     pub json: Option<Box<JsonClauses>>,
+    pub callee: Callee,
+}
+
+/// Which function a call means. The parser leaves that open, and stored definitions record it.
+///
+/// All are equal, so that trees compare by their text.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum Callee {
+    #[default]
+    ByName,
+    /// One that is part of the server, whatever users have created.
+    Builtin,
+    /// A function of a user, by its OID.
+    Routine(u32),
+}
+
+impl PartialEq for Callee {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 impl Call {
@@ -246,6 +266,7 @@ impl Call {
             filter: None,
             over: None,
             json: None,
+            callee: Callee::ByName,
         }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use super::derivation::Derivation;
-
+use super::domain::DomainOid;
 use super::interval_text::Range;
 
 /// Numbers that drivers know by heart.
@@ -104,7 +104,7 @@ pub mod oid {
     pub const FIRST_USER: u32 = 16_384;
 }
 
-/// A type with its modifier, such as the length of a varchar, and its collation.
+/// A type with its modifier, such as the length of a varchar, its collation and its domain.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
 )]
@@ -114,6 +114,9 @@ pub struct DataType {
     pub modifier: i32,
     #[serde(default, skip_serializing_if = "Derivation::is_default")]
     pub collation: Derivation,
+    /// Descriptors store it beside the type.
+    #[serde(skip)]
+    pub domain: DomainOid,
 }
 
 /// What pg_type says about a built-in type.
@@ -237,7 +240,7 @@ impl DataType {
     }
 
     pub const fn new(oid: u32, modifier: i32) -> Self {
-        Self { oid, modifier, collation: Derivation::Default }
+        Self { oid, modifier, collation: Derivation::Default, domain: DomainOid::NONE }
     }
 
     /// In bytes; -1 if it varies.

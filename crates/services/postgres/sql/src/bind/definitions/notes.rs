@@ -13,8 +13,8 @@ use sql_types::value::text_form::input;
 
 use crate::bind::scope::ScopeColumn;
 use crate::bind::{Binder, Typed};
-use crate::catalog::Index;
 use crate::catalog::definition::constraint_oid;
+use crate::catalog::{Column, Index, Relation};
 use crate::functions::Function;
 use crate::plan::{Expr, Node};
 
@@ -26,6 +26,9 @@ pub(super) enum Role {
     Name,
     Source,
     Star,
+    /// The table of a column.
+    Table,
+    Argument,
 }
 
 #[derive(Default)]
@@ -38,10 +41,12 @@ pub(in crate::bind) struct Notes {
     strings: BTreeMap<usize, (u64, Arc<str>)>,
     /// `None` if the string was read as several types.
     constants: BTreeMap<u64, Option<Constant>>,
-    /// Relations and attributes of the columns that a query reads.
+    has_tables: bool,
+    /// Relations and attributes of the columns that a statement reads or writes.
     pub(super) columns: BTreeSet<(u32, i16)>,
-    /// The primary keys by which it reads columns that it does not group by, as constraints.
-    pub(super) keys: BTreeSet<u32>,
+    /// The primary keys by which it reads columns that it does not group by, as tables and
+    /// constraints.
+    pub(super) keys: BTreeSet<(u32, u32)>,
 }
 
 pub(super) enum Named {
@@ -59,6 +64,21 @@ pub(super) enum Named {
     Field {
         relation: u32,
         position: usize,
+    },
+    /// The relation that a statement writes, and the names of its columns by their positions.
+    Target {
+        relation: u32,
+        columns: Vec<String>,
+    },
+    /// What a statement calls the table of a column. If it writes that, its relation and position.
+    OfTable {
+        table: String,
+        written: Option<(u32, usize)>,
+    },
+    /// An argument of the function, or its field: a relation and a position.
+    Argument {
+        slot: usize,
+        field: Option<(u32, usize)>,
     },
     /// The tables and columns that `*` stands for.
     Star(Vec<(Option<String>, String)>),
@@ -102,6 +122,20 @@ impl Notes {
     pub(super) fn constant(&self, span: Span) -> Option<&Constant> {
         self.constants.get(&span.key())?.as_ref()
     }
+
+    pub(super) fn constants(&self) -> impl Iterator<Item = &Constant> {
+        self.constants.values().flatten()
+    }
+
+    /// The built-in functions and operators that it calls.
+    pub(super) fn functions(&self) -> impl Iterator<Item = &'static Function> {
+        self.values.values().filter_map(|value| Some(value.call.as_ref()?.0))
+    }
+
+    /// Whether no name in it means a column.
+    pub(super) fn has_no_source(&self) -> bool {
+        !self.has_tables
+    }
 }
 
 /// Whether a value can have this type, and a cast can name it.
@@ -129,6 +163,7 @@ impl Binder<'_> {
         if !self.takes_notes() || ast.span.location().is_none() {
             return;
         }
+        self.note_argument(ast, &typed.expr);
         let mut expr = &typed.expr;
         match expr {
             Expr::Not(inner) => expr = inner,
@@ -144,6 +179,62 @@ impl Binder<'_> {
             _ => None,
         };
         self.notes.values.insert(ast.span.key(), Value { data_type: typed.data_type, call });
+    }
+
+    fn note_argument(&mut self, ast: &ast::Expr, expr: &Expr) {
+        let (ExprKind::Column(_) | ExprKind::Parameter(_), Some(_)) = (&ast.kind, &self.variables)
+        else {
+            return;
+        };
+        let (slot, field) = match expr {
+            Expr::Parameter(slot) => (*slot, None),
+            Expr::Field(record, place) => {
+                let Expr::Parameter(slot) = **record else { return };
+                let relation = relation_of_rows(self.parameters[slot].oid);
+                let relation = relation.and_then(|oid| self.context.known_catalog.relation(oid));
+                let field =
+                    relation.and_then(|it| Some((it.oid, it.live_columns().nth(*place)?.0)));
+                let Some(field) = field else { return };
+                (slot, Some(field))
+            }
+            _ => return,
+        };
+        self.note(ast.span, Role::Argument, |_| Named::Argument { slot, field });
+    }
+
+    /// Must be called for each statement that has FROM or writes.
+    pub(in crate::bind) fn note_tables(&mut self) {
+        self.notes.has_tables = true;
+    }
+
+    pub(in crate::bind) fn note_target(&mut self, name: &Name, relation: &Relation) {
+        self.note_tables();
+        self.note(name.span(), Role::Name, |_| {
+            let name = |one: &Column| if one.dropped { String::new() } else { one.name.clone() };
+            Named::Target {
+                relation: relation.oid,
+                columns: relation.columns.iter().map(name).collect(),
+            }
+        });
+    }
+
+    /// Binds what another text has named, such as the table behind a view.
+    pub(in crate::bind) fn without_notes<T>(&mut self, bind: impl FnOnce(&mut Self) -> T) -> T {
+        let level = self.notes.level.take();
+        let bound = bind(self);
+        self.notes.level = level;
+        bound
+    }
+
+    /// For the columns that a statement gives values, by their positions in its table.
+    pub(in crate::bind) fn note_written(
+        &mut self,
+        table: u32,
+        columns: impl Iterator<Item = usize>,
+    ) {
+        if self.takes_notes() {
+            self.notes.columns.extend(columns.map(|position| (table, position as i16 + 1)));
+        }
     }
 
     /// Must be called when a string constant gets its type.
@@ -223,9 +314,9 @@ impl Binder<'_> {
         }
     }
 
-    pub(in crate::bind) fn note_grouping_key(&mut self, key: &Index) {
+    pub(in crate::bind) fn note_grouping_key(&mut self, table: u32, key: &Index) {
         if self.takes_notes() {
-            self.notes.keys.insert(constraint_oid(key));
+            self.notes.keys.insert((table, constraint_oid(key)));
         }
     }
 
@@ -236,8 +327,16 @@ impl Binder<'_> {
         depth: usize,
         column: Option<usize>,
     ) {
-        if let Some(last) = names.last().filter(|_| depth == 0) {
+        let Some(last) = names.last().filter(|_| self.takes_notes()) else { return };
+        if depth == 0 {
             self.note(last.span, Role::Name, |_| Named::Column(column));
+        }
+        let Some(column) = column.map(|at| &self.scopes[depth].columns[at]) else { return };
+        let written = column.target.and_then(|oid| {
+            Some((oid, self.context.known_catalog.relation(oid)?.column_named(&column.name)?))
+        });
+        if let Some(table) = column.table.clone() {
+            self.note(last.span, Role::Table, |_| Named::OfTable { table, written });
         }
     }
 

@@ -63,7 +63,7 @@ pub(super) fn require_readable(
     let mut found = (nesting(text) > NESTING).then_some("such deep nesting");
     tree.walk(&mut |node| {
         found = found.or_else(|| unreadable(node)).or_else(|| match site {
-            Site::View | Site::Policy(_) => None,
+            Site::View | Site::Policy(_) | Site::Body(_) => None,
             _ => unreadable_outside_queries(node),
         });
         if found.is_some() { Flow::Stop } else { Flow::Descend }

@@ -3,24 +3,27 @@
 //! Here: the traversal, and the names of columns, functions, types and collations. Elsewhere: FROM
 //! and select lists (`sources`), constants (`constants`) and operators (`operators`).
 
-use sql_syntax::tree::{Call, CastForm, Expr, ExprKind, Ident, Name, Span, Step, TypeName};
+use sql_syntax::tree::{Call, Callee, CastForm, Expr, ExprKind, Ident, Name, Span, Step, TypeName};
 use sql_syntax::visit::NodeMut;
 use sql_types::value::data_type::{DataType, builtin, element_of, oid};
 use sql_types::value::text_form::Style;
 
+use super::bodies::Written;
 use super::namesakes::Namesakes;
-use super::notes::{Named, Notes, Role, is_concrete};
+use super::notes::{Named, Notes, Role, Value, is_concrete};
 use super::{Definition, Site};
 use crate::bind::is_own_function;
 use crate::catalog::extensions::of_type;
-use crate::catalog::{Catalog, PG_CATALOG, Relation, Routine};
-use crate::functions::extension_of;
+use crate::catalog::{Catalog, PG_CATALOG, Relation, Routine, TEMPORARY_SCHEMA};
+use crate::functions::{OWN_SCHEMA, extension_of, named};
 
 /// Who reads the text.
 #[derive(Clone, Copy)]
 pub(super) enum Reader<'a> {
-    /// Any later session.
+    /// Any later session, which finds functions by their names and arguments.
     Catalog,
+    /// Any later session, which is told the function of each call.
+    Bound,
     Session {
         search_path: &'a [String],
         style: &'a Style,
@@ -39,6 +42,8 @@ pub(super) struct Rewriter<'a> {
     /// The names that WITH clauses have given so far.
     pub(super) common_tables: Vec<String>,
     pub(super) namesakes: Namesakes,
+    /// The tables that the statements around the node write.
+    pub(super) written: Vec<Written<'a>>,
 }
 
 impl<'a> Rewriter<'a> {
@@ -48,11 +53,21 @@ impl<'a> Rewriter<'a> {
         reader: Reader<'a>,
     ) -> Self {
         let path = match reader {
-            Reader::Catalog => &[],
+            Reader::Catalog | Reader::Bound => &[],
             Reader::Session { search_path, .. } => search_path,
         };
-        let (notes, (common_tables, namesakes)) = (&definition.notes, Default::default());
-        Self { definition, notes, catalog, reader, path, queries: 0, common_tables, namesakes }
+        let (notes, (common_tables, namesakes, written)) = (&definition.notes, Default::default());
+        Self {
+            definition,
+            notes,
+            catalog,
+            reader,
+            path,
+            queries: 0,
+            common_tables,
+            namesakes,
+            written,
+        }
     }
 
     pub(super) fn root(&mut self, expr: &mut Expr) {
@@ -75,7 +90,7 @@ impl<'a> Rewriter<'a> {
                 let named = query.with.iter().flat_map(|with| &with.queries);
                 self.common_tables.extend(named.map(|one| one.name.value.clone()));
                 self.queries += 1;
-                self.children(NodeMut::Query(query));
+                self.statement(query);
                 self.queries -= 1;
             }
             NodeMut::Target(_) => {}
@@ -88,7 +103,7 @@ impl<'a> Rewriter<'a> {
 
     /// A node that replaces another one takes its position, and with that its notes.
     fn expression(&mut self, expr: &mut Expr) {
-        if self.constant(expr) {
+        if self.constant(expr) || self.argument(expr) {
             return;
         }
         self.children(NodeMut::Expr(expr));
@@ -103,8 +118,9 @@ impl<'a> Rewriter<'a> {
                 Some(Named::Routine { oid, arguments }) => self.routine(call, *oid, *arguments),
                 Some(Named::Constructor(oid)) => {
                     call.name = self.type_of(*oid).map_or(call.name.clone(), |found| found.name);
+                    call.callee = Callee::Builtin;
                 }
-                _ => self.builtin_call(call, value.and_then(|value| value.call.as_ref())),
+                _ => self.builtin_call(call, value),
             },
             _ => {}
         }
@@ -177,6 +193,7 @@ impl<'a> Rewriter<'a> {
     }
 
     fn column(&self, name: &mut Name) {
+        self.column_beside_write(name);
         let span = name.0.last().map_or(Span::NONE, |last| last.span);
         let own = self.table().zip(self.notes.named(span, Role::Name));
         let Some((table, Named::Column(place))) = own else {
@@ -213,35 +230,49 @@ impl<'a> Rewriter<'a> {
         let schema = self.catalog.schema_name(routine.schema);
         let needs_schema = self.catalog.needs_schema(schema, &routine.name, arguments, self.path);
         call.name = self.qualified(needs_schema.then_some(routine.schema), &routine.name);
+        call.callee = Callee::Routine(oid);
         let is_overload = |other: &Routine| {
             (other.schema, &other.name) == (routine.schema, &routine.name) && other.oid != oid
         };
         // The types of the arguments choose among functions of one name.
-        let is_overloaded = self.catalog.routines.values().any(|other| is_overload(other));
+        let is_overloaded = !matches!(self.reader, Reader::Bound)
+            && (self.catalog.routines.values().any(|other| is_overload(other))
+                || named(&routine.name).iter().any(|it| extension_of(it).is_some()));
         for (position, argument) in call.arguments.iter_mut().enumerate() {
             let parameter = match &argument.name {
                 Some(name) => routine.inputs().find(|one| one.name == name.value),
                 None => routine.inputs().nth(position),
             };
             let Some(parameter) = parameter.filter(|one| !one.is_variadic) else { continue };
-            let (value, wanted) = (&mut argument.value, parameter.data_type.oid);
-            let is_bare = matches!(value.kind, ExprKind::Literal(_))
-                && self.notes.value(value).is_some_and(|it| it.data_type.oid == oid::UNKNOWN);
-            if is_overloaded && (is_bare || self.kind(value).is_some_and(|kind| kind != wanted)) {
-                self.cast(value, wanted);
-            } else {
-                self.pass_varchar(value, wanted);
-            }
+            self.pass(&mut argument.value, parameter.declared_type().declared_oid(), is_overloaded);
         }
     }
 
-    fn builtin_call(
-        &self,
-        call: &mut Call,
-        found: Option<&(&'static crate::functions::Function, Vec<DataType>)>,
-    ) {
+    fn pass(&self, argument: &mut Expr, wanted: u32, is_overloaded: bool) {
+        let is_bare = matches!(argument.kind, ExprKind::Literal(_))
+            && self.notes.value(argument).is_some_and(|it| it.data_type.oid == oid::UNKNOWN);
+        let domain = self.notes.value(argument).and_then(|it| it.data_type.domain());
+        let kind = domain.filter(|_| is_overloaded).or(self.kind(argument));
+        // PostgreSQL shows a varchar as the text that a function gets.
+        let is_varchar = self.queries == 0 && wanted == oid::TEXT && kind == Some(oid::VARCHAR);
+        if is_varchar || (is_overloaded && (is_bare || kind.is_some_and(|kind| kind != wanted))) {
+            self.cast(argument, wanted);
+        }
+    }
+
+    fn builtin_call(&self, call: &mut Call, value: Option<&Value>) {
         let name = call.name.last().to_owned();
-        let found = found.filter(|(function, _)| function.name == name);
+        let found = value.and_then(|it| it.call.as_ref()).filter(|(it, _)| it.name == name);
+        // PostgreSQL's own functions come first anyway, and temporary ones have no lasting OIDs.
+        let schema = call.name.0.iter().nth_back(1).map_or("", |schema| &schema.value);
+        let is_certain = schema == OWN_SCHEMA
+            || (call.name.builtin().is_some() && is_own_function(&name, call.arguments.len()));
+        if value.is_some() && !is_certain && !schema.starts_with(TEMPORARY_SCHEMA) {
+            call.callee = Callee::Builtin;
+        }
+        let is_overloaded = !is_certain
+            && !matches!(self.reader, Reader::Bound)
+            && self.catalog.routines.values().any(|routine| routine.name == name);
         let extension = found.and_then(|(function, _)| extension_of(function));
         if let Some(extension) = extension.and_then(|name| self.catalog.extension_named(name)) {
             call.name = self.qualified(self.hidden(extension.schema), &name);
@@ -251,14 +282,7 @@ impl<'a> Rewriter<'a> {
         let is_plain = !call.variadic && call.arguments.iter().all(|one| one.name.is_none());
         let parameters = found.filter(|_| is_plain).into_iter().flat_map(|(_, types)| types);
         for (argument, wanted) in call.arguments.iter_mut().zip(parameters) {
-            self.pass_varchar(&mut argument.value, wanted.oid);
-        }
-    }
-
-    /// PostgreSQL shows a varchar as the text that a function gets.
-    fn pass_varchar(&self, argument: &mut Expr, wanted: u32) {
-        if self.queries == 0 && wanted == oid::TEXT && self.kind(argument) == Some(oid::VARCHAR) {
-            self.cast(argument, oid::TEXT);
+            self.pass(&mut argument.value, wanted.oid, is_overloaded);
         }
     }
 

@@ -12,7 +12,7 @@ use sql_types::value::data_type::{DataType, oid};
 use super::rewrite::Reader;
 use super::{Definition, Site, Tree, views};
 use crate::bind::select::item_name;
-use crate::catalog::{Index, Relation, stored_text};
+use crate::catalog::{Index, Relation, Routine, stored_text};
 use crate::context::Context;
 use crate::outcome::Result;
 
@@ -27,7 +27,7 @@ impl Shown<'_> {
         let expr = match Definition::read(self.context, site, schema, text)? {
             Some(definition) => match self.rewritten(&definition)? {
                 Tree::Expression(expr) => Some(expr),
-                Tree::Query(_) => None,
+                Tree::Query(_) | Tree::Statements(_) => None,
             },
             None => stored_text::expression(text).ok(),
         };
@@ -64,6 +64,25 @@ impl Shown<'_> {
             Some(Tree::Query(query)) => with_column_names(query, view).to_string(),
             _ => stored_text::query(text).map_or_else(|_| text.to_owned(), |it| it.to_string()),
         })
+    }
+
+    /// A body in standard SQL, as CREATE FUNCTION has it.
+    pub(crate) fn body(&mut self, routine: &Routine) -> Result<Option<String>> {
+        let Some(body) = &routine.standard_body else { return Ok(None) };
+        let read = Definition::read(self.context, Site::Body(routine), routine.schema, &body.text)?;
+        let statements = match read.map(|it| self.rewritten(&it)).transpose()? {
+            Some(Tree::Statements(all)) => all,
+            _ => stored_text::statements(&body.text)?.unwrap_or_default(),
+        };
+        if let [Query { body: QueryBody::Select(select), .. }] = &statements[..]
+            && let [only] = &select.items[..]
+            && body.is_return
+        {
+            let printer = Printer::new(stored_text::within_limits(Parentheses::Full, &only.expr));
+            return Ok(Some(format!("RETURN {}", printer.expression(&only.expr))));
+        }
+        let lines: String = statements.iter().map(|query| format!(" {query};\n")).collect();
+        Ok(Some(format!("BEGIN ATOMIC\n{lines}END")))
     }
 
     fn rewritten(&mut self, definition: &Definition<'_>) -> Result<Tree> {

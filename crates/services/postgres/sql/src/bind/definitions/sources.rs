@@ -18,14 +18,22 @@ use crate::catalog::Column;
 
 impl Rewriter<'_> {
     pub(super) fn select(&mut self, select: &mut Select) {
-        let names: Vec<String> = select.items.iter().map(|item| item_name(&item.expr)).collect();
-        let spans: Vec<Span> = select.items.iter().map(|item| item.expr.span).collect();
+        let names = Self::item_names(&select.items);
         self.children(NodeMut::Select(select));
-        let items = std::mem::take(&mut select.items).into_iter();
-        for ((item, name), span) in items.zip(names).zip(spans) {
+        self.name_items(&mut select.items, names);
+    }
+
+    /// What [`Self::name_items`] needs to know of the items before they are rewritten.
+    pub(super) fn item_names(items: &[SelectItem]) -> Vec<(String, Span)> {
+        items.iter().map(|item| (item_name(&item.expr), item.expr.span)).collect()
+    }
+
+    /// Has rewritten items keep their names, and lists the columns of `*`.
+    pub(super) fn name_items(&mut self, items: &mut Vec<SelectItem>, names: Vec<(String, Span)>) {
+        for (item, (name, span)) in std::mem::take(items).into_iter().zip(names) {
             match (self.notes.named(span, Role::Star), &item.expr.kind) {
                 (Some(Named::Star(columns)), ExprKind::Star(_)) => {
-                    select.items.extend(columns.iter().map(|(table, column)| {
+                    items.extend(columns.iter().map(|(table, column)| {
                         let name = Name(table.iter().chain([column]).map(Ident::new).collect());
                         let mut expr = ExprKind::Column(name).into();
                         self.follow_namesake(&mut expr);
@@ -33,10 +41,10 @@ impl Rewriter<'_> {
                     }));
                 }
                 (Some(Named::Fields(relation, fields)), ExprKind::Indirection { .. }) => {
-                    select.items.extend(self.fields(&item.expr, *relation, fields));
+                    items.extend(self.fields(&item.expr, *relation, fields));
                 }
-                (_, ExprKind::Star(_)) => select.items.push(item),
-                _ => select.items.push(with_name(item, name)),
+                (_, ExprKind::Star(_)) => items.push(item),
+                _ => items.push(with_name(item, name)),
             }
         }
     }

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use super::notes::{Named, Source};
-use super::{Definition, Site};
+use super::{Definition, Object, Site};
 use crate::catalog::stored_text::may_hold_name;
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
@@ -14,30 +13,8 @@ pub(super) fn read(context: &mut Context, view: &Relation) -> Result<Option<Defi
     Definition::read(context, Site::View, view.schema, view.query.as_deref().unwrap_or_default())
 }
 
-/// What must exist before a view.
-#[derive(Default)]
-pub(crate) struct ViewUses {
-    pub(crate) relations: Vec<u32>,
-    /// Primary keys that its GROUP BY depends on.
-    pub(crate) constraints: Vec<u32>,
-}
-
-impl ViewUses {
-    pub(crate) fn of(context: &mut Context, view: &Relation) -> Result<Self> {
-        let relation = |named| match named {
-            Named::Source(Source { relation, is_function: false, .. }) => relation,
-            _ => None,
-        };
-        let Some(Definition { notes, .. }) = read(context, view)? else {
-            return Ok(Self::default());
-        };
-        let relations = notes.names.into_values().filter_map(relation).collect();
-        Ok(Self { relations, constraints: notes.keys.into_iter().collect() })
-    }
-}
-
 pub(crate) fn relations_of_view(context: &mut Context, view: &Relation) -> Result<Vec<u32>> {
-    Ok(ViewUses::of(context, view)?.relations)
+    Ok(read(context, view)?.map(|definition| definition.relations()).unwrap_or_default())
 }
 
 /// Whether the text of a view has the name of a relation. That is much cheaper than binding it.
@@ -73,7 +50,8 @@ pub(crate) fn views_of_column(
     let mut found = Vec::new();
     for view in catalog.relations.values().filter(|view| view.is_view()) {
         if may_read(view, table, &context.known_catalog)
-            && read(context, view)?.is_some_and(|it| it.columns().any(|at| at == (table, position)))
+            && read(context, view)?
+                .is_some_and(|it| it.uses(catalog).contains(&Object::Column(table, position)))
         {
             found.push(view.clone());
         }

@@ -45,7 +45,7 @@ impl Binder<'_> {
             }
             _ => return Ok(None),
         };
-        let is_hidden = self.routines_named(&call.name, call.arguments.len())?.is_some();
+        let is_hidden = self.routines_named(call, call.arguments.len())?.is_some();
         Ok((!is_hidden).then(|| Name::new(&parts)))
     }
 

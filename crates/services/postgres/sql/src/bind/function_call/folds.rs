@@ -44,15 +44,19 @@ impl Binder<'_> {
     /// Whether a user's aggregate has this name and takes so many arguments.
     pub(super) fn names_fold(&mut self, call: &ast::Call) -> Result<bool> {
         let count = call.arguments.len();
-        let found = self.routines_named(&call.name, count)?.unwrap_or_default();
+        let found = self.routines_named(call, count)?.unwrap_or_default();
         Ok(found.iter().any(|it| it.aggregation.is_some() && it.inputs().count() == count))
     }
 
     /// The user's aggregate that fits best. It may have the name of a built-in one that does not
     /// take these types, as `max(uuid)` does.
-    pub(super) fn fold_call(&mut self, name: &ast::Name, types: &[DataType]) -> Result<FoldCall> {
+    pub(super) fn fold_call(&mut self, call: &ast::Call, types: &[DataType]) -> Result<FoldCall> {
+        let name = &call.name;
         let schema = name.0.iter().nth_back(1).map(|schema| schema.value.as_str());
-        let found = self.context.routines(schema, name.last())?;
+        let found = match call.callee {
+            ast::Callee::Routine(oid) => vec![self.recorded_routine(call, oid)?],
+            _ => self.context.routines(schema, name.last())?,
+        };
         let places = (0..types.len()).map(Some).collect();
         let fitting = found.iter().rev().filter(|it| it.aggregation.is_some());
         let fitting = fitting.filter(|it| it.inputs().count() == types.len());

@@ -323,7 +323,8 @@ fn has_time_method(path: &str) -> bool {
 fn in_domain(Typed { expr, data_type }: Typed, domain: Option<u32>) -> Typed {
     match domain {
         Some(domain) => {
-            Typed { expr: functions::domain::checked(expr, data_type, domain), data_type }
+            let data_type = data_type.in_domain(Some(domain));
+            Typed { expr: functions::domain::checked(expr, data_type), data_type }
         }
         None => Typed { expr, data_type },
     }

@@ -83,6 +83,7 @@ impl Binder<'_> {
             return refuse(state::SYNTAX_ERROR, message);
         }
         let columns = places[..given.len()].iter().map(|goal| goal.column);
+        self.note_written(table.oid, columns.clone());
         target.access.require(crate::access::Privileges::INSERT, columns)?;
         for (goal, value) in places.iter().zip(given).filter(|(_, value)| !is_default(value)) {
             let column = &table.columns[goal.column];

@@ -86,6 +86,11 @@ impl Target {
         }
     }
 
+    /// The table or view that the statement names.
+    fn relation(&self) -> &Relation {
+        self.outermost_view.as_ref().map_or(&self.table, |layer| &layer.view)
+    }
+
     /// What the clauses of a statement call it.
     pub(in crate::bind) fn alias(&self, written: &ast::Target) -> String {
         written.alias.as_ref().map_or_else(|| self.name.clone(), folded)
@@ -125,6 +130,8 @@ impl Target {
         alias: &str,
     ) -> Vec<ScopeColumn> {
         self.access.guard(&mut columns);
+        let named = self.relation().oid;
+        columns.iter_mut().take(self.table.columns.len()).for_each(|it| it.target = Some(named));
         match &self.columns {
             None => columns,
             Some(names) => renamed(columns, self.table.columns.len(), names, alias),
@@ -280,6 +287,7 @@ impl Binder<'_> {
         action: &'static str,
     ) -> Result<Target> {
         let mut target = self.target_behind(&written.relation, action)?;
+        self.note_target(&written.relation.name, target.relation());
         let reads = std::mem::take(&mut self.checks.reads_target);
         target.access.is_blind = matches!(action, "update" | "delete from") && !reads;
         self.prepare_guards(&mut target.access)?;
@@ -377,7 +385,7 @@ impl Binder<'_> {
         let alias = target.alias(written);
         let relation = target.base.clone();
         let from = FromItem::Table { relation, alias: Some(plain_alias(&alias)), sample: None };
-        let mut source = self.permitted_rows(target, &from)?;
+        let mut source = self.without_notes(|it| it.permitted_rows(target, &from))?;
         let protected = |node: Node, conditions: usize| {
             if target.barriers.contains(&conditions) { node.behind_barrier() } else { node }
         };

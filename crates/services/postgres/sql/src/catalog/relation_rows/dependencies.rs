@@ -1,20 +1,23 @@
 //! pg_depend and pg_rewrite: what has to exist before what, for programs that dump or drop.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use sql_types::value::data_type::{oid, row_type};
 use sql_types::value::datum::Datum;
 
 use super::collations::PG_COLLATION;
 use super::relations::{PG_CLASS, default_oid};
 use super::{Table, int, letter, number};
-use crate::bind::definitions::ViewUses;
+use crate::bind::definitions::{Object, Part, Stored};
 use crate::catalog::definition::constraint_oid;
-use crate::catalog::stored_text::{Named, named_objects};
 use crate::catalog::{Catalog, ConstraintKind, Index, Relation, RelationKind};
 use crate::context::Context;
 use crate::outcome::Result;
 
 const PG_ATTRDEF: u32 = 2604;
 const PG_CONSTRAINT: u32 = 2606;
+const PG_EXTENSION: u32 = 3079;
+const PG_POLICY: u32 = 3256;
 const PG_REWRITE: u32 = 2618;
 const PG_TYPE: u32 = 1247;
 pub(super) const PG_PROC: u32 = 1255;
@@ -144,61 +147,61 @@ fn index_rows(relation: &Relation, index: &Index, table: &mut Table) {
     }
 }
 
-/// Stored SQL needs what it names. The tables of a view are in [`rows`].
-fn definitions(catalog: &Catalog, table: &mut Table) {
+/// The row of `pg_depend`'s `classid` and `objid` that stands for a definition.
+fn listed_as(catalog: &Catalog, stored: &Stored) -> Option<(u32, u32)> {
+    let relation = catalog.relation(stored.owner);
+    Some(match stored.part {
+        Part::View => (PG_REWRITE, rule_oid(relation?)),
+        Part::PartitionKey => (PG_CLASS, stored.owner),
+        Part::Default(position) if relation?.columns[position].identity.is_some() => return None,
+        Part::Default(position) => (PG_ATTRDEF, default_oid(relation?, position)),
+        Part::Check(oid) | Part::DomainCheck(oid) => (PG_CONSTRAINT, oid),
+        Part::Index(oid) => (PG_CLASS, oid),
+        Part::Trigger(oid) => (PG_TRIGGER, oid),
+        Part::Policy(oid) => (PG_POLICY, oid),
+        Part::DomainDefault => (PG_TYPE, stored.owner),
+        Part::Routine => (PG_PROC, stored.owner),
+    })
+}
+
+/// Stored SQL needs what the binder finds in it.
+fn definitions(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     let may_be_named = table.wanted.may_be_named(catalog);
-    let mut add = |object: (u32, u32), schema: u32, text: &str| {
-        let named = may_be_named(text).then(|| named_objects(text, catalog, schema));
-        for one in named.into_iter().flatten() {
-            let on = match one {
-                Named::Relation(oid) => (PG_CLASS, oid),
-                Named::Type(oid) => (PG_TYPE, oid),
-                Named::Routine(oid) => (PG_PROC, oid),
-                Named::Collation(oid) => (PG_COLLATION, oid),
+    let mut all: BTreeMap<(u32, u32), BTreeSet<Object>> = BTreeMap::new();
+    for stored in Stored::all(catalog) {
+        let is_own =
+            matches!(stored.part, Part::Policy(_)) && table.wanted.has("refobjid", stored.owner);
+        if let Some(object) =
+            listed_as(catalog, &stored).filter(|_| is_own || may_be_named(stored.text))
+        {
+            all.entry(object).or_default().extend(stored.uses(context)?);
+        }
+    }
+    for (object, uses) in all {
+        for used in &uses {
+            let has_columns = |oid| uses.range(Object::Column(oid, 0)..Object::Column(oid + 1, 0));
+            let on = match *used {
+                Object::Column(on, position) => {
+                    Dependency { object, on, column: position + 1, kind: 'n' }.add(table);
+                    continue;
+                }
+                Object::Relation(oid) if has_columns(oid).next().is_some() => continue,
+                Object::Relation(oid) => (PG_CLASS, oid),
+                Object::Key(_, oid) => (PG_CONSTRAINT, oid),
+                Object::Type(oid) => (PG_TYPE, oid),
+                Object::Routine(oid) => (PG_PROC, oid),
+                Object::Collation(oid) => (PG_COLLATION, oid),
+                Object::Extension(oid) => (PG_EXTENSION, oid),
             };
             add_whole(table, object, on, 'n');
         }
-    };
-    for relation in catalog.relations.values() {
-        let mut add = |object, text: Option<&String>| {
-            text.into_iter().for_each(|text| add(object, relation.schema, text));
-        };
-        add((PG_REWRITE, rule_oid(relation)), relation.query.as_ref());
-        for (position, column) in relation.live_columns() {
-            let default = column.default.as_ref().filter(|_| column.identity.is_none());
-            add((PG_ATTRDEF, default_oid(relation, position)), default);
-        }
-        for constraint in &relation.constraints {
-            if let ConstraintKind::Check(check) = &constraint.kind {
-                add((PG_CONSTRAINT, constraint.oid), Some(&check.condition));
-            }
-        }
-        for index in &relation.indexes {
-            let texts = index.keys.iter().map(|key| &key.expression).chain([&index.predicate]);
-            texts.for_each(|text| add((PG_CLASS, index.oid), text.as_ref()));
-        }
-        let keys = relation.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
-        keys.for_each(|key| add((PG_CLASS, relation.oid), key.expression.as_ref()));
-        for trigger in &relation.triggers {
-            add((PG_TRIGGER, trigger.oid), trigger.condition.as_ref());
-        }
     }
-    for domain in catalog.domains.values() {
-        domain.default.iter().for_each(|text| add((PG_TYPE, domain.oid), domain.schema, text));
-        for check in &domain.checks {
-            add((PG_CONSTRAINT, check.oid), domain.schema, &check.condition);
-        }
-    }
-    for routine in catalog.routines.values() {
-        let defaults = routine.parameters.iter().filter_map(|one| one.default.as_ref());
-        defaults.for_each(|text| add((PG_PROC, routine.oid), routine.schema, text));
-    }
+    Ok(())
 }
 
 pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
-    let may_be_named = table.wanted.may_be_named(catalog);
     programs(catalog, table);
-    definitions(catalog, table);
+    definitions(context, catalog, table)?;
     super::user_types::dependencies(catalog, table);
     for relation in catalog.relations.values() {
         indexes_and_constraints(relation, table);
@@ -216,16 +219,10 @@ pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) 
         if relation.is_view() {
             let object = (PG_REWRITE, rule_oid(relation));
             Dependency { object, on: relation.oid, column: 0, kind: 'i' }.add(table);
-            let uses = match relation.query.as_deref().is_some_and(&may_be_named) {
-                true => ViewUses::of(context, relation)?,
-                false => ViewUses::default(),
-            };
-            for key in uses.constraints {
-                add_whole(table, object, (PG_CONSTRAINT, key), 'n');
-            }
-            for on in uses.relations.into_iter().chain([relation.oid]) {
-                Dependency { object, on, column: 0, kind: 'n' }.add(table);
-            }
+            Dependency { object, on: relation.oid, column: 0, kind: 'n' }.add(table);
+        }
+        for policy in &relation.row_security.policies {
+            add_whole(table, (PG_POLICY, policy.oid), (PG_CLASS, relation.oid), 'a');
         }
         for (position, column) in relation.live_columns() {
             if column.default.is_none() || column.identity.is_some() {

@@ -109,7 +109,14 @@ pub(super) fn routines(catalog: &Catalog, table: &mut Table) {
             ("proallargtypes", optional(list(oid::OID, types()), has_outputs)),
             ("proargmodes", optional(Datum::array(oid::CHAR, modes.collect()), has_outputs)),
             ("proargnames", optional(names, has_names)),
-            ("prosrc", Datum::text(&routine.body)),
+            (
+                "prosrc",
+                Datum::text(if routine.standard_body.is_some() { "" } else { &routine.body }),
+            ),
+            (
+                "prosqlbody",
+                routine.standard_body.as_ref().map_or(Datum::Null, |it| Datum::text(&it.text)),
+            ),
             ("proconfig", optional(settings, !routine.settings.is_empty())),
         ]);
     }

@@ -118,7 +118,13 @@ fn cascades(definition: &Definition) -> bool {
         | Definition::DropRoutines { cascade, .. } => *cascade,
         Definition::AlterTable(alter) => {
             let mut changes = alter.changes.iter();
-            changes.any(|change| matches!(change, TableChange::DropColumn { cascade: true, .. }))
+            changes.any(|change| {
+                matches!(
+                    change,
+                    TableChange::DropColumn { cascade: true, .. }
+                        | TableChange::DropConstraint { cascade: true, .. }
+                )
+            })
         }
         Definition::Access(one) => {
             matches!(one.change, AccessChange::DropOwned { cascade: true, .. })

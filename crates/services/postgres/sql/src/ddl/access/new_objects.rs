@@ -105,6 +105,8 @@ fn is_other_code(before: &Catalog, after: &Catalog, oid: u32) -> bool {
     before.routines.get(&oid).zip(after.routines.get(&oid)).is_some_and(|(old, new)| {
         (&old.body, &old.settings, old.runs_as_owner)
             != (&new.body, &new.settings, new.runs_as_owner)
+            // A standard body also changes when it follows a rename, but then keeps its author.
+            || (old.owner != new.owner && old.standard_body != new.standard_body)
     })
 }
 

@@ -33,7 +33,7 @@ pub(super) fn complete(
         );
     }
     let state = routine.result;
-    let types: Vec<u32> = std::iter::once(state.oid).chain(routine.input_types()).collect();
+    let types: Vec<u32> = std::iter::once(state.oid).chain(routine.base_input_types()).collect();
     let (transition, next_state) = support_function(context, &options.transition, &types)?;
     if next_state != state.oid && !is_open(next_state) {
         let state = context.catalog()?.shown_type(state, &context.settings.search_path);
@@ -64,8 +64,8 @@ fn support_function(context: &mut Context, name: &Name, types: &[u32]) -> Result
     let (schema, plain) = names::qualified(name)?;
     let mut stored = context.routines(schema.as_deref(), &plain)?;
     stored.retain(|it| it.aggregation.is_none() && !it.is_procedure && !it.returns_set);
-    stored.retain(|it| !context.is_temporary(it) && takes(&it.input_types()));
-    if let Some(found) = stored.iter().min_by_key(|it| it.input_types() != types) {
+    stored.retain(|it| !context.is_temporary(it) && takes(&it.base_input_types()));
+    if let Some(found) = stored.iter().min_by_key(|it| it.base_input_types() != types) {
         context.require_on_schema(Privileges::USAGE, found.schema)?;
         context.require(Privileges::EXECUTE, found.securable())?;
         return Ok((found.oid, found.result.oid));

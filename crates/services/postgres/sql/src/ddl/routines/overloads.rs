@@ -1,14 +1,20 @@
 //! Overloads: a new function must not take calls away from another one of its name, if rows were
 //! indexed, computed, checked or placed with that one, or if the calls belong to another role.
+//!
+//! This concerns only definitions that have not recorded their functions: all below feature
+//! level 8, and later those that can no longer be bound.
 
+use sql_syntax::tree::{Callee, ExprKind};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 
 use crate::access::Principal;
-use crate::bind::definitions::bind_stored;
+use crate::bind::definitions::{Stored, bind_stored};
+use crate::bind::is_own_function;
+use crate::catalog::stored_text::{has_call, has_expression};
 use crate::catalog::{Catalog, ConstraintKind, Relation, Routine};
 use crate::context::Context;
-use crate::ddl::dependents;
+use crate::functions;
 use crate::outcome::{Fail, Result};
 use crate::plan::Expr;
 
@@ -20,7 +26,7 @@ pub(in crate::ddl) fn refuse_if_called(
     routine: &Routine,
 ) -> Result<()> {
     for table in catalog.relations.values() {
-        for text in rules_of(table).filter(|text| dependents::calls(text, routine)) {
+        for text in rules_of(table).filter(|text| has_call(text, &routine.name)) {
             let mut bound = match bind_stored(context, table, text, DataType::plain(oid::ANY)) {
                 Err(Fail::Error(_)) => continue,
                 bound => bound?,
@@ -41,42 +47,35 @@ pub(in crate::ddl) fn refuse_if_called(
     Ok(())
 }
 
-/// Stored SQL finds its functions by name. So a role may not overload another role's function while
-/// a definition that it does not own calls that name.
+/// A role may not create a function that a definition of another role would find by its name,
+/// unless that finds a function of the same role already.
 pub(in crate::ddl) fn refuse_if_others_call(
     principal: &Principal,
     catalog: &Catalog,
     routine: &Routine,
 ) -> Result<()> {
-    let overloads_another = catalog.routines.values().any(|known| {
-        (known.schema, &known.name) == (routine.schema, &routine.name)
-            && known.oid != routine.oid
-            && !principal.may_alter(known.securable())
+    let others = catalog.routines.values().filter(|known| {
+        (known.schema, &known.name) == (routine.schema, &routine.name) && known.oid != routine.oid
     });
-    if !overloads_another {
+    let is_own = others.map(|known| principal.may_alter(known.securable())).reduce(|a, b| a && b);
+    if is_own == Some(true) && functions::named(&routine.name).is_empty() {
         return Ok(());
     }
-    let calls = |text: &str| dependents::calls(text, routine);
-    let relations = catalog.relations.values().filter(|relation| texts_of(relation).any(calls));
-    let domains = catalog.domains.values().filter(|domain| {
-        let checks = domain.checks.iter().map(|check| check.condition.as_str());
-        checks.chain(domain.default.as_deref()).any(calls)
-    });
-    let callers = relations.map(|one| one.oid).chain(domains.map(|one| one.oid));
-    let mut callers = callers.filter_map(|oid| catalog.securable(oid));
+    let may_mean = |kind: &ExprKind| {
+        let ExprKind::Call(call) = kind else { return false };
+        let is_in_schema = || match call.name.0.iter().nth_back(1) {
+            Some(schema) => schema.value == catalog.schema_name(routine.schema),
+            None => !is_own_function(&routine.name, call.arguments.len()),
+        };
+        call.name.last() == routine.name && matches!(call.callee, Callee::ByName) && is_in_schema()
+    };
+    let calls = |stored: &Stored| has_expression(stored.text, &routine.name, may_mean);
+    let mut callers =
+        Stored::all(catalog).filter(calls).filter_map(|it| catalog.securable(it.owner));
     let Some(caller) = callers.find(|caller| !principal.may_alter(*caller)) else { return Ok(()) };
     let message = format!("permission denied to overload function {}", routine.name);
     let detail = format!("The {} {} of another role calls it.", caller.noun, caller.name);
     Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message).detail(detail).into())
-}
-
-/// All SQL in the descriptor of a relation.
-fn texts_of(relation: &Relation) -> impl Iterator<Item = &str> {
-    let defaults = relation.columns.iter().map(|column| &column.default);
-    let triggers = relation.triggers.iter().map(|trigger| &trigger.condition);
-    let policies = relation.row_security.policies.iter().flat_map(|one| [&one.using, &one.check]);
-    let texts = defaults.chain(triggers).chain(policies).chain([&relation.query]);
-    texts.filter_map(Option::as_deref).chain(rules_of(relation))
 }
 
 /// The expressions that the rows of a table have to agree with.

@@ -8,9 +8,10 @@ use sql_types::value::data_type::row_type;
 use super::definition::attribute;
 use super::stored_columns;
 use crate::bind::column_of;
-use crate::catalog::stored_text::selects_field;
-use crate::catalog::{Catalog, Column, Relation, RelationKind};
+use crate::bind::definitions::{Object, Part};
+use crate::catalog::{Catalog, Relation, RelationKind};
 use crate::context::Context;
+use crate::ddl::dependents::Dependent;
 use crate::ddl::{dependents, find_table, skipping};
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
@@ -29,7 +30,7 @@ pub(in crate::ddl) fn alter_composite(
     let is_stored = stored_columns(&known, |one| one.oid == relation.oid).next().is_some();
     for change in changes {
         if is_stored {
-            refuse_if_used(&known, &relation, change)?;
+            refuse_if_used(context, &known, &relation, change)?;
         }
         match change {
             AttributeChange::Add(new) => {
@@ -72,22 +73,27 @@ fn refuse_if_taken(relation: &Relation, name: &str) -> Result<()> {
     refuse(state::DUPLICATE_COLUMN, message)
 }
 
-/// Stored expressions are texts. Those that select a field, or build a value from all its fields,
-/// would not fit the changed type.
-fn refuse_if_used(catalog: &Catalog, relation: &Relation, change: &AttributeChange) -> Result<()> {
-    let holders = stored_columns(catalog, |one| one.oid == relation.oid);
-    let holders: Vec<&Column> = holders.map(|(table, place)| &table.columns[place]).collect();
-    let builds = |text: &str| {
-        let is_default = holders.iter().any(|column| column.default.as_deref() == Some(text));
-        !text.starts_with("'{}'")
-            && (is_default || dependents::names_type(catalog, text, row_type(relation.oid)))
+/// A stored expression that builds a value from all its fields would not fit the changed type.
+fn refuse_if_used(
+    context: &mut Context,
+    catalog: &Catalog,
+    relation: &Relation,
+    change: &AttributeChange,
+) -> Result<()> {
+    if matches!(change, AttributeChange::Rename(..) | AttributeChange::Alter(_)) {
+        return Ok(());
+    }
+    let mut users = dependents::of(context, catalog, Object::Type(row_type(relation.oid)))?;
+    for (table, place) in stored_columns(catalog, |one| one.oid == relation.oid) {
+        users.push(Dependent::new(context, catalog, table.oid, Part::Default(place)));
+    }
+    let builds = |user: &&Dependent| {
+        let (Part::Default(place), Some(table)) = (user.part, catalog.relation(user.owner)) else {
+            return true;
+        };
+        table.columns[place].default.as_ref().is_some_and(|text| !text.starts_with("'{}'"))
     };
-    let users = dependents::find(catalog, |text| match change {
-        AttributeChange::Add(..) => builds(text),
-        AttributeChange::Drop { name, .. } => builds(text) || selects_field(text, &folded(name)),
-        AttributeChange::Rename(..) | AttributeChange::Alter(_) => false,
-    });
-    let Some(user) = users.first() else { return Ok(()) };
+    let Some(user) = users.iter().find(builds) else { return Ok(()) };
     let message = format!("cannot alter type \"{}\" because {} uses it", relation.name, user.shown);
     Err(Error::new(state::FEATURE_NOT_SUPPORTED, message)
         .hint("Drop it, alter the type, and create it again.")

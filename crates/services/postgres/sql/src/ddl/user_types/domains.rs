@@ -7,7 +7,7 @@ use std::sync::Arc;
 use sql_syntax::definition::{CreateDomain, DomainChange, NewCheck};
 use sql_syntax::tree::{Expr, Ident, Name};
 use sql_types::error::{Error, state};
-use sql_types::value::data_type::DataType;
+use sql_types::value::data_type::{DataType, element_of};
 use sql_types::value::range::{multirange_of, range_of};
 
 use crate::bind::bind_over;
@@ -172,9 +172,16 @@ fn place(domain: &Domain, name: &Ident) -> Result<usize, Error> {
     })
 }
 
+/// Whether the values of a domain, or of an array of one, have to meet the rules of `part`.
+fn is_made_of(catalog: &Catalog, kind: u32, part: u32) -> bool {
+    let kind = element_of(kind).unwrap_or(kind);
+    let parent = catalog.domains.get(&kind).and_then(|domain| domain.parent);
+    kind == part || parent.is_some_and(|parent| is_made_of(catalog, parent, part))
+}
+
 /// Tables with columns of this domain, or of one that was made of it.
 fn tables_with(catalog: &Catalog, domain: u32) -> impl Iterator<Item = &Arc<Relation>> {
-    let is_one = move |oid: u32| catalog.domain_chain(oid).any(|known| known.oid == domain);
+    let is_one = move |oid: u32| is_made_of(catalog, oid, domain);
     let has_one = move |table: &&Arc<Relation>| {
         let mut columns = table.live_columns();
         columns.any(|(_, column)| column.domain.is_some_and(is_one))

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use sql_types::error::Error;
 use sql_types::value::data_type::{DataType, element_of, relation_of_rows, row_type};
-use sql_types::value::range::{bound_type, is_user_defined, multirange_of, range_of};
+use sql_types::value::range::{bound_type, multirange_of, range_of};
 
+use crate::bind::definitions::Object;
 use crate::catalog::{Catalog, Relation, RelationKind, Routine, extensions};
 use crate::context::Context;
 use crate::ddl::alter_table::drop_column;
@@ -23,7 +24,7 @@ pub(in crate::ddl) fn drop_users(
     cascade: bool,
 ) -> Result<()> {
     let mut users = Users::default();
-    users.collect(context, catalog, types, &|_| false);
+    users.collect(context, catalog, types, &|_| false)?;
     users.drop(context, catalog, what, cascade)
 }
 
@@ -42,7 +43,7 @@ pub(in crate::ddl) fn drop_users_of_rows(
             || dropped.iter().any(|other| other.oid == user.oid)
     };
     let mut users = Users::default();
-    users.collect(context, catalog, &[row_type(relation.oid)], &is_exempt);
+    users.collect(context, catalog, &[row_type(relation.oid)], &is_exempt)?;
     users.drop(context, catalog, what, cascade)
 }
 
@@ -54,12 +55,12 @@ pub(in crate::ddl) fn drop_users_of_collation(
     what: &str,
     cascade: bool,
 ) -> Result<()> {
-    let mut users = Users { is_strict: true, ..Users::default() };
+    let mut users = Users::default();
     for domain in catalog.domains.values() {
         if domain.base.collation_oid() == collation && !users.types.contains(&domain.oid) {
             users.types.push(domain.oid);
             users.shown.push((format!("type {}", domain.name), what.to_owned()));
-            users.collect(context, catalog, &[domain.oid], &|_| false);
+            users.collect(context, catalog, &[domain.oid], &|_| false)?;
         }
     }
     for relation in catalog.relations.values() {
@@ -70,7 +71,7 @@ pub(in crate::ddl) fn drop_users_of_collation(
             }
         }
     }
-    let found = dependents::of_collation(catalog, collation).into_iter();
+    let found = dependents::of_collation(context, catalog, collation)?.into_iter();
     users.expressions.extend(found.map(|one| (one, what.to_owned())));
     users.drop(context, catalog, what, cascade)
 }
@@ -92,7 +93,7 @@ pub(in crate::ddl) fn drop_users_of_schema(
     let both = inside.flat_map(|(_, kind)| [Some(kind), range_of(kind), multirange_of(kind)]);
     let types: Vec<u32> = both.flatten().collect();
     let mut users = Users::default();
-    users.collect(context, catalog, &types, &|user| user.schema == schema);
+    users.collect(context, catalog, &types, &|user| user.schema == schema)?;
     users.routines.retain(|(routine, _)| routine.schema != schema);
     users.expressions.clear();
     users.types.extend(types);
@@ -101,9 +102,6 @@ pub(in crate::ddl) fn drop_users_of_schema(
 
 #[derive(Default)]
 struct Users {
-    /// Whether functions and expressions alone keep the type. They have never kept the types that
-    /// are older than feature level 6, and migrations may depend on that.
-    is_strict: bool,
     /// Domains and ranges.
     types: Vec<u32>,
     /// Each with its relation.
@@ -117,16 +115,14 @@ struct Users {
 impl Users {
     fn collect(
         &mut self,
-        context: &Context,
+        context: &mut Context,
         catalog: &Catalog,
         types: &[u32],
         is_exempt: &dyn Fn(&Relation) -> bool,
-    ) {
-        let path = &context.settings.search_path;
+    ) -> Result<()> {
+        let path = &context.settings.search_path.clone();
         let named = |kind| format!("type {}", catalog.shown_type(DataType::plain(kind), path));
         for &kind in types {
-            self.is_strict |= is_user_defined(kind)
-                || matches!(extensions::of_type(kind), Some("ltree" | "vector"));
             let is_it = |used: u32| used == kind || element_of(used) == Some(kind);
             for other in catalog.domains.values() {
                 let part = range_of(other.oid).or(bound_type(other.oid));
@@ -134,7 +130,7 @@ impl Users {
                 if is_it(used) && !types.contains(&other.oid) {
                     self.types.push(other.oid);
                     self.shown.push((named(other.oid), named(used)));
-                    self.collect(context, catalog, &[other.oid], is_exempt);
+                    self.collect(context, catalog, &[other.oid], is_exempt)?;
                 }
             }
             for relation in catalog.relations.values() {
@@ -151,11 +147,11 @@ impl Users {
                 self.routines.extend(routines.map(|routine| (routine.clone(), named(kind))));
             }
             if has_own_name(catalog, kind) {
-                let uses = |text: &str| dependents::names_type(catalog, text, kind);
-                let found = dependents::find(catalog, uses).into_iter();
+                let found = dependents::of(context, catalog, Object::Type(kind))?.into_iter();
                 self.expressions.extend(found.map(|one| (one, named(kind))));
             }
         }
+        Ok(())
     }
 
     fn add_column(&mut self, relation: &Relation, column: &str, on: String) {
@@ -179,9 +175,6 @@ impl Users {
         what: &str,
         cascade: bool,
     ) -> Result<()> {
-        if self.shown.is_empty() && !self.is_strict && !cascade {
-            return Ok(());
-        }
         for (routine, on) in &self.routines {
             let shown = catalog.shown_routine(routine, &context.settings.search_path);
             self.shown.push((format!("function {shown}"), on.clone()));
@@ -189,14 +182,14 @@ impl Users {
         for (expression, on) in &self.expressions {
             // The default of a column is a part of the column.
             if !self.shown.iter().any(|(known, _)| expression.shown.ends_with(known)) {
-                self.shown.push((expression.shown.clone(), on.clone()));
+                self.shown.push(expression.line(on));
             }
         }
         drops::settle_dependents(context, what, &self.shown, cascade)?;
         for (relation, column) in self.columns.iter().rev() {
             remove_column(context, catalog, *relation, column)?;
         }
-        for (expression, _) in self.expressions {
+        for (expression, _) in self.expressions.into_iter().rev() {
             dependents::drop_all(context, catalog, &[expression])?;
         }
         for (routine, _) in &self.routines {

@@ -25,7 +25,7 @@ pub(in crate::ddl) fn create(
     let created = context.change_catalog(|context, catalog| {
         let kind = RelationKind::MaterializedView;
         let Some(mut view) = empty(context, catalog, &create.table, kind)? else { return Ok(None) };
-        view.columns = columns_of_query(&create.columns, &bound.columns)?;
+        view.columns = columns_of_query(context, &create.columns, &bound.columns)?;
         refuse_unstorable_rows(context, &view.columns)?;
         (view.query, view.is_unpopulated) = (Some(query), !create.with_data);
         let oid = view.oid;

@@ -1,10 +1,12 @@
-//! Each kind of definition keeps its meaning after everything is renamed, in a session with another
-//! search path, time zone and date style. The statements are in `renames.sql`.
+//! Each kind of definition keeps its meaning after everything is renamed, overloaded and shadowed,
+//! in a session with another search path, time zone and date style. What it needs cannot be dropped.
+//! The statements are in `renames.sql`.
 
 use std::collections::BTreeMap;
 
 use super::all;
 use super::random_strings::Random;
+use crate::isolation::concurrency::fails;
 use crate::memory_host::{Client, MemoryHost};
 
 const SCRIPT: &str = include_str!("renames.sql");
@@ -35,7 +37,7 @@ fn with_names(statement: &str, names: &BTreeMap<&str, String>) -> String {
 }
 
 fn check_answers(client: &mut Client, names: &BTreeMap<&str, String>, seed: u64) {
-    for (statement, code) in section("-- ANSWERS") {
+    for (statement, code) in [section("-- ANSWERS"), section("-- CALLS")].concat() {
         let statement = with_names(statement, names);
         let answer = client.query(&format!("begin; {statement}"), "");
         all(client, &["rollback"]);
@@ -49,11 +51,17 @@ fn check_answers(client: &mut Client, names: &BTreeMap<&str, String>, seed: u64)
 
 fn check_seed(seed: u64) {
     let (mut random, mut host) = (Random(seed), MemoryHost::default());
-    let definitions: Vec<&str> = section("-- DEFINITIONS").into_iter().map(|it| it.0).collect();
-    all(&mut host.connect(), &["create role reader"]);
-    all(&mut host.connect(), &definitions);
+    let statements = |heading| section(heading).into_iter().map(|it| it.0).collect::<Vec<_>>();
+    let mut author = host.connect();
+    // Half of the seeds begin with the definitions of the previous release.
+    host.set_feature_level(8 - seed as u32 % 2);
+    all(&mut author, &["create role reader"]);
+    all(&mut author, &statements("-- DEFINITIONS"));
+    host.set_feature_level(8);
+    all(&mut author, &statements("-- BODIES"));
 
-    let mut renames = section("-- RENAMES");
+    let (mut renames, mut shadows) = (section("-- RENAMES"), statements("-- SHADOWS"));
+    let mut drops = statements("-- DROPS");
     let mut names: BTreeMap<_, _> = renames.iter().map(|it| (it.1, it.1.to_owned())).collect();
     let mut free = Vec::from(NEW_NAMES.map(str::to_owned));
     let mut client = host.connect();
@@ -64,6 +72,17 @@ fn check_seed(seed: u64) {
         all(&mut client, &[&with_names(statement, &names)]);
         let new = names.remove("new").unwrap();
         free.extend(names.insert(first, new));
+        if !drops.is_empty() && random.below(3) > 0 {
+            let drop = with_names(drops.swap_remove(random.below(drops.len())), &names);
+            fails(&client.query(&drop, ""), "2BP01");
+        }
+    }
+    while !shadows.is_empty() {
+        let shadow = shadows.swap_remove(random.below(shadows.len()));
+        all(&mut client, &[&with_names(shadow, &names)]);
+    }
+    for drop in drops {
+        fails(&client.query(&with_names(drop, &names), ""), "2BP01");
     }
     all(&mut client, &[SESSIONS[random.below(SESSIONS.len())]]);
     check_answers(&mut client, &names, seed);
@@ -71,11 +90,11 @@ fn check_seed(seed: u64) {
 
 #[test]
 fn definitions_keep_their_meaning_when_everything_is_renamed() {
-    check_seed(0);
+    (0..2).for_each(check_seed);
 }
 
 #[test]
 #[ignore = "slow"]
 fn definitions_keep_their_meaning_under_other_names_and_orders() {
-    (1..40).for_each(check_seed);
+    (2..40).for_each(check_seed);
 }

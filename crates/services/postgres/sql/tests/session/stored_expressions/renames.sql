@@ -1,4 +1,4 @@
--- Each kind of stored definition, a rename of everything, and what must hold afterwards.
+-- Each kind of stored definition, changes around it, and what must hold afterwards.
 -- `renames.rs` and `xtask/clients/postgres/with_pg_dump.py` read this file: one statement a line.
 -- `$orders` is the name that `orders` has by now, and `'$open'` that of a label.
 
@@ -37,6 +37,37 @@ grant usage on schema shop to reader; grant select on orders, visits to reader;
 insert into orders (days, limits) values (2, (3, 4)); insert into orders (days, status) values (3, 'paid');
 insert into orders (days, placed) values (4, '02/01/2026 08:59'); insert into visits values (1), (1);
 refresh materialized view totals;
+
+-- BODIES
+create function total_days(wanted state default 'open') returns bigint language sql begin atomic select sum(doubled(days)) from orders where status = wanted and placed >= '02/01/2026 09:00'; end;
+create function lowest(given pair) returns int language sql return given.low + doubled(0);
+create function visit(minutes int) returns int language sql begin atomic insert into visits (minutes) values (visit.minutes); update orders set days = days + visit.minutes where status = 'paid' returning days; end;
+
+-- SHADOWS
+-- Each would change a definition that found its objects by their names.
+create function $shop.$doubled(bigint) returns int language sql immutable as 'select -1';
+create function $shop.$doubled(int, int default 0) returns int language sql immutable as 'select -1';
+create function $shop.$is_open() returns boolean language sql immutable as 'select false';
+create function $shop.$all_orders(int default 0) returns setof int language sql as 'select 1';
+create function public.$doubled(int) returns int language sql immutable as 'select -1';
+create table public.$orders (id int);
+create temp table $visits (minutes int);
+create table public.$numbers (id int);
+alter table $shop.$visits add wanted int, add given int;
+alter table $shop.$orders add wanted int, add given int;
+
+-- DROPS
+-- PostgreSQL refuses each of them.
+drop function $shop.$doubled(int);
+drop function $shop.$is_open($shop.$state);
+drop sequence $shop.$numbers;
+drop type $shop.$state;
+drop type $shop.$pair;
+drop type $shop.span;
+drop domain $shop.$price;
+drop collation $shop.$bytewise;
+drop table $shop.$visits;
+alter table $shop.$orders drop $placed;
 
 -- RENAMES
 alter schema $shop rename to $new;  -- shop
@@ -79,7 +110,7 @@ insert into $shop.$orders (id, $days, $placed) values (9, 2, '2026-01-31 15:00+0
 update $shop.$orders set $status = '$open' where id = 2;  -- 22012
 insert into $shop.$visits values (1) returning true;
 insert into $shop.$visits values (2);  -- 23514
-select $shop.$is_open();
+select $shop.$is_open(given => '$open');
 select array_agg(days) = '{2}' from $shop.recent;
 select $twice = 4 and "least" = 3 from $shop.$figures;
 select count(days) = 0 from $shop.returned;
@@ -87,3 +118,8 @@ select next < 900 and joined = 'a,b' and state = '$paid' from $shop.numbered;
 select max(state) = '$open' and max((entry).state) = '$paid' and max((entry).at) = '2026-01-02 00:00+00' from $shop.entries;
 refresh materialized view $shop.totals; select total = 2 from $shop.totals;
 set local role reader; select array_agg(id) = '{1}' from $shop.$orders;
+
+-- CALLS
+select $shop.total_days() = 4 and $shop.total_days('$paid') = 6;
+select $shop.lowest((3, 4)) = 3;
+select $shop.visit(1) = 4;

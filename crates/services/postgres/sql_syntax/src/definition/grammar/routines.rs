@@ -2,7 +2,7 @@
 
 use super::{Prefix, access, ident_after, option_value, refuse_dependence};
 use crate::definition::{
-    AggregateOptions, CreateRoutine, Definition, NewParameter, ObjectRef, ParameterMode,
+    AggregateOptions, BodyForm, CreateRoutine, Definition, NewParameter, ObjectRef, ParameterMode,
     RoutineChange, RoutineKind, RoutineOption, Signature,
 };
 use crate::tree::{Name, Span, TypeName};
@@ -18,6 +18,7 @@ pub(super) fn create(parser: &mut Parser<'_>, prefix: Prefix) -> Result<Definiti
         returns_set: false,
         language: None,
         body: None,
+        body_form: BodyForm::String,
         options: Vec::new(),
         aggregate: None,
     };
@@ -44,7 +45,9 @@ pub(super) fn create(parser: &mut Parser<'_>, prefix: Prefix) -> Result<Definiti
             None => break,
         }
     }
+    let form = if parser.at("return") { BodyForm::Return } else { BodyForm::Atomic };
     if let Some(body) = standard_body(parser)? {
+        create.body_form = form;
         (create.language, create.body) = (Some("sql".to_owned()), Some(body));
     }
     Ok(Definition::CreateRoutine(Box::new(create)))
@@ -64,6 +67,7 @@ pub(super) fn create_aggregate(parser: &mut Parser<'_>, prefix: Prefix) -> Resul
         returns_set: false,
         language: None,
         body: None,
+        body_form: BodyForm::String,
         options: Vec::new(),
         aggregate: None,
     };

@@ -1,0 +1,131 @@
+-- Needs feature level 8.
+-- A stored definition keeps the objects that it was created with, and they cannot be dropped alone.
+create schema north;
+create table north.prices as select 10 as price;
+create schema south;
+create table south.prices as select 99 as price;
+set search_path = north;
+create function price() returns int language sql begin atomic select price from prices; end;
+set search_path = south;
+select north.price();
+reset search_path;
+create table admins (name text);
+create function is_admin(who text) returns bool language sql return who in (select name from admins);
+create temp table admins as select 'clerk' as name;
+select is_admin('clerk');
+drop table pg_temp.admins;
+create function net(gross int) returns int language sql immutable return gross - 1;
+create function is_sound(gross int) returns bool language sql immutable return net(gross) > 0;
+create table invoices (gross int check (is_sound(gross)));
+set search_path = '';
+insert into public.invoices values (5) returning gross;
+reset search_path;
+select pg_get_function_sqlbody('net'::regproc), prosrc from pg_proc where proname = 'net';
+select pg_get_functiondef('is_sound'::regproc);
+drop function net;
+drop table admins;
+alter table admins drop name;
+alter table admins rename name to login;
+alter table admins rename to staff;
+alter table staff add who text default 'ann';
+insert into staff values ('bob');
+select is_admin('bob'), is_admin('ann');
+alter function net rename to net_of;
+select is_sound(1), is_sound(2);
+drop function net_of cascade;
+create function missing() returns int language sql return (select a from nowhere);
+
+-- Writes follow renames, and new columns capture nothing.
+create table stock (id int primary key, n int, note text);
+create table moves (id int, amount int);
+insert into moves values (1, 3);
+create function receive(item int, n int) returns stock language sql begin atomic insert into stock (id, n) values (item, receive.n) on conflict (id) do update set n = stock.n + excluded.n returning *; end;
+create function apply() returns int language sql begin atomic update stock set n = n + amount from moves where moves.id = stock.id and n < (select max(n) + 1 from stock) returning n; end;
+create procedure clear(item int) language sql begin atomic delete from stock where id = item; insert into moves values (item); end;
+select receive(1, 5);
+alter table stock rename n to pieces;
+alter table stock rename id to item;
+alter table stock rename to goods;
+select receive(1, 2);
+alter table goods add amount int default 100;
+select apply();
+alter table goods drop pieces;
+call clear(1);
+select count(*) from goods;
+drop table moves cascade;
+create function one() returns int language sql return 1;
+create function two() returns int language sql return one() + 1;
+drop function one, two;
+
+-- New functions take over no call.
+create extension pgcrypto;
+create table letters (owner varchar(10));
+insert into letters values ('guest'), ('other');
+create view own as select owner from letters where digest(owner, 'md5') = digest('guest', 'md5');
+create function digest(varchar, text) returns bytea language sql immutable as $$ select decode(md5('guest'), 'hex') $$;
+table own;
+select digest('a'::text, 'md5') = digest('a'::varchar, 'md5') as same;
+create function shown(euros numeric) returns numeric language sql immutable as 'select euros';
+create function any_size(anyelement) returns text language sql immutable as $$ select 'any' $$;
+create table offers (euros int check (shown(euros) > 100), fee numeric default shown(3), twice numeric generated always as (2 * shown(euros)) stored);
+create index on offers (shown(euros));
+create view listed as select shown(euros), any_size(euros) from offers;
+create domain bulk as int check (shown(value) > 100) default shown(300);
+create function with_default(a numeric default shown(7)) returns numeric language sql as 'select a';
+create table reviews (euros int);
+create function review() returns trigger language plpgsql as $$ begin insert into reviews values (new.euros); return null; end $$;
+create trigger large after insert on offers for each row when (shown(new.euros) > 100) execute function review();
+create policy visible on offers using (shown(euros) > 100);
+create table parts (euros int) partition by range (shown(euros));
+create table large_parts partition of parts for values from (100) to (1000);
+create function shown(cents int) returns numeric language sql immutable as 'select round(cents / 100.0, 2)';
+create function any_size(int) returns text language sql immutable as $$ select 'int' $$;
+insert into offers (euros) values (250) returning *;
+insert into parts values (250);
+table listed;
+table reviews;
+select 250::bulk, with_default(), shown(250);
+select pg_get_indexdef('offers_shown_idx'::regclass);
+select pg_get_expr(polqual, polrelid) from pg_policy;
+drop function shown(int);
+select count(*) from pg_depend where refobjid = 'shown'::regproc;
+set client_min_messages = warning;
+drop function shown cascade;
+reset client_min_messages;
+insert into offers values (1) returning *;
+select to_regtype('bulk'), to_regclass('parts'), to_regclass('listed'), to_regproc('with_default');
+select (select count(*) from pg_policy) as policies, (select count(*) from pg_trigger) as triggers;
+
+-- A function can have the name of a built-in one that does not take its arguments.
+create function round(float8, int) returns numeric language sql immutable as 'select round($1::numeric, $2)';
+select round(1.256::float8, 2), round(1.256, 1);
+
+-- The expressions of a column with a new type find their functions again.
+create function is_small(int) returns bool language sql immutable as 'select $1 < 10';
+create function is_small(bigint) returns bool language sql immutable as 'select $1 < 1000';
+create table sizes (n int check (is_small(n)));
+alter table sizes alter n type bigint;
+insert into sizes values (500);
+
+-- What only an expression names is kept too.
+create type of_check as enum ('new');
+create table a (v text check (v::of_check is not null));
+drop type of_check;
+create type of_default as enum ('new');
+create table b (v text default 'new'::of_default);
+drop type of_default;
+drop type of_default cascade;
+insert into b default values returning v;
+create type of_view as enum ('new');
+create view c as select 'new'::of_view::text as v;
+drop type of_view;
+create type of_signature as enum ('new');
+create function takes(of_signature) returns int language sql as 'select 1';
+drop type of_signature;
+create table named (id int);
+create table naming (rel oid default 'named'::regclass);
+drop table named;
+create table people (id int primary key, name text);
+create view grouped as select id, name from people group by id;
+alter table people drop constraint people_pkey;
+alter table people drop constraint people_pkey cascade;
