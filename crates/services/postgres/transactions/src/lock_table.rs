@@ -118,7 +118,24 @@ impl LockTable {
     /// `waits` says that the owner will ask again if the lock is held.
     pub fn lock(&mut self, owner: u64, key: &Bytes, exclusive: bool, waits: bool) -> Attempt {
         let (ticket, blockers) = (self.ticket(owner, key), self.blockers(owner, key, exclusive));
-        let was_next = self.stop_waiting(owner).is_some_and(|wanted| wanted == *key);
+        let left = self.stop_waiting(owner);
+        let wanted = Wanted { key: key.clone(), exclusive, ticket, blockers };
+        let attempt = self.take_or_wait(owner, wanted, waits, left.as_ref() == Some(key));
+        left.into_iter().for_each(|key| self.pass_on(key));
+        attempt
+    }
+
+    /// Has the owner that has waited longest get an exclusive lock next, unless another one does.
+    fn pass_on(&mut self, key: Bytes) {
+        let is_in_line = |it: &Wanted| it.key == key && it.exclusive && it.blockers.is_empty();
+        let in_line = self.waiting.iter().filter(|(_, wanted)| is_in_line(wanted));
+        if let Some((owner, _)) = in_line.min_by_key(|(_, wanted)| wanted.ticket) {
+            self.next.entry(key).or_insert(*owner);
+        }
+    }
+
+    fn take_or_wait(&mut self, owner: u64, wanted: Wanted, waits: bool, was_next: bool) -> Attempt {
+        let Wanted { ref key, exclusive, ticket, blockers } = wanted;
         let is_clear = blockers.is_empty();
         if is_clear && self.is_open(owner, key, exclusive) {
             self.insert(owner, key, exclusive);
@@ -150,7 +167,7 @@ impl LockTable {
         if self.changers(row).any(|changer| changer != owner) {
             return self.lock(owner, row, false, true);
         }
-        self.stop_waiting(owner);
+        self.stop_waiting(owner).into_iter().for_each(|key| self.pass_on(key));
         Attempt::Taken
     }
 
@@ -341,7 +358,7 @@ impl LockTable {
 
     /// Frees those of these locks that the owner has.
     pub fn unlock(&mut self, owner: u64, keys: &[Bytes]) {
-        self.stop_waiting(owner);
+        self.stop_waiting(owner).into_iter().for_each(|key| self.pass_on(key));
         for key in keys {
             let Some(lock) = self.locks.get_mut(key) else { continue };
             lock.owners.remove(&owner);
@@ -404,6 +421,19 @@ mod tests {
         table.unlock(1, &[ROW]);
         assert_eq!(table.lock(2, &ROW, true, true), Attempt::Taken);
         assert_eq!(table.wanted_by(2), None);
+    }
+
+    #[test]
+    fn writers_get_a_lock_in_the_order_of_their_requests() {
+        let (mut table, row) = (LockTable::default(), Bytes::from_static(b"row"));
+        for owner in [1, 4, 3, 2] {
+            table.lock(owner, &row, true, true);
+        }
+        for [holder, next] in [[1, 4], [4, 3], [3, 2], [2, 1]] {
+            table.unlock(holder, std::slice::from_ref(&row));
+            assert_eq!(table.lock(next, &row, true, true), Attempt::Taken);
+            assert_eq!(table.lock(holder, &row, true, true), Attempt::Held);
+        }
     }
 
     #[test]
