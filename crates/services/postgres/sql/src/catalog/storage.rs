@@ -392,7 +392,9 @@ pub(crate) fn save(
             TemporaryRoot { version: after.temporary_version, next_oid: after.next_temporary };
         transaction.put(temporary::root_key(), encode(&root));
     }
-    let changes_shared = !changes_own || !changes.iter().all(is_own);
+    // A statement without effect, as after IF NOT EXISTS, conflicts with no other change.
+    let changes_shared = !changes.iter().all(is_own)
+        || (!changes_own && Root::of_catalog(before) != Root::of_catalog(after));
     for (oid, descriptor) in changes {
         let key = descriptor_key(database, oid);
         let is_new = descriptor.as_ref().is_some_and(|descriptor| !descriptor.is_old());

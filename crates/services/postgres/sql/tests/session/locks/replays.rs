@@ -139,3 +139,18 @@ fn a_migration_may_change_what_the_first_run_did_not_know() {
         assert!(commits_again("insert into log (a) values ('a')", migration), "{migration}");
     }
 }
+
+#[test]
+fn a_schema_change_without_effect_meets_no_other() {
+    for idle in [
+        "create table if not exists log ()",
+        "drop table if exists stage; create temp table stage (n int)",
+        "create schema if not exists public",
+    ] {
+        let (_, [mut first, mut second]) = nodes(ORDERS);
+        works(&mut first, &format!("begin; {idle}; {PAY}"));
+        let others = format!("{idle}; insert into prices values (1)");
+        first.competitor = Some(Box::new(move || works(&mut second, &others)));
+        assert_eq!(first.query("commit", ""), "COMMIT\n", "{idle}");
+    }
+}
