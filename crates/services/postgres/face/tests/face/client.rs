@@ -178,6 +178,11 @@ impl Client {
     /// The answer to a simple query, in a few words: command tags, rows and errors.
     pub(crate) fn query(&mut self, text: &str) -> Vec<String> {
         self.send(&[(b'Q', format!("{text}\0").as_bytes())]);
+        self.answer()
+    }
+
+    /// The answer to a query that was sent before.
+    pub(crate) fn answer(&mut self) -> Vec<String> {
         self.until(b'Z').iter().filter_map(in_words).collect()
     }
 }
