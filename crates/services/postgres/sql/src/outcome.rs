@@ -72,6 +72,10 @@ impl From<Stop> for Fail {
     }
 }
 
+/// The message of [`Unready::Missed`]. A newer snapshot may have the rows.
+pub(crate) const MISSED_ROWS: &str =
+    "could not serialize access: the rows were out of reach when the transaction began";
+
 impl From<Unready> for Fail {
     fn from(unready: Unready) -> Self {
         match unready {
@@ -80,11 +84,7 @@ impl From<Unready> for Fail {
                 .into(),
             Unready::Unsettled => Need::Settle.into(),
             Unready::Remote => Need::WaitingThread.into(),
-            Unready::Missed => Error::new(
-                state::SERIALIZATION_FAILURE,
-                "could not serialize access: the rows were out of reach when the transaction began",
-            )
-            .into(),
+            Unready::Missed => Error::new(state::SERIALIZATION_FAILURE, MISSED_ROWS).into(),
             Unready::Failed(reason) => Error::new(state::IO_ERROR, reason).into(),
         }
     }

@@ -18,7 +18,7 @@ use super::waits::RunState;
 use super::{Context, Isolation, LazySet, RandomMark};
 use crate::catalog::Routine;
 use crate::limits::{CONTENDED_RESTARTS, SNAPSHOT_WORK};
-use crate::outcome::{Fail, Pause, Result};
+use crate::outcome::{Fail, MISSED_ROWS, Pause, Result};
 use crate::plpgsql::cursors::Cursors;
 use crate::sequences::SequenceMark;
 use crate::session::prepared::Command;
@@ -52,7 +52,6 @@ pub(crate) struct RunMark {
     random: RandomMark,
     sequences: SequenceMark,
     advisory: AdvisoryMark,
-    function_locks: usize,
     pub(crate) settings: Settings,
     changed_settings: usize,
     placeholders: LazySet<String>,
@@ -175,7 +174,6 @@ impl Context {
             random: self.random_mark(),
             sequences: self.sequences.mark(),
             advisory: self.locks.advisory_mark(),
-            function_locks: self.locks.function_lock_count(),
             settings: self.settings.clone(),
             changed_settings: self.changed_settings.len(),
             placeholders: self.placeholders.clone(),
@@ -186,7 +184,14 @@ impl Context {
     }
 
     /// Fails unless the run has had all its locks.
-    pub(crate) fn end_run<T>(&mut self, result: Result<T>) -> Result<T> {
+    pub(crate) fn end_run<T>(&mut self, mut result: Result<T>) -> Result<T> {
+        if matches!(&result, Err(Fail::Error(error)) if error.message == MISSED_ROWS)
+            && self.transaction.isolation == Isolation::ReadCommitted
+            && self.locks.count_missed_rows()
+        {
+            self.transaction.forget_snapshot();
+            result = Err(Need::Snapshot.into());
+        }
         let result = self.locker().end_run(result);
         self.locks.allow_assuming(false);
         result
@@ -203,7 +208,8 @@ impl Context {
         self.forget_dependencies_since(&mark.place.savepoint.dependencies);
     }
 
-    /// The run leaves nothing but its own locks. The next one draws the same numbers.
+    /// The run leaves nothing but its locks. Those of its functions stay too, or the next run would
+    /// take them after the statement's own, in the opposite order. It draws the same numbers.
     pub(crate) fn undo_run(&mut self, mark: RunMark) {
         self.transaction.is_snapshot_used = mark.is_snapshot_used;
         self.go_back_to(&mark.place);
@@ -211,7 +217,6 @@ impl Context {
         self.replay_random(&mark.random);
         self.sequences.go_back_to(mark.sequences);
         self.locks.count_advisory_from(mark.advisory);
-        self.locks.free_function_locks(mark.function_locks);
         self.undo_settings(&mark.settings, mark.changed_settings);
         (self.placeholders, self.temporary) = (mark.placeholders, mark.temporary);
         self.transaction.cursors = mark.cursors;

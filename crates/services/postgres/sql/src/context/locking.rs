@@ -164,7 +164,6 @@ impl LockManager {
     pub(super) fn begin_statement(&mut self) {
         let before = self.begin_inner_statement();
         self.statement.claims.keep_unused_of(before.claims);
-        self.held.begin_statement(self.statement.number);
     }
 
     /// A statement begins within the running one. Returns what [`Self::end_inner_statement`] needs.
@@ -210,6 +209,12 @@ impl LockManager {
 
     pub(crate) fn can_restart(&self) -> bool {
         self.statement.can_restart
+    }
+
+    /// The statement's snapshot has lacked a group of rows. Returns whether it may restart.
+    pub(super) fn count_missed_rows(&mut self) -> bool {
+        self.statement.restarts += 1;
+        self.can_restart() && self.statement.restarts <= 4 * ROW_LOCK_RESTARTS
     }
 
     /// Whether the leader's locks are those of the nodes, as from feature level 6.

@@ -116,7 +116,7 @@ impl Frame {
     pub(super) fn run(&mut self, context: &mut Context) -> Result<Option<Datum>> {
         let depth = context.locks.depth();
         let returned = self.run_code(context);
-        context.locks.set_depth(depth);
+        context.locks.leave_blocks(depth, &returned);
         returned
     }
 

@@ -130,7 +130,7 @@ impl Procedure {
     fn go_on(&mut self, context: &mut Context) -> Result<Stop> {
         let depth = context.locks.depth();
         let stop = self.run_code(context);
-        context.locks.set_depth(depth);
+        context.locks.leave_blocks(depth, &stop);
         stop
     }
 

@@ -15,7 +15,7 @@ mod writers_across_nodes;
 use crate::memory_host::{Client, MemoryHost};
 
 /// Clients of one node that gives its locks by itself, and clients of nodes that ask the leader.
-fn clusters<const N: usize>(schema: &str) -> [[Client; N]; 2] {
+pub(crate) fn clusters<const N: usize>(schema: &str) -> [[Client; N]; 2] {
     let mut host = MemoryHost::with_delegated_locks();
     host.set_feature_level(8);
     host.connect().measure(schema);

@@ -109,6 +109,8 @@ struct Blockers {
     are_there: bool,
     met: Option<Reading>,
     settled: BTreeSet<Reading>,
+    /// So many reads of tables find that the snapshot has left out their group.
+    misses: usize,
 }
 
 /// When, from where, and to where.
@@ -123,6 +125,10 @@ struct Snapshot {
 impl Snapshot {
     fn wait(&self, start: &[u8], end: &[u8]) -> Result<(), Unready> {
         let mut blockers = self.blockers.lock().unwrap();
+        if blockers.misses > 0 && start >= &16_384_u32.to_be_bytes()[..] {
+            blockers.misses -= 1;
+            return Err(Unready::Missed);
+        }
         let bytes = Bytes::copy_from_slice;
         let reading = (self.at, bytes(start), bytes(end));
         if !blockers.are_there || blockers.settled.contains(&reading) {
@@ -585,6 +591,10 @@ impl Client {
         let answer = self.query(query, "");
         self.session.end_retry(true);
         answer
+    }
+
+    pub(crate) fn miss_rows(&mut self, reads: usize) {
+        self.blockers.lock().unwrap().misses = reads;
     }
 
     /// The session leaves its thread.

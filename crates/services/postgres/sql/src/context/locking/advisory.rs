@@ -37,6 +37,10 @@ impl SessionLocks {
         self.counts(key) || self.kept.contains(key)
     }
 
+    pub(super) fn counted(&self) -> impl Iterator<Item = &Bytes> {
+        self.held.0.iter().map(|held| &held.key)
+    }
+
     fn counts(&self, key: &Bytes) -> bool {
         self.held.0.iter().any(|held| held.key == key)
     }

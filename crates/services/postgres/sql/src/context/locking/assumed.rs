@@ -138,7 +138,7 @@ impl Locker<'_> {
         let with_keys = locks.iter().filter(|lock| lock.mode == LockMode::WithKeys);
         let rows: BTreeSet<&Bytes> = with_keys.map(|lock| &lock.key).collect();
         if !rows.is_empty() && self.unwinds() {
-            self.free_new_locks(|key| rows.contains(key));
+            self.free_if_new(rows);
         }
         self.ask_leader(self.request(locks, WaitPolicy::Waits))
     }

@@ -196,6 +196,8 @@ impl LockManager {
             for key in lock.names() {
                 let is_exclusive = lock.mode.is_exclusive() || self.has_claimed_alone(&key);
                 self.statement.claims.refused.remove(&key);
+                // The leader dates only the locks of rows.
+                let granted = if is_advisory(&key) { GrantTime::Unknown } else { granted };
                 if granted == GrantTime::Unknown {
                     self.marks.undated.push(key.clone());
                 }

@@ -9,6 +9,7 @@ use sql_transactions::is_advisory;
 use super::LockManager;
 use super::marks::HeldLock;
 use crate::locks::{GrantTime, Strength};
+use crate::outcome::{Fail, Result};
 
 #[derive(Default)]
 pub(super) struct HeldLocks {
@@ -17,10 +18,6 @@ pub(super) struct HeldLocks {
     depth: usize,
     /// Locks that were taken within these, the innermost last. Some are free again.
     nested: Vec<(usize, Bytes)>,
-    /// Those that the functions of the client's statement have taken, in their order.
-    of_functions: Vec<Bytes>,
-    /// The number of the client's statement. Those of its functions have greater ones.
-    outermost: u64,
     /// Those of a transaction that is replayed. They stay until the replay ends.
     kept: BTreeSet<Bytes>,
 }
@@ -51,10 +48,6 @@ impl HeldLocks {
         self.by_name.contains_key(key)
     }
 
-    pub(super) fn begin_statement(&mut self, number: u64) {
-        (self.outermost, self.of_functions) = (number, Vec::new());
-    }
-
     /// No row had the unique value of this lock at that time.
     pub(super) fn note_free(&mut self, key: &Bytes, at: Timestamp) {
         self.by_name.get_mut(key).into_iter().for_each(|held| held.free_at = Some(at));
@@ -64,8 +57,17 @@ impl HeldLocks {
     pub(super) fn of_rows(&self) -> impl Iterator<Item = HeldLock<'_>> + Clone {
         let held = self.by_name.iter().filter(|(_, held)| held.free_at.is_none());
         held.filter_map(|(name, held)| {
-            Some(HeldLock { name, strength: held.strength?, since: held.since })
+            Some(HeldLock {
+                name,
+                strength: held.strength?,
+                since: held.since,
+                statement: held.statement,
+            })
         })
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &Bytes> {
+        self.by_name.keys()
     }
 
     pub(super) fn since_mut(&mut self, key: &Bytes) -> Option<&mut GrantTime> {
@@ -102,11 +104,10 @@ impl LockManager {
         since: GrantTime,
     ) -> bool {
         self.statement.claims.note_used(key);
-        let HeldLocks { by_name, depth, nested, of_functions, outermost, .. } = &mut self.held;
+        let HeldLocks { by_name, depth, nested, .. } = &mut self.held;
         let (depth, statement) = (*depth, self.statement.number);
         let held = by_name.entry(key.clone()).or_insert_with(|| {
             nested.extend((depth > 0).then(|| (depth, key.clone())));
-            of_functions.extend((statement > *outermost).then(|| key.clone()));
             Held { depth, statement, strength: None, free_at: None, since }
         });
         let is_stronger = held.strength < strength;
@@ -166,21 +167,16 @@ impl LockManager {
         }
     }
 
-    pub(in crate::context) fn function_lock_count(&self) -> usize {
-        self.held.of_functions.len()
-    }
-
-    /// The running statement is undone, and its functions will run again. Frees what they have
-    /// locked since that count. The statement keeps its own locks, so its next run gets further.
-    pub(in crate::context) fn free_function_locks(&mut self, count: usize) {
-        let HeldLocks { by_name, of_functions, .. } = &mut self.held;
-        let is_inner = |held: &Held| held.statement > self.statement.number;
-        let is_free = |key: &mut Bytes| {
-            by_name.get(key).is_some_and(is_inner) && by_name.remove(key).is_some()
+    /// The same for those with these names.
+    pub(super) fn free_if_new<'a>(&mut self, keys: impl IntoIterator<Item = &'a Bytes>) {
+        let (by_name, statement) = (&mut self.held.by_name, self.statement.number);
+        let is_new = |key: &&Bytes| {
+            by_name.get(*key).is_some_and(|held| held.statement == statement)
+                && by_name.remove(*key).is_some()
         };
-        let free: Vec<Bytes> = of_functions.extract_if(count.., is_free).collect();
-        if !free.is_empty() {
-            self.free_unless_of_session(free);
+        let new: Vec<Bytes> = keys.into_iter().filter(is_new).cloned().collect();
+        if !new.is_empty() {
+            self.unlock(&new);
         }
     }
 
@@ -195,6 +191,15 @@ impl LockManager {
             let Some(held) = self.held.by_name.get_mut(&key) else { continue };
             held.depth = depth.min(held.depth);
             self.held.nested.extend((depth > 0).then_some((depth, key)));
+        }
+    }
+
+    /// A program that began at this depth has ended. If it will run again, its open blocks have to
+    /// take their locks again, so that their failure frees them.
+    pub(crate) fn leave_blocks<T>(&mut self, depth: usize, result: &Result<T>) {
+        match result {
+            Err(Fail::Pause(_)) if self.held.depth > depth => self.free_above(depth),
+            _ => self.set_depth(depth),
         }
     }
 

@@ -103,7 +103,7 @@ impl Locker<'_> {
         if !self.lock_here(key, strength, false)? {
             // Those who share the key may go on to change the row.
             if self.unwinds() || (!waits && self.can_restart()) {
-                self.free_new_locks(|held| held == row);
+                self.free_if_new([row]);
             }
             if !waits {
                 return Ok(KeyLock::Refused);

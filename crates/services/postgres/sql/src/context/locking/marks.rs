@@ -17,18 +17,21 @@
 //! The holder of a table's lock marks the table's storage, as if that were a row. Others notice it
 //! by the descriptor, and read the mark only if a later GRANT or index has replaced that.
 //!
+//! An advisory lock has the marks of a row in [`ADVISORY_STORAGE`]. Its holder can lose it while a
+//! commit with an unknown outcome is still on its way.
+//!
 //! Marks travel in the commit's last log entry. That limits them to [`MARK_BYTES_MAX`]; further
 //! locks have only the protection of `execute::locked_rows`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use mutants::{Bug, planted};
-use sql_rows::limits::{LOCK_MARKS_LEVEL, STAGED_BYTES};
+use sql_rows::limits::{FIXED_STORAGES, LOCK_MARKS_LEVEL, STAGED_BYTES};
 use sql_rows::{Commit, LockMark, Read, Span, Timestamp, Write};
-use sql_transactions::{LockName, RowSet, Transaction};
+use sql_transactions::{LockName, RowSet, Transaction, is_advisory};
 
-use super::{LockManager, Locker, TableMode};
+use super::{Claim, LockManager, Locker, TableMode};
 use crate::locks::{GrantTime, Strength};
 use crate::plan::RowLock;
 
@@ -36,6 +39,11 @@ use crate::plan::RowLock;
 const MARK_BYTES_MAX: usize = STAGED_BYTES;
 /// Written keys that are searched for the rows of exclusive sets. Larger sets get no marks.
 const SET_ROWS_MAX: usize = 2_000;
+
+/// So many locks have room for their marks in any order, unless their keys are very long.
+const FEW_LOCKS: usize = 100;
+/// No table has this storage.
+const ADVISORY_STORAGE: u32 = FIXED_STORAGES;
 
 /// Of one transaction.
 #[derive(Default)]
@@ -56,6 +64,8 @@ pub(super) struct HeldLock<'a> {
     pub(super) name: &'a Bytes,
     pub(super) strength: Strength,
     pub(super) since: GrantTime,
+    /// The number of the statement that took it.
+    pub(super) statement: u64,
 }
 
 /// Whether a transaction can have read rows after it got an exclusive lock.
@@ -124,12 +134,39 @@ impl Locker<'_> {
             return;
         }
         let tables = self.held_storages();
+        let advisory = self.advisory_locks();
         let LockManager { marks, held, .. } = &mut *self.locks;
         let later_reads = match is_lone_statement && !marks.has_inner_statements {
             true => LaterReads::None,
             false => LaterReads::Possible,
         };
         marks.prepare(held.of_rows(), &tables, later_reads, rows);
+        for (name, is_exclusive, since) in advisory {
+            let row = [&ADVISORY_STORAGE.to_be_bytes()[..], &name].concat();
+            let (marks, row) = (&mut marks.prepared, LockName::Row(&row));
+            match is_exclusive {
+                true => marks.add_exclusive(row, since, LaterReads::Possible, rows),
+                false => marks.add_shared(row, since),
+            }
+        }
+        marks.prepared.writes.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+        marks.prepared.writes.dedup();
+    }
+
+    /// Those of the transaction and of the session: whether each is exclusive, and since when.
+    fn advisory_locks(&self) -> Vec<(Bytes, bool, GrantTime)> {
+        let of_transaction = self.held.names().take_while(|name| is_advisory(name));
+        let names: BTreeSet<&Bytes> = of_transaction.chain(self.advisory.counted()).collect();
+        let begun = self.transaction.first_snapshot.map_or(GrantTime::Unknown, GrantTime::At);
+        let lock = |name: &Bytes| {
+            // One from an earlier transaction counts from the first snapshot of this one.
+            let since = match self.claims.granted(name) {
+                GrantTime::Unknown if !self.marks.undated.contains(name) => begun,
+                granted => granted.max(begun),
+            };
+            (name.clone(), self.has_claimed_alone(name), since)
+        };
+        names.into_iter().filter(|name| self.claim_of(name) == Claim::Ours).map(lock).collect()
     }
 }
 
@@ -164,7 +201,7 @@ impl LockMarks {
             held.clone().for_each(|lock| self.add_shared(lock, &mut marks));
         }
         let mut set_rows_left = SET_ROWS_MAX;
-        for lock in held.filter(|lock| lock.strength == Strength::Exclusive) {
+        for lock in by_importance(held.filter(|lock| lock.strength == Strength::Exclusive)) {
             let LockName::Rows(set) = LockName::of(lock.name) else {
                 marks.add_exclusive(LockName::of(lock.name), lock.since, later_reads, transaction);
                 continue;
@@ -176,8 +213,6 @@ impl LockMarks {
                 }
             }
         }
-        marks.writes.sort_unstable_by(|one, other| one.key.cmp(&other.key));
-        marks.writes.dedup();
         self.prepared = marks;
     }
 
@@ -259,6 +294,18 @@ impl Prepared {
         self.bytes += write.weight();
         self.writes.push(write);
     }
+}
+
+/// A statement that locks few rows guards something with them, and one that locks many only
+/// changes them. So the locks of small statements get their marks first.
+fn by_importance<'a>(locks: impl Iterator<Item = HeldLock<'a>>) -> Vec<HeldLock<'a>> {
+    let mut locks: Vec<HeldLock> = locks.collect();
+    if locks.len() > FEW_LOCKS {
+        let mut counts: BTreeMap<u64, usize> = BTreeMap::new();
+        locks.iter().for_each(|lock| *counts.entry(lock.statement).or_default() += 1);
+        locks.sort_by_key(|lock| (counts[&lock.statement], lock.statement));
+    }
+    locks
 }
 
 /// The written keys within the bounds of a set. None if they are more than `left`.

@@ -210,8 +210,7 @@ impl Locker<'_> {
                     let yields = self.statement.tables.yields;
                     if earlier > 0 && yields < TABLE_LOCK_YIELDS && self.unwinds() {
                         self.statement.tables.yields += 1;
-                        let earlier: BTreeSet<&Bytes> = taken[..earlier].iter().collect();
-                        self.free_new_locks(|key| earlier.contains(key));
+                        self.free_if_new(&taken[..earlier]);
                     }
                     self.lock_here(&key, Strength::Exclusive, true)?;
                     self.restart_if_plain(&key)?;

@@ -120,6 +120,21 @@ fn a_later_comment_does_not_hide_the_holder_of_a_table() {
 }
 
 #[test]
+fn advisory_locks_have_marks() {
+    let (shared, alone) =
+        ("select pg_advisory_xact_lock_shared(1)", "select pg_advisory_xact_lock(1)");
+    for (own, others) in [(shared, alone), (alone, shared), ("select pg_advisory_lock(1)", alone)] {
+        is_refused(PERIODS, own, &block(others));
+    }
+    assert_eq!(commit_after_loss(PERIODS, shared, &block(shared)), "COMMIT\n");
+    for [mut first, mut second] in clusters(PERIODS) {
+        works(&mut second, &block(alone));
+        works(&mut first, &format!("select pg_advisory_lock(1); {POST}"));
+        works(&mut first, &format!("begin; {POST}; commit; begin; {POST}; commit"));
+    }
+}
+
+#[test]
 fn every_isolation_level_has_marks() {
     for level in ["repeatable read", "serializable"] {
         let own = format!("set transaction isolation level {level}; {UPDATE}");
@@ -191,6 +206,12 @@ fn no_marks_are_written_below_their_feature_level() {
     host.lose_locks();
     works(&mut second, &block(SHARE));
     assert_eq!(first.query("commit", ""), "COMMIT\n");
+}
+
+#[test]
+fn many_changed_rows_leave_marks_for_a_single_lock() {
+    let many = "create table a (id int primary key); insert into a select generate_series(1, 8000)";
+    is_refused(&format!("{many}; {PERIODS}"), &format!("{UPDATE}; delete from a"), &block(SHARE));
 }
 
 #[test]

@@ -261,3 +261,43 @@ fn a_session_that_ends_while_its_function_waits_frees_its_locks() {
         assert_eq!(holder.query("update periods set total = 2", ""), "UPDATE 2\n");
     }
 }
+
+#[test]
+fn a_statement_whose_snapshot_lacks_a_group_gets_another_at_read_committed() {
+    let mut client = MemoryHost::default().connect();
+    client.measure("create table t (n int); insert into t values (1)");
+    for (level, misses, statement, is_refused) in [
+        ("read committed", 2, "insert into t table t", false),
+        ("read committed", 2, "do 'begin insert into t table t; end'", false),
+        ("read committed", 100, "table t", true),
+        ("repeatable read", 1, "table t", true),
+    ] {
+        client.measure(&format!("begin isolation level {level}"));
+        client.miss_rows(misses);
+        let answer = client.query(statement, "");
+        assert_eq!(answer.contains("40001"), is_refused, "{level}, {statement}: {answer}");
+        client.miss_rows(0);
+        client.measure("rollback");
+    }
+}
+
+#[test]
+fn a_statement_that_restarts_keeps_the_locks_of_its_triggers() {
+    let schema = "create table parents (id int primary key); insert into parents values (1);
+        create table children (id int primary key, n int); insert into children values (1, 0);
+        create function lock_parent() returns trigger language plpgsql
+            as 'begin perform from parents for update; return new; end';
+        create trigger lock_parent before insert on children
+            for each row execute function lock_parent()";
+    let upsert =
+        "insert into children values (1, 1) on conflict (id) do update set n = children.n + 1";
+    for [mut holder, mut first, mut second] in crate::locks::clusters(schema) {
+        holder.measure("begin; update children set n = 10");
+        assert_eq!(first.query(upsert, ""), "waits\n");
+        assert_eq!(second.query(upsert, ""), "waits\n");
+        assert_eq!(second.resume(), "waits\n");
+        holder.measure("commit");
+        assert_eq!(first.resume(), "INSERT 0 1\n");
+        assert_eq!(second.resume(), "INSERT 0 1\n");
+    }
+}
