@@ -25,7 +25,7 @@ mod row_security;
 mod securable;
 
 pub use accounts::{Account, AccountChange, Accounts, Password, ScramSecret};
-pub(crate) use acl::{Access, Acl, AclItem, DefaultPrivileges, ObjectKind, Privileges};
+pub(crate) use acl::{Access, Acl, AclItem, DefaultPrivileges, ObjectKind, Privileges, acl_value};
 pub(crate) use checks::{SessionRoles, denied, missing_role};
 pub(crate) use directory::{Attributes, Directory, DirectoryCache, MembershipTerms, Role};
 pub(crate) use principal::{NEWER_ROLES, Principal, Roles};

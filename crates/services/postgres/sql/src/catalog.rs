@@ -18,7 +18,6 @@ pub(crate) mod origin;
 pub(crate) mod partition;
 pub(crate) mod procedures;
 mod relation_names;
-pub(crate) mod relation_rows;
 pub(crate) mod routine;
 pub(crate) mod routine_text;
 mod stale_rows;

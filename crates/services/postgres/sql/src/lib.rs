@@ -79,6 +79,7 @@ mod settings;
 mod statistics;
 mod step;
 pub mod stored_tables;
+mod system_tables;
 mod write;
 
 pub use access::{Account, AccountChange, Accounts, Password, ScramSecret};

@@ -7,6 +7,8 @@ use std::ops::{BitAnd, BitOr, Sub};
 
 use serde::{Deserialize, Serialize};
 use sql_types::error::{Error, state};
+use sql_types::value::data_type::oid;
+use sql_types::value::datum::Datum;
 
 use super::{DATABASE_OWNER, PUBLIC_ROLE};
 
@@ -391,4 +393,10 @@ pub(crate) struct DefaultPrivileges {
     pub(crate) schema: Option<u32>,
     pub(crate) kind: ObjectKind,
     pub(crate) acl: Acl,
+}
+
+/// As the catalogs and `acldefault` show it.
+pub(crate) fn acl_value(acl: Option<&Acl>) -> Datum {
+    let texts = |acl: &Acl| acl.items().iter().map(|item| Datum::text(item.text())).collect();
+    acl.map_or(Datum::Null, |acl| Datum::array(oid::ACLITEM, texts(acl)))
 }

@@ -24,6 +24,11 @@ pub(crate) fn named(name: &str) -> Option<&'static IndexMethod> {
     METHODS.iter().find(|method| method.name == name)
 }
 
+/// The number of an index's method in `pg_am`.
+pub(crate) fn access_method(name: &str) -> u32 {
+    named(name).map_or(0, |method| method.oid)
+}
+
 pub(crate) fn installed(catalog: &Catalog) -> impl Iterator<Item = &'static IndexMethod> {
     let is_installed = move |name: &str| catalog.extension_named(name).is_some();
     METHODS.iter().filter(move |method| method.extension.is_none_or(is_installed))

@@ -12,7 +12,7 @@ use sql_types::value::data_type::{DataType, category, oid};
 use sql_types::value::range::range_of;
 
 use super::Catalog;
-use super::relation_rows::access_method;
+use super::index_methods::access_method;
 
 /// What stands for all enums.
 const ANY_ENUM: u32 = 3500;

@@ -1,6 +1,6 @@
 //! System relations: the names and columns of pg_catalog.
 //!
-//! Not here: their rows (`relation_rows`), which are computed from descriptors and never stored.
+//! Not here: their rows (`system_tables`), which are computed from descriptors and never stored.
 
 use std::sync::{Arc, LazyLock};
 
@@ -104,6 +104,24 @@ pub(crate) fn of_extension(
 /// Whether this is a table of the catalog, and no view.
 pub(crate) fn is_table(oid: u32) -> bool {
     OF_17.of_catalog.iter().any(|relation| relation.oid == oid && relation.kind == 'r')
+}
+
+/// The columns by which the rows of a relation can be asked for, the best first.
+pub(crate) fn key_columns(relation: &SystemRelation) -> &'static [&'static str] {
+    match relation.name.as_str() {
+        "pg_class" => &["oid", "relname", "reltype"],
+        "pg_attribute" => &["attrelid"],
+        "pg_attrdef" => &["adrelid"],
+        "pg_index" => &["indexrelid", "indrelid"],
+        "pg_constraint" => &["conrelid"],
+        "pg_depend" => &["refobjid"],
+        "pg_sequence" => &["seqrelid"],
+        "pg_trigger" => &["tgrelid"],
+        "pg_type" => &["oid", "typname"],
+        "pg_proc" => &["oid", "proname"],
+        "pg_collation" => &["oid"],
+        _ => &[],
+    }
 }
 
 /// The relation that has the rows of a function. In PostgreSQL it is a view over that function.

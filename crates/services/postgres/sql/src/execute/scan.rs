@@ -25,7 +25,6 @@ use super::sorted_rows::RowSet;
 use super::spans::{Spans, values_of};
 use super::{Cursor, Demand, evaluate, next_owned, offset, proven, sort};
 use crate::bind::{bind_indexes, partition_rows};
-use crate::catalog::relation_rows::{self, Wanted};
 use crate::catalog::system::SystemRelation;
 use crate::catalog::{ConstraintKind, Relation, storage_prefix};
 use crate::context::Context;
@@ -34,6 +33,7 @@ use crate::limits::{CHUNK_BYTES, PREFETCHED_KEYS, PREFETCHED_ROWS};
 use crate::outcome::Result;
 use crate::plan::{Access, Expr, KeyPart, Node, Scan, SystemColumns};
 use crate::planner::{GET_COST, SEEK_COST, plan_without_probes, unless_refused};
+use crate::system_tables::{self, Wanted};
 
 /// Rows that one read fetches. It grows, so that few rows cost little and a whole table few reads.
 const FIRST_CHUNK: usize = 16;
@@ -141,7 +141,7 @@ pub(super) fn open_system(
         Some((column, values)) => Wanted::of(column, values_of(values, context)?),
         None => Wanted::default(),
     };
-    let (cursor, cost) = relation_rows::scan(relation, wanted, context)?;
+    let (cursor, cost) = system_tables::scan(relation, wanted, context)?;
     context.statement.run.meter.note_read(0, cost);
     Ok(cursor)
 }

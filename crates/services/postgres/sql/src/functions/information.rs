@@ -263,7 +263,7 @@ fn description(context: &mut Context, value: &Datum, column: i64) -> Result<Datu
             let extension = installed(&catalog).find(|one| one.oid == oid);
             let of_extension = extension.and_then(|one| one.comment);
             of_extension
-                .or_else(|| crate::catalog::relation_rows::search::description(oid))
+                .or_else(|| crate::system_tables::search::description(oid))
                 .or_else(|| comment_within_table(&catalog, oid))
         }
     };

@@ -9,6 +9,7 @@ use sql_types::value::text_form::input;
 use sql_types::value::type_catalog::RoleNames;
 
 use super::{Function, function};
+use crate::access::acl_value;
 use crate::access::{
     Access, Acl, AclItem, ObjectKind as Kind, PUBLIC_ROLE, Principal, Privileges, Securable,
     missing_role,
@@ -16,7 +17,6 @@ use crate::access::{
 use crate::bind::column_of;
 use crate::catalog::FIRST_STORAGE;
 use crate::catalog::databases::Databases;
-use crate::catalog::relation_rows::acl_value;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 

@@ -5,7 +5,7 @@ use sql_types::value::datum::Datum;
 
 use super::{Function, function};
 use crate::bind::accepts_write;
-use crate::catalog::relation_rows::access_method;
+use crate::catalog::index_methods::access_method;
 use crate::catalog::{Catalog, Index, TriggerEvent};
 use crate::context::Context;
 use crate::outcome::Result;

@@ -17,7 +17,7 @@ use super::join_graph::{JoinGraph, Members, Origin};
 use super::lookups::{is_hint, map_cost};
 use super::rewrites::{conjunction, conjuncts_of};
 use super::{Planned, Planner};
-use crate::catalog::relation_rows::key_columns;
+use crate::catalog::system::key_columns;
 use crate::limits::JOIN_STARTS;
 use crate::outcome::Result;
 use crate::plan::{Comparison, Estimate, Expr, Join, JoinKind, Lookup, Node};

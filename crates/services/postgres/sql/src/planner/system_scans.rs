@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::access_paths::values_for;
 use super::costs::{ROW_WORK, UNKNOWN_ROWS};
 use super::{Planned, Planner};
-use crate::catalog::relation_rows::key_columns;
 use crate::catalog::system::SystemRelation;
+use crate::catalog::system::key_columns;
 use crate::plan::{Estimate, Expr, Node};
 
 /// Rows that are computed for the objects that a condition names.

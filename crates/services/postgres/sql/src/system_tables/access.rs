@@ -6,7 +6,7 @@ use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 
 use super::{Table, int, letter, list, number, optional};
-use crate::access::{Access, Acl, NEWER_ROLES, ObjectKind, PolicyCommand, Roles, Securable};
+use crate::access::{Access, NEWER_ROLES, ObjectKind, PolicyCommand, Roles, Securable, acl_value};
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, FIRST_STORAGE, PUBLIC};
 use crate::context::Context;
@@ -18,11 +18,6 @@ const PG_POLICY: u32 = 3256;
 
 /// The rows of `pg_auth_members` are numbered from here; their numbers only have to differ.
 const FIRST_MEMBERSHIP: usize = 0x2f00_0000;
-
-pub(crate) fn acl_value(acl: Option<&Acl>) -> Datum {
-    let texts = |acl: &Acl| acl.items().iter().map(|item| Datum::text(item.text())).collect();
-    acl.map_or(Datum::Null, |acl| Datum::array(oid::ACLITEM, texts(acl)))
-}
 
 /// Adds the rows or the columns that depend on roles.
 pub(super) fn complete(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {

@@ -10,26 +10,7 @@ use sql_types::value::datum::Datum;
 
 use super::number;
 use crate::catalog::stored_text::may_hold_name;
-use crate::catalog::system::SystemRelation;
 use crate::catalog::{Catalog, Relation};
-
-/// The columns by which the rows of a relation can be asked for, the best first.
-pub(crate) fn key_columns(relation: &SystemRelation) -> &'static [&'static str] {
-    match relation.name.as_str() {
-        "pg_class" => &["oid", "relname", "reltype"],
-        "pg_attribute" => &["attrelid"],
-        "pg_attrdef" => &["adrelid"],
-        "pg_index" => &["indexrelid", "indrelid"],
-        "pg_constraint" => &["conrelid"],
-        "pg_depend" => &["refobjid"],
-        "pg_sequence" => &["seqrelid"],
-        "pg_trigger" => &["tgrelid"],
-        "pg_type" => &["oid", "typname"],
-        "pg_proc" => &["oid", "proname"],
-        "pg_collation" => &["oid"],
-        _ => &[],
-    }
-}
 
 /// With the default, all rows are wanted.
 #[derive(Default)]

@@ -1,4 +1,6 @@
-//! Rows of the system relations, computed from descriptors.
+//! System tables: the rows of `pg_catalog`, computed from descriptors and from the session.
+//!
+//! Not here: the names and columns of these relations (`catalog::system`).
 //!
 //! Columns that are not named here have the value that PostgreSQL gives to plain objects: 0, false,
 //! an empty text, or NULL for arrays and expressions.
@@ -28,13 +30,12 @@ use std::sync::{Arc, LazyLock};
 use sql_types::value::data_type::{self, DataType, category, is_textual, oid};
 use sql_types::value::datum::{Array, Datum, Row};
 
-pub(crate) use self::access::acl_value;
 pub(crate) use self::reuse::scan;
-pub(crate) use self::wanted::{Wanted, key_columns};
-use super::databases::{Databases, InitialSettings};
-use super::index_methods;
-use super::system::{self, SystemRelation};
-use super::{Catalog, RelationKind};
+pub(crate) use self::wanted::Wanted;
+use crate::catalog::databases::{Databases, InitialSettings};
+use crate::catalog::index_methods::{self, access_method};
+use crate::catalog::system::{self, SystemRelation};
+use crate::catalog::{Catalog, PG_CATALOG, RelationKind};
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::settings::PostgresVersion;
@@ -96,11 +97,6 @@ fn plain_value(data_type: DataType) -> Datum {
         other if category(other) == 'N' || other == oid::XID => Datum::Int(0),
         _ => Datum::Null,
     }
-}
-
-/// The number of an index's method in `pg_am`.
-pub(crate) fn access_method(name: &str) -> u32 {
-    index_methods::named(name).map_or(0, |method| method.oid)
 }
 
 fn number(value: u32) -> Datum {
@@ -264,7 +260,7 @@ fn types(catalog: &Catalog, table: &mut Table) {
         ]);
     }
     for relation in system::relations(table.version) {
-        row_types(relation.oid, super::PG_CATALOG, &relation.name, table);
+        row_types(relation.oid, PG_CATALOG, &relation.name, table);
     }
     let relations = table.wanted.relations(catalog).into_iter();
     for relation in relations.filter(|it| it.kind != RelationKind::Sequence) {
