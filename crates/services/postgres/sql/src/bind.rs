@@ -42,7 +42,6 @@ pub(crate) use self::function_call::is_descending;
 pub(crate) use self::indexed::{bind_indexes, typed_over};
 pub(crate) use self::open_types::is_open;
 use self::place::Place;
-pub(crate) use self::program_call::is_own_function;
 use self::row_locks::Keys;
 use self::scope::{CommonTableName, Scope};
 pub(crate) use self::select::bare_value;

@@ -4,6 +4,7 @@
 //! with every DDL, so that a session knows with a single read whether its catalog is current. It
 //! needs no read while its snapshots say that no shared row has changed.
 
+mod cache;
 pub(crate) mod collations;
 pub(crate) mod databases;
 pub(crate) mod definition;
@@ -16,6 +17,7 @@ mod inheritance;
 pub(crate) mod operator_classes;
 pub(crate) mod origin;
 pub(crate) mod partition;
+pub(crate) mod precedence;
 pub(crate) mod procedures;
 mod relation_names;
 pub(crate) mod routine;
@@ -32,7 +34,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
+use sql_types::value::data_type::DataType;
 
+pub(crate) use cache::CatalogCache;
+pub use cache::SharedCatalogs;
 pub(crate) use descriptor::{
     Check, Column, Constraint, ConstraintKind, Deferral, Domain, DomainCheck, Enum, Extension,
     ForeignKey, Identity, Index, IndexKey, KeyRule, Label, OnCommit, ReferentialAction, Relation,
@@ -57,6 +62,9 @@ pub(crate) const PUBLIC: u32 = 2200;
 pub(crate) const INFORMATION_SCHEMA: u32 = 13_000;
 /// What all sessions call the schema of what only they have.
 pub(crate) const TEMPORARY_SCHEMA: &str = "pg_temp";
+
+/// The names and types of a record's fields.
+pub(crate) type Fields = Arc<[(String, DataType)]>;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {

@@ -215,12 +215,6 @@ pub(crate) fn has_name(name: &str) -> bool {
     procedures::is_name(name) || !named(name).is_empty()
 }
 
-/// Whether a call with so many arguments means a function that PostgreSQL has as well.
-pub(crate) fn is_builtin(name: &str, arguments: usize) -> bool {
-    let has_one = || named(name).iter().any(|function| function.takes(arguments));
-    procedures::is_name(name) && (find_aggregate(name, arguments).is_some() || has_one())
-}
-
 /// Finds the function that a call means, and the types that its arguments have to get.
 pub(crate) fn resolve(
     name: &str,

@@ -84,13 +84,14 @@ mod write;
 
 pub use access::{Account, AccountChange, Accounts, Password, ScramSecret};
 pub use activity::{Activity, ClusterActivity, Encryption, StatementCost, TlsDetails};
+pub use catalog::SharedCatalogs;
 pub use changefeeds::CopyStep;
 pub use context::Clock;
 pub use effects::notifications::RENAME_CHANNEL;
 pub use effects::{Outside, Reach, StoredStart, WorkflowStart};
 pub use locks::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 pub use outcome::spill_error;
-pub use session::{Login, Session, SharedCatalogs};
+pub use session::{Login, Session};
 pub use settings::{PostgresVersion, Server, Timeout};
 pub use sql_types::error::{Error, ErrorFields, SqlState, state};
 pub use sql_types::work::{Interrupt, Interrupter};

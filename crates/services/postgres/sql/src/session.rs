@@ -4,7 +4,6 @@
 //! with a need has had no effect, and runs again from its beginning. One with effects waits within
 //! the call, on a [`StatementThread`].
 
-mod catalog_cache;
 mod commands;
 mod commit;
 mod exported_snapshot;
@@ -19,8 +18,6 @@ mod shapes;
 mod statistics;
 mod transaction_block;
 
-pub(crate) use catalog_cache::CatalogCache;
-pub use catalog_cache::SharedCatalogs;
 pub(crate) use commands::{answer, run_shared};
 
 use std::collections::{BTreeMap, VecDeque};
@@ -41,6 +38,7 @@ use self::portal::Portal;
 use self::prepared::{Command, PlanCache, Prepared};
 use self::statistics::RequestCounts;
 use self::transaction_block::Block;
+use crate::catalog::SharedCatalogs;
 use crate::context::{AutonomousTransaction, Clock, Context, LazySet};
 use crate::effects::Outside;
 use crate::limits;

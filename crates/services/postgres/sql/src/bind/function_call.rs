@@ -79,7 +79,7 @@ const RANKING: [(&str, u32); 11] = [
 ];
 
 /// Whether calls of this name are no plain functions.
-pub(super) fn is_special(name: &str) -> bool {
+fn is_special(name: &str) -> bool {
     const EXPRESSIONS: [&str; 7] =
         ["coalesce", "nullif", "greatest", "least", "row", "array", "grouping"];
     EXPRESSIONS.contains(&name) || RANKING.iter().any(|(known, _)| *known == name)

@@ -9,10 +9,11 @@ use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, builtin, element_of, oid};
 use sql_types::value::datum::Datum;
 
-use super::function_call::{holds_set, is_special};
+use super::function_call::holds_set;
 use super::open_types::as_open;
 use super::place::Place;
 use super::{Binder, Typed, is_open};
+use crate::catalog::precedence::is_own_function;
 use crate::catalog::routine::Volatility;
 use crate::catalog::{Parameter, Routine};
 use crate::functions::domain::{checked, has_domains};
@@ -318,11 +319,6 @@ impl Binder<'_> {
         let shown = shown.collect::<Vec<_>>().join(", ");
         format!("{}({shown})", names::parts(name).join("."))
     }
-}
-
-/// Whether a call without a schema means a function that is part of the server.
-pub(crate) fn is_own_function(name: &str, arguments: usize) -> bool {
-    is_special(name) || functions::is_builtin(name, arguments)
 }
 
 /// `None` if the arguments do not fit.

@@ -11,13 +11,11 @@ use sql_types::value::data_type::{DataType, oid, relation_of_rows};
 
 use super::select::{expanded_record, is_expanded};
 use super::{Binder, Typed};
+pub(crate) use crate::catalog::Fields;
 use crate::execute::RowSpool;
 use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, OutputColumn};
-
-/// Names and types of a record's fields.
-pub(crate) type Fields = Arc<[(String, DataType)]>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Variable {

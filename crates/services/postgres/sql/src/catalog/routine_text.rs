@@ -4,12 +4,12 @@ use sql_syntax::Parentheses;
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::{DataType, element_of, oid, relation_of_rows, row_type};
 
+use super::precedence::is_own_function;
 use super::routine::{
     Language, Mode, Parameter, Routine, Trigger, TriggerConstraint, TriggerEvent, Volatility,
 };
 use super::stored_text::quoted_literal;
-use super::{Catalog, Relation};
-use crate::bind::is_own_function;
+use super::{Catalog, Fields, Relation, procedures};
 
 /// Letters within the text quotes of a body, which it must not contain.
 fn delimiter(routine: &Routine) -> String {
@@ -160,13 +160,11 @@ impl Catalog {
 
     /// `EXECUTE FUNCTION f('a')`
     pub(crate) fn trigger_action(&self, trigger: &Trigger, path: &[String]) -> String {
-        let routine = self.routines.get(&trigger.function).cloned();
-        let routine =
-            routine.or_else(|| crate::plpgsql::search_trigger::numbered(trigger.function));
-        let name = routine.map(|routine| {
-            let shown = self.shown_routine(&routine, path);
+        let stored = self.routines.get(&trigger.function).map(|routine| {
+            let shown = self.shown_routine(routine, path);
             shown.strip_suffix("()").unwrap_or(&shown).to_owned()
         });
+        let name = stored.or_else(|| Some(procedures::numbered(trigger.function)?.name.to_owned()));
         let arguments = trigger.arguments.iter().map(|argument| quoted_literal(argument));
         let arguments = arguments.collect::<Vec<_>>().join(", ");
         format!("EXECUTE FUNCTION {}({arguments})", name.unwrap_or_default())
@@ -237,7 +235,7 @@ impl Catalog {
     }
 
     /// Names and types of what a relation's rows have.
-    pub(crate) fn row_fields(&self, kind: u32) -> Option<crate::bind::Fields> {
+    pub(crate) fn row_fields(&self, kind: u32) -> Option<Fields> {
         let relation = self.relation(relation_of_rows(kind)?)?;
         let field =
             |(_, column): (usize, &super::Column)| (column.name.clone(), column.declared_type());
@@ -245,7 +243,7 @@ impl Catalog {
     }
 
     /// The fields of the record that a function returns, if it returns one.
-    pub(crate) fn result_fields(&self, routine: &Routine) -> Option<crate::bind::Fields> {
+    pub(crate) fn result_fields(&self, routine: &Routine) -> Option<Fields> {
         if routine.result.oid != oid::RECORD {
             return self.row_fields(routine.result.oid);
         }
@@ -256,7 +254,7 @@ impl Catalog {
             };
             (name, output.declared_type())
         });
-        let fields: crate::bind::Fields = outputs.collect();
+        let fields: Fields = outputs.collect();
         (!fields.is_empty()).then_some(fields)
     }
 

@@ -18,13 +18,12 @@ use super::collations::{Collation, keep_byte_order_in};
 use super::databases::{DEFAULT_DATABASE, TEMPLATE_DATABASE};
 use super::origin::Origin;
 use super::{
-    Catalog, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine, Schema,
-    differences,
+    Catalog, CatalogCache, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine,
+    Schema, differences,
 };
 use crate::access::{Access, DefaultPrivileges};
 use crate::catalog::temporary;
 use crate::outcome::{Fail, Result, refuse};
-use crate::session::CatalogCache;
 
 /// The first four bytes of a key name the storage that the row lies in.
 const DESCRIPTOR_STORAGE: u32 = 1;

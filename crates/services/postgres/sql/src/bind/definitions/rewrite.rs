@@ -12,8 +12,8 @@ use super::bodies::Written;
 use super::namesakes::Namesakes;
 use super::notes::{Named, Notes, Role, Value, is_concrete};
 use super::{Definition, Site};
-use crate::bind::is_own_function;
 use crate::catalog::extensions::of_type;
+use crate::catalog::precedence::is_own_function;
 use crate::catalog::{Catalog, PG_CATALOG, Relation, Routine, TEMPORARY_SCHEMA};
 use crate::functions::{OWN_SCHEMA, extension_of, named};
 

@@ -10,7 +10,7 @@ use sql_types::value::data_type::{DataType, oid};
 
 use crate::access::Principal;
 use crate::bind::definitions::{Stored, bind_stored};
-use crate::bind::is_own_function;
+use crate::catalog::precedence::is_own_function;
 use crate::catalog::stored_text::{has_call, has_expression};
 use crate::catalog::{Catalog, ConstraintKind, Relation, Routine};
 use crate::context::Context;
