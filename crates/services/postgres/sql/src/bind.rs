@@ -3,6 +3,7 @@
 //! Not here: the choice of indexes and the order of joins (`planner`).
 
 mod aggregation;
+pub(crate) mod builtins;
 mod collations;
 mod data_types;
 pub(crate) mod definitions;

@@ -7,6 +7,7 @@
 mod cache;
 pub(crate) mod collations;
 pub(crate) mod databases;
+pub(crate) mod declarations;
 pub(crate) mod definition;
 mod descriptor;
 mod differences;
@@ -18,7 +19,6 @@ pub(crate) mod operator_classes;
 pub(crate) mod origin;
 pub(crate) mod partition;
 pub(crate) mod precedence;
-pub(crate) mod procedures;
 mod relation_names;
 pub(crate) mod routine;
 pub(crate) mod routine_text;
@@ -28,7 +28,7 @@ pub(crate) mod stored_text;
 pub(crate) mod system;
 pub(crate) mod system_views;
 pub(crate) mod temporary;
-mod value_names;
+mod visibility;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

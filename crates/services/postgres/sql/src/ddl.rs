@@ -312,6 +312,10 @@ fn require_level_7(context: &mut Context, what: &str) -> Result<()> {
     require_level(context, LEVEL_7, what)
 }
 
+fn require_level_8(context: &mut Context, what: &str) -> Result<()> {
+    require_level(context, 8, what)
+}
+
 fn has_level_7(context: &mut Context) -> Result<bool> {
     Ok(context.transaction()?.feature_level() >= LEVEL_7)
 }

@@ -27,6 +27,7 @@ mod sort_key;
 mod statistics;
 mod tools;
 mod trigram;
+pub(crate) mod type_forms;
 mod uuid;
 
 use std::collections::BTreeMap;
@@ -53,7 +54,6 @@ pub(crate) use sort_key::TextOrder;
 pub(crate) use sql_types::functions::aggregate::{Accumulator, Aggregate, find_aggregate};
 pub(crate) use trigram::trigrams as word_trigrams;
 
-use crate::catalog::procedures;
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::Signature;
@@ -211,10 +211,6 @@ fn of_values(list: &[sql_types::functions::Function]) -> &'static [Function] {
     list.iter().map(|one| one.with_body(Body::OfValues(one.body))).collect::<Vec<_>>().leak()
 }
 
-pub(crate) fn has_name(name: &str) -> bool {
-    procedures::is_name(name) || !named(name).is_empty()
-}
-
 /// Finds the function that a call means, and the types that its arguments have to get.
 pub(crate) fn resolve(
     name: &str,
@@ -363,4 +359,9 @@ fn signature(function: &Function, types: &[DataType]) -> Signature {
     }
     let result = open(function.result, DataType::plain(function.result));
     Signature { arguments, result: DataType::plain(result.oid), spreads: false }
+}
+
+#[cfg(test)]
+pub(crate) fn all() -> impl Iterator<Item = &'static Function> {
+    lists().into_iter().flatten()
 }

@@ -7,6 +7,7 @@
 
 mod access;
 mod activity;
+mod builtins;
 mod changefeeds;
 mod collations;
 mod constraints;
@@ -14,6 +15,8 @@ mod dead_letters;
 mod dependencies;
 mod functions;
 mod locks;
+mod object_descriptions;
+mod object_names;
 mod partitions;
 mod relations;
 mod reuse;
@@ -30,6 +33,7 @@ use std::sync::{Arc, LazyLock};
 use sql_types::value::data_type::{self, DataType, category, is_textual, oid};
 use sql_types::value::datum::{Array, Datum, Row};
 
+pub(crate) use self::object_names::ObjectNames;
 pub(crate) use self::reuse::scan;
 pub(crate) use self::wanted::Wanted;
 use crate::catalog::databases::{Databases, InitialSettings};
@@ -158,7 +162,10 @@ fn rows(
         "pg_constraint" => constraints::constraints(&catalog, &mut table),
         "pg_description" => relations::descriptions(&catalog, &mut table),
         "pg_sequence" => relations::sequences(&catalog, &mut table),
-        "pg_depend" => dependencies::rows(context, &catalog, &mut table)?,
+        "pg_depend" => {
+            dependencies::rows(context, &catalog, &mut table)?;
+            builtins::extension_members(&catalog, &mut table);
+        }
         "pg_rewrite" => dependencies::rules(&catalog, &mut table),
         "pg_database" => database_rows(context, &mut table)?,
         "pg_db_role_setting" => initial_settings(context, &mut table)?,
@@ -167,24 +174,17 @@ fn rows(
         "quorate_shards" => shards::rows(context, &catalog, &mut table)?,
         "quorate_shard_sizes" => shards::sizes(context, &catalog, &mut table)?,
         "pg_am" => access_methods(&catalog, &mut table),
-        "pg_proc" => {
-            functions::procedures(&mut table);
-            functions::routines(&catalog, &mut table);
-        }
+        "pg_proc" => functions::procedures(&catalog, &mut table),
         name if name.starts_with("pg_ts_") => search::rows(&mut table),
         "pg_aggregate" => functions::aggregates(&catalog, &mut table),
         "pg_trigger" => functions::triggers(&catalog, &mut table),
-        "pg_opclass" => functions::operator_classes(&catalog, &mut table),
+        "pg_cast" => builtins::casts(&catalog, &mut table),
+        "pg_operator" => builtins::operators(&catalog, &mut table),
+        "pg_opclass" => builtins::operator_classes(&catalog, &mut table),
+        "pg_opfamily" => builtins::operator_families(&catalog, &mut table),
+        "pg_amop" => builtins::family_members(&catalog, &mut table),
         "pg_collation" => collations::rows(&catalog, &mut table),
-        "pg_tablespace" => {
-            for (oid, name) in [(1663, "pg_default"), (1664, "pg_global")] {
-                table.add(&[
-                    ("oid", number(oid)),
-                    ("spcname", Datum::text(name)),
-                    ("spcowner", number(OWNER)),
-                ]);
-            }
-        }
+        "pg_tablespace" => tablespaces(&mut table),
         "pg_stat_activity" => activity::sessions(context, &mut table)?,
         "pg_stat_ssl" => activity::encryption(context, &mut table)?,
         "pg_locks" => locks::rows(context, &catalog, &mut table)?,
@@ -203,6 +203,16 @@ fn schemas(catalog: &Catalog, table: &mut Table) {
             ("oid", number(schema.oid)),
             ("nspname", Datum::text(&schema.name)),
             ("nspowner", number(OWNER)),
+        ]);
+    }
+}
+
+fn tablespaces(table: &mut Table) {
+    for (oid, name) in [(1663, "pg_default"), (1664, "pg_global")] {
+        table.add(&[
+            ("oid", number(oid)),
+            ("spcname", Datum::text(name)),
+            ("spcowner", number(OWNER)),
         ]);
     }
 }

@@ -46,6 +46,7 @@ pub mod state {
     pub const NUMERIC_OUT_OF_RANGE: SqlState = SqlState("22003");
     pub const INVALID_DATETIME: SqlState = SqlState("22007");
     pub const INVALID_FRAME: SqlState = SqlState("22013");
+    pub const INVALID_NAME: SqlState = SqlState("42602");
     pub const DATETIME_OVERFLOW: SqlState = SqlState("22008");
     pub const INVALID_OFFSET: SqlState = SqlState("22009");
     pub const INTERVAL_OVERFLOW: SqlState = SqlState("22015");

@@ -18,7 +18,7 @@ mod words;
 
 use self::dictionaries::{Configuration, Dictionary};
 use crate::error::{Error, state};
-use crate::value::cast::split_name;
+use crate::identifier::split_name;
 
 /// Finds a configuration by what a client writes, such as `pg_catalog.english`.
 pub fn configuration_named(name: &str) -> Result<Configuration, Error> {

@@ -121,6 +121,9 @@ impl Binder<'_> {
             let message = format!("type \"{}\" does not exist", name.name.parts().join("."));
             return refuse(state::UNDEFINED_OBJECT, message);
         };
+        if matches!(kind, oid::ANYENUM | oid::ANYNONARRAY) {
+            return Err(Error::unsupported(format!("The type {}", name.name.last())).into());
+        }
         self.note_type(name, kind);
         let found = self.type_of_oid(kind);
         if found.domain().is_some() {
@@ -189,10 +192,8 @@ impl Binder<'_> {
         }
         // What a text names may change, and so may the client's time zone.
         let names_object = sql_types::value::data_type::category(to.oid) == 'E'
-            || matches!(
-                to.oid,
-                oid::REGCLASS | oid::REGTYPE | oid::REGNAMESPACE | oid::REGPROC | oid::REGPROCEDURE
-            );
+            || sql_types::value::cast::names_object(element_of(to.oid).unwrap_or(to.oid))
+                && !matches!(element_of(to.oid).unwrap_or(to.oid), oid::OID | oid::REGCONFIG);
         let mut text = text;
         let now;
         if names_object {

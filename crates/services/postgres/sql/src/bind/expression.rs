@@ -167,16 +167,16 @@ impl Binder<'_> {
     }
 
     fn prefix(&mut self, symbol: &str, operand: &Ast) -> Result<Typed> {
-        let name = match symbol {
-            "+" => return self.expression(operand),
-            "-" | "~" | "!!" => symbol,
-            "|/" => "sqrt",
-            "||/" => "cbrt",
-            "@" => "abs",
-            "@@" => "center",
-            other => return Err(Error::unsupported(format!("The operator {other}")).into()),
-        };
-        self.call_over(name, std::slice::from_ref(operand))
+        let operand = self.expression(operand)?;
+        self.prefix_over(symbol, operand)
+    }
+
+    pub(super) fn prefix_over(&mut self, symbol: &str, operand: Typed) -> Result<Typed> {
+        match prefix_function(symbol) {
+            Some(name) => self.call(name, vec![operand]),
+            None if symbol == "+" => Ok(operand),
+            None => Err(Error::unsupported(format!("The operator {symbol}")).into()),
+        }
     }
 
     fn cast(&mut self, ast: &Ast, data_type: &ast::TypeName) -> Result<Typed> {
@@ -519,6 +519,18 @@ impl Binder<'_> {
         let subquery = Subquery { id, plan: Arc::new(bound.node), correlated, kind };
         Ok((Expr::Subquery(Box::new(subquery)), first))
     }
+}
+
+/// The function that computes a prefix operator.
+pub(super) fn prefix_function(symbol: &str) -> Option<&str> {
+    Some(match symbol {
+        "-" | "~" | "!!" => symbol,
+        "|/" => "sqrt",
+        "||/" => "cbrt",
+        "@" => "abs",
+        "@@" => "center",
+        _ => return None,
+    })
 }
 
 /// The fields of what a function returns, if that is a record.

@@ -1,5 +1,6 @@
 //! Function calls: plain functions, aggregates, window functions and functions that return rows.
 
+mod by_declaration;
 mod folds;
 mod range_constructor;
 mod send_arguments;
@@ -64,7 +65,7 @@ pub(super) fn refuse_clauses_of_aggregates(call: &ast::Call) -> Result<()> {
 }
 
 /// Functions that need OVER, and the types of their results.
-const RANKING: [(&str, u32); 11] = [
+pub(super) const RANKING: [(&str, u32); 11] = [
     ("row_number", oid::INT8),
     ("rank", oid::INT8),
     ("dense_rank", oid::INT8),
@@ -378,6 +379,11 @@ impl Binder<'_> {
             let data_type = self.result_type(DataType::plain(kind), &values)?;
             let expr = self.coerce(values.remove(0), data_type, Strictness::Explicit)?;
             return Ok(Typed { expr, data_type });
+        }
+        if resolved.is_err()
+            && let Some(called) = self.call_by_declaration(name, &values)?
+        {
+            return Ok(called);
         }
         match resolved {
             Ok((function, signature)) => self.call_function(function, signature, values),

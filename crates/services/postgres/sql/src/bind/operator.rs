@@ -22,7 +22,7 @@ use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Comparison, Expr, Node, Quantifier, SubqueryKind};
 
-fn comparison_named(symbol: &str) -> Option<Comparison> {
+pub(super) fn comparison_named(symbol: &str) -> Option<Comparison> {
     Some(match symbol {
         "=" => Comparison::Equal,
         "<>" => Comparison::NotEqual,
@@ -43,6 +43,21 @@ fn comparison_symbol(comparison: Comparison) -> &'static str {
         Comparison::Greater => ">",
         Comparison::GreaterOrEqual => ">=",
     }
+}
+
+/// The operator that is computed, and whether its result is negated.
+pub(super) fn without_negation(symbol: &str) -> (&str, bool) {
+    match symbol {
+        "!~" => ("~", true),
+        "!~*" => ("~*", true),
+        "!~~" => ("~~", true),
+        "!~~*" => ("~~*", true),
+        other => (other, false),
+    }
+}
+
+pub(super) fn has_order(kind: &DataType) -> bool {
+    !matches!(kind.oid, oid::JSON | oid::JSONPATH | oid::POINT | oid::LQUERY | oid::LTXTQUERY)
 }
 
 /// The operators of LIKE and of regular expressions.
@@ -114,14 +129,8 @@ impl Binder<'_> {
         Ok(value)
     }
 
-    fn operator(&mut self, symbol: &str, left: Typed, right: Typed) -> Result<Typed> {
-        let (symbol, negated) = match symbol {
-            "!~" => ("~", true),
-            "!~*" => ("~*", true),
-            "!~~" => ("~~", true),
-            "!~~*" => ("~~*", true),
-            other => (other, false),
-        };
+    pub(super) fn operator(&mut self, symbol: &str, left: Typed, right: Typed) -> Result<Typed> {
+        let (symbol, negated) = without_negation(symbol);
         let found = self.call_operator(symbol, left, right)?;
         Ok(if negated { negate(found) } else { found })
     }
@@ -337,12 +346,6 @@ impl Binder<'_> {
         let types = sides.each_ref().map(|side| side.data_type);
         let kinds = types.map(|kind| category(kind.oid));
         let all_known = types.iter().all(|kind| kind.oid != oid::UNKNOWN);
-        let has_order = |kind: &DataType| {
-            !matches!(
-                kind.oid,
-                oid::JSON | oid::JSONPATH | oid::POINT | oid::LQUERY | oid::LTXTQUERY
-            )
-        };
         // What was stored while they were compared stays.
         if !types.iter().all(has_order) && !self.is_kept && self.views == 0 {
             let [left, right] = types.map(|kind| display_name(DataType::plain(kind.oid)));

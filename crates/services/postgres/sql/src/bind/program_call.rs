@@ -321,6 +321,12 @@ impl Binder<'_> {
     }
 }
 
+/// Whether [`Binder::record_of_json`] binds the calls of this name.
+pub(super) fn takes_record_of_json(name: &str) -> bool {
+    let rest = name.strip_prefix("jsonb_").or_else(|| name.strip_prefix("json_"));
+    matches!(rest, Some("populate_record" | "populate_recordset" | "to_record" | "to_recordset"))
+}
+
 /// `None` if the arguments do not fit.
 fn places(routine: &Routine, names: &[Option<&str>]) -> Option<Places> {
     let inputs: Vec<&Parameter> = routine.inputs().collect();

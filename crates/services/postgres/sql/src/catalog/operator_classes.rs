@@ -14,9 +14,6 @@ use sql_types::value::range::range_of;
 use super::Catalog;
 use super::index_methods::access_method;
 
-/// What stands for all enums.
-const ANY_ENUM: u32 = 3500;
-
 #[derive(Debug)]
 pub(crate) struct OperatorClass {
     pub(crate) oid: u32,
@@ -104,7 +101,7 @@ fn accepted_as(data_type: u32) -> [u32; 2] {
         (oid::REGCLASS | oid::REGTYPE | oid::REGPROC | oid::REGCONFIG, _) => oid::OID,
         (_, 'A') => oid::ANYARRAY,
         (_, 'C') => oid::RECORD,
-        (_, 'E') => ANY_ENUM,
+        (_, 'E') => oid::ANYENUM,
         (_, 'R') if range_of(data_type).is_some() => oid::ANYMULTIRANGE,
         (_, 'R') => oid::ANYRANGE,
         _ => data_type,

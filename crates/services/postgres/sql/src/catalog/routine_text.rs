@@ -9,7 +9,7 @@ use super::routine::{
     Language, Mode, Parameter, Routine, Trigger, TriggerConstraint, TriggerEvent, Volatility,
 };
 use super::stored_text::quoted_literal;
-use super::{Catalog, Fields, Relation, procedures};
+use super::{Catalog, Fields, Relation, declarations};
 
 /// Letters within the text quotes of a body, which it must not contain.
 fn delimiter(routine: &Routine) -> String {
@@ -164,7 +164,8 @@ impl Catalog {
             let shown = self.shown_routine(routine, path);
             shown.strip_suffix("()").unwrap_or(&shown).to_owned()
         });
-        let name = stored.or_else(|| Some(procedures::numbered(trigger.function)?.name.to_owned()));
+        let name =
+            stored.or_else(|| Some(declarations::procedure(trigger.function)?.name.to_owned()));
         let arguments = trigger.arguments.iter().map(|argument| quoted_literal(argument));
         let arguments = arguments.collect::<Vec<_>>().join(", ");
         format!("EXECUTE FUNCTION {}({arguments})", name.unwrap_or_default())

@@ -154,18 +154,21 @@ impl Catalog {
         schemas
     }
 
+    /// The same with `pg_catalog`, which comes before the path unless the path names it.
+    pub(crate) fn searched_with_catalog(&self, search_path: &[String]) -> Vec<u32> {
+        let mut schemas = self.searched(search_path);
+        if !schemas.contains(&PG_CATALOG) {
+            let own = usize::from(schemas.first() == Some(&SCHEMA));
+            schemas.insert(own, PG_CATALOG);
+        }
+        schemas
+    }
+
     /// Finds a table, view, sequence or index by `name` or `schema.name`.
     pub(crate) fn find_relation(&self, parts: &[&str], search_path: &[String]) -> Option<u32> {
         let (schemas, name) = match parts {
             [.., schema, name] => (vec![self.schema_named(schema)?], *name),
-            [name] => {
-                let mut schemas = self.searched(search_path);
-                if !schemas.contains(&PG_CATALOG) {
-                    let own = usize::from(schemas.first() == Some(&SCHEMA));
-                    schemas.insert(own, PG_CATALOG);
-                }
-                (schemas, *name)
-            }
+            [name] => (self.searched_with_catalog(search_path), *name),
             [] => return None,
         };
         let found = schemas.into_iter().find_map(|schema| {

@@ -211,5 +211,6 @@ fn is_system_relation(name: &Name, catalog: &Catalog) -> bool {
 }
 
 fn is_builtin_function(name: &Name) -> bool {
-    names::parts(name).last().is_some_and(|name| crate::functions::has_name(name))
+    let name = name.last();
+    !crate::bind::builtins::named(name).is_empty() || !crate::functions::named(name).is_empty()
 }

@@ -1,21 +1,23 @@
 //! Functions that show definitions: of functions, triggers, indexes, constraints and views.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use sql_syntax::Parentheses;
 use sql_syntax::tree::ExprKind;
 use sql_types::functions::extensions::{armor, citext, hstore, unaccent};
 use sql_types::identifier::quoted;
-use sql_types::value::data_type::{DataType, display_name, oid::*};
+use sql_types::value::data_type::{DataType, oid::*};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::input;
 use sql_types::{ltree, vector};
 
 use super::{Function, cryptography, distance, function, trigram, uuid};
+use crate::bind::builtins;
 use crate::bind::definitions::{Shown, Site};
 use crate::catalog::definition::{self, constraint_oid};
 use crate::catalog::stored_text::{self, with_escaped_strings};
-use crate::catalog::{Catalog, ConstraintKind, PUBLIC, Relation, Routine, Trigger, procedures};
+use crate::catalog::{Catalog, ConstraintKind, PUBLIC, Relation, Routine, Trigger};
 use crate::context::Context;
 use crate::outcome::Result;
 
@@ -25,34 +27,28 @@ pub(super) static FUNCTIONS: &[Function] = &[
         // The rest of the text names all schemas.
         let own = std::mem::replace(&mut c.settings.search_path, Arc::from([]));
         let text = shown(c, &a[0], |catalog, routine, _| {
-            let definition = || catalog.routine_definition(routine, body.as_deref());
-            routine.aggregation.is_none().then(definition)
+            let has_text = routine.aggregation.is_none() && routine.oid >= FIRST_USER;
+            has_text.then(|| catalog.routine_definition(routine, body.as_deref()))
         });
         c.settings.search_path = own;
         text
     })
     .stable(),
     function("pg_get_function_arguments", &[OID], TEXT, |c, a, _| {
-        match shown(c, &a[0], |catalog, one, path| Some(catalog.shown_arguments(one, true, path)))?
-        {
-            Datum::Null => Ok(own_arguments(&a[0])),
-            found => Ok(found),
-        }
+        shown(c, &a[0], |catalog, one, path| Some(catalog.shown_arguments(one, true, path)))
     })
     .stable(),
     function("pg_get_function_identity_arguments", &[OID], TEXT, |c, a, _| {
-        match shown(c, &a[0], |catalog, one, path| Some(catalog.shown_arguments(one, false, path)))?
-        {
-            Datum::Null => Ok(own_arguments(&a[0])),
-            found => Ok(found),
-        }
+        shown(c, &a[0], |catalog, one, path| Some(catalog.shown_arguments(one, false, path)))
     })
     .stable(),
     function("pg_get_function_result", &[OID], TEXT, |c, a, _| {
-        match shown(c, &a[0], |catalog, routine, path| catalog.shown_result(routine, path))? {
-            Datum::Null => Ok(own_result(&a[0])),
-            found => Ok(found),
-        }
+        shown(c, &a[0], |catalog, routine, path| catalog.shown_result(routine, path))
+    })
+    .stable(),
+    function("pg_get_function_arg_default", &[OID, INT4], TEXT, |c, a, _| {
+        let place = (number(&a[1]) as usize).checked_sub(1);
+        shown(c, &a[0], |_, routine, _| routine.parameters.get(place?)?.default.clone())
     })
     .stable(),
     function("pg_get_function_sqlbody", &[OID], TEXT, |c, a, _| {
@@ -61,8 +57,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
     .stable(),
     function("pg_function_is_visible", &[OID], BOOL, |c, a, _| {
         let (catalog, path) = (c.catalog()?, c.settings.search_path.clone());
-        let Some(routine) = routine(&catalog, &a[0]) else { return Ok(Datum::Bool(true)) };
-        Ok(Datum::Bool(catalog.is_routine_visible(routine, &path)))
+        let found = routine(&catalog, &a[0]);
+        Ok(found.map_or(Datum::Null, |it| Datum::Bool(catalog.is_routine_visible(&it, &path))))
     })
     .stable(),
     function("pg_get_triggerdef", &[OID], TEXT, |c, a, _| trigger(c, a)).stable(),
@@ -81,21 +77,24 @@ pub(super) fn number(value: &Datum) -> u32 {
     u32::try_from(value.as_int().unwrap_or(0)).unwrap_or(0)
 }
 
-fn routine<'a>(catalog: &'a Catalog, value: &Datum) -> Option<&'a Routine> {
-    catalog.routines.get(&number(value)).map(|routine| &**routine)
+fn routine<'a>(catalog: &'a Catalog, value: &Datum) -> Option<Cow<'a, Routine>> {
+    let stored = catalog.routines.get(&number(value)).map(|routine| Cow::Borrowed(&**routine));
+    stored.or_else(|| builtins::procedure(number(value))?.described(catalog).map(Cow::Owned))
 }
 
-/// Something about a function that a user has written; NULL for others.
+/// Something about a function; NULL if there is none with this number.
 fn shown(
     context: &mut Context,
     value: &Datum,
     show: impl FnOnce(&Catalog, &Routine, &[String]) -> Option<String>,
 ) -> Result<Datum> {
     let (catalog, path) = (context.catalog()?, context.settings.search_path.clone());
-    let Some(mut routine) = routine(&catalog, value).map(std::borrow::Cow::Borrowed) else {
+    let Some(mut routine) = routine(&catalog, value) else {
         return Ok(Datum::Null);
     };
-    if routine.parameters.iter().any(|parameter| parameter.default.is_some()) {
+    if routine.oid >= FIRST_USER
+        && routine.parameters.iter().any(|parameter| parameter.default.is_some())
+    {
         let schema = routine.schema;
         for parameter in &mut routine.to_mut().parameters {
             if let Some(text) = &mut parameter.default {
@@ -106,19 +105,6 @@ fn shown(
     }
     let text = show(&catalog, &routine, &path);
     Ok(text.map_or(Datum::Null, |text| for_session(text, context)))
-}
-
-/// The arguments of a function that is part of the server.
-fn own_arguments(value: &Datum) -> Datum {
-    let Some(procedure) = procedures::numbered(number(value)) else { return Datum::Null };
-    let types = procedure.arguments.iter().map(|kind| display_name(DataType::plain(*kind)));
-    Datum::text(types.collect::<Vec<_>>().join(", "))
-}
-
-fn own_result(value: &Datum) -> Datum {
-    let Some(procedure) = procedures::numbered(number(value)) else { return Datum::Null };
-    let set = if procedure.returns_set { "SETOF " } else { "" };
-    Datum::text(format!("{set}{}", display_name(DataType::plain(procedure.result))))
 }
 
 /// `pretty` is the argument of that name.

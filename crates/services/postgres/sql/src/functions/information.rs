@@ -1,7 +1,6 @@
 //! Functions that tell about the session, the server and the catalog.
 
 use sql_types::error::{Error, state};
-use sql_types::value::cast::split_name;
 use sql_types::value::data_type::{DataType, oid::*, relation_of_rows};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::input;
@@ -12,6 +11,7 @@ use super::definition::{
 };
 use super::{Function, function};
 use crate::activity::Activity;
+use crate::bind::builtins;
 use crate::catalog::PG_CATALOG;
 use crate::catalog::definition;
 use crate::catalog::extensions::installed;
@@ -19,6 +19,8 @@ use crate::context::Context;
 use crate::effects::Reach;
 use crate::outcome::{Result, refuse};
 use crate::plan::Signature;
+use crate::settings::PostgresVersion::V15;
+use crate::system_tables::ObjectNames;
 
 pub(super) static FUNCTIONS: &[Function] = &[
     function("version", &[], TEXT, |c, _, _| {
@@ -67,7 +69,13 @@ pub(super) static FUNCTIONS: &[Function] = &[
     .stable(),
     function("pg_opclass_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
     function("pg_opfamily_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
-    function("pg_operator_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
+    function("pg_operator_is_visible", &[OID], BOOL, |c, a, _| {
+        let (catalog, operator) = (c.catalog()?, builtins::operator(number(&a[0])));
+        let searched = catalog.searched_with_catalog(&c.settings.search_path);
+        let schema = operator.and_then(|operator| operator.home.schema(&catalog));
+        Ok(schema.map_or(Datum::Null, |schema| Datum::Bool(searched.contains(&schema))))
+    })
+    .stable(),
     function("pg_statistics_obj_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_conversion_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
     function("pg_collation_is_visible", &[OID], BOOL, |c, a, _| {
@@ -113,22 +121,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
         description(c, &a[0], a[1].as_int().unwrap_or(0))
     })
     .stable(),
-    function("to_regclass", &[TEXT], REGCLASS, |c, a, _| {
-        let (catalog, path) = (c.catalog()?, c.settings.search_path.clone());
-        let parts = split_name(a[0].as_text());
-        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        Ok(catalog
-            .find_relation(&parts, &path)
-            .map_or(Datum::Null, |oid| Datum::Int(i64::from(oid))))
-    })
-    .stable(),
-    function("to_regtype", &[TEXT], REGTYPE, |c, a, _| {
-        let (catalog, path) = (c.catalog()?, c.settings.search_path.clone());
-        let parts = split_name(a[0].as_text());
-        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
-        Ok(catalog.find_type(&parts, &path).map_or(Datum::Null, |oid| Datum::Int(i64::from(oid))))
-    })
-    .stable(),
     function("pg_encoding_to_char", &[INT4], NAME, |_, a, _| {
         Ok(Datum::text(if a[0].as_int() == Some(6) { "UTF8" } else { "" }))
     }),
@@ -160,6 +152,11 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("uuid_in", &[CSTRING], UUID, |c, a, s| {
         Ok(sql_types::value::text_form::input(a[0].as_text(), s.result, &c.forms())?)
     }),
+    function("to_regclass", &[TEXT], REGCLASS, object_named).stable(),
+    function("to_regtype", &[TEXT], REGTYPE, object_named).stable(),
+    function("to_regoper", &[TEXT], REGOPER, object_named).stable(),
+    function("to_regoperator", &[TEXT], REGOPERATOR, object_named).stable(),
+    function("to_regcollation", &[TEXT], REGCOLLATION, object_named).stable(),
     function("to_regnamespace", &[TEXT], REGNAMESPACE, object_named).stable(),
     function("to_regproc", &[TEXT], REGPROC, object_named).stable(),
     function("to_regprocedure", &[TEXT], REGPROCEDURE, object_named).stable(),
@@ -286,8 +283,16 @@ fn comment_within_table(catalog: &crate::catalog::Catalog, oid: u32) -> Option<S
 
 /// As a cast to the type of the result, but NULL if the name finds nothing.
 fn object_named(context: &mut Context, name: &[Datum], signature: &Signature) -> Result<Datum> {
-    context.catalog()?;
-    Ok(input(name[0].as_text(), signature.result, &context.forms()).unwrap_or_default())
+    let (catalog, search_path) = (context.catalog()?, &context.settings.search_path);
+    let names = ObjectNames { catalog: &catalog, search_path };
+    let malformed = [state::SYNTAX_ERROR, state::INVALID_NAME, state::INVALID_TEXT];
+    match names.find(name[0].as_text(), signature.result.oid) {
+        Ok(found) => Ok(Datum::Int(found.into())),
+        Err(error) if malformed.contains(&error.code) && context.version() == V15 => {
+            Err(error.into())
+        }
+        Err(_) => Ok(Datum::Null),
+    }
 }
 
 fn client(context: &Context) -> Option<std::net::SocketAddr> {

@@ -238,7 +238,7 @@ fn sequence_state(
 
 fn serial_sequence(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
     let catalog = context.catalog()?;
-    let parts = sql_types::value::cast::split_name(arguments[0].as_text());
+    let parts = sql_types::identifier::split_name(arguments[0].as_text());
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     let found = catalog.find_relation(&parts, &context.settings.search_path);
     let Some(table) = found.and_then(|oid| catalog.relation(oid)) else {

@@ -13,6 +13,7 @@ use sql_types::value::datum::{Datum, Record};
 use super::{Function, function};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
+use crate::system_tables::ObjectNames;
 
 const TEXTS: u32 = 1009;
 const INTEGERS: u32 = 1007;
@@ -114,14 +115,12 @@ fn type_of(value: &Datum) -> u32 {
     u32::try_from(value.as_int().unwrap_or(0)).unwrap_or(0)
 }
 
-/// psql asks for the members of extensions, of which `pg_depend` lists the types.
+/// psql asks for the members of extensions.
 fn described(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
-    const PG_TYPE: u32 = 1247;
-    if type_of(&arguments[0]) != PG_TYPE {
-        return Err(Error::unsupported("pg_describe_object of anything but a type").into());
-    }
-    let name = context.catalog()?.type_name(type_of(&arguments[1]), &context.settings.search_path);
-    Ok(Datum::text(format!("type {name}")))
+    let (catalog, search_path) = (context.catalog()?, &context.settings.search_path);
+    let [class, object, column] = [0, 1, 2].map(|at| type_of(&arguments[at]));
+    let names = ObjectNames { catalog: &catalog, search_path };
+    Ok(names.described(class, object, column)?.map_or(Datum::Null, Datum::text))
 }
 
 fn sequence(context: &mut Context, value: &Datum) -> Result<Datum> {

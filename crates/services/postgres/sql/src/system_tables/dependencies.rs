@@ -24,7 +24,7 @@ pub(super) const PG_PROC: u32 = 1255;
 pub(super) const PG_TRIGGER: u32 = 2620;
 
 /// PostgreSQL keeps the query of a view as a rule, which has a number of its own.
-fn rule_oid(view: &Relation) -> u32 {
+pub(super) fn rule_oid(view: &Relation) -> u32 {
     0xc000_0000 | view.oid
 }
 

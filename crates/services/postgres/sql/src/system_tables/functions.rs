@@ -1,14 +1,19 @@
-//! pg_proc, pg_aggregate, pg_trigger and pg_opclass.
+//! pg_proc, pg_aggregate and pg_trigger.
 
 use sql_types::value::data_type::{element_of, oid};
 use sql_types::value::datum::Datum;
 
 use super::{OWNER, Table, int, letter, list, number, vector};
+use crate::bind::builtins;
+use crate::catalog::declarations::{Home, Procedure};
 use crate::catalog::routine::{Language, Mode, TriggerEvent, Volatility};
-use crate::catalog::{Catalog, PG_CATALOG, Routine, operator_classes, procedures};
+use crate::catalog::{Catalog, Routine};
+use crate::functions::find_aggregate;
 
 /// The number of the language of functions that are part of the server.
 const INTERNAL: u32 = 12;
+/// The same for those of extensions.
+const COMPILED: u32 = 13;
 
 /// The number of a language in `pg_language`.
 fn language(routine: &Routine) -> u32 {
@@ -16,6 +21,14 @@ fn language(routine: &Routine) -> u32 {
         _ if routine.aggregation.is_some() => INTERNAL,
         Language::Sql => 14,
         Language::PlPgSql => 13_563,
+    }
+}
+
+fn volatility(routine: &Routine) -> char {
+    match routine.volatility {
+        Volatility::Immutable => 'i',
+        Volatility::Stable => 's',
+        Volatility::Volatile => 'v',
     }
 }
 
@@ -27,8 +40,11 @@ fn kind(routine: &Routine) -> char {
     }
 }
 
-/// Those of users.
 pub(super) fn aggregates(catalog: &Catalog, table: &mut Table) {
+    let builtin = builtins::procedures().filter(|procedure| procedure.kind == 'a');
+    for aggregate in builtin.filter(|aggregate| aggregate.home.schema(catalog).is_some()) {
+        builtin_aggregate(aggregate, table);
+    }
     for routine in catalog.routines.values() {
         let Some(aggregation) = &routine.aggregation else { continue };
         table.add(&[
@@ -44,82 +60,105 @@ pub(super) fn aggregates(catalog: &Catalog, table: &mut Table) {
     }
 }
 
-/// Functions that users have written.
-pub(super) fn routines(catalog: &Catalog, table: &mut Table) {
-    for routine in catalog.routines.values() {
-        if !table.wanted.has_object(routine.oid, &routine.name) {
-            continue;
+/// It has no support functions, since the executor computes it as a whole.
+fn builtin_aggregate(procedure: &Procedure, table: &mut Table) {
+    let count = procedure.arguments.len();
+    let aggregate = find_aggregate(procedure.name, count);
+    let (kind, direct) = match aggregate.map(|aggregate| aggregate.picked_argument()) {
+        None => ('h', count),
+        Some(Some(picked)) => ('o', picked),
+        Some(None) => ('n', 0),
+    };
+    let symbol = aggregate.and_then(|aggregate| aggregate.extreme());
+    let symbol = symbol.map(|order| if order.is_lt() { "<" } else { ">" });
+    let order = builtins::operators().iter().find(|operator| {
+        Some(operator.symbol) == symbol && [operator.left, operator.right] == [procedure.result; 2]
+    });
+    table.add(&[
+        ("aggfnoid", number(procedure.oid)),
+        ("aggkind", letter(kind)),
+        ("aggnumdirectargs", int(direct)),
+        ("aggfinalmodify", letter('r')),
+        ("aggmfinalmodify", letter('r')),
+        ("aggsortop", number(order.map_or(0, |operator| operator.oid))),
+    ]);
+}
+
+pub(super) fn procedures(catalog: &Catalog, table: &mut Table) {
+    for builtin in builtins::procedures() {
+        if table.wanted.has_object(builtin.oid, builtin.name)
+            && let Some(routine) = builtin.described(catalog)
+        {
+            let is_compiled = matches!(builtin.home, Home::Extension(_)) && builtin.kind == 'f';
+            procedure(&routine, builtin.kind, if is_compiled { COMPILED } else { INTERNAL }, table);
         }
-        let all = &routine.parameters;
-        let types = || all.iter().map(|one| i64::from(one.data_type.oid));
-        let modes = all.iter().map(|one| {
-            letter(match one.mode {
-                Mode::In if one.is_variadic => 'v',
-                Mode::In => 'i',
-                Mode::Out => 'o',
-                Mode::InOut => 'b',
-                Mode::Table => 't',
-            })
-        });
-        let has_outputs = routine.outputs().next().is_some() || routine.is_variadic();
-        let further = routine.inputs().last().filter(|last| last.is_variadic);
-        let further = further.map_or(0, |last| match last.data_type.oid {
-            oid::ANYARRAY => oid::ANYELEMENT,
-            oid::ANYCOMPATIBLEARRAY => oid::ANYCOMPATIBLE,
-            array => element_of(array).unwrap_or(0),
-        });
-        let has_names = all.iter().any(|one| !one.name.is_empty());
-        let names = Datum::array(oid::TEXT, all.iter().map(|one| Datum::text(&one.name)).collect());
-        let settings = routine.settings.iter().map(|(name, value)| match (&**name, &**value) {
-            // `pg_dump` reads this one as a list of names.
-            ("search_path", "") => format!("{name}=\"\""),
-            _ => format!("{name}={value}"),
-        });
-        let settings = Datum::array(oid::TEXT, settings.map(Datum::text).collect());
-        let optional = |value: Datum, is_there: bool| if is_there { value } else { Datum::Null };
-        let rows = routine.rows.unwrap_or(if routine.returns_set { 1000.0 } else { 0.0 });
-        let inputs = routine.input_types();
-        table.add(&[
-            ("oid", number(routine.oid)),
-            ("proname", Datum::text(&routine.name)),
-            ("pronamespace", number(routine.schema)),
-            ("proowner", number(OWNER)),
-            ("prolang", number(language(routine))),
-            ("procost", Datum::Float(routine.cost.unwrap_or(100.0))),
-            ("prorows", Datum::Float(rows)),
-            ("provariadic", number(further)),
-            ("prokind", letter(kind(routine))),
-            ("prosecdef", Datum::Bool(routine.security_definer)),
-            ("proleakproof", Datum::Bool(routine.leakproof)),
-            ("proisstrict", Datum::Bool(routine.strict)),
-            ("proretset", Datum::Bool(routine.returns_set)),
-            (
-                "provolatile",
-                letter(match routine.volatility {
-                    Volatility::Immutable => 'i',
-                    Volatility::Stable => 's',
-                    Volatility::Volatile => 'v',
-                }),
-            ),
-            ("proparallel", letter(routine.parallel)),
-            ("pronargs", int(inputs.len())),
-            ("pronargdefaults", int(all.iter().filter(|one| one.default.is_some()).count())),
-            ("prorettype", number(routine.result.oid)),
-            ("proargtypes", vector(oid::OID, inputs.into_iter().map(i64::from))),
-            ("proallargtypes", optional(list(oid::OID, types()), has_outputs)),
-            ("proargmodes", optional(Datum::array(oid::CHAR, modes.collect()), has_outputs)),
-            ("proargnames", optional(names, has_names)),
-            (
-                "prosrc",
-                Datum::text(if routine.standard_body.is_some() { "" } else { &routine.body }),
-            ),
-            (
-                "prosqlbody",
-                routine.standard_body.as_ref().map_or(Datum::Null, |it| Datum::text(&it.text)),
-            ),
-            ("proconfig", optional(settings, !routine.settings.is_empty())),
-        ]);
     }
+    for routine in catalog.routines.values() {
+        if table.wanted.has_object(routine.oid, &routine.name) {
+            procedure(routine, kind(routine), language(routine), table);
+        }
+    }
+}
+
+fn procedure(routine: &Routine, kind: char, language: u32, table: &mut Table) {
+    let all = &routine.parameters;
+    let types = || all.iter().map(|one| i64::from(one.data_type.oid));
+    let modes = all.iter().map(|one| {
+        letter(match one.mode {
+            Mode::In if one.is_variadic => 'v',
+            Mode::In => 'i',
+            Mode::Out => 'o',
+            Mode::InOut => 'b',
+            Mode::Table => 't',
+        })
+    });
+    let has_outputs = routine.outputs().next().is_some() || routine.is_variadic();
+    let further = routine.inputs().last().filter(|last| last.is_variadic);
+    let further = further.map_or(0, |last| match last.data_type.oid {
+        oid::ANY => oid::ANY,
+        oid::ANYARRAY => oid::ANYELEMENT,
+        oid::ANYCOMPATIBLEARRAY => oid::ANYCOMPATIBLE,
+        array => element_of(array).unwrap_or(0),
+    });
+    let has_names = all.iter().any(|one| !one.name.is_empty());
+    let names = Datum::array(oid::TEXT, all.iter().map(|one| Datum::text(&one.name)).collect());
+    let settings = routine.settings.iter().map(|(name, value)| match (&**name, &**value) {
+        // `pg_dump` reads this one as a list of names.
+        ("search_path", "") => format!("{name}=\"\""),
+        _ => format!("{name}={value}"),
+    });
+    let settings = Datum::array(oid::TEXT, settings.map(Datum::text).collect());
+    let optional = |value: Datum, is_there: bool| if is_there { value } else { Datum::Null };
+    let rows = routine.rows.unwrap_or(if routine.returns_set { 1000.0 } else { 0.0 });
+    let inputs = routine.input_types();
+    let defaults: Vec<&str> = all.iter().filter_map(|one| one.default.as_deref()).collect();
+    table.add(&[
+        ("oid", number(routine.oid)),
+        ("proname", Datum::text(&routine.name)),
+        ("pronamespace", number(routine.schema)),
+        ("proowner", number(OWNER)),
+        ("prolang", number(language)),
+        ("procost", Datum::Float(routine.cost.unwrap_or(100.0))),
+        ("prorows", Datum::Float(rows)),
+        ("provariadic", number(further)),
+        ("prokind", letter(kind)),
+        ("prosecdef", Datum::Bool(routine.security_definer)),
+        ("proleakproof", Datum::Bool(routine.leakproof)),
+        ("proisstrict", Datum::Bool(routine.strict)),
+        ("proretset", Datum::Bool(routine.returns_set)),
+        ("provolatile", letter(volatility(routine))),
+        ("proparallel", letter(routine.parallel)),
+        ("pronargs", int(inputs.len())),
+        ("pronargdefaults", int(defaults.len())),
+        ("prorettype", number(routine.result.oid)),
+        ("proargtypes", vector(oid::OID, inputs.into_iter().map(i64::from))),
+        ("proallargtypes", optional(list(oid::OID, types()), has_outputs)),
+        ("proargmodes", optional(Datum::array(oid::CHAR, modes.collect()), has_outputs)),
+        ("proargnames", optional(names, has_names)),
+        ("proargdefaults", optional(Datum::text(defaults.join(", ")), !defaults.is_empty())),
+        ("prosrc", Datum::text(&routine.body)),
+        ("proconfig", optional(settings, !routine.settings.is_empty())),
+    ]);
 }
 
 pub(super) fn triggers(catalog: &Catalog, table: &mut Table) {
@@ -157,47 +196,5 @@ pub(super) fn triggers(catalog: &Catalog, table: &mut Table) {
                 ("tgnewtable", super::optional(trigger.new_table.as_ref())),
             ]);
         }
-    }
-}
-
-pub(super) fn procedures(table: &mut Table) {
-    for procedure in procedures::all() {
-        if !table.wanted.has_object(procedure.oid, procedure.name) {
-            continue;
-        }
-        table.add(&[
-            ("oid", number(procedure.oid)),
-            ("proname", Datum::text(procedure.name)),
-            ("pronamespace", number(PG_CATALOG)),
-            ("proowner", number(OWNER)),
-            ("prolang", number(INTERNAL)),
-            ("procost", Datum::Float(1.0)),
-            ("prorows", Datum::Float(if procedure.returns_set { 1000.0 } else { 0.0 })),
-            ("prokind", letter(procedure.kind)),
-            ("proisstrict", Datum::Bool(procedure.strict)),
-            ("proretset", Datum::Bool(procedure.returns_set)),
-            ("provolatile", letter(procedure.volatility)),
-            ("proparallel", letter('s')),
-            ("pronargs", int(procedure.arguments.len())),
-            ("prorettype", number(procedure.result)),
-            ("proargtypes", vector(oid::OID, procedure.arguments.iter().copied().map(i64::from))),
-            ("prosrc", Datum::text(procedure.name)),
-        ]);
-    }
-}
-
-pub(super) fn operator_classes(catalog: &Catalog, table: &mut Table) {
-    for class in operator_classes::all().iter().filter(|class| class.exists_in(catalog)) {
-        table.add(&[
-            ("oid", number(class.oid)),
-            ("opcmethod", number(class.method)),
-            ("opcname", Datum::text(class.name)),
-            ("opcnamespace", number(PG_CATALOG)),
-            ("opcowner", number(OWNER)),
-            ("opcfamily", number(class.family)),
-            ("opcintype", number(class.data_type)),
-            ("opcdefault", Datum::Bool(class.is_default)),
-            ("opckeytype", number(class.key_type)),
-        ]);
     }
 }

@@ -9,7 +9,7 @@ use super::relations::PG_CLASS;
 use super::{OWNER, Table, access_method, int, letter, number};
 use crate::catalog::{Catalog, Domain, extensions, operator_classes};
 
-const PG_TYPE: u32 = 1247;
+pub(super) const PG_TYPE: u32 = 1247;
 const PG_EXTENSION: u32 = 3079;
 
 /// The rows of a user's range or multirange, and of its arrays.

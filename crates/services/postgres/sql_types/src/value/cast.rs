@@ -31,7 +31,7 @@ pub enum Strictness {
 }
 
 /// Whether values of a type are numbers of objects, shown by their names.
-fn names_object(kind: u32) -> bool {
+pub fn names_object(kind: u32) -> bool {
     matches!(
         kind,
         oid::OID
@@ -405,24 +405,4 @@ fn fit_text(text: &str, to: DataType, how: Strictness) -> Result<&str, Error> {
         return Err(Error::new(state::STRING_TOO_LONG, message));
     }
     Ok(&text[..end])
-}
-
-/// Splits `schema."Name"` at its points; what is not quoted becomes lower-case.
-pub fn split_name(text: &str) -> Vec<String> {
-    let (mut parts, mut part, mut quoted) = (Vec::new(), String::new(), false);
-    let mut letters = text.trim().chars().peekable();
-    while let Some(letter) = letters.next() {
-        match letter {
-            '"' if quoted && letters.peek() == Some(&'"') => {
-                letters.next();
-                part.push('"');
-            }
-            '"' => quoted = !quoted,
-            '.' if !quoted => parts.push(std::mem::take(&mut part)),
-            letter if quoted => part.push(letter),
-            letter => part.extend(letter.to_lowercase()),
-        }
-    }
-    parts.push(part);
-    parts
 }

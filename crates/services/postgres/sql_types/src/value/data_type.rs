@@ -18,7 +18,7 @@ pub mod oid {
     pub const NAME_ARRAY: u32 = 1003;
     pub const INT8: u32 = 20;
     pub const INT2: u32 = 21;
-    pub(crate) const INT2VECTOR: u32 = 22;
+    pub const INT2VECTOR: u32 = 22;
     pub const INT4: u32 = 23;
     pub const REGPROC: u32 = 24;
     pub const TEXT: u32 = 25;
@@ -64,6 +64,8 @@ pub mod oid {
     pub const VOID: u32 = 2278;
     pub const TRIGGER: u32 = 2279;
     pub const ANYELEMENT: u32 = 2283;
+    pub const ANYNONARRAY: u32 = 2776;
+    pub const ANYENUM: u32 = 3500;
     pub const UUID: u32 = 2950;
     pub const TSVECTOR: u32 = 3614;
     pub const TSQUERY: u32 = 3615;

@@ -63,7 +63,8 @@ pub struct Forms<'a> {
 }
 
 fn role_named(text: &str, forms: &Forms<'_>) -> Option<u32> {
-    forms.roles?.role_named(super::cast::split_name(text).last()?)
+    let [name] = &crate::identifier::split_name(text)[..] else { return None };
+    forms.roles?.role_named(name)
 }
 
 fn name_of(value: i64, kind: u32, forms: &Forms<'_>) -> Option<String> {

@@ -12,26 +12,11 @@ use sql_types::value::datum::Datum;
 use sql_types::value::text_form::input;
 
 use crate::bind::program_call::fitness;
-use crate::bind::{Binder, Typed};
+use crate::bind::{Binder, Typed, builtins};
+use crate::catalog::Routine;
 use crate::catalog::routine::Volatility;
-use crate::catalog::{Routine, procedures};
 use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, Fold, ProgramCall};
-
-/// PostgreSQL's functions behind operators, which aggregates often name.
-const OPERATORS: [(&str, &str); 11] = [
-    ("int4pl", "+"),
-    ("int8pl", "+"),
-    ("float8pl", "+"),
-    ("numeric_add", "+"),
-    ("int4mul", "*"),
-    ("int8mul", "*"),
-    ("float8mul", "*"),
-    ("numeric_mul", "*"),
-    ("textcat", "||"),
-    ("jsonb_concat", "||"),
-    ("tsvector_concat", "||"),
-];
 
 /// A fold, the types that its arguments have to get, and that of its result.
 pub(super) struct FoldCall {
@@ -110,14 +95,8 @@ impl Binder<'_> {
 
     /// Also returns whether the function is strict.
     fn support_call(&mut self, oid: u32, values: &[Typed]) -> Result<(Typed, bool)> {
-        if let Some(builtin) = procedures::numbered(oid) {
-            let call = match (OPERATORS.iter().find(|(name, _)| *name == builtin.name), values) {
-                (Some((_, symbol)), [left, right]) => {
-                    self.call_operator(symbol, left.clone(), right.clone())?
-                }
-                _ => self.call(builtin.name, values.to_vec())?,
-            };
-            return Ok((call, builtin.strict));
+        if let Some(builtin) = builtins::procedure(oid) {
+            return Ok((self.call(builtin.name, values.to_vec())?, builtin.strict));
         }
         let missing =
             || Error::new(state::UNDEFINED_FUNCTION, format!("function {oid} does not exist"));

@@ -9,12 +9,28 @@ use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::DataType;
 
 use crate::access::Privileges;
-use crate::bind::{Binder, is_open};
+use crate::bind::{Binder, builtins, is_open};
+use crate::catalog::Routine;
+use crate::catalog::precedence::is_own_function;
 use crate::catalog::routine::{Aggregation, Mode, Volatility};
-use crate::catalog::{Routine, procedures};
 use crate::context::Context;
 use crate::names;
 use crate::outcome::{Result, refuse};
+
+/// The functions behind operators that members of feature level 7 know.
+const LEVEL_7_OPERATORS: [&str; 11] = [
+    "int4pl",
+    "int8pl",
+    "float8pl",
+    "numeric_add",
+    "int4mul",
+    "int8mul",
+    "float8mul",
+    "numeric_mul",
+    "textcat",
+    "jsonb_concat",
+    "tsvector_concat",
+];
 
 /// `routine` has its parameters, and the type of its state as its result.
 pub(super) fn complete(
@@ -71,12 +87,22 @@ fn support_function(context: &mut Context, name: &Name, types: &[u32]) -> Result
         return Ok((found.oid, found.result.oid));
     }
     // Only immutable built-in functions: others could have effects with the caller's privileges.
-    let builtins = procedures::named(&plain).filter(|it| it.kind == 'f' && it.volatility == 'i');
-    let builtins = builtins.filter(|it| !it.returns_set && takes(&it.arguments));
-    match builtins.min_by_key(|it| it.arguments != types).filter(|_| name.builtin().is_some()) {
-        Some(found) => Ok((found.oid, found.result)),
+    let catalog = context.catalog()?;
+    let home = schema.as_deref().map(|schema| catalog.schema_named(schema));
+    let builtins = builtins::named(&plain).iter().map(|builtin| &builtin.procedure).filter(|it| {
+        it.home.schema(&catalog).is_some_and(|own| home.is_none_or(|home| home == Some(own)))
+            && (it.kind, it.volatility, it.returns_set) == ('f', Volatility::Immutable, false)
+            && takes(&it.arguments)
+    });
+    match builtins.min_by_key(|it| it.arguments != types) {
+        Some(found) => {
+            if !is_own_function(&plain, types.len()) && !LEVEL_7_OPERATORS.contains(&&*plain) {
+                crate::ddl::require_level_8(context, &format!("An aggregate over {plain}"))?;
+            }
+            Ok((found.oid, found.result))
+        }
         None => {
-            let (catalog, path) = (context.catalog()?, &context.settings.search_path);
+            let path = &context.settings.search_path;
             let types: Vec<_> = types.iter().map(|kind| catalog.type_name(*kind, path)).collect();
             let message = format!("function {name}({}) does not exist", types.join(", "));
             refuse(state::UNDEFINED_FUNCTION, message)
