@@ -14,6 +14,7 @@ use sql_types::value::data_type::{DataType, array_of, category, element_of, is_i
 use sql_types::value::datum::Datum;
 use sql_types::value::numeric::Numeric;
 
+use super::operands::Operands;
 use super::operator::written_row;
 use super::place::Place;
 use super::select::expanded_record;
@@ -31,7 +32,7 @@ impl Binder<'_> {
         if matches!(ast.kind, ExprKind::Prefix { .. } | ExprKind::Binary { .. }) {
             typed.data_type = typed.data_type.in_domain(None);
         }
-        // BETWEEN, NULLIF and others repeat an operand, so nested ones grow exponentially.
+        // BETWEEN and others copy small operands, so an expression can outgrow its text.
         if !matches!(ast.kind, ExprKind::Literal(_) | ExprKind::Parameter(_) | ExprKind::Column(_))
         {
             self.context.charge(1)?;
@@ -65,11 +66,8 @@ impl Binder<'_> {
             ExprKind::IsDistinct { left, right, negated } => {
                 self.is_distinct(left, right).map(negate_if(*negated))
             }
-            ExprKind::Between { value, low, high, symmetric: false, negated } => {
-                self.between(value, low, high).map(negate_if(*negated))
-            }
-            ExprKind::Between { value, low, high, symmetric: true, negated } => {
-                self.between_symmetric(value, low, high).map(negate_if(*negated))
+            ExprKind::Between { value, low, high, symmetric, negated } => {
+                self.between(value, [low, high], *symmetric).map(negate_if(*negated))
             }
             ExprKind::Like { kind, value, pattern, escape, negated } => {
                 self.like(*kind, value, pattern, escape.as_deref()).map(negate_if(*negated))
@@ -90,7 +88,7 @@ impl Binder<'_> {
             ExprKind::Subquery(query) => self.scalar_subquery(query),
             ExprKind::ArrayQuery(query) => self.array_of_query(query),
             ExprKind::Array(elements) => self.array(elements),
-            ExprKind::Row { fields, .. } => self.record(fields),
+            ExprKind::Row { fields, .. } => self.row_values(fields).map(record_of),
             ExprKind::Case { operand, branches, otherwise } => {
                 self.case(operand.as_deref(), branches, otherwise.as_deref())
             }
@@ -260,14 +258,18 @@ impl Binder<'_> {
 
     fn in_list(&mut self, value: &Ast, list: &[Ast]) -> Result<Typed> {
         if written_row(value).is_some() {
-            let equal = list.iter().map(|other| self.compare(Comparison::Equal, value, other));
-            let equal = equal.map(|equal| Ok(equal?.expr)).collect::<Result<_>>()?;
-            return Ok(Typed::new(Expr::Or(equal), oid::BOOL));
+            return self.row_in_list(value, list);
         }
-        let mut all = vec![self.expression(value)?];
+        let mut operands = Operands::default();
+        let mut all = vec![operands.share_searched(self.expression(value)?)];
         for other in list {
             all.push(self.expression(other)?);
         }
+        let found = self.first_among_others(all)?;
+        Ok(Typed { expr: operands.around(found.expr), ..found })
+    }
+
+    fn first_among_others(&mut self, mut all: Vec<Typed>) -> Result<Typed> {
         let has = |kind| all.iter().any(|value| value.data_type.oid == kind);
         if has(oid::BPCHAR) && !has(oid::TEXT) {
             all = all.into_iter().map(super::operator::as_char).collect();
@@ -291,17 +293,6 @@ impl Binder<'_> {
             return Ok(equals_one_of(&value, all.into_iter()));
         }
         Ok(Typed::new(equals_any(value, common.oid, all), oid::BOOL))
-    }
-
-    fn between(&mut self, value: &Ast, low: &Ast, high: &Ast) -> Result<Typed> {
-        let above = self.compare(Comparison::GreaterOrEqual, value, low)?.expr;
-        let below = self.compare(Comparison::LessOrEqual, value, high)?.expr;
-        Ok(Typed::new(Expr::And(vec![above, below]), oid::BOOL))
-    }
-
-    fn between_symmetric(&mut self, value: &Ast, one: &Ast, other: &Ast) -> Result<Typed> {
-        let either = [self.between(value, one, other)?.expr, self.between(value, other, one)?.expr];
-        Ok(Typed::new(Expr::Or(either.into()), oid::BOOL))
     }
 
     fn like(
@@ -331,9 +322,12 @@ impl Binder<'_> {
         otherwise: Option<&Ast>,
     ) -> Result<Typed> {
         let (mut whens, mut results) = (Vec::new(), Vec::new());
+        let mut operands = Operands::default();
+        let operand = operand.map(|operand| self.side(operand)).transpose()?;
+        let operand = operand.map(|side| side.map(|value| operands.share(value)));
         for branch in conditions {
-            whens.push(match operand {
-                Some(operand) => self.compare(Comparison::Equal, operand, &branch.condition)?.expr,
+            whens.push(match &operand {
+                Some(operand) => self.equals(operand, &branch.condition, &mut operands)?,
                 None => self.condition(&branch.condition, "CASE/WHEN")?,
             });
             results.push(self.expression(&branch.result)?);
@@ -345,7 +339,7 @@ impl Binder<'_> {
         let (mut results, data_type) = self.unify(results, "CASE")?;
         let otherwise = Box::new(results.pop().unwrap_or(Expr::Constant(Datum::Null)));
         let branches = whens.into_iter().zip(results).collect();
-        Ok(Typed { expr: Expr::Case { branches, otherwise }, data_type })
+        Ok(Typed { expr: operands.around(Expr::Case { branches, otherwise }), data_type })
     }
 
     fn array(&mut self, elements: &[Ast]) -> Result<Typed> {
@@ -358,17 +352,6 @@ impl Binder<'_> {
         let data_type = data_type.in_domain(element.array_domain());
         let element = nested.unwrap_or(element.oid);
         Ok(Typed { expr: Expr::Array { element, values }, data_type })
-    }
-
-    fn record(&mut self, values: &[Ast]) -> Result<Typed> {
-        let values = self.row_values(values)?;
-        let fields: Arc<[(String, DataType)]> = values
-            .iter()
-            .enumerate()
-            .map(|(position, value)| (format!("f{}", position + 1), value.data_type.settled()))
-            .collect();
-        let values = values.into_iter().map(|value| value.expr).collect();
-        Ok(Typed::new(Expr::Record { fields, values }, oid::RECORD))
     }
 
     /// The values of a row, with the fields of `t.*` and `(record).*` among them.
@@ -533,6 +516,17 @@ pub(super) fn prefix_function(symbol: &str) -> Option<&str> {
     })
 }
 
+/// `ROW(…)`
+pub(super) fn record_of(values: Vec<Typed>) -> Typed {
+    let fields: Arc<[(String, DataType)]> = values
+        .iter()
+        .enumerate()
+        .map(|(position, value)| (format!("f{}", position + 1), value.data_type.settled()))
+        .collect();
+    let values = values.into_iter().map(|value| value.expr).collect();
+    Typed::new(Expr::Record { fields, values }, oid::RECORD)
+}
+
 /// The fields of what a function returns, if that is a record.
 pub(super) fn set_fields(expr: &Expr) -> Option<Arc<[(String, DataType)]>> {
     match expr {
@@ -541,6 +535,12 @@ pub(super) fn set_fields(expr: &Expr) -> Option<Arc<[(String, DataType)]>> {
         Expr::Record { fields, .. } => Some(fields.clone()),
         // The row of a table that was joined.
         Expr::Case { otherwise, .. } => set_fields(otherwise),
+        Expr::Let { operands, body } => match &**body {
+            Expr::Case { otherwise, .. } if **otherwise == Expr::Operand(0) => {
+                set_fields(&operands[0])
+            }
+            body => set_fields(body),
+        },
         _ => None,
     }
 }

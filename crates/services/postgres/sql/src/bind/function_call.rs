@@ -329,17 +329,8 @@ impl Binder<'_> {
                 return Ok(Typed { expr: Expr::Coalesce(values), data_type });
             }
             "nullif" if values.len() == 2 => {
-                let data_type = values[0].data_type.settled().collated(self.derived(&values)?);
-                let data_type = data_type.in_domain(None);
-                let value = self.coerce(values[0].clone(), data_type, Strictness::Implicit)?;
-                let right = values.remove(1);
-                let equal =
-                    self.compare_typed(crate::plan::Comparison::Equal, values.remove(0), right)?;
-                let branches = vec![(equal.expr, Expr::Constant(Datum::Null))];
-                return Ok(Typed {
-                    expr: Expr::Case { branches, otherwise: Box::new(value) },
-                    data_type,
-                });
+                let Typed { expr, data_type } = self.null_if(values)?;
+                return Ok(Typed { expr, data_type: data_type.in_domain(None) });
             }
             "pg_typeof" if values.len() == 1 && values[0].data_type.domain().is_some() => {
                 let declared = DataType::plain(values[0].data_type.declared_oid());

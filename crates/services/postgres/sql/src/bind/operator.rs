@@ -1,7 +1,5 @@
 //! Operators: comparisons, and functions that are written between their arguments.
 
-use std::sync::Arc;
-
 use sql_syntax::tree::{self as ast, Expr as Ast, ExprKind};
 use sql_types::error::{Error, state};
 use sql_types::geometry::is_geometric;
@@ -20,7 +18,7 @@ use crate::functions::TextOrder;
 use crate::functions::quantified::{FOR_ALL, FOR_ANY};
 use crate::limits;
 use crate::outcome::{Result, refuse};
-use crate::plan::{Comparison, Expr, Node, Quantifier, SubqueryKind};
+use crate::plan::{Comparison, Expr, Quantifier, SubqueryKind};
 
 pub(super) fn comparison_named(symbol: &str) -> Option<Comparison> {
     Some(match symbol {
@@ -193,56 +191,6 @@ impl Binder<'_> {
         Ok(Typed::new(Expr::And(vec![from.expr, to.expr]), oid::BOOL))
     }
 
-    pub(super) fn compare(
-        &mut self,
-        comparison: Comparison,
-        left: &Ast,
-        right: &Ast,
-    ) -> Result<Typed> {
-        if let Some(left) = written_row(left)
-            && matches!(right.kind, ExprKind::Row { .. } | ExprKind::Subquery(_))
-        {
-            let left = self.row_values(left)?;
-            let right = match &right.kind {
-                ExprKind::Subquery(query) => self.row_of_query(query, left.len())?,
-                _ => written_row(right).map(|fields| self.row_values(fields)).transpose()?,
-            };
-            if let Some(right) = right {
-                return self.compare_tuples(comparison, left, right);
-            }
-        }
-        let (left, right) = (self.expression(left)?, self.expression(right)?);
-        self.compare_typed(comparison, left, right)
-    }
-
-    /// The columns of a query's only row; `None` if its only column is a whole row.
-    fn row_of_query(&mut self, query: &ast::Query, wanted: usize) -> Result<Option<Vec<Typed>>> {
-        let mut types = Vec::new();
-        let (mut row, _) = self.subquery(query, |found| {
-            types = found.to_vec();
-            Ok(SubqueryKind::Exists)
-        })?;
-        if matches!(types[..], [only] if matches!(category(only.oid), 'P' | 'C')) {
-            return Ok(None);
-        }
-        if types.len() != wanted {
-            let how = if types.len() > wanted { "many" } else { "few" };
-            return refuse(state::SYNTAX_ERROR, format!("subquery has too {how} columns"));
-        }
-        if let Expr::Subquery(subquery) = &mut row {
-            let fields = types.iter().map(|kind| (String::new(), *kind)).collect();
-            let record = Expr::Record { fields, values: (0..wanted).map(Expr::Column).collect() };
-            let input = subquery.plan.clone();
-            subquery.plan = Arc::new(Node::Project { input, values: vec![record] });
-            subquery.kind = SubqueryKind::Scalar;
-        }
-        let field = |(place, data_type)| Typed {
-            expr: Expr::Field(Box::new(row.clone()), place),
-            data_type,
-        };
-        Ok(Some(types.into_iter().enumerate().map(field).collect()))
-    }
-
     pub(super) fn compare_typed(
         &mut self,
         comparison: Comparison,
@@ -272,51 +220,6 @@ impl Binder<'_> {
             })?;
         let compare = Expr::Compare { comparison, left: Box::new(left), right: Box::new(right) };
         Ok(Typed::new(compare, oid::BOOL))
-    }
-
-    /// `(a, b) < (c, d)` compares column by column; equality connects them, so that indexes help.
-    fn compare_tuples(
-        &mut self,
-        comparison: Comparison,
-        left: Vec<Typed>,
-        right: Vec<Typed>,
-    ) -> Result<Typed> {
-        if left.len() != right.len() {
-            return refuse(state::SYNTAX_ERROR, "unequal number of entries in row expressions");
-        }
-        let mut pairs = Vec::new();
-        for (left, right) in left.into_iter().zip(right) {
-            pairs.push(self.compared(comparison, [left, right])?);
-        }
-        let compare = |comparison, (left, right): &(Expr, Expr)| Expr::Compare {
-            comparison,
-            left: Box::new(left.clone()),
-            right: Box::new(right.clone()),
-        };
-        let expr = match comparison {
-            Comparison::Equal => {
-                Expr::and(pairs.iter().map(|pair| compare(comparison, pair)).collect())
-            }
-            Comparison::NotEqual => {
-                Expr::Or(pairs.iter().map(|pair| compare(comparison, pair)).collect())
-            }
-            _ => {
-                // The first pair that differs decides.
-                let strict = match comparison {
-                    Comparison::LessOrEqual => Comparison::Less,
-                    Comparison::GreaterOrEqual => Comparison::Greater,
-                    strict => strict,
-                };
-                let last = pairs.len().saturating_sub(1);
-                let alternatives = (0..pairs.len()).map(|place| {
-                    let equal = pairs[..place].iter().map(|pair| compare(Comparison::Equal, pair));
-                    let decides = if place == last { comparison } else { strict };
-                    Expr::and(equal.chain([compare(decides, &pairs[place])]).collect())
-                });
-                Expr::Or(alternatives.collect())
-            }
-        };
-        Ok(Typed::new(expr, oid::BOOL))
     }
 
     /// As [`Self::comparable`], in the order of their collation.

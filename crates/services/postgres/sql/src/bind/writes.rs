@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use sql_syntax::tree::{
     self as ast, Assignment, ConflictAction, ConflictTarget, Expr as Ast, ExprKind, FromItem,
-    Ident, Name, Overriding, QueryBody, SelectItem, TargetColumn,
+    Ident, Overriding, QueryBody, SelectItem, TargetColumn,
 };
 use sql_types::error::{Error, state};
 use sql_types::value::cast::Strictness;
@@ -23,8 +23,10 @@ use self::target::Target;
 use super::definitions::comparable;
 use super::expression::bare_name;
 use super::from::table_columns;
+use super::operands::Operands;
 use super::place::Place;
 use super::query::is_bare;
+use super::row_comparison::fields;
 use super::scope::{Scope, ScopeColumn};
 use super::select::Item;
 use super::system_columns::{is_xmin, was_there};
@@ -366,29 +368,42 @@ impl Binder<'_> {
         target: &Target,
         assignments: &[Assignment],
     ) -> Result<Vec<(usize, Expr)>> {
-        let mut result: Vec<(usize, Expr)> = Vec::new();
+        let (mut result, mut operands) = (Vec::new(), Operands::default());
         for assignment in assignments {
             match assignment {
                 Assignment::Single { column, value } => {
-                    self.assignment(target, column, value, &mut result)?;
+                    self.assignment(target, column, Assigned::Written(value), &mut result)?;
                 }
                 Assignment::Multiple { columns, value } => {
-                    let values = self.assigned_row(value, columns.len())?;
-                    for (column, value) in columns.iter().zip(values.iter()) {
-                        self.assignment(target, column, value, &mut result)?;
-                    }
+                    self.assign_row(target, columns, value, &mut operands, &mut result)?;
                 }
             }
+        }
+        // The executor keeps the operands of the first value for all others.
+        if let Some((_, first)) = result.first_mut() {
+            *first = operands.around(std::mem::replace(first, Expr::TRUE));
         }
         Ok(result)
     }
 
-    /// The values of `SET (a, b) = row`, one for each column.
-    fn assigned_row<'v>(&mut self, row: &'v Ast, columns: usize) -> Result<Cow<'v, [Ast]>> {
-        let values = match &row.kind {
-            ExprKind::Row { fields, .. } => self.expanded(fields)?,
+    /// `SET (a, b) = row`
+    fn assign_row(
+        &mut self,
+        target: &Target,
+        columns: &[TargetColumn],
+        row: &Ast,
+        operands: &mut Operands,
+        result: &mut Vec<(usize, Expr)>,
+    ) -> Result<()> {
+        let written;
+        let values: Vec<Assigned<'_>> = match &row.kind {
+            ExprKind::Row { fields, .. } => {
+                written = self.expanded(fields)?;
+                written.iter().map(Assigned::Written).collect()
+            }
             ExprKind::Subquery(query) => {
-                (0..columns).map(|place| column_of_query(query, place, columns)).collect()
+                let (row, types) = self.at(Place::Other("UPDATE"), |it| it.row_of_query(query))?;
+                fields(operands.share(row), &types).into_iter().map(Assigned::Bound).collect()
             }
             _ => {
                 let message = "source for a multiple-column UPDATE item must be a sub-SELECT or \
@@ -396,20 +411,19 @@ impl Binder<'_> {
                 return refuse(state::FEATURE_NOT_SUPPORTED, message);
             }
         };
-        if values.len() != columns {
-            return refuse(
-                state::SYNTAX_ERROR,
-                "number of columns does not match number of values",
-            );
+        if values.len() != columns.len() {
+            let message = "number of columns does not match number of values";
+            return refuse(state::SYNTAX_ERROR, message);
         }
-        Ok(values)
+        let mut pairs = columns.iter().zip(values);
+        pairs.try_for_each(|(column, value)| self.assignment(target, column, value, result))
     }
 
     fn assignment(
         &mut self,
         target: &Target,
         written: &TargetColumn,
-        value: &Ast,
+        value: Assigned<'_>,
         result: &mut Vec<(usize, Expr)>,
     ) -> Result<()> {
         let (name, steps) = written_part(written, target);
@@ -425,8 +439,9 @@ impl Binder<'_> {
             let message = format!("multiple assignments to same column \"{name}\"");
             return refuse(state::SYNTAX_ERROR, message);
         }
-        refuse_default_part(is_default(value) && part.is_some())?;
-        let value = if is_default(value) {
+        let takes_default = matches!(value, Assigned::Written(value) if is_default(value));
+        refuse_default_part(takes_default && part.is_some())?;
+        let value = if takes_default {
             self.default_value(&target.table, column)?
         } else {
             refuse_computed(column, false).map_err(|fail| match fail {
@@ -438,7 +453,10 @@ impl Binder<'_> {
                 fail => fail,
             })?;
             let value = self.at(Place::Other("UPDATE"), |binder| {
-                let value = binder.expression(value)?;
+                let value = match value {
+                    Assigned::Written(value) => binder.expression(value)?,
+                    Assigned::Bound(value) => value,
+                };
                 let Some(subscripts) = &part else { return Ok(value) };
                 let scope = binder.scopes.last().map_or(&[][..], |scope| &scope.columns);
                 // Those of the written table come first.
@@ -553,15 +571,11 @@ impl Binder<'_> {
     }
 }
 
-/// One of the columns that a query returns, as a query of its own.
-fn column_of_query(query: &ast::Query, place: usize, columns: usize) -> Ast {
-    let name = |column| Ident::new(format!("c{column}"));
-    let columns = (0..columns).map(name).collect();
-    let alias = Some(ast::Alias { name: Ident::new("row_of_query"), columns });
-    let from = vec![FromItem::Subquery { lateral: false, query: Box::new(query.clone()), alias }];
-    let item = SelectItem { expr: ExprKind::Column(Name::from(name(place))).into(), alias: None };
-    let select = ast::Select { items: vec![item], from, ..ast::Select::default() };
-    ExprKind::Subquery(Box::new(QueryBody::Select(Box::new(select)).into())).into()
+/// What SET gives a column.
+enum Assigned<'a> {
+    Written(&'a Ast),
+    /// A column of a subquery.
+    Bound(Typed),
 }
 
 pub(super) fn target_columns(target: &Target, names: &[TargetColumn]) -> Result<Vec<Goal>> {

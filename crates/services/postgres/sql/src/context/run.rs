@@ -18,6 +18,8 @@ pub(crate) struct Run {
     pub(crate) command: Option<Arc<Prepared>>,
     /// Rows of the queries around this one, the innermost last.
     pub(crate) outer: Vec<Row>,
+    /// Those of each `Expr::Let` whose body is being computed. The innermost one's first is last.
+    pub(crate) operands: Vec<Datum>,
     /// Rows of WITH queries, and of subqueries that give the same rows each time.
     pub(crate) results: LazyMap<usize, Arc<RowSpool>>,
     /// Recursive tables of WITH of which only the beginning is read, so none are kept.

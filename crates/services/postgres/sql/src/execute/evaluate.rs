@@ -179,6 +179,13 @@ fn evaluate_more(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Da
             }
             Datum::Null
         }
+        Expr::Let { operands, body } => {
+            return with_operands(operands, row, context, |it| evaluate(body, row, it));
+        }
+        Expr::Operand(position) => {
+            let operands = &context.statement.run.operands;
+            operands[operands.len() - 1 - position].clone()
+        }
         Expr::Subquery(subquery) => {
             let compute = |context: &mut Context| evaluate_subquery(subquery, row, context);
             return memoized(subquery, row, context, compute);
@@ -202,6 +209,23 @@ fn evaluate_more(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Da
         Expr::Implied(_) => Datum::Bool(true),
         _ => unreachable!("the binder replaces results of aggregates, windows and sets"),
     })
+}
+
+/// Computes the operands of an [`Expr::Let`], which `inside` can then refer to.
+pub(super) fn with_operands<T>(
+    operands: &[Expr],
+    row: &[Datum],
+    context: &mut Context,
+    inside: impl FnOnce(&mut Context) -> Result<T>,
+) -> Result<T> {
+    let outer = context.statement.run.operands.len();
+    with_values(operands, row, context, |values, context| {
+        context.statement.run.operands.extend(values.iter().rev().cloned());
+        Ok(())
+    })?;
+    let result = inside(context);
+    context.statement.run.operands.truncate(outer);
+    result
 }
 
 pub(crate) fn evaluate_all(values: &[Expr], row: &[Datum], context: &mut Context) -> Result<Row> {

@@ -242,7 +242,23 @@ pub(super) fn set_columns(assignments: &[(usize, Expr)]) -> Vec<usize> {
     assignments.iter().map(|(column, _)| *column).collect()
 }
 
+/// If the first value is an [`Expr::Let`], all values can use its operands.
 pub(super) fn assign(
+    assignments: &[(usize, Expr)],
+    source: &[Datum],
+    target: &mut Row,
+    context: &mut Context,
+) -> Result<()> {
+    if let [(column, Expr::Let { operands, body }), others @ ..] = assignments {
+        return super::evaluate::with_operands(operands, source, context, |context| {
+            target[*column] = evaluate(body, source, context)?;
+            assign_each(others, source, target, context)
+        });
+    }
+    assign_each(assignments, source, target, context)
+}
+
+fn assign_each(
     assignments: &[(usize, Expr)],
     source: &[Datum],
     target: &mut Row,

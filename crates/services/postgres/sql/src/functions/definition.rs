@@ -48,7 +48,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     .stable(),
     function("pg_get_function_arg_default", &[OID, INT4], TEXT, |c, a, _| {
         let place = (number(&a[1]) as usize).checked_sub(1);
-        shown(c, &a[0], |_, routine, _| routine.parameters.get(place?)?.default.clone())
+        shown(c, &a[0], |_, routine, _| Some(stored_text::without_callees(routine.parameters.get(place?)?.default.as_ref()?).to_owned()))
     })
     .stable(),
     function("pg_get_function_sqlbody", &[OID], TEXT, |c, a, _| {
@@ -157,7 +157,7 @@ fn site_in_table<'a>(table: &'a Relation, text: &str) -> Site<'a> {
 fn standard_body(context: &mut Context, oid: &Datum) -> Result<Option<String>> {
     let catalog = context.catalog()?;
     let Some(routine) = routine(&catalog, oid) else { return Ok(None) };
-    Shown { context, parentheses: sql_syntax::Parentheses::Full }.body(routine)
+    Shown { context, parentheses: sql_syntax::Parentheses::Full }.body(&routine)
 }
 
 fn site_in_domain(catalog: &Catalog, text: &str) -> (Site<'static>, u32) {

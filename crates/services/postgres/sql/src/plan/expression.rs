@@ -48,6 +48,13 @@ pub(crate) enum Expr {
         otherwise: Box<Expr>,
     },
     Coalesce(Vec<Expr>),
+    /// Computes each operand once, and then a body that may use them often.
+    Let {
+        operands: Vec<Expr>,
+        body: Box<Expr>,
+    },
+    /// An operand of the nearest [`Expr::Let`] whose body it stands in. No subquery lies between.
+    Operand(usize),
     Cast {
         value: Box<Expr>,
         from: DataType,
@@ -205,6 +212,7 @@ macro_rules! children {
             Expr::Constant(_)
             | Expr::Parameter(_)
             | Expr::Column(_)
+            | Expr::Operand(_)
             | Expr::Outer { .. }
             | Expr::Aggregate(_)
             | Expr::OuterAggregate { .. }
@@ -226,6 +234,9 @@ macro_rules! children {
                 let branches = IntoIterator::into_iter(branches);
                 let branches = branches.flat_map(|(when, then)| [when, then]);
                 branches.chain([&$($mutable)? **otherwise]).collect()
+            }
+            Expr::Let { operands, body } => {
+                IntoIterator::into_iter(operands).chain([&$($mutable)? **body]).collect()
             }
             Expr::Call(call) => Vec::from_iter(&$($mutable)? call.arguments),
             Expr::Program(call) => Vec::from_iter(&$($mutable)? call.arguments),
@@ -377,7 +388,16 @@ impl Expr {
 
     /// Whether it has one value for all rows at hand.
     pub(crate) fn is_fixed(&self) -> bool {
-        self.columns().is_empty() && !self.is_volatile()
+        self.columns().is_empty() && !self.is_volatile() && !self.needs_operand()
+    }
+
+    /// Whether it can be computed only within a [`Expr::Let`] around it.
+    pub(crate) fn needs_operand(&self) -> bool {
+        match self {
+            Self::Operand(_) => true,
+            Self::Let { operands, .. } => operands.iter().any(Self::needs_operand),
+            other => other.children().into_iter().any(Self::needs_operand),
+        }
     }
 
     /// Whether it needs a row around its query.

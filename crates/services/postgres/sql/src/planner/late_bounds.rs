@@ -131,7 +131,7 @@ fn ranges_of(access: &Access) -> Vec<&KeyRange> {
 /// Adds the calls that have one value throughout a run. An access has no volatile ones.
 fn collect_calls(expr: &Expr, calls: &mut Vec<Expr>) {
     let varies = |part: &Expr, _| matches!(part, Expr::Outer { .. } | Expr::Subquery(_));
-    if !matches!(expr, Expr::Program(_)) || expr.contains(varies) {
+    if !matches!(expr, Expr::Program(_)) || expr.contains(varies) || !expr.is_fixed() {
         expr.children().into_iter().for_each(|child| collect_calls(child, calls));
     } else if !calls.iter().any(|known| is_identical(known, expr)) {
         calls.push(expr.clone());

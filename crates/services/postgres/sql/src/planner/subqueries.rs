@@ -61,7 +61,12 @@ impl Planner<'_> {
         } else if let Some(value) = self.folded(expr)? {
             *expr = Expr::Constant(value);
         }
-        if !varies(expr) && !are_same.contains(&false) {
+        let is_same = match expr {
+            Expr::Let { .. } => !expr.contains(|part, _| varies(part)),
+            Expr::Operand(_) => false,
+            _ => !varies(expr) && !are_same.contains(&false),
+        };
+        if is_same {
             return Ok(true);
         }
         let is_list = matches!(expr, Expr::Quantified { .. });

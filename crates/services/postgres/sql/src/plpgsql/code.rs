@@ -30,6 +30,9 @@ pub(super) const FOUND: usize = 0;
 pub(super) const SQLSTATE: usize = 1;
 pub(super) const SQLERRM: usize = 2;
 
+/// See [`Instruction::Hold`].
+pub(super) const HELD: &str = "value";
+
 #[derive(Clone, Debug)]
 pub(super) struct Slot {
     pub(super) name: Arc<str>,
@@ -124,6 +127,11 @@ pub(super) enum Instruction {
     Clear(usize),
     Assign {
         target: Target,
+        value: Sql,
+    },
+    /// Makes a value the field [`HELD`] of a record.
+    Hold {
+        slot: usize,
         value: Sql,
     },
     Jump(usize),

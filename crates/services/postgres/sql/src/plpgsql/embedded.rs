@@ -102,7 +102,7 @@ impl Frame {
         let tables = self.tables.iter().map(|table| (table.name.clone(), table.id));
         let tables: Vec<(String, usize)> = tables.collect();
         if let Some(known) = context.programs.plans.get(&id)
-            && known.fields == self.fields
+            && sql.names.iter().all(|one| known.fields[one.slot] == self.fields[one.slot])
             && known.tables == tables
         {
             return Ok(known.bound.clone());

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, element_of, oid};
-use sql_types::value::datum::{Datum, Row};
+use sql_types::value::datum::{Datum, Record, Row};
 
-use super::code::{Destination, Heights, Instruction, SQLERRM, SQLSTATE, Source, Sql};
+use super::code::{Destination, HELD, Heights, Instruction, SQLERRM, SQLSTATE, Source, Sql};
 use super::embedded::{Answer, Wanted};
 use super::exceptions;
 use super::frame::{Frame, convert};
@@ -262,6 +262,12 @@ impl Frame {
             Instruction::Open { slot, source } => self.open(*slot, source, context),
             Instruction::Fetch { slot, step, into } => {
                 self.fetch(*slot, step, into.as_ref(), context)
+            }
+            Instruction::Hold { slot, value } => {
+                let (value, kind) = self.value(value, context)?;
+                let fields = Arc::new([(HELD.to_owned(), kind.settled())]);
+                self.put(*slot, Datum::Record(Arc::new(Record { fields, values: vec![value] })));
+                Ok(())
             }
             Instruction::Close(slot) => self.close(*slot, context),
             Instruction::ReturnNext(value) => self.return_next(value.as_ref(), context),

@@ -6,6 +6,7 @@ use sql_types::value::datum::Datum;
 use super::{OWNER, Table, int, letter, list, number, vector};
 use crate::bind::builtins;
 use crate::catalog::declarations::{Home, Procedure};
+use crate::catalog::stored_text::without_callees;
 use crate::catalog::routine::{Language, Mode, TriggerEvent, Volatility};
 use crate::catalog::{Catalog, Routine};
 use crate::functions::find_aggregate;
@@ -102,7 +103,7 @@ pub(super) fn procedures(catalog: &Catalog, table: &mut Table) {
 
 fn procedure(routine: &Routine, kind: char, language: u32, table: &mut Table) {
     let all = &routine.parameters;
-    let types = || all.iter().map(|one| i64::from(one.data_type.oid));
+    let types = || all.iter().map(|one| i64::from(one.declared_type().declared_oid()));
     let modes = all.iter().map(|one| {
         letter(match one.mode {
             Mode::In if one.is_variadic => 'v',
@@ -131,7 +132,9 @@ fn procedure(routine: &Routine, kind: char, language: u32, table: &mut Table) {
     let optional = |value: Datum, is_there: bool| if is_there { value } else { Datum::Null };
     let rows = routine.rows.unwrap_or(if routine.returns_set { 1000.0 } else { 0.0 });
     let inputs = routine.input_types();
-    let defaults: Vec<&str> = all.iter().filter_map(|one| one.default.as_deref()).collect();
+    let defaults = all.iter().filter_map(|one| one.default.as_deref().map(without_callees));
+    let defaults: Vec<&str> = defaults.collect();
+    let standard_body = routine.standard_body.as_ref().map(|body| without_callees(&body.text));
     table.add(&[
         ("oid", number(routine.oid)),
         ("proname", Datum::text(&routine.name)),
@@ -150,13 +153,14 @@ fn procedure(routine: &Routine, kind: char, language: u32, table: &mut Table) {
         ("proparallel", letter(routine.parallel)),
         ("pronargs", int(inputs.len())),
         ("pronargdefaults", int(defaults.len())),
-        ("prorettype", number(routine.result.oid)),
+        ("prorettype", number(routine.domain.unwrap_or(routine.result.oid))),
         ("proargtypes", vector(oid::OID, inputs.into_iter().map(i64::from))),
         ("proallargtypes", optional(list(oid::OID, types()), has_outputs)),
         ("proargmodes", optional(Datum::array(oid::CHAR, modes.collect()), has_outputs)),
         ("proargnames", optional(names, has_names)),
         ("proargdefaults", optional(Datum::text(defaults.join(", ")), !defaults.is_empty())),
-        ("prosrc", Datum::text(&routine.body)),
+        ("prosrc", Datum::text(if standard_body.is_some() { "" } else { &routine.body })),
+        ("prosqlbody", standard_body.map_or(Datum::Null, Datum::text)),
         ("proconfig", optional(settings, !routine.settings.is_empty())),
     ]);
 }

@@ -226,14 +226,31 @@ fn binding_nested_ordered_set_aggregates_can_be_cancelled() {
 }
 
 #[test]
-fn binding_nested_operands_that_are_repeated_can_be_cancelled() {
+fn nested_operands_that_are_used_twice_take_linear_time() {
     let nest = |inner, _| format!("({inner} between false and true)");
-    let query = format!("prepare p as select {}", (0..40).fold("true".to_owned(), nest));
+    let query = format!("select {} as v", (0..40).fold("true".to_owned(), nest));
     let mut client = MemoryHost::default().connect();
-    client.interrupt_soon();
     let thread = std::thread::Builder::new().stack_size(16 << 20);
     let answer = thread.spawn(move || client.query(&query, "")).unwrap().join().unwrap();
-    assert!(answer.contains("57014"), "{answer}");
+    assert_eq!(answer, "v\nt\n");
+}
+
+/// PostgreSQL computes these operands again for each comparison.
+#[test]
+fn between_and_lists_of_rows_compute_their_operand_once() {
+    let mut client = MemoryHost::default().connect();
+    for condition in [
+        "nextval('s') between 1 and 1",
+        "nextval('s') between symmetric 1 and 0",
+        "1 between symmetric 2 and nextval('s')",
+        "(nextval('s'), 1) between (1, 0) and (1, 2)",
+        "(nextval('s'), 1) in ((0, 1), (1, 1))",
+        "array[nextval('s')] in ('{0}', '{1}')",
+    ] {
+        client.query("drop sequence if exists s; create sequence s", "");
+        let answer = client.query(&format!("select {condition} as v, currval('s')"), "");
+        assert_eq!(answer, "v|currval\nt|1\n", "{condition}");
+    }
 }
 
 #[test]

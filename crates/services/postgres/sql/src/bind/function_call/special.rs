@@ -6,9 +6,10 @@ use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 
+use crate::bind::operands::Operands;
 use crate::bind::{Binder, Typed};
 use crate::outcome::{Result, refuse};
-use crate::plan::Expr;
+use crate::plan::{Comparison, Expr};
 
 impl Binder<'_> {
     pub(in crate::bind) fn special(
@@ -72,9 +73,9 @@ impl Binder<'_> {
             let message = "wrong number of parameters on a side of OVERLAPS expression";
             return refuse(state::SYNTAX_ERROR, message);
         };
-        let mut bounds = Vec::new();
+        let (mut bounds, mut operands) = (Vec::new(), Operands::default());
         for (start, end) in [(first, first_end), (second, second_end)] {
-            let (start, end) = (self.expression(start)?, self.expression(end)?);
+            let (start, end) = (operands.share(self.expression(start)?), self.expression(end)?);
             let end = match end.data_type.oid {
                 oid::INTERVAL => self.call_operator("+", start.clone(), end)?,
                 _ => end,
@@ -83,7 +84,19 @@ impl Binder<'_> {
         }
         let (bounds, data_type) = self.unify(bounds, "OVERLAPS")?;
         let bounds = bounds.into_iter().map(|expr| Typed { expr, data_type }).collect();
-        self.call("overlaps", bounds)
+        let overlaps = self.call("overlaps", bounds)?;
+        Ok(Typed { expr: operands.around(overlaps.expr), ..overlaps })
+    }
+
+    /// NULLIF of two values.
+    pub(super) fn null_if(&mut self, mut values: Vec<Typed>) -> Result<Typed> {
+        let data_type = values[0].data_type.settled().collated(self.derived(&values)?);
+        let mut operands = Operands::default();
+        let (left, right) = (operands.share(values.remove(0)), values.remove(0));
+        let otherwise = Box::new(self.coerce(left.clone(), data_type, Strictness::Implicit)?);
+        let equal = self.compare_typed(Comparison::Equal, left, right)?;
+        let branches = vec![(equal.expr, Expr::Constant(Datum::Null))];
+        Ok(Typed { expr: operands.around(Expr::Case { branches, otherwise }), data_type })
     }
 }
 

@@ -10,6 +10,7 @@ use sql_types::value::datum::Datum;
 
 use super::target::Target;
 use crate::bind::expression::{is_slice, is_subscript};
+use crate::bind::operands::Operands;
 use crate::bind::{Binder, Typed};
 use crate::catalog::Column;
 use crate::outcome::{Result, refuse};
@@ -31,7 +32,10 @@ pub(in crate::bind) fn written_part<'a>(
 /// Whether an expression is a column with another part, so that more parts can be changed.
 pub(in crate::bind) fn changes_part(value: &Expr) -> bool {
     let names = [WITH_PART, WITH_SLICE, WITH_FIELD];
-    matches!(value, Expr::Call(call) if names.contains(&call.function.name))
+    match value {
+        Expr::Let { body, .. } => changes_part(body),
+        value => matches!(value, Expr::Call(call) if names.contains(&call.function.name)),
+    }
 }
 
 /// Where a value of INSERT goes.
@@ -95,14 +99,32 @@ impl Binder<'_> {
                 let message = "row expansion via \"*\" is not supported here";
                 refuse(state::FEATURE_NOT_SUPPORTED, message)
             }
-            (subscripts, []) => self.with_element(whole, subscripts, value),
-            (subscripts, rest) => {
-                let old = self.copy_of(&whole)?;
-                let old = self.subscripts(old, subscripts)?;
-                let new = self.with_path(name, old, rest, value)?;
-                self.with_element(whole, subscripts, new)
+            (subscripts, []) => {
+                let bounds = self.bounds(subscripts)?;
+                self.with_element(whole, is_slice(subscripts), bounds, value)
             }
+            (subscripts, rest) => self.within_element(name, whole, subscripts, rest, value),
         }
+    }
+
+    /// `array[i].field`: the subscripts find the old element, and then place the new one.
+    fn within_element(
+        &mut self,
+        name: &str,
+        whole: Typed,
+        subscripts: &[Step],
+        rest: &[Step],
+        value: Typed,
+    ) -> Result<Typed> {
+        let mut operands = Operands::default();
+        let [whole, value] = [whole, value].map(|one| operands.share_inner(one));
+        let bounds = self.bounds(subscripts)?.into_iter().map(|one| operands.share(one));
+        let (bounds, is_slice): (Vec<Typed>, _) = (bounds.collect(), is_slice(subscripts));
+        let arguments = std::iter::once(&whole).chain(&bounds).cloned().collect();
+        let old = self.call(if is_slice { "slice" } else { "subscript" }, arguments)?;
+        let new = self.with_path(name, old, rest, value)?;
+        let changed = self.with_element(whole, is_slice, bounds, new)?;
+        Ok(Typed { expr: operands.around(changed.expr), ..changed })
     }
 
     /// Each nested assignment to a column repeats the earlier ones, which counts as work.
@@ -140,9 +162,14 @@ impl Binder<'_> {
         self.call(WITH_FIELD, vec![whole, new, position])
     }
 
-    fn with_element(&mut self, whole: Typed, subscripts: &[Step], value: Typed) -> Result<Typed> {
+    fn with_element(
+        &mut self,
+        whole: Typed,
+        is_slice: bool,
+        bounds: Vec<Typed>,
+        value: Typed,
+    ) -> Result<Typed> {
         let kind = whole.data_type;
-        let is_slice = is_slice(subscripts);
         let part = match element_of(kind.oid) {
             Some(_) if is_slice => kind,
             Some(element) => DataType::new(element, kind.modifier),
@@ -162,7 +189,7 @@ impl Binder<'_> {
         };
         let expr = self.coerce(value, part, Strictness::Assignment)?;
         let mut arguments = vec![whole, Typed { expr, data_type: part }];
-        arguments.extend(self.bounds(subscripts)?);
+        arguments.extend(bounds);
         self.call(if is_slice { WITH_SLICE } else { WITH_PART }, arguments)
     }
 }

@@ -2,13 +2,15 @@
 
 use sql_syntax::Parser;
 use sql_syntax::lexer::TokenKind;
-use sql_syntax::tree::ExprKind;
+use sql_syntax::tree::{Expr, ExprKind, Name};
 use sql_types::error::state;
+use sql_types::value::data_type::{DataType, oid};
 
 use super::{Compiler, Returns};
+use crate::bind::Variable;
 use crate::limits;
 use crate::outcome::{Result, refuse};
-use crate::plpgsql::code::{Destination, Heights, Instruction, Source, Target};
+use crate::plpgsql::code::{Destination, HELD, Heights, Instruction, Source, Target};
 
 impl Compiler<'_> {
     /// Compiles statements up to one of these words, which is left.
@@ -144,15 +146,18 @@ impl Compiler<'_> {
         self.at += 1;
         let operand = Some(self.until(&["when"])).filter(|tokens| !tokens.is_empty());
         let operand = operand.map(|tokens| self.parser(tokens).whole(Parser::expression));
-        let operand = operand.transpose()?.map(Box::new);
+        let operand = operand.transpose()?.map(|operand| self.computed_once(operand));
         let mut ends = Vec::new();
         while self.take("when") {
             let condition = match operand.clone() {
                 None => self.sql_until(&["then"])?,
-                Some(value) => {
+                Some((value, holder)) => {
                     let tokens = self.closed_until(&["then"])?;
                     let list = self.parser(tokens).whole(|it| it.list(Parser::expression))?;
-                    self.expression(ExprKind::InList { value, list, negated: false }.into())
+                    let equal = ExprKind::InList { value: Box::new(value), list, negated: false };
+                    let mut condition = self.expression(equal.into());
+                    condition.names = condition.names.iter().cloned().chain(holder).collect();
+                    condition
                 }
             };
             self.expect("then")?;
@@ -169,6 +174,19 @@ impl Compiler<'_> {
         self.land(&ends);
         self.expect("end")?;
         self.expect("case")
+    }
+
+    /// What stands for the operand of CASE, and the variable that holds it, unless it is one. Its
+    /// type is not known before it runs, so it is the field of a record.
+    fn computed_once(&mut self, operand: Expr) -> (Expr, Option<Variable>) {
+        const HOLDER: &str = "operand of CASE";
+        if matches!(operand.kind, ExprKind::Column(_) | ExprKind::Parameter(_)) {
+            return (operand, None);
+        }
+        let value = self.expression(operand);
+        let slot = self.declare("", HOLDER, DataType::plain(oid::RECORD));
+        self.code.push(Instruction::Hold { slot, value });
+        (ExprKind::Column(Name::new(&[HOLDER, HELD])).into(), self.names.pop())
     }
 
     /// EXIT and CONTINUE.
