@@ -49,6 +49,7 @@ pub(crate) use databases::template::{DatabaseCopy, register_copy};
 pub(crate) use dependents::settle_drops;
 pub(crate) use drops::drop_temporary;
 pub(crate) use indexes::index_build::{BuildStatement, IndexBuild};
+pub(crate) use indexes::key_formats::settle_key_formats;
 pub(crate) use indexes::reindex::reset_witnesses;
 pub(crate) use locked_tables::{lock_changed, lock_referring, lock_tables};
 pub(crate) use renames::follow_renames;

@@ -18,7 +18,7 @@ use sql_types::search::{query, vector};
 use sql_types::value::data_type::{category, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::json::Json;
-use sql_types::value::key_encoding;
+use sql_types::value::key_encoding::KeyFormat;
 
 pub(crate) use self::clauses::{Clauses, Range};
 pub(crate) use self::trigrams::similar;
@@ -118,12 +118,18 @@ impl Elements {
     }
 
     /// `value` is what the column is compared with. For `%` and its like, see [`similar`].
-    pub(crate) fn search(self, operator: &str, value: &Datum, format: Format) -> Clauses {
+    pub(crate) fn search(
+        self,
+        operator: &str,
+        value: &Datum,
+        format: Format,
+        keys: KeyFormat,
+    ) -> Clauses {
         if value.is_null() {
             return Clauses::any_of(Vec::new());
         }
         if let (Some(operator), Datum::Array(all)) = (operator.strip_suffix(" any"), value) {
-            let each = all.values.iter().map(|one| self.search(operator, one, format));
+            let each = all.values.iter().map(|one| self.search(operator, one, format, keys));
             return Clauses::or(each).inexact();
         }
         let texts = |value: &Datum| {
@@ -153,7 +159,7 @@ impl Elements {
                 let pattern = similar_pattern(value.as_text(), Some('\\'));
                 return trigrams::of_regex(&pattern, false, format);
             }
-            (Self::Array, "&&") => return Clauses::any_of(array(value)),
+            (Self::Array, "&&") => return Clauses::any_of(array(value, keys)),
             (Self::Document, "?|") => return Clauses::any_of(texts(value)),
             (Self::Document, "?" | "?&") => texts(value),
             (Self::Document | Self::Paths, _) => {
@@ -166,10 +172,10 @@ impl Elements {
                 }
                 found
             }
-            (Self::Array, _) => array(value),
+            (Self::Array, _) => array(value, keys),
             (Self::Trigrams, "=") => trigrams::of_text(value.as_text(), format),
             (Self::Trigrams, _) => trigrams::of_like(value.as_text(), format),
-            (Self::Whole, _) => vec![LEAF.datum(value).0],
+            (Self::Whole, _) => vec![LEAF.datum(value, keys).0],
         })
     }
 }
@@ -179,6 +185,7 @@ pub(crate) fn elements(
     key: &IndexKey,
     value: &Datum,
     format: Format,
+    keys: KeyFormat,
 ) -> Result<Vec<Element>, Error> {
     Ok(of_hashes(match (value, key.operator_class.as_deref()) {
         (Datum::Null, _) => Vec::new(),
@@ -190,7 +197,7 @@ pub(crate) fn elements(
             }
             found
         }
-        (Datum::Array(_), _) => array(value),
+        (Datum::Array(_), _) => array(value, keys),
         (Datum::Text(text), Some("gin_trgm_ops" | "gist_trgm_ops")) => {
             trigrams::of_text(text, format)
         }
@@ -198,7 +205,7 @@ pub(crate) fn elements(
             let all = vector::lexemes(value).into_iter();
             return Ok(sorted(all.map(|one| lexemes::element(one.text, format)).collect()));
         }
-        (value, _) => vec![LEAF.datum(value).0],
+        (value, _) => vec![LEAF.datum(value, keys).0],
     }))
 }
 
@@ -247,17 +254,17 @@ impl Hash {
     }
 
     /// Equal values have equal hashes, such as 1 and 1.0.
-    fn datum(self, value: &Datum) -> Self {
+    fn datum(self, value: &Datum, keys: KeyFormat) -> Self {
         let mut encoded = Vec::new();
-        key_encoding::encode(value, false, false, &mut encoded);
+        keys.encode(value, false, false, &mut encoded);
         self.bytes(&encoded)
     }
 }
 
-fn array(value: &Datum) -> Vec<u64> {
+fn array(value: &Datum, keys: KeyFormat) -> Vec<u64> {
     let Datum::Array(array) = value else { return Vec::new() };
     let values = array.values.iter().filter(|value| !value.is_null());
-    values.map(|value| LEAF.datum(value).0).collect()
+    values.map(|value| LEAF.datum(value, keys).0).collect()
 }
 
 /// Arrays have no part in a path, so a leaf of a wanted document is found wherever it may lie.
@@ -273,7 +280,9 @@ fn add_leaves(json: &Json, path: Hash, found: &mut Vec<u64>) {
         }
         Json::Null => path.byte(b'0').0,
         Json::Bool(value) => path.byte(if *value { b't' } else { b'f' }).0,
-        Json::Number(number) => path.byte(b'#').datum(&Datum::numeric(number.clone())).0,
+        Json::Number(number) => {
+            path.byte(b'#').datum(&Datum::numeric(number.clone()), KeyFormat::Canonical).0
+        }
         Json::String(text) => path.byte(b'\'').text(text).0,
     });
 }
@@ -308,11 +317,15 @@ mod tests {
             collation: None,
             locale: None,
         };
-        let elements =
-            |key: &IndexKey, value: &Datum, format| elements(key, value, format).unwrap();
+        let elements = |key: &IndexKey, value: &Datum, format| {
+            elements(key, value, format, KeyFormat::Original).unwrap()
+        };
         let hashes = |key: &IndexKey, value: &Datum, format| {
             let number = |element: Element| u64::from_be_bytes(element.try_into().unwrap());
-            elements(key, value, format).into_iter().map(number).collect::<Vec<_>>()
+            elements(key, value, format, KeyFormat::Original)
+                .into_iter()
+                .map(number)
+                .collect::<Vec<_>>()
         };
         let old = |key: &IndexKey, value: &Datum| hashes(key, value, Format::Hashes);
         let json = Json::parse(r#"{"a": [1.0, {"b": "x"}], "c": null}"#).unwrap();
@@ -345,7 +358,7 @@ mod tests {
             found.iter().map(|one| one >> 24).collect::<Vec<_>>(),
             [0x0077_6f72_6400, 0x0077_6f72_646c]
         );
-        let whole = elements(&key(Some(LEXEME_CLASS)), &words, Format::Words);
+        let whole = elements(&key(Some(LEXEME_CLASS)), &words, Format::Words, KeyFormat::Original);
         assert_eq!(whole, [&b"word\0"[..], b"wordless\0"]);
         assert_eq!(
             hashes(&key(Some("gin_trgm_ops")), &Datum::text("Wo"), Format::Words),

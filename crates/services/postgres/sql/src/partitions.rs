@@ -10,7 +10,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use sql_types::value::datum::Datum;
-use sql_types::value::key_encoding::{encode, sorts_as_value};
+use sql_types::value::key_encoding::{KeyFormat, sorts_as_value};
 
 pub(crate) use self::hash::{can_hash, of_bytes as hash_of_bytes};
 pub(crate) use self::layout::Layout;
@@ -67,7 +67,8 @@ pub(crate) struct Restriction {
 
 fn comparable(value: &Datum) -> Vec<u8> {
     let mut key = Vec::new();
-    encode(value, false, false, &mut key);
+    // Another format would look for stored rows in other partitions.
+    KeyFormat::Original.encode(value, false, false, &mut key);
     key
 }
 

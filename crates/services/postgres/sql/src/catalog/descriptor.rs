@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use sql_types::value::data_type::{DataType, element_of};
+use sql_types::value::key_encoding::KeyFormat;
 
 use super::partition::{Partition, Partitioning};
 use super::routine::Trigger;
@@ -196,6 +197,9 @@ pub(crate) struct Index {
     /// If its entries depend on the order of a language: see `write::collation_versions`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) collation_version: Option<u32>,
+    /// See `ddl::indexes::key_formats`. From feature level 8.
+    #[serde(default, skip_serializing_if = "KeyFormat::is_original")]
+    pub(crate) key_format: KeyFormat,
     /// For indexes over expressions, and partial ones.
     #[serde(skip)]
     pub(crate) bound: Known,

@@ -116,6 +116,7 @@ impl Context {
             let result = change(context, after)?;
             crate::ddl::settle_drops(context, &before, after)?;
             crate::ddl::follow_renames(context, &before, after)?;
+            crate::ddl::settle_key_formats(context, &before, after)?;
             crate::ddl::settle_collations(context, &before, after)?;
             crate::ddl::follow_partitions(context, &before, after)?;
             Ok(result)

@@ -277,6 +277,7 @@ fn new_index(
         building: false,
         copy_of: None,
         collation_version: None,
+        key_format: Default::default(),
         bound: Default::default(),
     })
 }

@@ -2,5 +2,6 @@
 
 pub(super) mod index_build;
 pub(super) mod inverted;
+pub(super) mod key_formats;
 pub(super) mod reindex;
 pub(super) mod using_index;

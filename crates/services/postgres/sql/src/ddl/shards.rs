@@ -5,7 +5,6 @@ use sql_rows::limits::KEY_BYTES_MAX;
 use sql_syntax::definition::{MoveRows, MovedRows};
 use sql_syntax::tree::Expr;
 use sql_types::error::{Error, state};
-use sql_types::value::key_encoding;
 
 use super::find_table;
 use crate::bind::bind_over;
@@ -61,7 +60,7 @@ fn place(context: &mut Context, table: &Relation, values: &[Expr]) -> Result<Vec
     for (value, part) in values.iter().zip(&index.keys) {
         let column = &table.columns[part.column.unwrap_or(0)];
         let value = evaluate(&bind_over(context, value, &[], column.data_type)?, &[], context)?;
-        key_encoding::encode(&value, part.descending, part.nulls_first, &mut key);
+        index.key_format.encode(&value, part.descending, part.nulls_first, &mut key);
     }
     if key.len() > KEY_BYTES_MAX {
         return refuse(state::PROGRAM_LIMIT, "no primary key is as long as this");

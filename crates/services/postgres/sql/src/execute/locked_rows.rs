@@ -22,7 +22,7 @@ use sql_transactions::{Check, RowSnapshot, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::have_same_keys;
 use sql_types::value::datum::Datum;
-use sql_types::value::key_encoding::{encode, is_same};
+use sql_types::value::key_encoding::KeyFormat;
 
 use super::{stored_columns, stored_row, visit_rows};
 use crate::bind::Binder;
@@ -85,7 +85,8 @@ impl Children {
                 if let Some(stored) = earlier.get(&key, Check::Never)? {
                     let whole = super::whole_row(&earlier, &key, &stored)?;
                     let old = stored_row(&self.table, &key, &whole, context)?;
-                    are_known = self.columns.iter().all(|at| is_same(&old[*at], &row[*at]));
+                    let is_same = |at: &usize| KeyFormat::Original.is_same(&old[*at], &row[*at]);
+                    are_known = self.columns.iter().all(is_same);
                 }
                 Ok(if are_known { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
             },
@@ -97,6 +98,7 @@ impl Children {
 /// The entries of an index that begin with values of a locked row.
 struct Entries {
     storage: u32,
+    format: KeyFormat,
     parts: Vec<KeyPart>,
 }
 
@@ -114,7 +116,11 @@ impl Entries {
             let (descending, nulls_first) = (key.descending, key.nulls_first);
             Some(KeyPart { column: place(key.column?)?, descending, nulls_first })
         };
-        Self { storage: index.storage, parts: index.keys.iter().map_while(part).collect() }
+        Self {
+            storage: index.storage,
+            format: index.key_format,
+            parts: index.keys.iter().map_while(part).collect(),
+        }
     }
 
     /// `None` if a value is NULL, which no row refers to.
@@ -122,7 +128,7 @@ impl Entries {
         let mut prefix = storage_prefix(self.storage);
         for KeyPart { column, descending, nulls_first } in &self.parts {
             let value = row.get(*column).filter(|value| !value.is_null())?;
-            encode(value, *descending, *nulls_first, &mut prefix);
+            self.format.encode(value, *descending, *nulls_first, &mut prefix);
         }
         Some(prefix)
     }
@@ -271,5 +277,9 @@ fn references(
     let whole = referring.indexes.iter().filter(is_whole);
     let useful = whole.map(|index| Entries::of(index, place)).filter(|one| !one.parts.is_empty());
     let best = useful.max_by_key(|entries| entries.parts.len());
-    best.unwrap_or(Entries { storage: referring.storage, parts: Vec::new() })
+    best.unwrap_or(Entries {
+        storage: referring.storage,
+        format: KeyFormat::Original,
+        parts: Vec::new(),
+    })
 }

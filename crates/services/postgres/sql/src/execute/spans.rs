@@ -252,10 +252,10 @@ impl<'a> Key<'a> {
         self.index.keys[self.position].descending
     }
 
-    /// See [`key_encoding::encode_equal`].
+    /// See [`key_encoding::KeyFormat::encode_equal`].
     fn put(&self, value: &Datum, key: &mut Vec<u8>) -> bool {
         let nulls_first = self.index.keys[self.position].nulls_first;
-        key_encoding::encode_equal(value, self.is_descending(), nulls_first, key)
+        self.index.key_format.encode_equal(value, self.is_descending(), nulls_first, key)
     }
 
     fn fitted(&self, value: Datum) -> KeyValue {
@@ -375,7 +375,7 @@ impl<'a> Key<'a> {
                 KeyValue::Fits(_) | KeyValue::Unknown => continue,
             };
             let equal = behind(&|key| _ = self.put(&value, key));
-            // Arrays with the same elements share a key, whatever their dimensions.
+            // In the original format, arrays with the same elements share a key.
             let excludes = !matches!(value, Datum::Array(_));
             match if self.is_descending() { comparison.mirrored() } else { comparison } {
                 Comparison::Greater if excludes => span.start = span.start.max(equal.end),
@@ -465,9 +465,9 @@ fn clauses_of(
         for value in array.values.iter().filter(|value| !value.is_null()) {
             context.charge(1)?;
             match key.fitted(value.clone()) {
-                KeyValue::Fits(value) => {
-                    ranges.extend(Elements::Whole.search("=", &value, format).all.concat())
-                }
+                KeyValue::Fits(value) => ranges.extend(
+                    Elements::Whole.search("=", &value, format, index.key_format).all.concat(),
+                ),
                 KeyValue::Never => {}
                 KeyValue::Unknown => return Ok(Default::default()),
             }
@@ -482,7 +482,8 @@ fn clauses_of(
     }
     context.charge(units(&value))?;
     let elements = Elements::of(&index.keys[position], data_type.unwrap_or(0));
-    let Clauses { all, is_exact } = elements.search(search.operator, &value, format);
+    let Clauses { all, is_exact } =
+        elements.search(search.operator, &value, format, index.key_format);
     Ok((all.into_iter().map(|ranges| clause(ranges, 1)).collect(), is_exact))
 }
 

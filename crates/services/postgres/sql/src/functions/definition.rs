@@ -48,7 +48,12 @@ pub(super) static FUNCTIONS: &[Function] = &[
     .stable(),
     function("pg_get_function_arg_default", &[OID, INT4], TEXT, |c, a, _| {
         let place = (number(&a[1]) as usize).checked_sub(1);
-        shown(c, &a[0], |_, routine, _| Some(stored_text::without_callees(routine.parameters.get(place?)?.default.as_ref()?).to_owned()))
+        shown(c, &a[0], |_, routine, _| {
+            Some(
+                stored_text::without_callees(routine.parameters.get(place?)?.default.as_ref()?)
+                    .to_owned(),
+            )
+        })
     })
     .stable(),
     function("pg_get_function_sqlbody", &[OID], TEXT, |c, a, _| {

@@ -270,10 +270,12 @@ impl Planner<'_> {
         let Some(row) = unless_refused(stored_row(table, &key, &stored, self.context))? else {
             return Ok(None);
         };
-        for key in index.entry_keys(table).iter().take(depth) {
+        for (position, key) in index.entry_keys(table).iter().take(depth).enumerate() {
+            let owner = table.primary_key().filter(|_| position >= index.keys.len());
             let Expr::Column(_) = key.value.split_key().0 else { return Ok(None) };
             let value = evaluate(&key.value, &row, self.context)?;
-            key_encoding::encode(&value, key.descending, key.nulls_first, &mut prefix);
+            let format = owner.unwrap_or(index).key_format;
+            format.encode(&value, key.descending, key.nulls_first, &mut prefix);
         }
         self.entries_in(&Span::prefix(&prefix), SAMPLED_ENTRIES).map(Some)
     }

@@ -6,8 +6,8 @@ use sql_types::value::datum::Datum;
 use super::{OWNER, Table, int, letter, list, number, vector};
 use crate::bind::builtins;
 use crate::catalog::declarations::{Home, Procedure};
-use crate::catalog::stored_text::without_callees;
 use crate::catalog::routine::{Language, Mode, TriggerEvent, Volatility};
+use crate::catalog::stored_text::without_callees;
 use crate::catalog::{Catalog, Routine};
 use crate::functions::find_aggregate;
 

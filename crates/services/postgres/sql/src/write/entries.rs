@@ -9,7 +9,6 @@ use sql_transactions::Check;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::key_encoding::{self, is_same};
 use sql_types::value::row_encoding::encode_row;
 use sql_types::value::text_form::to_text;
 
@@ -99,8 +98,9 @@ impl IndexWriter {
             return Ok(entries);
         }
         for (position, value) in self.values(row, context)?.iter().enumerate() {
+            let Index { keys, key_format, .. } = &self.index;
             let elements =
-                inverted::elements(&self.index.keys[position], value, self.index.format())?;
+                inverted::elements(&keys[position], value, self.index.format(), *key_format)?;
             context.charge(elements.len())?;
             entries.extend(elements.into_iter().map(|element| {
                 let mut key = inverted::entry_prefix(self.index.storage, position, &element);
@@ -124,7 +124,7 @@ impl IndexWriter {
                 expr => evaluate_stored(expr, row, context)?,
             };
             has_null |= value.is_null();
-            key_encoding::encode(&value, *descending, *nulls_first, &mut key);
+            self.index.key_format.encode(&value, *descending, *nulls_first, &mut key);
         }
         // NULLs differ from each other, unless the index says otherwise.
         let unique = self.index.unique && (!has_null || self.index.nulls_not_distinct);
@@ -243,11 +243,8 @@ impl TableWriter {
     /// Whether the primary key changes, so that the row gets another place.
     pub(super) fn moves(&self, old: &[Datum], new: &[Datum]) -> bool {
         let Some(primary) = self.primary() else { return false };
-        primary
-            .index
-            .keys
-            .iter()
-            .any(|key| key.column.is_none_or(|column| !is_same(&old[column], &new[column])))
+        let changes = |column: usize| !primary.index.key_format.is_same(&old[column], &new[column]);
+        primary.index.keys.iter().any(|key| key.column.is_none_or(changes))
     }
 
     /// Removes the entries of a row, but for those that `new` has as well.
@@ -365,14 +362,14 @@ impl IndexWriter {
         };
         self.predicate.iter().all(gives_the_same)
             && self.keys.iter().all(|(expr, _, _)| match expr.split_key().0 {
-                Expr::Column(column) => is_same(&old[*column], &new[*column]),
+                Expr::Column(column) => self.index.key_format.is_same(&old[*column], &new[*column]),
                 expr => gives_the_same(expr),
             })
     }
 }
 
 /// Whether no expression can tell two values apart. Equal ones may differ, as 1.0 and 1.00 do.
-fn is_identical(one: &Datum, other: &Datum) -> bool {
+pub(crate) fn is_identical(one: &Datum, other: &Datum) -> bool {
     match one {
         Datum::Null | Datum::Bool(_) | Datum::Int(_) | Datum::Text(_) | Datum::Bytes(_) => {
             one == other

@@ -1,6 +1,7 @@
 //! Foreign keys: checked when a statement ends, or when the transaction does.
 //!
-//! Keys are equal by the collation of the referred columns.
+//! Keys are equal by the collation of the referred columns. A referred key has *changed* unless it
+//! is identical, so `ann` to `Ann` in a `citext` cascades.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -13,9 +14,9 @@ use sql_types::error::{Error, state};
 use sql_types::value::cast::{Strictness, cast};
 use sql_types::value::data_type::have_same_keys;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::key_encoding::encode;
 use sql_types::value::text_form::to_text;
 
+use super::entries::is_identical;
 use super::event::{Event, Subject};
 use super::keys::is_witnessed;
 use super::prefetch::{prefetch_from, prefetch_referring, prefetch_rows};
@@ -264,7 +265,8 @@ impl TableWriter {
             }
             let values = chosen(old, columns);
             let new = new.map(|new| chosen(new, columns));
-            if new.as_ref() == Some(&values) || values.iter().any(Datum::is_null) {
+            let is_kept = |new: &Row| values.iter().zip(new).all(|(a, b)| is_identical(a, b));
+            if new.as_ref().is_some_and(is_kept) || values.iter().any(Datum::is_null) {
                 continue;
             }
             let (table, constraint) = (table.clone(), constraint.clone());
@@ -406,7 +408,7 @@ pub(super) fn referred_entry<'a>(
     for part in &index.keys {
         let place = key.referred.iter().position(|&column| Some(column) == part.column);
         let value = place.map_or(Datum::Null, |place| values[place].clone());
-        encode(&value, part.descending, part.nulls_first, &mut entry);
+        index.key_format.encode(&value, part.descending, part.nulls_first, &mut entry);
     }
     Some((index, entry.into()))
 }

@@ -17,7 +17,7 @@ use sql_syntax::parse_expression;
 use sql_transactions::{Check, Direction};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::key_encoding::{encode, keeps_order};
+use sql_types::value::key_encoding::keeps_order;
 use sql_types::value::range;
 
 use super::entries::{IndexWriter, violation};
@@ -159,7 +159,7 @@ impl CheckedKey {
         let (mut entry, mut group_bytes) = (storage_prefix(index.storage), STORAGE_BYTES);
         for &key in &self.stored {
             let (_, descending, nulls_first) = keys[key];
-            encode(&values[key], descending, nulls_first, &mut entry);
+            index.key_format.encode(&values[key], descending, nulls_first, &mut entry);
             if self.comparison.equal.contains(&key) {
                 group_bytes = entry.len();
             }

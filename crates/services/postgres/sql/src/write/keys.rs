@@ -18,6 +18,7 @@ use sql_transactions::Check;
 use sql_types::value::datum::Datum;
 
 use super::TableWriter;
+use super::entries::is_identical;
 use crate::catalog::{Index, Relation, storage_prefix};
 use crate::context::Context;
 use crate::execute::row_key;
@@ -86,7 +87,8 @@ impl TableWriter {
     ) -> Result<()> {
         let changes = |index: &Index, new: &[Datum]| {
             let mut columns = index.keys.iter().filter_map(|key| key.column);
-            index.unique && index.predicate.is_none() && columns.any(|at| old[at] != new[at])
+            let differs = |at: usize| !is_identical(&old[at], &new[at]);
+            index.unique && index.predicate.is_none() && columns.any(differs)
         };
         if new.is_none_or(|new| self.table.indexes.iter().any(|index| changes(index, new))) {
             context.locker().lock_key(&self.table, key, Strength::Exclusive, true)?;

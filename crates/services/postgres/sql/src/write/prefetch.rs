@@ -8,7 +8,6 @@ use sql_rows::Span;
 use sql_transactions::Direction;
 use sql_types::value::data_type::have_same_keys;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::key_encoding::encode;
 
 use super::foreign_keys::{foreign_key, referred_entry};
 use super::updates::Pass;
@@ -141,7 +140,7 @@ fn referring_entries(check: &DeferredCheck, context: &Context) -> Option<Span> {
             let own = table.columns.get(key.columns[place])?.data_type.oid;
             let other = referred.columns.get(key.referred[place])?.data_type.oid;
             let value = check.values.get(place).filter(|_| have_same_keys(own, other))?;
-            encode(value, part.descending, part.nulls_first, &mut prefix);
+            index.key_format.encode(value, part.descending, part.nulls_first, &mut prefix);
         }
         Some(Span::prefix(&prefix))
     })
@@ -204,7 +203,7 @@ impl TableWriter {
                 for (key, descending, nulls_first) in &writer.keys {
                     let Expr::Column(column) = key else { return None };
                     let value = row.get(*column).filter(|value| !value.is_null())?;
-                    encode(value, *descending, *nulls_first, &mut entry);
+                    writer.index.key_format.encode(value, *descending, *nulls_first, &mut entry);
                 }
                 Some(entry)
             };

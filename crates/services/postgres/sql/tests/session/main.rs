@@ -9,6 +9,7 @@ mod extended;
 mod ignored_clauses;
 mod inverted_indexes;
 mod isolation;
+mod key_formats;
 mod large_writes;
 mod locks;
 mod long_rows;

@@ -78,7 +78,7 @@ fn unescaped<'a>(key: &mut &'a [u8], mask: u8) -> Option<Cow<'a, [u8]>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::key_encoding::encode;
+    use super::super::key_encoding::KeyFormat;
     use super::*;
 
     #[test]
@@ -95,7 +95,9 @@ mod tests {
         ];
         for (descending, nulls_first) in [(false, false), (false, true), (true, false)] {
             let mut key = Vec::new();
-            values.iter().for_each(|(_, value)| encode(value, descending, nulls_first, &mut key));
+            for (_, value) in &values {
+                KeyFormat::Canonical.encode(value, descending, nulls_first, &mut key);
+            }
             let decoded = |mut rest: &[u8]| -> Option<Vec<Datum>> {
                 let mut value = Datum::Null;
                 let next = |(form, _): &(KeyForm, _)| {

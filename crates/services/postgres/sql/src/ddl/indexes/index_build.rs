@@ -269,7 +269,7 @@ impl Target {
                 if let Some(old) = old.filter(|old| !old.primary) {
                     std::mem::swap(&mut old.storage, &mut storage);
                     old.collation_version = built.collation_version;
-                    old.structure = built.structure;
+                    (old.structure, old.key_format) = (built.structure, built.key_format);
                 }
                 rebuild::abandon(context, storage)?;
             }

@@ -1,7 +1,7 @@
 //! REINDEX: which indexes it means, and how one transaction builds them again.
 //!
-//! A primary key has no entries, so only its collated copy is built. Not here: REINDEX in several
-//! transactions (`index_build`).
+//! A primary key has no entries, so only its collated copy is built. Its table is rewritten if the
+//! key has an outdated format. Not here: REINDEX in several transactions (`index_build`).
 
 use std::sync::Arc;
 
@@ -12,8 +12,10 @@ use sql_types::collation::VERSION;
 use sql_types::error::{Error, state};
 
 use super::index_build::IndexId;
+use super::key_formats::is_outdated;
 use crate::catalog::{Catalog, Index, Relation};
 use crate::context::Context;
+use crate::ddl::alter_table::change_table;
 use crate::ddl::rebuild::{self, Work};
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
@@ -60,10 +62,11 @@ pub(in crate::ddl) fn groups(
         Reindexed::Database(_) => all.collect(),
         Reindexed::System(_) => Vec::new(),
     };
-    let mut groups = Vec::new();
+    let (mut groups, level) = (Vec::new(), context.transaction()?.feature_level());
     for table in &tables {
         let mut group = Vec::new();
-        for index in table.indexes.iter().filter(|index| has_entries(table, index)) {
+        let has_work = |one: &&Index| has_entries(table, one) || is_outdated(table, one, level);
+        for index in table.indexes.iter().filter(has_work) {
             let id = IndexId { table: table.oid, index: index.oid };
             match (statement.concurrently, index.building) {
                 (false, _) => group.push(id),
@@ -82,8 +85,8 @@ fn has_entries(table: &Relation, index: &Index) -> bool {
 
 /// Gives indexes new storages, and fills them.
 pub(in crate::ddl) fn rebuild_now(context: &mut Context, indexes: &[IndexId]) -> Result<()> {
+    let mut indexes = convert_primary_keys(context, indexes)?;
     let before = context.catalog()?;
-    let mut indexes = indexes.to_vec();
     indexes.retain(|id| id.find(&before).is_some_and(|(table, index)| has_entries(table, index)));
     if indexes.is_empty() {
         return Ok(());
@@ -113,6 +116,24 @@ pub(in crate::ddl) fn rebuild_now(context: &mut Context, indexes: &[IndexId]) ->
         Ok(())
     })?;
     tables.iter().try_for_each(|(table, work)| rebuild::finish(context, table, work))
+}
+
+/// Rewrites the tables whose primary keys are named and outdated. Returns the indexes left to build.
+fn convert_primary_keys(context: &mut Context, indexes: &[IndexId]) -> Result<Vec<IndexId>> {
+    let (before, level) = (context.catalog()?, context.transaction()?.feature_level());
+    let mut left = indexes.to_vec();
+    for (table, index) in indexes.iter().filter_map(|id| id.find(&before)) {
+        if index.primary && is_outdated(table, index, level) {
+            context.refuse_if_read_only("REINDEX")?;
+            change_table(context, table, |_, _, table| {
+                table.work.rewrite = true;
+                Ok(())
+            })?;
+            let is_invalid = |id: &IndexId| id.find(&before).is_some_and(|(_, it)| it.building);
+            left.retain(|id| id.table != table.oid || is_invalid(id));
+        }
+    }
+    Ok(left)
 }
 
 /// Gives a table an empty storage of witnesses, so that foreign keys look at its rows again.
