@@ -10,7 +10,9 @@ use sql_syntax::tree::{self as ast, Expr as Ast, ExprKind, LikeKind, Literal, Na
 use sql_types::error::{Error, state};
 use sql_types::value::bits;
 use sql_types::value::cast::Strictness;
-use sql_types::value::data_type::{DataType, array_of, category, element_of, is_integer, oid};
+use sql_types::value::data_type::{
+    DataType, array_of, category, element_of, is_catalog_vector, is_integer, oid,
+};
 use sql_types::value::datum::Datum;
 use sql_types::value::numeric::Numeric;
 
@@ -182,7 +184,9 @@ impl Binder<'_> {
         let is_array = |value: &Ast| matches!(value.kind, ExprKind::Array(_));
         let value = match (&ast.kind, element_of(data_type.oid)) {
             (ExprKind::Array(elements), Some(element)) if !elements.iter().any(is_array) => {
-                self.array_of_type(elements, data_type, element)?
+                // The cast that follows gives an `oidvector` its bounds.
+                let plain = array_of(element).filter(|_| is_catalog_vector(data_type.oid));
+                self.array_of_type(elements, plain.map_or(data_type, DataType::plain), element)?
             }
             _ => self.expression(ast)?,
         };

@@ -4,7 +4,7 @@ use sql_syntax::tree::{self as ast, Expr as Ast, ExprKind};
 use sql_types::error::{Error, state};
 use sql_types::geometry::is_geometric;
 use sql_types::ltree::functions::SUBTREE_END;
-use sql_types::value::cast::Strictness;
+use sql_types::value::cast::{Strictness, names_object};
 use sql_types::value::data_type::{
     DataType, array_of, category, display_name, element_of, is_integer, oid,
 };
@@ -52,6 +52,13 @@ pub(super) fn without_negation(symbol: &str) -> (&str, bool) {
         "!~~*" => ("~~*", true),
         other => (other, false),
     }
+}
+
+/// Whether a value may be a negative integer that stands for a large oid beside it.
+fn wraps_into(value: &Typed, other: u32) -> bool {
+    names_object(other)
+        && value.data_type.oid == oid::INT4
+        && !matches!(value.expr, Expr::Constant(Datum::Int(0..)))
 }
 
 pub(super) fn has_order(kind: &DataType) -> bool {
@@ -254,6 +261,14 @@ impl Binder<'_> {
             let [left, right] = types.map(|kind| display_name(DataType::plain(kind.oid)));
             return Err(no_operator(&left, "=", &right).into());
         }
+        if let Some(at) = (0..2).find(|at| wraps_into(&sides[1 - at], types[*at].oid)) {
+            let mut sides = sides;
+            let integer = sides[1 - at].clone();
+            sides[1 - at].expr =
+                self.coerce(integer, DataType::plain(oid::OID), Strictness::Implicit)?;
+            let [left, right] = sides;
+            return Ok((left.expr, right.expr));
+        }
         if all_known && (types[0].oid == types[1].oid || kinds == ['N', 'N']) {
             // Numbers compare as they are.
             let [left, right] = sides;
@@ -339,6 +354,7 @@ impl Binder<'_> {
         let is_folded = both.iter().any(|kind| kind.oid == oid::CITEXT);
         let common = match both.map(|kind| category(kind.oid)) {
             _ if is_folded => Self::common_type(&both, "ANY")?.oid,
+            _ if names_object(both[0].oid) && element == oid::INT4 => oid::OID,
             // Numbers and texts compare as they are.
             ['N', 'N'] | ['S' | 'Z', 'S' | 'Z'] => element,
             _ => Self::common_type(&both, "ANY")?.oid,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::array_text::check_array_bytes;
 use super::bits;
 use super::data_type::{
-    DataType, category, display_name, element_of, is_integer, is_textual, numeric_modifier, oid,
-    relation_of_rows,
+    DataType, category, display_name, element_of, is_catalog_vector, is_integer, is_textual,
+    numeric_modifier, oid, relation_of_rows,
 };
 use super::date_time::{INFINITE_DATE, MICROS_PER_DAY, midnight_of};
 use super::datum::{Array, Datum, Record};
@@ -122,7 +122,11 @@ pub fn cast(
         return Ok(value);
     }
     if let (Datum::Array(array), Some(element)) = (&value, element_of(to.oid)) {
-        return cast_array(array, DataType::new(element, to.modifier), how, forms);
+        let mut array = cast_array(array, DataType::new(element, to.modifier), how, forms)?;
+        if is_catalog_vector(to.oid) {
+            array = as_vector(array, to)?;
+        }
+        return Ok(Datum::Array(Arc::new(array)));
     }
     if let (Datum::Record(record), Some(_)) = (&value, relation_of_rows(to.oid)) {
         return to_row(record, to, how, forms);
@@ -137,7 +141,11 @@ pub fn cast(
         (oid::CITEXT, other) if strictness(from.oid, other) == Some(Strictness::Explicit) => {
             return cast(Datum::text(value.as_text()), DataType::TEXT, to, how, forms);
         }
-        (oid::INT4 | oid::INT8, oid::OID) => to_oid(value, from)?,
+        (oid::INT2 | oid::INT4 | oid::INT8, other) if names_object(other) => to_oid(value, from)?,
+        // The numbers of row types are too large for an integer, and wrap around.
+        (other, oid::INT4) if names_object(other) => {
+            Datum::Int((value.as_int().unwrap_or(0) as i32).into())
+        }
         (oid::INT4, oid::BIT) => bits::from_integer(value.as_int().unwrap_or(0), 32, to),
         (oid::INT8, oid::BIT) => bits::from_integer(value.as_int().unwrap_or(0), 64, to),
         (oid::BIT, oid::INT4 | oid::INT8) => {
@@ -185,7 +193,7 @@ pub fn cast(
 /// Negative integers stand for large numbers, long ones have to fit.
 fn to_oid(value: Datum, from: DataType) -> Result<Datum, Error> {
     let number = value.as_int().unwrap_or(0);
-    if from.oid == oid::INT4 {
+    if from.oid != oid::INT8 {
         return Ok(Datum::Int(number & 0xffff_ffff));
     }
     let fits = u32::try_from(number).is_ok();
@@ -251,14 +259,23 @@ fn cast_array(
     to: DataType,
     how: Strictness,
     forms: &Forms<'_>,
-) -> Result<Datum, Error> {
+) -> Result<Array, Error> {
     let from = DataType::plain(array.element);
     let values = array.values.iter().map(|value| cast(value.clone(), from, to, how, forms));
     let values: Vec<Datum> = values.collect::<Result<_, _>>()?;
     let bytes = values.iter().map(|value| string_bytes(value, to));
     check_array_bytes(bytes.fold(0, usize::saturating_add))?;
     let dimensions = array.dimensions.clone();
-    Ok(Datum::Array(Arc::new(Array { element: to.oid, dimensions, values })))
+    Ok(Array { element: to.oid, dimensions, values })
+}
+
+/// An `oidvector` or `int2vector` counts from 0, and equals only an array that does.
+fn as_vector(array: Array, to: DataType) -> Result<Array, Error> {
+    if array.dimensions.len() > 1 || array.values.iter().any(Datum::is_null) {
+        let message = format!("array is not a valid {}", display_name(to));
+        return Err(Error::new(state::DATATYPE_MISMATCH, message));
+    }
+    Ok(Array::list(array.element, 0, array.values))
 }
 
 fn from_json(

@@ -303,6 +303,11 @@ pub fn delimiter(element: u32) -> u8 {
     if element == oid::BOX { b';' } else { b',' }
 }
 
+/// The arrays of the catalogs that are written with blanks and count from 0.
+pub fn is_catalog_vector(oid: u32) -> bool {
+    matches!(oid, oid::INT2VECTOR | oid::OIDVECTOR)
+}
+
 pub fn is_integer(oid: u32) -> bool {
     matches!(oid, oid::INT2 | oid::INT4 | oid::INT8)
 }
@@ -335,7 +340,7 @@ pub fn is_textual(oid: u32) -> bool {
 pub fn display_name(data_type: DataType) -> String {
     let modifier = data_type.modifier;
     if let Some(element) = element_of(data_type.oid)
-        && !matches!(data_type.oid, oid::INT2VECTOR | oid::OIDVECTOR)
+        && !is_catalog_vector(data_type.oid)
     {
         return format!("{}[]", display_name(DataType::new(element, modifier)));
     }
