@@ -74,22 +74,26 @@ impl Rewriter<'_> {
 
     fn text_of(&self, constant: &Constant, written: &str) -> String {
         let kind = constant.data_type.oid;
-        let mut style = Style::default();
-        // Earlier releases stored times as they were written. Index entries may depend on that.
-        if holds_times(kind) && self.definition.stored.is_some() {
-            match self.reader {
-                Reader::Session { style: own, .. } if written.ends_with("+00") => {
-                    style.zone = own.zone.clone();
-                }
-                _ => return written.to_owned(),
-            }
-        }
         if matches!(element_of(kind).unwrap_or(kind), oid::REGROLE | oid::TID) {
             return written.to_owned();
         }
-        let (catalog, search_path) = (self.catalog, self.path);
-        let forms = Forms { style: &style, catalog, roles: None, search_path, now: 0 };
-        to_text(&constant.value, constant.data_type, &forms)
+        let text_in = |style: &Style| {
+            let (catalog, search_path) = (self.catalog, self.path);
+            let forms = Forms { style, catalog, roles: None, search_path, now: 0 };
+            to_text(&constant.value, constant.data_type, &forms)
+        };
+        let neutral = text_in(&Style::default());
+        // Earlier releases stored times as they were written. Index entries may depend on that.
+        let stays = holds_times(kind) && self.definition.stored.is_some();
+        match self.reader {
+            Reader::Session { style, .. }
+                if !stays || neutral == written || written.ends_with("+00") =>
+            {
+                text_in(style)
+            }
+            _ if stays => written.to_owned(),
+            _ => neutral,
+        }
     }
 
     /// Gives a string its type, unless a number or a truth value has it without a cast.
