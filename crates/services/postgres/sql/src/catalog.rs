@@ -56,6 +56,7 @@ pub(crate) use storage::{
 
 use self::relation_names::RelationNames;
 use crate::access::DefaultPrivileges;
+use crate::settings::PostgresVersion;
 
 pub(crate) const PG_CATALOG: u32 = 11;
 pub(crate) const PUBLIC: u32 = 2200;
@@ -69,6 +70,8 @@ pub(crate) type Fields = Arc<[(String, DataType)]>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
     pub(crate) database: u32,
+    /// Decides the fields of the row types of system relations.
+    pub(crate) postgres_version: PostgresVersion,
     /// Counts the changes.
     pub(crate) version: u64,
     /// The next number for a relation, index, constraint, type or storage.

@@ -54,6 +54,7 @@ pub(crate) use indexes::reindex::reset_witnesses;
 pub(crate) use locked_tables::{lock_changed, lock_referring, lock_tables};
 pub(crate) use renames::follow_renames;
 pub(crate) use user_types::follow_type_changes;
+pub(crate) use user_types::system_rows::check_system_row_types;
 
 use self::indexes::{index_build, reindex};
 use self::user_types::domains;

@@ -24,6 +24,7 @@ mod search;
 mod sequence;
 mod size;
 mod sort_key;
+mod standard;
 mod statistics;
 mod tools;
 mod trigram;
@@ -191,6 +192,7 @@ fn lists() -> Vec<&'static [Function]> {
         of_values(geometry::functions::OF_AREAS.as_flattened()),
         statistics::FUNCTIONS,
         log_position::FUNCTIONS,
+        standard::FUNCTIONS,
     ]
 }
 

@@ -30,6 +30,7 @@ mod wanted;
 
 use std::sync::{Arc, LazyLock};
 
+use sql_types::error::Error;
 use sql_types::value::data_type::{self, DataType, category, is_textual, oid};
 use sql_types::value::datum::{Array, Datum, Row};
 
@@ -39,7 +40,7 @@ pub(crate) use self::wanted::Wanted;
 use crate::catalog::databases::{Databases, InitialSettings};
 use crate::catalog::index_methods::{self, access_method};
 use crate::catalog::system::{self, SystemRelation};
-use crate::catalog::{Catalog, PG_CATALOG, RelationKind};
+use crate::catalog::{Catalog, RelationKind};
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::settings::PostgresVersion;
@@ -191,6 +192,9 @@ fn rows(
         "pg_timezone_names" => server::time_zones(context, &mut table),
         "pg_timezone_abbrevs" => server::abbreviations(context, &mut table),
         "pg_available_extension_versions" => server::extension_versions(context, &mut table),
+        name if name.starts_with("sql_") => {
+            return Err(Error::unsupported(format!("information_schema.{name}")).into());
+        }
         _ => session::rows(context, &catalog, &mut table),
     }
     access::complete(context, &catalog, &mut table)?;
@@ -270,7 +274,7 @@ fn types(catalog: &Catalog, table: &mut Table) {
         ]);
     }
     for relation in system::relations(table.version) {
-        row_types(relation.oid, PG_CATALOG, &relation.name, table);
+        row_types(relation.oid, relation.schema, &relation.name, table);
     }
     let relations = table.wanted.relations(catalog).into_iter();
     for relation in relations.filter(|it| it.kind != RelationKind::Sequence) {

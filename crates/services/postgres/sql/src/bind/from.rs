@@ -324,6 +324,7 @@ impl Binder<'_> {
         let plain = parts.last().copied().unwrap_or_default();
         let table = shown.clone().unwrap_or_else(|| plain.to_owned());
         let (mut stored, mut sample) = (None, sample);
+        let system_name = self.standard_name(&parts)?;
         let mut source = if let [only] = parts[..]
             && let Some(found) = self.common_tables.iter().rfind(|found| found.name == only)
         {
@@ -338,9 +339,9 @@ impl Binder<'_> {
         {
             let (node, columns) = (Node::Kept(given.id), given.columns.clone());
             derived(Bound { node, columns }, Some(table))
-        } else if let Some(query) = crate::catalog::system_views::find(&parts) {
+        } else if let Some(query) = crate::catalog::system_views::find(&system_name) {
             derived(self.view_query(&sql_syntax::parse_query(query)?)?.in_byte_order(), Some(table))
-        } else if let Some(relation) = self.system_relation(&parts)? {
+        } else if let Some(relation) = self.system_relation(&system_name)? {
             let source = self.system_source(relation, &table)?;
             match sample.take_if(|_| system::is_table(relation.oid)) {
                 Some(sample) => self.sampled(source, sample)?,

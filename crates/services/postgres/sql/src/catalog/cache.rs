@@ -16,6 +16,7 @@ use sql_transactions::Transaction;
 use crate::access::DirectoryCache;
 use crate::catalog::{Catalog, Root, root_key};
 use crate::outcome::Result;
+use crate::settings::PostgresVersion;
 
 /// Catalogs that a node keeps although no session uses them.
 const UNUSED_CATALOGS: usize = 16;
@@ -51,6 +52,8 @@ pub(crate) struct CatalogCache {
     own: Option<Arc<Parsed>>,
     /// Other sessions may have the catalog that this one knows.
     pub(crate) is_shared: bool,
+    /// The same in all sessions of a node.
+    pub(crate) postgres_version: PostgresVersion,
 }
 
 impl SharedCatalogs {
@@ -84,14 +87,13 @@ impl Parsed {
         self.root == root && self.stored == *stored
     }
 
-    /// Parses the descriptors that none of `known` has in the same form.
+    /// Adds the descriptors to an empty catalog. Parses those that none of `known` has in this form.
     fn new(
-        database: u32,
+        mut catalog: Catalog,
         root: Root,
         mut stored: BTreeMap<u32, Bytes>,
         known: &[&Arc<Parsed>],
     ) -> Result<Arc<Self>> {
-        let mut catalog = Catalog::empty(database, root);
         for (oid, value) in &mut stored {
             match known.iter().find(|known| known.stored.get(oid) == Some(value)) {
                 Some(known) => {
@@ -134,7 +136,9 @@ impl CatalogCache {
             Some(same) if is_committed && same.is(root, &stored) => same.clone(),
             _ => {
                 let known: Vec<_> = newest.iter().chain(&self.own).collect();
-                Parsed::new(database, root, stored, &known)?
+                let mut empty = Catalog::empty(database, root);
+                empty.postgres_version = self.postgres_version;
+                Parsed::new(empty, root, stored, &known)?
             }
         };
         (self.own, self.is_shared) = ((!is_committed).then(|| parsed.clone()), is_committed);

@@ -237,9 +237,12 @@ impl Catalog {
 
     /// Names and types of what a relation's rows have.
     pub(crate) fn row_fields(&self, kind: u32) -> Option<Fields> {
-        let relation = self.relation(relation_of_rows(kind)?)?;
-        let field =
-            |(_, column): (usize, &super::Column)| (column.name.clone(), column.declared_type());
+        let oid = relation_of_rows(kind)?;
+        let Some(relation) = self.relation(oid) else {
+            let columns = &super::system::numbered(oid, self.postgres_version)?.columns;
+            return Some(columns.as_slice().into());
+        };
+        let field = |(_, column): (usize, &super::Column)| (column.name.clone(), column.declared_type());
         Some(relation.live_columns().map(field).collect())
     }
 

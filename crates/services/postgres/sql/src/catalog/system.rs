@@ -21,6 +21,7 @@ pub(crate) const DEAD_LETTERS: &str = "quorate_dead_letters";
 #[derive(Debug)]
 pub(crate) struct SystemRelation {
     pub(crate) oid: u32,
+    pub(crate) schema: u32,
     pub(crate) name: String,
     /// pg_class's letter: r for a table, v for a view.
     pub(crate) kind: char,
@@ -41,12 +42,17 @@ static OF_15: LazyLock<Relations> = LazyLock::new(|| Relations::with_changes("")
 static OF_17: LazyLock<Relations> =
     LazyLock::new(|| Relations::with_changes(include_str!("relations_17.txt")));
 
+/// Those of `information_schema`, which are the same in all versions. One without a query in
+/// `system_views` has no rows.
+static STANDARD: LazyLock<Vec<SystemRelation>> =
+    LazyLock::new(|| read_relations(include_str!("standard_relations.txt"), INFORMATION_SCHEMA));
+
 impl Relations {
     /// `changes` has the relations that differ from those of version 15, and the new ones.
     fn with_changes(changes: &str) -> Self {
-        let mut of_catalog = read_relations(include_str!("relations.txt"));
-        let mut of_extension = read_relations(include_str!("extension_relations.txt"));
-        for changed in read_relations(changes) {
+        let mut of_catalog = read_relations(include_str!("relations.txt"), PG_CATALOG);
+        let mut of_extension = read_relations(include_str!("extension_relations.txt"), PG_CATALOG);
+        for changed in read_relations(changes, PG_CATALOG) {
             let mut all = of_catalog.iter_mut().chain(&mut of_extension);
             match all.find(|known| known.name == changed.name) {
                 Some(known) => *known = changed,
@@ -65,7 +71,7 @@ impl Relations {
     }
 }
 
-fn read_relations(lines: &str) -> Vec<SystemRelation> {
+fn read_relations(lines: &str, schema: u32) -> Vec<SystemRelation> {
     let read = |line: &str| {
         let mut words = line.split(' ');
         let name = words.next()?.to_owned();
@@ -76,19 +82,37 @@ fn read_relations(lines: &str) -> Vec<SystemRelation> {
             let kind = builtin_by_name(kind).unwrap_or(oid::TEXT);
             Some((name.to_owned(), DataType::plain(kind)))
         };
-        Some(SystemRelation { oid, name, kind, columns: words.filter_map(column).collect() })
+        Some(SystemRelation {
+            oid,
+            schema,
+            name,
+            kind,
+            columns: words.filter_map(column).collect(),
+        })
     };
     lines.lines().filter_map(read).collect()
 }
 
 /// Those that are in `pg_class` without having been created.
-pub(crate) fn relations(version: PostgresVersion) -> &'static [SystemRelation] {
-    &Relations::of(version).of_catalog
+pub(crate) fn relations(version: PostgresVersion) -> impl Iterator<Item = &'static SystemRelation> {
+    Relations::of(version).of_catalog.iter().chain(&*STANDARD)
+}
+
+/// Any system relation, with the columns that it has in this version.
+pub(crate) fn numbered(oid: u32, version: PostgresVersion) -> Option<&'static SystemRelation> {
+    let all = |version| relations(version).chain(&Relations::of(version).of_extension);
+    let mut candidates = [version, PostgresVersion::V17].into_iter().flat_map(all);
+    (oid < oid::FIRST_USER).then(|| candidates.find(|relation| relation.oid == oid)).flatten()
+}
+
+pub(crate) fn of_standard(name: &str) -> Option<&'static SystemRelation> {
+    STANDARD.iter().find(|relation| relation.name == name)
 }
 
 /// Names are looked up alike in all sessions, so a view that is new in 17 is found in 15 too.
 pub(crate) fn named(name: &str, version: PostgresVersion) -> Option<&'static SystemRelation> {
-    [version, PostgresVersion::V17].into_iter().map(relations).find_map(|all| {
+    [version, PostgresVersion::V17].into_iter().find_map(|version| {
+        let all = &Relations::of(version).of_catalog;
         Some(&all[all.binary_search_by(|relation| relation.name.as_str().cmp(name)).ok()?])
     })
 }
@@ -164,6 +188,15 @@ impl Catalog {
         schemas
     }
 
+    /// Without the views of extensions, which a relation of a user hides.
+    fn system_relation_in(&self, schema: u32, name: &str) -> Option<&'static SystemRelation> {
+        match schema {
+            PG_CATALOG => named(name, PostgresVersion::V17),
+            INFORMATION_SCHEMA => of_standard(name),
+            _ => None,
+        }
+    }
+
     /// Finds a table, view, sequence or index by `name` or `schema.name`.
     pub(crate) fn find_relation(&self, parts: &[&str], search_path: &[String]) -> Option<u32> {
         let (schemas, name) = match parts {
@@ -172,8 +205,10 @@ impl Catalog {
             [] => return None,
         };
         let found = schemas.into_iter().find_map(|schema| {
-            if schema == PG_CATALOG {
-                return named(name, PostgresVersion::V17).map(|relation| relation.oid);
+            if let Some(relation) = self.system_relation_in(schema, name) {
+                return Some(relation.oid);
+            } else if schema == PG_CATALOG {
+                return None;
             }
             let relation = self.relation_in(schema, name).map(|relation| relation.oid);
             relation.or_else(|| self.index_in(schema, name).map(|(_, index)| index.oid))
@@ -214,6 +249,12 @@ impl Catalog {
             let relation = relation_of_rows(*kind).and_then(|oid| self.relation(oid));
             relation.is_none_or(|relation| relation.kind == RelationKind::Composite)
         };
+        // Stored definitions may name a user's type like a catalog, so that one comes first.
+        let of_system = || {
+            let relation = self.find_relation(parts, search_path)?;
+            (relation < oid::FIRST_USER).then(|| row_type(relation))
+        };
+        let of_user = || of_user().or_else(of_system);
         match builtin_by_name(name).filter(|kind| self.has_type(*kind)) {
             // The type of an extension is found under any schema.
             Some(kind) if super::extensions::of_type(kind).is_some() => Some(kind),
@@ -229,13 +270,15 @@ impl Catalog {
         if let Some(relation) = self.relations.get(&oid) {
             return Some((relation.schema, &relation.name));
         }
-        if let Some(relation) = OF_17.of_catalog.iter().find(|relation| relation.oid == oid) {
-            return Some((PG_CATALOG, &relation.name));
+        if oid >= oid::FIRST_USER {
+            return self.index(oid).map(|(table, index)| (table.schema, index.name.as_str()));
         }
-        if let Some(view) = OF_17.of_extension.iter().find(|view| view.oid == oid) {
-            return Some((self.extension_named(STATEMENTS)?.schema, &view.name));
+        if let Some(relation) = relations(PostgresVersion::V17).find(|relation| relation.oid == oid)
+        {
+            return Some((relation.schema, &relation.name));
         }
-        self.index(oid).map(|(table, index)| (table.schema, index.name.as_str()))
+        let view = OF_17.of_extension.iter().find(|view| view.oid == oid)?;
+        Some((self.extension_named(STATEMENTS)?.schema, &view.name))
     }
 
     /// Whether the plain name of something in `schema` finds it.

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-/// Queries by `schema.name`. In the file, a line `-- schema.name` precedes each one.
+/// Queries by `schema.name`. In the files, a line `-- schema.name` precedes each one.
 static VIEWS: LazyLock<BTreeMap<&'static str, &'static str>> = LazyLock::new(|| {
-    let views = include_str!("system_views.sql").split("-- ").skip(1);
+    let files = [include_str!("system_views.sql"), include_str!("standard_views.sql")];
+    let views = files.into_iter().flat_map(|file| file.split("-- ").skip(1));
     views.filter_map(|view| view.split_once('\n')).collect()
 });
 

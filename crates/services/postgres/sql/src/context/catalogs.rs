@@ -19,6 +19,7 @@ impl Context {
             let has_temporary =
                 self.transaction.catalog_is_changed || !self.temporary_rows.is_empty();
             self.transaction()?;
+            self.catalog_cache.postgres_version = self.version();
             let transaction = self.transaction.rows.as_mut().expect("it has a snapshot");
             let (known, cache) = (&self.known_catalog, &mut self.catalog_cache);
             let mut known_root = self.known_root;
@@ -123,6 +124,7 @@ impl Context {
         })?;
         crate::ddl::access::settle(self, &before, &mut after)?;
         crate::ddl::check_changefeeds(&before, &after)?;
+        crate::ddl::check_system_row_types(self, &before, &after)?;
         self.refuse_tables_in_use(&before, &after)?;
         crate::ddl::lock_changed(self, &before, &after)?;
         let changed = catalog::differences(&before.relations, &after.relations).into_iter();

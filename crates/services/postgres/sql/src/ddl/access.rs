@@ -26,7 +26,7 @@ pub(super) use self::roles::require_to_configure;
 use super::{find_table, routines};
 use crate::access::{PUBLIC_ROLE, Privileges, Roles, missing_role};
 use crate::catalog::databases::Databases;
-use crate::catalog::{Catalog, FIRST_STORAGE, PUBLIC, system, system_views};
+use crate::catalog::{Catalog, FIRST_STORAGE, PUBLIC, system};
 use crate::context::Context;
 use crate::names;
 use crate::outcome::{Fail, Result, refuse};
@@ -205,7 +205,7 @@ fn is_system_relation(name: &Name, catalog: &Catalog) -> bool {
     let parts = names::parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     matches!(parts[..], [name] | ["pg_catalog", name] if system::named(name, V17).is_some())
-        || system_views::find(&parts).is_some()
+        || matches!(parts[..], [.., "information_schema", name] if system::of_standard(name).is_some())
         || (parts.last().and_then(|name| system::of_extension(name, V17)))
             .is_some_and(|view| catalog.find_relation(&parts, &[]) == Some(view.oid))
 }

@@ -5,6 +5,7 @@ mod definition;
 pub(super) mod domains;
 mod ranges;
 mod stored_values;
+pub(super) mod system_rows;
 mod users;
 
 use std::sync::Arc;

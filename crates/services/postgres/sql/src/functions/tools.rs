@@ -58,22 +58,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
     })
     .stable(),
     function("pg_describe_object", &[OID, OID, INT4], TEXT, |c, a, _| described(c, a)).stable(),
-    // What the views of information_schema are made of.
-    function("_pg_truetypid", &[RECORD, RECORD], OID, |_, a, _| {
-        Ok(of_domain_or_column(a, "typbasetype", "atttypid"))
-    }),
-    function("_pg_truetypmod", &[RECORD, RECORD], INT4, |_, a, _| {
-        Ok(of_domain_or_column(a, "typtypmod", "atttypmod"))
-    }),
-    function("_pg_char_max_length", &[OID, INT4], INT4, |_, a, _| {
-        let modifier = a[1].as_int().filter(|modifier| *modifier >= 0);
-        let length = match type_of(&a[0]) {
-            BPCHAR | VARCHAR => modifier.map(|modifier| modifier - 4),
-            BIT | VARBIT => modifier,
-            _ => None,
-        };
-        Ok(length.map_or(Datum::Null, Datum::Int))
-    }),
 ];
 
 /// The fields of the records that a function returns.
@@ -136,21 +120,6 @@ fn sequence(context: &mut Context, value: &Datum) -> Result<Datum> {
     values.push(Datum::Int(i64::from(found.data_type.oid)));
     let fields = record_fields("pg_sequence_parameters").unwrap_or_else(|| Arc::from([]));
     Ok(Datum::Record(Arc::new(Record { fields, values })))
-}
-
-/// A field of the second row if that is a domain, or one of the first row.
-fn of_domain_or_column(rows: &[Datum], of_domain: &str, of_column: &str) -> Datum {
-    let field = |row: &Datum, name: &str| match row {
-        Datum::Record(record) => {
-            let place = record.fields.iter().position(|(field, _)| field == name);
-            place.map_or(Datum::Null, |place| record.values[place].clone())
-        }
-        _ => Datum::Null,
-    };
-    match field(&rows[1], "typtype") {
-        Datum::Text(kind) if &*kind == "d" => field(&rows[1], of_domain),
-        _ => field(&rows[0], of_column),
-    }
 }
 
 /// `schema."Table"` as an array. What follows the name is refused if `strict`.

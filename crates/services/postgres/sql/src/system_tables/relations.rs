@@ -14,8 +14,7 @@ use super::dependencies::{PG_PROC, PG_TRIGGER};
 use super::{OWNER, Table, access_method, int, letter, number, optional, partitions};
 use crate::catalog::definition::constraint_oid;
 use crate::catalog::{
-    Catalog, ConstraintKind, Identity, Index, PG_CATALOG, Relation, RelationKind, extensions,
-    system,
+    Catalog, ConstraintKind, Identity, Index, Relation, RelationKind, extensions, system,
 };
 use crate::context::Context;
 use crate::outcome::Result;
@@ -34,7 +33,7 @@ pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Tabl
         table.add(&[
             ("oid", number(relation.oid)),
             ("relname", Datum::text(&relation.name)),
-            ("relnamespace", number(PG_CATALOG)),
+            ("relnamespace", number(relation.schema)),
             ("reltype", number(data_type::row_type(relation.oid))),
             ("relowner", number(OWNER)),
             ("relkind", letter(relation.kind)),

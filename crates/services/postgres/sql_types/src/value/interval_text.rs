@@ -92,7 +92,7 @@ impl Range {
         }
     }
 
-    pub(crate) fn of_modifier(modifier: i32) -> Self {
+    pub fn of_modifier(modifier: i32) -> Self {
         match modifier {
             ..0 => Self { fields: ALL_FIELDS, precision: ALL_DIGITS },
             _ => Self { fields: modifier >> 16 & ALL_FIELDS, precision: modifier & ALL_DIGITS },

@@ -28,8 +28,21 @@ impl Binder<'_> {
         }
         Ok(match parts {
             [name] | ["pg_catalog", name] | [_, "pg_catalog", name] => system::named(name, version),
+            [.., "information_schema", name] => system::of_standard(name),
             _ => None,
         })
+    }
+
+    /// The name with its schema, if the search path leads it to `information_schema`.
+    pub(in crate::bind) fn standard_name<'a>(&mut self, parts: &[&'a str]) -> Result<Vec<&'a str>> {
+        if let [name] = parts
+            && let Some(relation) = system::of_standard(name)
+            && self.catalog()?.find_relation(parts, &self.context.usable_path()?)
+                == Some(relation.oid)
+        {
+            return Ok(vec!["information_schema", name]);
+        }
+        Ok(parts.to_vec())
     }
 
     /// The view that has the rows of a call.
