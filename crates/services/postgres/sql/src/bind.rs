@@ -354,6 +354,9 @@ impl<'a> Binder<'a> {
                 }
                 Ok(relation.clone())
             }
+            None if found.is_some_and(|oid| oid < oid::FIRST_USER) => {
+                Err(Error::unsupported(format!("This statement on the catalog {table}")).into())
+            }
             None => Err(missing_relation(&parts).spotted(self.location(name.span())).into()),
         }
     }

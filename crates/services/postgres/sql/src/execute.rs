@@ -168,7 +168,12 @@ pub(crate) fn start_as(plan: &Plan, kind: &PlanKind, context: &mut Context) -> R
                 true => {
                     let rows = spooled(root, context)?;
                     crate::write::end_statement(context)?;
-                    Rows::Ready(rows.into())
+                    let rows = RowQueue::from(rows);
+                    // Only the update of a catalog is a query without columns.
+                    if columns.is_none() {
+                        return Ok(Running::Complete(format!("UPDATE {}", rows.len())));
+                    }
+                    Rows::Ready(rows)
                 }
                 false => Rows::Cursor(Restartable::open(root, context)?),
             };

@@ -30,6 +30,7 @@ mod tools;
 mod trigram;
 pub(crate) mod type_forms;
 mod uuid;
+pub(crate) mod validity;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

@@ -4,6 +4,7 @@ pub(super) mod column_parts;
 pub(super) mod merge;
 pub(super) mod target;
 pub(super) mod target_access;
+mod validity;
 pub(super) mod view_layers;
 
 use std::borrow::Cow;
@@ -50,6 +51,9 @@ impl Binder<'_> {
             let kind =
                 PlanKind::Query { root: Arc::new(bound.node), has_effects: self.has_effects };
             return Ok((kind, Some(bound.columns.into())));
+        }
+        if let Some(plan) = self.validity_update(query)? {
+            return Ok((plan, None));
         }
         let Some(with) = &query.with else { return self.write(&query.body) };
         let visible = self.common_tables.len();
