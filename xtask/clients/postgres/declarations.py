@@ -23,7 +23,8 @@ EXTENSIONS = [
     "unaccent", "uuid-ossp",
 ]  # fmt: skip
 FIRST_USER_OID = 16384
-FIRST_EXTENSION_OID = 14000
+# Where the numbers begin for the objects of extensions.
+FIRST_PROCEDURE, FIRST_OPERATOR = 14000, 15000
 INTERNAL, XML = 2281, 142
 
 HOME = """coalesce((select extname from pg_depend join pg_extension e on e.oid = refobjid
@@ -36,7 +37,8 @@ PROCEDURES = f"""select oid, proname, {NAMESPACE.format("pronamespace")} home, p
         from generate_series(1, coalesce(cardinality(proallargtypes), pronargs)) place) defaults
     from pg_proc o order by oid"""
 SUPPORT = """select unnest(array[typinput, typoutput, typreceive, typsend, typmodin, typmodout,
-        typsubscript])::oid from pg_type where oid = any (%s) or typtype in ('d', 'e')
+        typsubscript])::oid from pg_type where oid = any (%s) or typtype = 'd'
+    union select oid from pg_proc where proname ~ '^enum_(in|out|recv|send)$'
     union select unnest(array[prsstart, prstoken, prsend, prsheadline, prslextype]) from pg_ts_parser
     union select unnest(array[tmplinit, tmpllexize]) from pg_ts_template
         where tmplname in ('simple', 'snowball')"""
@@ -68,13 +70,13 @@ def letter(flag: bool) -> str:
 class Numbers:
     """The numbers of one kind of object, by name and argument types."""
 
-    def __init__(self, earlier: dict[str, int]) -> None:
-        self.earlier = earlier
+    def __init__(self, first: int, earlier: dict[str, int]) -> None:
+        self.first, self.earlier = first, earlier
         self.given: dict[str, int] = {}
 
     def give(self, key: str, oid: int) -> int:
         if oid >= FIRST_USER_OID:
-            taken = [FIRST_EXTENSION_OID - 1, *self.earlier.values(), *self.given.values()]
+            taken = [self.first - 1, *self.earlier.values(), *self.given.values()]
             oid = self.earlier.get(key) or max(taken) + 1
         self.given[key] = oid
         return oid
@@ -93,10 +95,12 @@ TYPES |= {
 }
 FAMILIES = {(int(it[1]), it[2]): int(it[3]) for it in words(CATALOG / "operator_classes.txt")}
 PROCEDURE_NUMBERS = Numbers(
-    {procedure_key(it[1], it[6:]): int(it[0]) for it in words(TARGET / "procedures.txt", ";")}
+    FIRST_PROCEDURE,
+    {procedure_key(it[1], it[6:]): int(it[0]) for it in words(TARGET / "procedures.txt", ";")},
 )
 OPERATOR_NUMBERS = Numbers(
-    {f"{it[1]} {it[3]} {it[4]}": int(it[0]) for it in words(TARGET / "operators.txt")}
+    FIRST_OPERATOR,
+    {f"{it[1]} {it[3]} {it[4]}": int(it[0]) for it in words(TARGET / "operators.txt")},
 )
 LINES: dict[str, list[list[object]]] = {
     name: [] for name in ["procedures", "operators", "casts", "families", "family_members"]

@@ -52,6 +52,13 @@ const OWNER: u32 = 10;
 const DOMAIN_IN: u32 = 2597;
 const DOMAIN_RECEIVE: u32 = 2598;
 
+const SUBSCRIPT_HANDLERS: [&str; 4] = [
+    "array_subscript_handler",
+    "raw_array_subscript_handler",
+    "jsonb_subscript_handler",
+    "hstore_subscript_handler",
+];
+
 /// Makes rows of a relation from some of their columns.
 struct Table {
     relation: &'static SystemRelation,
@@ -153,13 +160,13 @@ fn rows(
         "pg_stat_statements_info" => statistics::statements_info(context, &mut table)?,
         "pg_inherits" => partitions::inheritance(&catalog, &mut table),
         "pg_partitioned_table" => partitions::partitioned(&catalog, &mut table),
-        "pg_attribute" => relations::attributes(&catalog, &mut table),
+        "pg_attribute" => relations::attributes(context, &catalog, &mut table)?,
         "pg_attrdef" => relations::defaults(&catalog, &mut table),
         "pg_namespace" => schemas(&catalog, &mut table),
         "pg_type" => types(&catalog, &mut table),
         "pg_range" => user_types::ranges(&catalog, &mut table),
         "pg_enum" => enum_labels(&catalog, &mut table),
-        "pg_index" => constraints::indexes(&catalog, &mut table),
+        "pg_index" => constraints::indexes(context, &catalog, &mut table)?,
         "pg_constraint" => constraints::constraints(&catalog, &mut table),
         "pg_description" => relations::descriptions(&catalog, &mut table),
         "pg_sequence" => relations::sequences(&catalog, &mut table),
@@ -282,6 +289,19 @@ fn types(catalog: &Catalog, table: &mut Table) {
     }
     enum_types(catalog, table);
     domain_types(catalog, table);
+    let handler = |name| crate::bind::builtins::named(name).first().map(|it| it.procedure.oid);
+    let [of_arrays, of_fixed, of_jsonb, of_hstore] = SUBSCRIPT_HANDLERS.map(handler);
+    // A length that varies is negative, and arrives as 0.
+    table.fill(["oid", "typelem", "typlen"], ["typsubscript"], |type_row| {
+        let found = match type_row {
+            [oid::JSONB, ..] => of_jsonb,
+            [oid::HSTORE, ..] => of_hstore,
+            [_, 0, _] => None,
+            [_, _, 0] => of_arrays,
+            _ => of_fixed,
+        };
+        Some([number(found?)])
+    });
 }
 
 fn domain_types(catalog: &Catalog, table: &mut Table) {

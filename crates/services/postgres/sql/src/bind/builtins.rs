@@ -14,7 +14,7 @@ use std::sync::LazyLock;
 use sql_types::geometry::is_geometric;
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{
-    DataType, array_of, builtin_by_name, builtins, category, element_of, oid,
+    DataType, ENUM_FUNCTIONS, array_of, builtins, category, element_of, oid,
 };
 
 use super::Binder;
@@ -44,7 +44,7 @@ pub(super) enum Meaning {
     Input,
     Output,
     Send,
-    /// Other rows of the catalogs name it, but no statement can call it.
+    /// Other rows of the catalogs name it, but no expression can call it.
     Support,
 }
 
@@ -59,12 +59,8 @@ pub(crate) struct BuiltinCast {
 const FIRST_CAST: u32 = 10_000;
 
 /// The binder has code of its own for each of these.
-const SPECIAL: [&str; 4] = [
-    "pg_collation_for",
-    extensions::STATEMENTS,
-    "tsvector_update_trigger",
-    "tsvector_update_trigger_column",
-];
+const SPECIAL: [&str; 3] =
+    ["pg_collation_for", "tsvector_update_trigger", "tsvector_update_trigger_column"];
 
 static FUNCTIONS: LazyLock<Vec<Builtin>> = LazyLock::new(|| {
     let indirect = indirect_meanings();
@@ -148,11 +144,17 @@ fn indirect_meanings() -> BTreeMap<u32, Meaning> {
     let is_unary = |function: u32| {
         crate::catalog::declarations::procedure(function).is_some_and(|it| it.arguments.len() == 1)
     };
-    for kind in builtins().filter(|kind| kind.kind != 'p') {
-        let [input, output, _, send, ..] = kind.functions;
-        let all = [(input, Meaning::Input), (output, Meaning::Output), (send, Meaning::Send)];
-        meanings.extend(all.into_iter().filter(|(function, _)| is_unary(*function)));
+    let types = builtins().map(|kind| (kind.functions, kind.kind != 'p'));
+    for ([input, output, _, send, ..], has_values) in types.chain([(ENUM_FUNCTIONS, false)]) {
+        let input = has_values.then_some((input, Meaning::Input));
+        let all = [(output, Meaning::Output), (send, Meaning::Send)].into_iter().chain(input);
+        meanings.extend(all.filter(|(function, _)| is_unary(*function)));
     }
+    // These stand for a system relation in FROM, and nowhere else.
+    let sources = PROCEDURES.iter().filter(|declared| {
+        system::behind(declared.name).is_some() || declared.name == extensions::STATEMENTS
+    });
+    meanings.extend(sources.map(|declared| (declared.oid, Meaning::Support)));
     for BuiltinCast { cast, .. } in casts() {
         let meaning = if is_unary(cast.function) { Meaning::Cast } else { Meaning::Support };
         meanings.insert(cast.function, meaning);
@@ -170,12 +172,7 @@ fn resolved(declared: &Procedure) -> Option<Procedure> {
     let is_special = match declared.kind {
         'w' => RANKING.iter().any(|(known, _)| *known == name),
         'a' => hypothetical::NAMES.contains(&name),
-        _ => {
-            SPECIAL.contains(&name)
-                || system::behind(name).is_some()
-                || takes_record_of_json(name)
-                || name.ends_with("multirange") && types.is_empty() && is_constructor(name)
-        }
+        _ => SPECIAL.contains(&name) || takes_record_of_json(name),
     };
     if is_special {
         return Some(declared.clone());
@@ -195,10 +192,6 @@ fn resolved(declared: &Procedure) -> Option<Procedure> {
         volatility: volatility(function),
         ..declared.clone()
     })
-}
-
-fn is_constructor(name: &str) -> bool {
-    builtin_by_name(name).is_some() && !functions::named(name).is_empty()
 }
 
 fn volatility(function: &Function) -> Volatility {

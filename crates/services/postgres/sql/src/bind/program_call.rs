@@ -99,6 +99,9 @@ impl Binder<'_> {
     /// record that tells the fields. `None` for other functions.
     pub(super) fn record_of_json(&mut self, name: &str, values: &[Typed]) -> Result<Option<Typed>> {
         let rest = name.strip_prefix("jsonb_").or_else(|| name.strip_prefix("json_"));
+        // A third argument of these two has no effect in PostgreSQL.
+        let has_flag = name.starts_with("json_populate") && values.len() == 3;
+        let values = if has_flag { &values[..2] } else { values };
         let (base, json, function) = match (rest, values) {
             (Some("populate_record"), [base, json]) => (Some(base), json, json_record::ONE),
             (Some("populate_recordset"), [base, json]) => (Some(base), json, json_record::SEVERAL),

@@ -93,7 +93,7 @@ fn lookup(method: u32, name: Option<&str>, data_type: u32) -> Option<&'static Op
 }
 
 /// The types whose classes serve a type: its own, and a more general one.
-fn accepted_as(data_type: u32) -> [u32; 2] {
+pub(crate) fn accepted_as(data_type: u32) -> [u32; 2] {
     let general = match (data_type, category(data_type)) {
         (oid::VARCHAR | oid::CITEXT, _) => oid::TEXT,
         (oid::CIDR, _) => oid::INET,

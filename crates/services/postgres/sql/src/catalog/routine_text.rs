@@ -105,9 +105,11 @@ impl Catalog {
 
     /// The base type stands for a domain that was dropped.
     fn declared(&self, base: DataType, domain: Option<u32>, path: &[String]) -> String {
-        let domain =
-            domain.filter(|oid| self.domains.contains_key(&element_of(*oid).unwrap_or(*oid)));
-        self.shown_type(domain.map_or(base, DataType::plain), path)
+        let domain = domain.filter(|oid| self.domains.contains_key(&element_of(*oid).unwrap_or(*oid)));
+        match domain.map_or(base, DataType::plain) {
+            DataType { oid, modifier: -1, .. } => self.type_name(oid, path),
+            with_modifier => self.shown_type(with_modifier, path),
+        }
     }
 
     /// `name(integer,text)`, as `regprocedure` shows it.

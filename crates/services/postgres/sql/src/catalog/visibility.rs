@@ -1,10 +1,20 @@
 //! Visibility: whether a name without its schema finds a type or a function.
 
-use sql_types::value::data_type::{element_of, relation_of_rows};
+use sql_types::value::data_type::{builtin, element_of, relation_of_rows};
 
 use super::{Catalog, Routine, extensions};
 
 impl Catalog {
+    /// Whether a type has this number.
+    pub(crate) fn is_type(&self, kind: u32) -> bool {
+        let kind = element_of(kind).unwrap_or(kind);
+        match relation_of_rows(kind) {
+            Some(relation) => self.relation_name(relation).is_some(),
+            None if builtin(kind).is_some() => true,
+            None => self.enums.contains_key(&kind) || self.domains.contains_key(&kind),
+        }
+    }
+
     /// Whether the plain name finds the type. An array is as visible as its elements.
     pub(crate) fn is_type_visible(&self, kind: u32, search_path: &[String]) -> bool {
         let kind = element_of(kind).unwrap_or(kind);

@@ -15,6 +15,7 @@ use crate::bind::builtins;
 use crate::catalog::PG_CATALOG;
 use crate::catalog::definition;
 use crate::catalog::extensions::installed;
+use crate::catalog::operator_classes::{self, OperatorClass};
 use crate::context::Context;
 use crate::effects::Reach;
 use crate::outcome::{Result, refuse};
@@ -60,15 +61,24 @@ pub(super) static FUNCTIONS: &[Function] = &[
     .volatile(),
     function("pg_table_is_visible", &[OID], BOOL, |c, a, _| {
         let (catalog, path) = (c.catalog()?, c.settings.search_path.clone());
-        Ok(Datum::Bool(catalog.is_visible(number(&a[0]), &path)))
+        let found = catalog.relation_name(number(&a[0]));
+        Ok(found.map_or(Datum::Null, |_| Datum::Bool(catalog.is_visible(number(&a[0]), &path))))
     })
     .stable(),
     function("pg_type_is_visible", &[OID], BOOL, |c, a, _| {
-        Ok(Datum::Bool(c.catalog()?.is_type_visible(number(&a[0]), &c.settings.search_path)))
+        let (catalog, kind) = (c.catalog()?, number(&a[0]));
+        let is_visible = catalog.is_type_visible(kind, &c.settings.search_path);
+        Ok(if catalog.is_type(kind) { Datum::Bool(is_visible) } else { Datum::Null })
     })
     .stable(),
-    function("pg_opclass_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
-    function("pg_opfamily_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
+    function("pg_opclass_is_visible", &[OID], BOOL, |c, a, _| {
+        is_class_visible(c, |class| class.oid == number(&a[0]))
+    })
+    .stable(),
+    function("pg_opfamily_is_visible", &[OID], BOOL, |c, a, _| {
+        is_class_visible(c, |class| class.family == number(&a[0]))
+    })
+    .stable(),
     function("pg_operator_is_visible", &[OID], BOOL, |c, a, _| {
         let (catalog, operator) = (c.catalog()?, builtins::operator(number(&a[0])));
         let searched = catalog.searched_with_catalog(&c.settings.search_path);
@@ -77,7 +87,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     })
     .stable(),
     function("pg_statistics_obj_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Null)).stable(),
-    function("pg_conversion_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
+    function("pg_conversion_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_collation_is_visible", &[OID], BOOL, |c, a, _| {
         let (catalog, path) = (c.catalog()?, &c.settings.search_path);
         let found = catalog.collation(number(&a[0]));
@@ -90,6 +100,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
         }
         let (catalog, path) = (c.catalog()?, c.settings.search_path.clone());
         Ok(Datum::text(match a[1].as_int().and_then(|modifier| i32::try_from(modifier).ok()) {
+            _ if number(&a[0]) == 0 => "-".to_owned(),
+            _ if !catalog.is_type(number(&a[0])) => "???".to_owned(),
             Some(modifier) => catalog.shown_type(DataType::new(number(&a[0]), modifier), &path),
             None => catalog.type_name(number(&a[0]), &path),
         }))
@@ -219,6 +231,16 @@ fn stop(context: &mut Context, process: &Datum, ends_session: bool) -> Result<Da
 
 fn number(value: &Datum) -> u32 {
     u32::try_from(value.as_int().unwrap_or(0)).unwrap_or(0)
+}
+
+fn is_class_visible(
+    context: &mut Context,
+    is_meant: impl Fn(&OperatorClass) -> bool,
+) -> Result<Datum> {
+    let (catalog, path) = (context.catalog()?, &context.settings.search_path);
+    let found = operator_classes::all().iter().find(|class| is_meant(class));
+    let is_visible = |class: &OperatorClass| catalog.shown_class(class.name, path) == class.name;
+    Ok(found.map_or(Datum::Null, |class| Datum::Bool(is_visible(class))))
 }
 
 fn existing_schemas(context: &mut Context, implicit: bool) -> Result<Vec<String>> {

@@ -1,12 +1,18 @@
 //! Relations about roles and policies, and the owners and privileges in all others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use sql_types::value::data_type::oid;
+use sql_types::value::data_type::{oid, row_type};
 use sql_types::value::datum::Datum;
 
+use super::collations::PG_COLLATION;
+use super::dependencies::PG_PROC;
+use super::relations::PG_CLASS;
+use super::user_types::PG_TYPE;
 use super::{Table, int, letter, list, number, optional};
-use crate::access::{Access, NEWER_ROLES, ObjectKind, PolicyCommand, Roles, Securable, acl_value};
+use crate::access::{
+    Access, NEWER_ROLES, ObjectKind, PUBLIC_ROLE, PolicyCommand, Roles, Securable, acl_value,
+};
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, FIRST_STORAGE, PUBLIC};
 use crate::context::Context;
@@ -14,7 +20,9 @@ use crate::outcome::{Result, refuse};
 use crate::settings::PostgresVersion;
 
 const PG_AUTHID: u32 = 1260;
-const PG_POLICY: u32 = 3256;
+const PG_DEFAULT_ACL: u32 = 826;
+pub(super) const PG_NAMESPACE: u32 = 2615;
+pub(super) const PG_POLICY: u32 = 3256;
 
 /// The rows of `pg_auth_members` are numbered from here; their numbers only have to differ.
 const FIRST_MEMBERSHIP: usize = 0x2f00_0000;
@@ -65,6 +73,7 @@ pub(super) fn complete(context: &mut Context, catalog: &Catalog, table: &mut Tab
             return refuse(code, format!("permission denied for table {name}"));
         }
         "pg_roles" | "pg_authid" | "pg_user" | "pg_shadow" => role_rows(context, catalog, table)?,
+        "pg_shdepend" => role_uses(catalog, &roles, table),
         "pg_auth_members" => memberships(&roles, table),
         "pg_policy" => policies(catalog, &roles, table),
         "pg_default_acl" => default_privileges(catalog, &roles, table),
@@ -196,6 +205,55 @@ fn memberships(roles: &Roles, table: &mut Table) {
                 ("set_option", Datum::Bool(stored.may_set(role))),
             ]);
         }
+    }
+}
+
+/// The objects of this database that a role owns, has privileges on, or is named in a policy of.
+fn role_uses(catalog: &Catalog, roles: &Roles, table: &mut Table) {
+    let mut add = |(class, object, column): (u32, u32, usize), role: &str, kind: char| {
+        // Nothing depends on a role that cannot be dropped.
+        if role != PUBLIC_ROLE && roles.oid(role) >= oid::FIRST_USER {
+            table.add(&[
+                ("dbid", number(catalog.database)),
+                ("classid", number(class)),
+                ("objid", number(object)),
+                ("objsubid", int(column)),
+                ("refclassid", number(PG_AUTHID)),
+                ("refobjid", number(roles.oid(role))),
+                ("deptype", letter(kind)),
+            ]);
+        }
+    };
+    for object in catalog.securables() {
+        let (class, oid) = match object.kind {
+            ObjectKind::Schema => (PG_NAMESPACE, object.oid),
+            ObjectKind::Function => (PG_PROC, object.oid),
+            ObjectKind::Type if catalog.collation(object.oid).is_some() => {
+                (PG_COLLATION, object.oid)
+            }
+            ObjectKind::Type if catalog.relation(object.oid).is_some() => {
+                (PG_TYPE, row_type(object.oid))
+            }
+            ObjectKind::Type => (PG_TYPE, object.oid),
+            _ => (PG_CLASS, object.oid),
+        };
+        let (access, owner) = (object.access, object.access.owner());
+        add((class, oid, 0), owner, 'o');
+        let columns = access.columns.iter().map(|(at, acl)| (at + 1, acl));
+        for (column, acl) in access.acl.iter().map(|acl| (0, acl)).chain(columns) {
+            let others: BTreeSet<&str> = acl.roles().filter(|role| *role != owner).collect();
+            others.into_iter().for_each(|role| add((class, oid, column), role, 'a'));
+        }
+    }
+    for policy in catalog.relations.values().flat_map(|table| &table.row_security.policies) {
+        policy.roles.iter().for_each(|role| add((PG_POLICY, policy.oid, 0), role, 'r'));
+    }
+    for defaults in catalog.default_privileges.values() {
+        let object = (PG_DEFAULT_ACL, defaults.oid, 0);
+        add(object, &defaults.role, 'o');
+        let others: BTreeSet<&str> =
+            defaults.acl.roles().filter(|it| *it != defaults.role).collect();
+        others.into_iter().for_each(|role| add(object, role, 'a'));
     }
 }
 

@@ -3,24 +3,22 @@
 use sql_types::value::data_type::oid;
 use sql_types::value::datum::Datum;
 
+use super::relations::key_type;
 use super::{Table, access_method, int, letter, list, number, optional, vector};
+use crate::bind::builtins;
 use crate::catalog::definition::constraint_oid;
 use crate::catalog::{
-    Catalog, Constraint, ConstraintKind, Index, IndexKey, ReferentialAction, Relation,
+    Catalog, Constraint, ConstraintKind, ForeignKey, Index, ReferentialAction, Relation,
     operator_classes,
 };
+use crate::context::Context;
+use crate::outcome::Result;
 
 fn attribute(column: usize) -> i64 {
     i64::try_from(column + 1).unwrap_or(0)
 }
 
-fn operator_class(relation: &Relation, index: &Index, key: &IndexKey) -> i64 {
-    let kind = key.column.map_or(oid::TEXT, |column| relation.columns[column].data_type.oid);
-    let method = access_method(&index.method);
-    i64::from(operator_classes::find(method, key.operator_class.as_deref(), kind))
-}
-
-pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
+pub(super) fn indexes(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     for relation in table.wanted.relations(catalog) {
         for index in &relation.indexes {
             if !table.wanted.has("indrelid", relation.oid)
@@ -37,11 +35,16 @@ pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
             let expressions = index.keys.iter().filter_map(|key| key.expression.as_deref());
             let expressions: Vec<String> = expressions.map(str::to_owned).collect();
             let expressions = (!expressions.is_empty()).then(|| expressions.join(", "));
-            let classes = index.keys.iter().map(|key| operator_class(relation, index, key));
-            let collations = index.keys.iter().map(|key| {
-                let own = key.column.map(|at| relation.columns[at].data_type.collation_oid());
-                i64::from(key.collation.or(own).unwrap_or(0))
+            let types = index.keys.iter().map(|key| key_type(context, relation, key));
+            let typed_keys: Vec<_> =
+                index.keys.iter().zip(types.collect::<Result<Vec<_>>>()?).collect();
+            let classes = typed_keys.iter().map(|(key, kind)| {
+                let (method, class) = (access_method(&index.method), key.operator_class.as_deref());
+                i64::from(operator_classes::find(method, class, kind.oid))
             });
+            let collations = typed_keys.iter();
+            let collations =
+                collations.map(|(key, kind)| key.collation.unwrap_or(kind.collation_oid()).into());
             table.add(&[
                 ("indexrelid", number(index.oid)),
                 ("indrelid", number(relation.oid)),
@@ -67,6 +70,7 @@ pub(super) fn indexes(catalog: &Catalog, table: &mut Table) {
             ]);
         }
     }
+    Ok(())
 }
 
 pub(super) fn constraints(catalog: &Catalog, table: &mut Table) {
@@ -101,28 +105,62 @@ pub(super) fn constraints(catalog: &Catalog, table: &mut Table) {
                     ]);
                 }
                 ConstraintKind::ForeignKey(key) => {
-                    let columns = key.columns.iter().map(|&column| attribute(column));
-                    let referred = key.referred.iter().map(|&column| attribute(column));
-                    let set_columns = match &key.set_columns[..] {
-                        [] => Datum::Null,
-                        columns => list(oid::INT2, columns.iter().map(|&column| attribute(column))),
-                    };
-                    values.extend([
-                        ("contype", letter('f')),
-                        ("conindid", number(key.index)),
-                        ("confrelid", number(key.table)),
-                        ("confupdtype", letter(action(key.on_update))),
-                        ("confdeltype", letter(action(key.on_delete))),
-                        ("confmatchtype", letter(if key.match_full { 'f' } else { 's' })),
-                        ("conkey", list(oid::INT2, columns)),
-                        ("confkey", list(oid::INT2, referred)),
-                        ("confdelsetcols", set_columns),
-                    ]);
+                    let is_alone = relation.partitioning.is_none() && !constraint.is_inherited;
+                    values.push(("connoinherit", Datum::Bool(is_alone)));
+                    values.extend(foreign_key(catalog, relation, key));
                 }
             }
             table.add(&values);
         }
     }
+    let actions = ["confupdtype", "confdeltype", "confmatchtype"];
+    table.fill(["confrelid"], actions, |[referred]| (referred == 0).then(|| [' '; 3].map(letter)));
+}
+
+fn foreign_key(
+    catalog: &Catalog,
+    relation: &Relation,
+    key: &ForeignKey,
+) -> [(&'static str, Datum); 12] {
+    let numbers =
+        |columns: &[usize]| list(oid::INT2, columns.iter().map(|&column| attribute(column)));
+    let types = |table: &Relation, columns: &[usize]| -> Vec<u32> {
+        columns.iter().map(|&at| table.columns[at].data_type.oid).collect()
+    };
+    let own = types(relation, &key.columns);
+    let referred = catalog.relation(key.table).map(|table| types(table, &key.referred));
+    let referred = referred.unwrap_or_default();
+    let operators = |left: &[u32], right: &[u32]| {
+        list(oid::OID, left.iter().zip(right).map(|(left, right)| equality(*left, *right).into()))
+    };
+    [
+        ("contype", letter('f')),
+        ("conindid", number(key.index)),
+        ("confrelid", number(key.table)),
+        ("confupdtype", letter(action(key.on_update))),
+        ("confdeltype", letter(action(key.on_delete))),
+        ("confmatchtype", letter(if key.match_full { 'f' } else { 's' })),
+        ("conkey", numbers(&key.columns)),
+        ("confkey", numbers(&key.referred)),
+        ("conpfeqop", operators(&referred, &own)),
+        ("conppeqop", operators(&referred, &referred)),
+        ("conffeqop", operators(&own, &own)),
+        (
+            "confdelsetcols",
+            if key.set_columns.is_empty() { Datum::Null } else { numbers(&key.set_columns) },
+        ),
+    ]
+}
+
+/// The operator that compares two types. If there is none, the right side is cast to the left type.
+fn equality(left: u32, right: u32) -> u32 {
+    let find = |pair: (u32, u32)| {
+        let mut all = builtins::operators().iter();
+        all.find(|operator| (operator.left, operator.right) == pair && operator.symbol == "=")
+    };
+    let [_, general] = operator_classes::accepted_as(left);
+    let candidates = [(left, right), (left, left), (general, general)];
+    candidates.into_iter().find_map(find).map_or(0, |operator| operator.oid)
 }
 
 fn trigger_constraints(relation: &Relation, table: &mut Table) {

@@ -4,6 +4,7 @@ use sql_types::error::Error;
 use sql_types::value::data_type::oid;
 
 use super::ObjectNames;
+use super::access::{PG_NAMESPACE, PG_POLICY};
 use super::builtins::{PG_CAST, PG_EXTENSION, PG_OPCLASS, PG_OPERATOR, PG_OPFAMILY, families};
 use super::collations::PG_COLLATION;
 use super::dependencies::{PG_PROC, PG_TRIGGER};
@@ -15,9 +16,7 @@ use crate::catalog::{RelationKind, extensions, index_methods, operator_classes, 
 
 const PG_ATTRDEF: u32 = 2604;
 const PG_CONSTRAINT: u32 = 2606;
-const PG_NAMESPACE: u32 = 2615;
 const PG_REWRITE: u32 = 2618;
-const PG_POLICY: u32 = 3256;
 
 impl ObjectNames<'_> {
     /// `class` is the catalog that lists the object. `None` if it does not exist.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_rows::RowCount;
+use sql_syntax::tree::{Expr, ExprKind};
 use sql_transactions::RowSnapshot;
 use sql_types::value::data_type::{self, DataType, builtin, element_of, oid};
 use sql_types::value::datum::Datum;
@@ -12,9 +13,11 @@ use sql_types::value::text_form::Forms;
 
 use super::dependencies::{PG_PROC, PG_TRIGGER};
 use super::{OWNER, Table, access_method, int, letter, number, optional, partitions};
+use crate::bind::definitions::typed_stored;
 use crate::catalog::definition::constraint_oid;
 use crate::catalog::{
-    Catalog, ConstraintKind, Identity, Index, Relation, RelationKind, extensions, system,
+    Catalog, ConstraintKind, Identity, Index, IndexKey, Relation, RelationKind, extensions,
+    stored_text, system,
 };
 use crate::context::Context;
 use crate::outcome::Result;
@@ -135,7 +138,10 @@ fn class(
         ("relhastriggers", Datum::Bool(foreign > 0 || is_referred || has_triggers)),
         ("relpersistence", persistence(relation)),
         ("relkind", letter(kind)),
-        ("relnatts", int(relation.columns.len())),
+        (
+            "relnatts",
+            int(if kind == 'S' { SEQUENCE_COLUMNS.len() } else { relation.columns.len() }),
+        ),
         ("relchecks", int(checks.count())),
         ("relispartition", Datum::Bool(relation.partition.is_some())),
         ("relpartbound", optional(partitions::bound(catalog, relation, forms))),
@@ -188,6 +194,7 @@ impl Attribute<'_> {
     fn add(&self, table: &mut Table, more: &[(&str, Datum)]) {
         let kind = builtin(self.stored_as.oid);
         let varies = self.stored_as.size() < 0;
+        let is_row = data_type::relation_of_rows(self.stored_as.oid & !1).is_some();
         let by_value = kind.map_or(!varies, |kind| kind.by_value);
         let mut values = vec![
             ("attrelid", number(self.relation)),
@@ -200,7 +207,7 @@ impl Attribute<'_> {
             ("attcacheoff", Datum::Int(-1)),
             ("atttypmod", Datum::Int(i64::from(self.data_type.modifier))),
             ("attbyval", Datum::Bool(by_value)),
-            ("attalign", letter(kind.map_or('i', |kind| kind.align))),
+            ("attalign", letter(kind.map_or(if is_row { 'd' } else { 'i' }, |kind| kind.align))),
             (
                 "attstorage",
                 letter(kind.map_or(if varies { 'x' } else { 'p' }, |kind| kind.storage)),
@@ -237,7 +244,11 @@ fn system_attributes(relation: u32, table: &mut Table) {
     }
 }
 
-pub(super) fn attributes(catalog: &Catalog, table: &mut Table) {
+pub(super) fn attributes(
+    context: &mut Context,
+    catalog: &Catalog,
+    table: &mut Table,
+) -> Result<()> {
     for relation in system::relations(table.version) {
         if !table.wanted.has("attrelid", relation.oid) {
             continue;
@@ -245,10 +256,15 @@ pub(super) fn attributes(catalog: &Catalog, table: &mut Table) {
         if relation.kind == 'r' {
             system_attributes(relation.oid, table);
         }
+        // The columns of a catalog are NOT NULL up to the first one whose length varies.
+        let is_table = (relation.kind, relation.schema) == ('r', crate::catalog::PG_CATALOG);
+        let fixed = relation.columns.iter().take_while(|(_, kind)| is_table && kind.size() > 0);
+        let required = fixed.count();
         for (position, (name, data_type)) in relation.columns.iter().enumerate() {
             let (relation, data_type) = (relation.oid, *data_type);
-            let attribute = Attribute { relation, position, name, data_type, stored_as: data_type };
-            attribute.add(table, &[("attnotnull", Datum::Bool(position == 0))]);
+            let stored_as = data_type.in_byte_order();
+            let attribute = Attribute { relation, position, name, data_type, stored_as };
+            attribute.add(table, &[("attnotnull", Datum::Bool(position < required))]);
         }
     }
     for relation in table.wanted.relations(catalog) {
@@ -256,24 +272,72 @@ pub(super) fn attributes(catalog: &Catalog, table: &mut Table) {
             own_attributes(catalog, relation, table);
         }
         for index in &relation.indexes {
-            if !table.wanted.has("attrelid", index.oid) {
-                continue;
-            }
-            for (position, key) in index.keys.iter().enumerate() {
-                let column = key.column.and_then(|column| relation.columns.get(column));
-                let name = column.map_or("expr", |column| &column.name);
-                let data_type = column.map_or(DataType::TEXT, |column| column.data_type);
-                let (relation, stored_as) = (index.oid, data_type);
-                Attribute { relation, position, name, data_type, stored_as }.add(table, &[]);
+            if table.wanted.has("attrelid", index.oid) {
+                index_attributes(context, relation, index, table)?;
             }
         }
     }
+    Ok(())
 }
+
+/// The type of a key's column or expression. An expression that no longer binds counts as a text.
+pub(super) fn key_type(
+    context: &mut Context,
+    relation: &Relation,
+    key: &IndexKey,
+) -> Result<DataType> {
+    let Some(text) = &key.expression else {
+        return Ok(relation.columns[key.column.unwrap_or(0)].data_type);
+    };
+    let typed = context.bind_for_all(relation, |context| typed_stored(context, relation, text))?;
+    Ok(typed.map_or(DataType::TEXT, |typed| typed.data_type.settled()))
+}
+
+fn index_attributes(
+    context: &mut Context,
+    relation: &Relation,
+    index: &Index,
+    table: &mut Table,
+) -> Result<()> {
+    let mut columns = Vec::new();
+    for key in &index.keys {
+        let expression = key.expression.as_deref().map(stored_text::expression);
+        let name = match (key.column, expression) {
+            (Some(column), _) => relation.columns[column].name.clone(),
+            (_, Some(Ok(Expr { kind: ExprKind::Call(call), .. }))) => call.name.last().to_owned(),
+            _ => "expr".to_owned(),
+        };
+        columns.push((name, key_type(context, relation, key)?, key.column));
+    }
+    let included = index.included.iter().map(|&at| (&relation.columns[at], at));
+    columns.extend(included.map(|(column, at)| (column.name.clone(), column.data_type, Some(at))));
+    for (position, (name, stored_as, column)) in columns.into_iter().enumerate() {
+        let domain = column.and_then(|at| relation.columns[at].domain);
+        let data_type = domain.map_or(stored_as, DataType::plain);
+        let is_included = position >= index.keys.len();
+        let no_collation = is_included.then(|| ("attcollation", number(0)));
+        Attribute { relation: index.oid, position, name: &name, data_type, stored_as }
+            .add(table, no_collation.as_slice());
+    }
+    Ok(())
+}
+
+/// What a query of a sequence returns.
+const SEQUENCE_COLUMNS: [(&str, u32); 3] =
+    [("last_value", oid::INT8), ("log_cnt", oid::INT8), ("is_called", oid::BOOL)];
 
 fn own_attributes(catalog: &Catalog, relation: &Relation, table: &mut Table) {
     if relation.has_rows() || relation.kind == RelationKind::Sequence {
         system_attributes(relation.oid, table);
     }
+    if relation.kind == RelationKind::Sequence {
+        for (position, (name, kind)) in SEQUENCE_COLUMNS.into_iter().enumerate() {
+            let (relation, data_type) = (relation.oid, DataType::plain(kind));
+            Attribute { relation, position, name, data_type, stored_as: data_type }
+                .add(table, &[("attnotnull", Datum::Bool(true))]);
+        }
+    }
+    let is_partition = relation.partition.is_some();
     for (position, column) in relation.columns.iter().enumerate() {
         let dropped = format!("........pg.dropped.{}........", position + 1);
         let name = if column.dropped { &dropped } else { &column.name };
@@ -294,8 +358,8 @@ fn own_attributes(catalog: &Catalog, relation: &Relation, table: &mut Table) {
             table,
             &[
                 ("attnotnull", Datum::Bool(column.not_null)),
-                ("attislocal", Datum::Bool(!column.is_inherited)),
-                ("attinhcount", int(parents)),
+                ("attislocal", Datum::Bool(!column.is_inherited && !is_partition)),
+                ("attinhcount", int(parents + usize::from(is_partition))),
                 ("atthasdef", Datum::Bool(has_default && !column.dropped)),
                 ("atthasmissing", Datum::Bool(column.missing.is_some())),
                 ("attidentity", Datum::text(identity)),

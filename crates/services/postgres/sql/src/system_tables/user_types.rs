@@ -16,6 +16,8 @@ const PG_EXTENSION: u32 = 3079;
 pub(super) fn range_type(range: &Domain, table: &mut Table) {
     let model = if range_of(range.oid).is_some() { oid::NUMMULTIRANGE } else { oid::NUMRANGE };
     let Some(model) = builtin(model) else { return };
+    let bound = bound_type(range_of(range.oid).unwrap_or(range.oid)).and_then(builtin);
+    let is_wide = bound.is_some_and(|bound| bound.align == 'd');
     let rows = [
         (range.oid, "", [model.kind, 'R'], model.functions, "typarray"),
         (range.oid + 1, "_", ['b', 'A'], ARRAY_FUNCTIONS, "typelem"),
@@ -35,7 +37,7 @@ pub(super) fn range_type(range: &Domain, table: &mut Table) {
             ("typoutput", number(functions[1])),
             ("typreceive", number(functions[2])),
             ("typsend", number(functions[3])),
-            ("typalign", letter('i')),
+            ("typalign", letter(if is_wide { 'd' } else { 'i' })),
             ("typstorage", letter('x')),
             ("typtypmod", Datum::Int(-1)),
             (link, number(oid ^ 1)),

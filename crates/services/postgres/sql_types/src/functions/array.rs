@@ -192,6 +192,9 @@ pub(super) fn joined(arguments: &[Datum]) -> Result<Datum> {
 fn position(arguments: &[Datum]) -> Result<Datum> {
     refuse_nested(&arguments[0], "searching for elements in")?;
     let lower = dimension(&arguments[0], &Datum::Int(1)).map_or(1, |(_, lower)| i64::from(lower));
+    if arguments.get(2).is_some_and(Datum::is_null) && !elements(&arguments[0]).is_empty() {
+        return refuse(state::NULL_NOT_ALLOWED, "initial position must not be null");
+    }
     let start = arguments.get(2).and_then(Datum::as_int).unwrap_or(lower);
     let numbered = elements(&arguments[0]).iter().zip(lower..);
     let mut found = numbered.filter(|(value, at)| *at >= start && **value == arguments[1]);

@@ -13,6 +13,7 @@ pub static FUNCTIONS: &[Function] = &[
     function("host", &[INET], TEXT, |_, a, _| of(a, |network| Datum::text(network.host()))),
     function("text", &[INET], TEXT, |_, a, _| of(a, |network| Datum::text(network.text(true)))),
     function("abbrev", &[INET], TEXT, |_, a, _| of(a, |network| Datum::text(network.text(false)))),
+    function("abbrev", &[CIDR], TEXT, |_, a, _| of(a, |network| Datum::text(abbreviated(network)))),
     function("family", &[INET], INT4, |_, a, _| {
         of(a, |network| Datum::Int(if network.address.is_ipv4() { 4 } else { 6 }))
     }),
@@ -67,6 +68,33 @@ pub static FUNCTIONS: &[Function] = &[
     function("|", &[MACADDR8, MACADDR8], MACADDR8, |_, a, _| Ok(each_byte(a, |x, y| x | y))),
     function("trunc", &[MACADDR8], MACADDR8, |_, a, _| Ok(manufacturer(&a[0]))),
 ];
+
+/// A network without the parts that lie behind its prefix, such as `10.1/16`.
+fn abbreviated(network: Network) -> String {
+    let prefix = usize::from(network.prefix);
+    let address = match network.address {
+        IpAddr::V4(address) => {
+            let octets = address.octets().map(|octet| octet.to_string());
+            octets[..prefix.div_ceil(8).max(1)].join(".")
+        }
+        IpAddr::V6(_) if prefix == 0 => "::".to_owned(),
+        IpAddr::V6(address) => {
+            let groups = &address.segments()[..prefix.div_ceil(16).max(2)];
+            let hex = |part: &[u16]| {
+                part.iter().map(|group| format!("{group:x}")).collect::<Vec<_>>().join(":")
+            };
+            let zeros = |at: usize| groups[at..].iter().take_while(|group| **group == 0).count();
+            let longest = (0..groups.len()).rev().max_by_key(|at| zeros(*at)).unwrap_or(0);
+            match zeros(longest) {
+                0 => hex(groups),
+                count => {
+                    format!("{}::{}", hex(&groups[..longest]), hex(&groups[longest + count..]))
+                }
+            }
+        }
+    };
+    format!("{address}/{prefix}")
+}
 
 fn network(value: &Datum) -> Option<Network> {
     match value {

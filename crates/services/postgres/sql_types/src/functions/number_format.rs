@@ -387,12 +387,22 @@ impl Writer<'_> {
     }
 }
 
+/// A float is rounded by its binary value: 2.675 lies below the middle of 2.67 and 2.68.
+fn rounded_float(value: f64, template: &Template<'_>) -> Result<Numeric, Error> {
+    const DIGITS: usize = 15;
+    let text = format!("{value:.*}", template.fraction.min(DIGITS));
+    let is_exact = text.bytes().filter(u8::is_ascii_digit).count() <= DIGITS;
+    let is_plain = value.is_finite() && !template.is_scientific && !template.has_shift;
+    let rounded = (is_exact && is_plain).then(|| Numeric::parse(&text)).flatten();
+    rounded.unwrap_or_else(|| Numeric::from_float(value, DIGITS))
+}
+
 pub(super) fn to_char(number: &Datum, template: &str) -> Result<Datum, Error> {
+    let template = Template::parse(template)?;
     let number = match number {
-        Datum::Float(value) => Numeric::from_float(*value, 15)?,
+        Datum::Float(value) => rounded_float(*value, &template)?,
         value => value.as_numeric(),
     };
-    let template = Template::parse(template)?;
     Ok(Datum::text(match template.is_scientific {
         true => template.scientific(number)?,
         false => template.show(number)?,

@@ -94,8 +94,10 @@ pub static FUNCTIONS: &[Function] = &[
     function("pg_options_to_table", &[1009], RECORD, |_, a, s| {
         let fields = record_fields("pg_options_to_table", s).unwrap_or_else(|| Arc::from([]));
         let row = |option: &Datum| {
-            let (name, value) = option.as_text().split_once('=').unwrap_or((option.as_text(), ""));
-            let values = vec![Datum::text(name), Datum::text(value)];
+            let values = match option.as_text().split_once('=') {
+                Some((name, value)) => vec![Datum::text(name), Datum::text(value)],
+                None => vec![option.clone(), Datum::Null],
+            };
             Datum::Record(Arc::new(Record { fields: fields.clone(), values }))
         };
         Ok(Datum::array(RECORD, elements(&a[0]).iter().map(row).collect()))

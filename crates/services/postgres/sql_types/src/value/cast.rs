@@ -103,7 +103,7 @@ pub fn strictness(from: u32, to: u32) -> Option<Strictness> {
         (oid::INT4 | oid::INT8, oid::BIT) | (oid::BIT, oid::INT4 | oid::INT8) => Some(Explicit),
         (oid::JSONB, _) if category(to) == 'N' || to == oid::BOOL => Some(Explicit),
         (oid::RECORD, _) if textual(to) => Some(Assignment),
-        _ if textual(to) && category(from) != 'P' => Some(Assignment),
+        _ if (textual(to) || to == oid::CITEXT) && category(from) != 'P' => Some(Assignment),
         _ if textual(from) && (category(to) != 'P' || to == oid::CSTRING) => Some(Explicit),
         (oid::CITEXT, _) if category(to) != 'P' => Some(Explicit),
         _ => None,
@@ -140,6 +140,9 @@ pub fn cast(
         (same, other) if same == other => value,
         (oid::CITEXT, other) if strictness(from.oid, other) == Some(Strictness::Explicit) => {
             return cast(Datum::text(value.as_text()), DataType::TEXT, to, how, forms);
+        }
+        (other, oid::CITEXT) if !is_textual(other) => {
+            return input(cast(value, from, DataType::TEXT, how, forms)?.as_text(), to, forms);
         }
         (oid::INT2 | oid::INT4 | oid::INT8, other) if names_object(other) => to_oid(value, from)?,
         // The numbers of row types are too large for an integer, and wrap around.

@@ -360,6 +360,7 @@ pub fn display_name(data_type: DataType) -> String {
         oid::FLOAT4 => "real".to_owned(),
         oid::FLOAT8 => "double precision".to_owned(),
         oid::CHAR => "\"char\"".to_owned(),
+        oid::ANY => "\"any\"".to_owned(),
         oid::VARCHAR => length("character varying", 4),
         oid::BPCHAR => length(if modifier < 0 { "bpchar" } else { "character" }, 4),
         oid::BIT => length("bit", 0),

@@ -12,7 +12,6 @@ const MANUAL: &str = include_str!("../../../../../../../docs/reference/postgresq
 
 /// A name stands for all its signatures.
 const MISSING: &str = "%# %% *< *<= *<> *= *> *>= inet_server_addr inet_server_port
-    json_populate_record(anyelement,json,bool) json_populate_recordset(anyelement,json,bool)
     pgp_key_id pgp_pub_decrypt pgp_pub_decrypt_bytea pgp_pub_encrypt pgp_pub_encrypt_bytea
     to_ascii ts_rewrite(tsquery,text) ts_stat";
 

@@ -24,7 +24,7 @@ pub static FUNCTIONS: &[Function] = &[
     })
     .lenient(),
     function("hstore", &[1009], HSTORE, |_, a, _| of_list(&a[0])),
-    function("hstore", &[1009, 1009], HSTORE, |_, a, _| of_lists(&a[0], &a[1])),
+    function("hstore", &[1009, 1009], HSTORE, |_, a, _| of_lists(&a[0], &a[1])).lenient(),
     function("hstore", &[RECORD], HSTORE, |c, a, _| Ok(of_record(c, &a[0]))),
     function("->", &[HSTORE, TEXT], TEXT, |_, a, _| Ok(get(&a[0], a[1].as_text()))),
     function("fetchval", &[HSTORE, TEXT], TEXT, |_, a, _| Ok(get(&a[0], a[1].as_text()))),
@@ -134,7 +134,11 @@ fn of_list(list: &Datum) -> Result<Datum> {
 }
 
 fn of_lists(keys: &Datum, values: &Datum) -> Result<Datum> {
-    let (keys, values) = (elements(keys), elements(values));
+    if keys.is_null() {
+        return Ok(Datum::Null);
+    }
+    let nulls = vec![Datum::Null; if values.is_null() { elements(keys).len() } else { 0 }];
+    let (keys, values) = (elements(keys), if values.is_null() { &nulls } else { elements(values) });
     if keys.len() != values.len() {
         return refuse(state::ARRAY_SUBSCRIPT, "arrays must have same bounds");
     }

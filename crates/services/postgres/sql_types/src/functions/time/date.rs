@@ -103,16 +103,8 @@ pub static FUNCTIONS: &[Function] = &[
     function("timezone", &[INTERVAL, TIMETZ], TIMETZ, |c, a, _| {
         Ok(in_zone(&a[1], &fixed_zone(&a[0])?, c))
     }),
-    function("overlaps", &[ANY, ANY, ANY, ANY], BOOL, |_, a, _| {
-        let period = |one: usize| (a[one].clone().min(a[one + 1].clone()), &a[one..=one + 1]);
-        let ((first, one), (second, other)) = (period(0), period(2));
-        let holds = |period: &[Datum], time: &Datum| period.iter().any(|bound| bound > time);
-        Ok(Datum::Bool(match first.cmp(&second) {
-            std::cmp::Ordering::Less => holds(one, &second),
-            std::cmp::Ordering::Equal => true,
-            std::cmp::Ordering::Greater => holds(other, &first),
-        }))
-    }),
+    function("overlaps", &[ANY, ANY, ANY, ANY], BOOL, |_, a, _| Ok(overlaps(&a[..2], &a[2..])))
+        .lenient(),
     function("make_date", &[INT4, INT4, INT4], DATE, |_, a, _| made_date(a).map(Datum::Int)),
     function("make_time", &[INT4, INT4, FLOAT8], TIME, |_, a, _| made_time(a).map(Datum::Int)),
     function("make_timestamp", &[INT4, INT4, INT4, INT4, INT4, FLOAT8], TIMESTAMP, |_, a, _| {
@@ -171,6 +163,18 @@ pub static FUNCTIONS: &[Function] = &[
     function("justify_hours", &[INTERVAL], INTERVAL, |_, a, _| justify(&a[0], true, false)),
     function("justify_interval", &[INTERVAL], INTERVAL, |_, a, _| justify(&a[0], true, true)),
 ];
+
+/// Each period has two bounds in any order. One that is NULL counts as an unknown end.
+fn overlaps<'a>(one: &'a [Datum], other: &'a [Datum]) -> Datum {
+    let start = |period: &'a [Datum]| period.iter().filter(|bound| !bound.is_null()).min();
+    let is_open = |period: &[Datum]| period.iter().any(Datum::is_null);
+    let Some((first, second)) = start(one).zip(start(other)) else { return Datum::Null };
+    let (earlier, later_start) = if first < second { (one, second) } else { (other, first) };
+    if first != second && !is_open(earlier) && earlier.iter().any(|bound| bound > later_start) {
+        return Datum::Bool(true);
+    }
+    if is_open(one) || is_open(other) { Datum::Null } else { Datum::Bool(first == second) }
+}
 
 fn local(context: &CallContext<'_>, micros: i64) -> i64 {
     context.forms.style.zone.to_local(micros)
