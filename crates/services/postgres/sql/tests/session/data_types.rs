@@ -1,5 +1,6 @@
 //! What golden scripts cannot show of types: binary forms, limits, reads and feature levels.
 
+mod catalogs;
 mod planted_bugs;
 mod signatures;
 
