@@ -1,4 +1,4 @@
-//! Generated values and schedules of transactions, with Debian's PostgreSQL as the oracle.
+//! Generated values, catalogs and schedules of transactions, with Debian's PostgreSQL as the oracle.
 //!
 //! Their seeds are fixed, so that the lists of known differences can be complete.
 
@@ -16,6 +16,8 @@ pub(in crate::suites) const DEEP: &[Step] = &[
     ("values", values),
     ("vectors", vectors),
     ("planted-values", planted_values),
+    ("catalogs", catalogs),
+    ("builtins", builtins),
     ("schedules", schedules),
     ("function-schedules", function_schedules),
     ("planted-schedules", planted_schedules),
@@ -69,10 +71,22 @@ fn planted_values(context: &Context, tally: &mut Tally) {
 }
 
 fn generator(context: &Context, expressions: &str) -> Result<Command, String> {
-    install_postgres()?;
-    let mut checks = python_program_within(context, "postgres", "with_values.py", TIMEOUT_SECONDS)?;
+    let mut checks = comparison(context, "with_values.py")?;
     checks.env("COUNT", expressions);
     Ok(checks)
+}
+
+fn catalogs(context: &Context, tally: &mut Tally) {
+    postgres_clients::run(context, tally, "catalogs", || comparison(context, "with_catalogs.py"));
+}
+
+fn builtins(context: &Context, tally: &mut Tally) {
+    postgres_clients::run(context, tally, "builtins", || comparison(context, "with_builtins.py"));
+}
+
+fn comparison(context: &Context, program: &str) -> Result<Command, String> {
+    install_postgres()?;
+    python_program_within(context, "postgres", program, TIMEOUT_SECONDS)
 }
 
 fn schedules(context: &Context, tally: &mut Tally) {
