@@ -46,7 +46,8 @@ pub(crate) use self::indexed::{bind_indexes, typed_over};
 pub(crate) use self::open_types::is_open;
 use self::place::Place;
 use self::row_locks::Keys;
-use self::scope::{CommonTableName, Scope};
+pub(crate) use self::scope::TableColumns;
+use self::scope::{CommonTableName, NamedColumns, Scope};
 pub(crate) use self::select::bare_value;
 pub(crate) use self::variables::{Fields, GivenTable, Preferred, Variable, Variables};
 pub(crate) use self::writes::column_of;
@@ -229,7 +230,7 @@ pub(crate) fn evaluate(
 pub(crate) fn bind_over(
     context: &mut Context,
     expr: &ast::Expr,
-    columns: &[(String, DataType)],
+    columns: &(impl NamedColumns + ?Sized),
     data_type: DataType,
 ) -> Result<Expr> {
     let mut binder = Binder::of_kept(context);

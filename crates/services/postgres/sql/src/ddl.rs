@@ -30,6 +30,7 @@ mod shards;
 mod triggers;
 mod user_types;
 mod views;
+mod whole_rows;
 
 use std::sync::Arc;
 

@@ -45,6 +45,7 @@ pub(crate) use row_versions::{
 pub(crate) use triggers::fire_for_truncate;
 pub(crate) use updates::{Change, in_turn};
 
+use crate::bind::TableColumns;
 use crate::bind::definitions::bind_stored;
 use crate::catalog::{Constraint, ConstraintKind, Relation, RelationKind, TriggerEvent};
 use crate::changefeeds::{RowChange, capture};
@@ -116,12 +117,12 @@ impl Referring {
 }
 
 /// The names and types that a table's own expressions see.
-pub(crate) fn named_columns(table: &Relation) -> Vec<(String, DataType)> {
+pub(crate) fn named_columns(table: &Relation) -> TableColumns {
     let named = |column: &crate::catalog::Column| {
         let name = if column.dropped { String::new() } else { column.name.clone() };
         (name, column.declared_type())
     };
-    table.columns.iter().map(named).collect()
+    TableColumns { table: table.name.clone(), columns: table.columns.iter().map(named).collect() }
 }
 
 /// Computes the expression of an index or generated column: in English, whatever language the
@@ -165,6 +166,8 @@ impl TableWriter {
                 ConstraintKind::ForeignKey(_) => references.push(Arc::new(constraint.clone())),
             }
         }
+        // As in PostgreSQL, the first violated check by name is reported.
+        checks.sort_by(|(one, _), (other, _)| one.cmp(other));
         let mut generated = Vec::new();
         for (position, column) in table.live_columns().filter(|(_, column)| column.generated) {
             let text = column.default.as_deref().unwrap_or("NULL");

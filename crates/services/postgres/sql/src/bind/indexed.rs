@@ -1,7 +1,7 @@
 //! What indexes are over, for queries that could use them.
 
 use super::definitions::{bind_stored, typed_stored, unless_wrong};
-use super::scope::Scope;
+use super::scope::{NamedColumns, Scope};
 use super::{Binder, Dependence, Typed};
 use crate::catalog::{Index, Relation};
 use crate::context::Context;
@@ -16,7 +16,7 @@ use sql_types::value::data_type::DataType;
 pub(crate) fn typed_over(
     context: &mut Context,
     expr: &ast::Expr,
-    columns: &[(String, DataType)],
+    columns: &(impl NamedColumns + ?Sized),
 ) -> Result<Typed> {
     let mut binder = Binder::of_kept(context);
     binder.scopes.push(Scope::of_columns(None, columns));

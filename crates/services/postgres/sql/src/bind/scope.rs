@@ -45,6 +45,48 @@ pub(crate) struct Scope {
     pub(crate) columns: Vec<ScopeColumn>,
     /// Set within a view that a statement writes through.
     pub(super) view: Option<ViewScope>,
+    /// The table whose whole row the columns are, if they have no table of their own.
+    pub(super) row_of: Option<String>,
+}
+
+/// The names and types that an expression outside a query sees.
+pub(crate) trait NamedColumns {
+    fn columns(&self) -> &[(String, DataType)];
+
+    /// The name by which it can use them as one row.
+    fn table(&self) -> Option<&str> {
+        None
+    }
+}
+
+impl<T: AsRef<[(String, DataType)]> + ?Sized> NamedColumns for T {
+    fn columns(&self) -> &[(String, DataType)] {
+        self.as_ref()
+    }
+}
+
+/// Those of a table, by position. A dropped one has no name.
+pub(crate) struct TableColumns {
+    pub(crate) table: String,
+    pub(crate) columns: Vec<(String, DataType)>,
+}
+
+impl NamedColumns for TableColumns {
+    fn columns(&self) -> &[(String, DataType)] {
+        &self.columns
+    }
+
+    fn table(&self) -> Option<&str> {
+        Some(&self.table)
+    }
+}
+
+impl std::ops::Deref for TableColumns {
+    type Target = [(String, DataType)];
+
+    fn deref(&self) -> &Self::Target {
+        &self.columns
+    }
 }
 
 /// A table of a WITH.
@@ -84,11 +126,12 @@ impl ScopeColumn {
 }
 
 impl Scope {
-    pub(crate) fn of_columns(table: Option<&str>, columns: &[(String, DataType)]) -> Self {
+    pub(crate) fn of_columns(table: Option<&str>, columns: &(impl NamedColumns + ?Sized)) -> Self {
         let column = |(name, data_type): &(String, DataType)| {
             ScopeColumn::new(table, name.clone(), *data_type, (0, 0))
         };
-        Self { columns: columns.iter().map(column).collect(), view: None }
+        let row_of = columns.table().filter(|_| table.is_none()).map(str::to_owned);
+        Self { columns: columns.columns().iter().map(column).collect(), view: None, row_of }
     }
 
     /// Positions of the columns with this name.
@@ -121,7 +164,7 @@ impl Binder<'_> {
         columns: Vec<ScopeColumn>,
         inside: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        self.scopes.push(Scope { columns, view: None });
+        self.scopes.push(Scope { columns, ..Scope::default() });
         let result = inside(self);
         self.scopes.pop();
         result
@@ -209,10 +252,12 @@ impl Binder<'_> {
             if let Some(row) = self.lower_view_row(depth, table)? {
                 return Ok(Some(row));
             }
-            let columns = self.scopes[depth].columns.iter().enumerate();
+            let Scope { columns, row_of, .. } = &self.scopes[depth];
+            let columns = columns.iter().enumerate();
             let mut of_table: Vec<usize> = columns
                 .filter(|(_, column)| {
-                    column.table.as_deref() == Some(table) && !column.name.is_empty()
+                    column.table.as_deref().or(row_of.as_deref()) == Some(table)
+                        && !column.name.is_empty()
                 })
                 .map(|(position, _)| position)
                 .collect();

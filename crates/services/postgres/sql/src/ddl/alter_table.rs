@@ -2,6 +2,7 @@
 
 pub(super) mod identity;
 pub(super) mod partition_rules;
+mod passes;
 pub(super) mod retyped_keys;
 pub(super) mod widening;
 
@@ -24,12 +25,12 @@ use super::inheritance::{children, parents};
 use super::rebuild::{self, Work};
 use super::{
     access, collations, create_table, drops, inheritance, partitions, proofs, skipping, triggers,
-    views,
+    views, whole_rows,
 };
 use crate::bind::definitions::{retyped_default, views_of_column};
 use crate::bind::{Binder, Typed, column_of};
 use crate::catalog::stored_text::{mentions, mentions_in};
-use crate::catalog::{Catalog, ConstraintKind, Relation, Trigger};
+use crate::catalog::{Catalog, ConstraintKind, Relation, Trigger, differences};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::names::{folded, qualified};
@@ -58,8 +59,9 @@ pub(super) fn run(context: &mut Context, alter: &AlterTable) -> Result<()> {
     }
     // An identity ends before its column changes, and gets its options afterwards.
     let (mut changes, mut later) = (Vec::new(), Vec::new());
-    for change in in_order(&table, &alter.changes) {
-        match change {
+    let ordered = passes::in_order(&table, &alter.changes);
+    for change in &ordered {
+        match &**change {
             TableChange::AlterIdentity { column, change: drop @ IdentityChange::Drop { .. } } => {
                 identity::alter(context, &alter.name, column, drop)?;
             }
@@ -149,17 +151,19 @@ fn change_own(context: &mut Context, before: &Relation, changes: &[&TableChange]
         for change in changes {
             partition_rules::check_partition(catalog, &table.relation, change)?;
             children::check_child(catalog, &table.relation, change, &BTreeSet::new())?;
-            operate(context, catalog, table, change)?;
+            let has_new_sequence =
+                differences(&context.known_catalog.relations, &catalog.relations)
+                    .iter()
+                    .any(|relation| relation.old.is_none());
+            match has_new_sequence {
+                true => create_table::binding_in(context, catalog.clone(), |context| {
+                    operate(context, catalog, table, change)
+                })?,
+                false => operate(context, catalog, table, change)?,
+            }
         }
         Ok(())
     })
-}
-
-/// As in PostgreSQL, old constraints go first, wherever the statement names them.
-fn in_order<'a>(table: &Relation, changes: &'a [TableChange]) -> Vec<&'a TableChange> {
-    let mut sorted: Vec<_> = changes.iter().collect();
-    sorted.sort_by_key(|change| !drops_constraint_of(table, change));
-    sorted
 }
 
 /// Changes a table's descriptor, and has its rows follow.
@@ -171,6 +175,7 @@ pub(super) fn change_table(
     let mut table = Table { relation: before.clone(), work: Work::default() };
     context.change_catalog(|context, catalog| {
         change(context, catalog, &mut table)?;
+        whole_rows::follow_columns(before, &mut table)?;
         keep_checksums(before, &mut table.relation, context)?;
         if table.work.rewrite {
             rebuild::new_storages(context, catalog, &mut table.relation)?;
@@ -182,12 +187,6 @@ pub(super) fn change_table(
         Ok(())
     })?;
     rebuild::finish(context, before, &table.work)
-}
-
-fn drops_constraint_of(table: &Relation, change: &TableChange) -> bool {
-    let TableChange::DropConstraint { name, .. } = change else { return false };
-    let constraints = table.constraints.iter().map(|constraint| &constraint.name);
-    constraints.chain(table.indexes.iter().map(|index| &index.name)).any(|one| *one == folded(name))
 }
 
 pub(super) fn operate(
@@ -302,10 +301,11 @@ fn add_column(
         return refuse(state::DUPLICATE_COLUMN, message);
     }
     let position = table.relation.columns.len();
-    let mut later = Vec::new();
+    let mut later = create_table::SecondPass::default();
     create_table::add_column(context, catalog, &mut table.relation, definition, &mut later)?;
+    later.bind_values(context, &mut table.relation)?;
     fill_column(context, catalog, table, position)?;
-    constraints::add_all(context, catalog, table, later)
+    constraints::add_all(context, catalog, table, later.constraints)
 }
 
 /// Says what rows hold in a new column that are there already.
@@ -322,12 +322,11 @@ pub(super) fn fill_column(
         column.default.as_ref().or_else(|| domains().find_map(|one| one.default.as_ref()));
     if let Some(default) = default.filter(|_| !column.generated) {
         // The default may name the sequence that was just made for it.
-        let known = std::mem::replace(&mut context.known_catalog, catalog.clone().into());
-        let mut binder = Binder::of_kept(context);
-        let typed = binder.stored_value(table.relation.schema, default);
-        let value = typed.and_then(|typed| binder.assigned(typed, &column));
-        context.known_catalog = known;
-        let mut value = value?;
+        let mut value = create_table::binding_in(context, catalog.clone(), |context| {
+            let mut binder = Binder::of_kept(context);
+            let typed = binder.stored_value(table.relation.schema, default)?;
+            binder.assigned(typed, &column)
+        })?;
         let mut differs = false;
         value.visit(0, &mut |expr, _| {
             differs |= expr.is_volatile_call();
@@ -401,16 +400,13 @@ pub(super) fn drop_column(
         })
         .map(|index| index.oid)
         .collect();
-    drops::refuse_if_referred(catalog, relation, &indexes, cascade, &what)?;
-    if cascade {
-        drops::drop_references_to(catalog, relation, &indexes);
-    }
-    drop_indexes(context, table, &indexes)?;
-    let relation = &mut table.relation;
     relation.constraints.retain(|constraint| match &constraint.kind {
         ConstraintKind::Check(check) => !check.columns.contains(&position),
         ConstraintKind::ForeignKey(key) => !key.columns.contains(&position),
     });
+    drops::settle_references(catalog, relation, &indexes, cascade, &what)?;
+    drop_indexes(context, table, &indexes)?;
+    let relation = &mut table.relation;
     let column = &mut relation.columns[position];
     column.dropped = true;
     column.not_null = false;
@@ -485,10 +481,7 @@ pub(super) fn drop_constraint(
         return Err(error.into());
     };
     let what = format!("constraint {name} on table {}", relation.name);
-    drops::refuse_if_referred(catalog, relation, &[oid], cascade, &what)?;
-    if cascade {
-        drops::drop_references_to(catalog, relation, &[oid]);
-    }
+    drops::settle_references(catalog, relation, &[oid], cascade, &what)?;
     drop_indexes(context, table, &[oid])
 }
 
@@ -612,8 +605,14 @@ fn set_type(
         partition_rules::refuse_if_key(&table.relation, position, "alter")?;
     }
     context.transaction.deferred.refuse_if_pending(&table.relation, position)?;
-    let columns = named_columns(&table.relation);
-    let (name, from) = (table.relation.columns[position].name.clone(), columns[position].1);
+    // All new values are computed from the row as it was before the statement.
+    let columns =
+        named_columns(catalog.relation(table.relation.oid).map_or(&table.relation, |it| it));
+    let (name, from) = (table.relation.columns[position].name.clone(), old);
+    if columns.get(position).is_none_or(|(_, first)| *first != old) {
+        let message = format!("cannot alter type of column \"{name}\" twice");
+        return refuse(state::FEATURE_NOT_SUPPORTED, message);
+    }
     let value = match using {
         Some(using) => crate::bind::bind_over(context, using, &columns, to)?,
         None => {

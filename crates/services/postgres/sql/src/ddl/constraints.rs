@@ -23,11 +23,11 @@ use super::indexes::index_build::Fill;
 use super::indexes::using_index;
 use super::inheritance::parents::merge_check;
 use super::rebuild::{self, Work};
-use super::{find_in, has_level_6, immutable, partitions, skipping};
+use super::{find_in, has_level_6, immutable, partitions, skipping, whole_rows};
 use crate::bind::definitions::{Site, stored_expression};
 use crate::bind::{Binder, bind_over, column_of, typed_over};
 use crate::catalog::definition::shown_option;
-use crate::catalog::stored_text::called_name;
+use crate::catalog::stored_text::{called_name, mentions_in};
 use crate::catalog::{
     Catalog, Check, Column, Constraint, ConstraintKind, ForeignKey, Index, IndexKey,
     ReferentialAction, Relation,
@@ -76,7 +76,7 @@ pub(super) fn add_all(
 }
 
 /// As in PostgreSQL, a unique key that repeats another key only gives its name to that one.
-fn without_equal_keys(constraints: Vec<&TableConstraint>) -> Vec<TableConstraint> {
+pub(super) fn without_equal_keys(constraints: Vec<&TableConstraint>) -> Vec<TableConstraint> {
     let names = |names: &[Ident]| names.iter().map(folded).collect::<Vec<_>>();
     let mut kept: Vec<TableConstraint> = Vec::new();
     let mut keys = BTreeMap::new();
@@ -340,8 +340,8 @@ fn index_key(
         _ => (&whole, None),
     };
     let (column, expression) = match plain_column(value) {
-        Some(name) => (Some(column_of(table, name)?), None),
-        None => {
+        Some(name) if !whole_rows::is_in(table, value) => (Some(column_of(table, name)?), None),
+        _ => {
             let any = DataType::plain(oid::ANY);
             (None, Some(immutable::stored(context, table, value, any, immutable::OF_INDEX)?))
         }
@@ -411,8 +411,12 @@ fn add_check(
     let mut used = bound.columns();
     used.sort_unstable();
     used.dedup();
+    let has_row = whole_rows::admit(context, relation, condition)?;
+    if has_row {
+        used.retain(|column| mentions_in(condition, &relation.columns[*column].name));
+    }
     let column = match used[..] {
-        [only] => relation.columns[only].name.as_str(),
+        [only] if !has_row => relation.columns[only].name.as_str(),
         _ => "",
     };
     let column = column.to_owned();

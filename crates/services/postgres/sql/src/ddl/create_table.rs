@@ -1,4 +1,7 @@
 //! CREATE TABLE.
+//!
+//! It works in two passes, so that its parts may name each other in any order: first all columns
+//! with their sequences, then defaults, generation expressions and constraints.
 
 pub(super) mod table_like;
 
@@ -18,7 +21,7 @@ use sql_types::value::data_type::{
 use super::constraints::{self, Table};
 use super::inheritance::{Checks, parents};
 use super::rebuild::{Work, finish_witnesses};
-use super::{any_target, partitions, sequences, skipping, storage_options};
+use super::{any_target, partitions, sequences, skipping, storage_options, whole_rows};
 use crate::bind::definitions::{Site, stored_expression};
 use crate::bind::{self, Binder};
 use crate::catalog::{Catalog, Column, Identity, OnCommit, Relation, RelationKind};
@@ -43,7 +46,7 @@ pub(super) fn run(context: &mut Context, create: &CreateTable) -> Result<()> {
             relation.columns = partitions::columns_of(parent);
         }
         parents::add_columns(context, catalog, &mut relation, create)?;
-        let (mut later, mut likes) = (Vec::new(), Vec::new());
+        let (mut later, mut likes) = (SecondPass::default(), Vec::new());
         for element in &create.elements {
             match element {
                 TableElement::Column(column) => {
@@ -56,15 +59,21 @@ pub(super) fn run(context: &mut Context, create: &CreateTable) -> Result<()> {
                 TableElement::Like(like) => {
                     likes.push(table_like::add_columns(context, catalog, &mut relation, like)?);
                 }
-                TableElement::Constraint(constraint) => later.push(constraint),
+                TableElement::Constraint(constraint) => later.constraints.push(constraint),
             }
         }
-        if let Some(by) = &create.partition_by {
-            relation.partitioning = Some(partitions::partitioning(context, &relation, by)?);
-        }
         let mut table = Table { relation, work: Work::default() };
-        likes.iter().for_each(|like| table_like::finish(catalog, &mut table, like));
-        constraints::add_all(context, catalog, &mut table, later)?;
+        let mut draft = catalog.clone();
+        draft.put_relation(table.relation.clone());
+        binding_in(context, draft, |context| {
+            later.bind_values(context, &mut table.relation)?;
+            if let Some(by) = &create.partition_by {
+                let partitioning = partitions::partitioning(context, &table.relation, by)?;
+                table.relation.partitioning = Some(partitioning);
+            }
+            likes.iter().try_for_each(|like| table_like::finish(catalog, &mut table, like))?;
+            constraints::add_all(context, catalog, &mut table, later.constraints)
+        })?;
         if let (Some(parent), Some((_, bound))) = (&parent, &create.partition_of) {
             partitions::join(context, catalog, parent, &mut table, bound, Checks::AreAdded)?;
             new_partition = Some((parent.clone(), table.relation.oid));
@@ -80,6 +89,43 @@ pub(super) fn run(context: &mut Context, create: &CreateTable) -> Result<()> {
         Some((parent, new)) => partitions::check_default(context, &parent, new),
         None => Ok(()),
     }
+}
+
+/// What the definitions of columns leave to be done once all columns exist.
+#[derive(Default)]
+pub(super) struct SecondPass<'a> {
+    /// Defaults and generation expressions, by the positions of their columns.
+    values: Vec<(usize, &'a ast::Expr)>,
+    pub(super) constraints: Vec<&'a TableConstraint>,
+}
+
+impl SecondPass<'_> {
+    pub(super) fn bind_values(&self, context: &mut Context, table: &mut Relation) -> Result<()> {
+        for &(position, value) in &self.values {
+            let column = &mut table.columns[position];
+            if column.generated {
+                make_generated(context, table, position, value)?;
+                continue;
+            }
+            let text = default_text(context, column, value)?;
+            // NULL is what a column has without a default, unless its domain has one.
+            let is_null = text.starts_with("NULL::") && column.domain.is_none();
+            column.default = Some(text).filter(|_| !is_null);
+        }
+        Ok(())
+    }
+}
+
+/// Resolves names in a catalog that is being changed, such as those of new sequences.
+pub(super) fn binding_in<T>(
+    context: &mut Context,
+    draft: Catalog,
+    bind: impl FnOnce(&mut Context) -> T,
+) -> T {
+    let known = std::mem::replace(&mut context.known_catalog, Arc::new(draft));
+    let bound = bind(context);
+    context.known_catalog = known;
+    bound
 }
 
 /// A relation without columns; `None` if there is one with this name, and that is fine.
@@ -123,13 +169,13 @@ fn serial(data_type: &TypeName) -> Option<DataType> {
     }
 }
 
-/// Adds a column. Constraints that are written with it are left to be added later.
+/// Adds a column and its sequence. Its expressions and constraints are left for later.
 pub(super) fn add_column<'a>(
     context: &mut Context,
     catalog: &mut Catalog,
     relation: &mut Relation,
     definition: &'a ColumnDef,
-    later: &mut Vec<&'a TableConstraint>,
+    later: &mut SecondPass<'a>,
 ) -> Result<()> {
     let name = folded(&definition.name);
     if relation.column_named(&name).is_some() {
@@ -140,6 +186,7 @@ pub(super) fn add_column<'a>(
         return refuse(state::TOO_MANY_COLUMNS, "tables can have at most 1600 columns");
     }
     let serial = serial(&definition.data_type.name);
+    refuse_second_value(relation, definition, serial.is_some())?;
     let (data_type, domain) = match serial {
         Some(data_type) => (data_type, None),
         None => super::declared_type(context, &definition.data_type)?,
@@ -156,6 +203,34 @@ pub(super) fn add_column<'a>(
         relation.columns[position].default = Some(default);
     }
     apply_options(context, catalog, relation, position, &definition.options, later)
+}
+
+/// A column gets its values from one default, identity or generation expression.
+fn refuse_second_value(table: &Relation, column: &ColumnDef, is_serial: bool) -> Result<()> {
+    const SOURCES: [(&str, &str); 3] = [
+        ("default", "default values"),
+        ("identity", "identity specifications"),
+        ("generation expression", "generation clauses"),
+    ];
+    let written = column.options.iter().filter_map(|option| match option {
+        ColumnOption::Default(_) => Some(0),
+        ColumnOption::Identity(_) => Some(1),
+        ColumnOption::Generated(_) => Some(2),
+        ColumnOption::NotNull | ColumnOption::Constraint(_) => None,
+    });
+    let mut sources = written.chain(is_serial.then_some(0));
+    let Some((one, other)) = sources.next().zip(sources.next()) else { return Ok(()) };
+    let what = match (one == other, one) {
+        (true, 1) => format!("multiple {}", SOURCES[one].1),
+        (true, _) => format!("multiple {} specified", SOURCES[one].1),
+        _ => format!(
+            "both {} and {} specified",
+            SOURCES[one.min(other)].0,
+            SOURCES[one.max(other)].0
+        ),
+    };
+    let (column, table) = (folded(&column.name), &table.name);
+    refuse(state::SYNTAX_ERROR, format!("{what} for column \"{column}\" of table \"{table}\""))
 }
 
 /// For the columns of a query. A `record` would be read back without its fields.
@@ -194,20 +269,22 @@ fn apply_options<'a>(
     relation: &mut Relation,
     position: usize,
     options: &'a [ColumnOption],
-    later: &mut Vec<&'a TableConstraint>,
+    later: &mut SecondPass<'a>,
 ) -> Result<()> {
     for option in options {
         let column = &mut relation.columns[position];
         match option {
             ColumnOption::NotNull => column.not_null = true,
-            ColumnOption::Default(value) => {
-                let text = default_text(context, column, value)?;
-                // NULL is what a column has without a default, unless its domain has one.
-                let is_null = text.starts_with("NULL::") && column.domain.is_none();
-                column.default = Some(text).filter(|_| !is_null);
+            ColumnOption::Default(value) | ColumnOption::Generated(value) => {
+                let is_generated = matches!(option, ColumnOption::Generated(_));
+                if column.generated && !is_generated {
+                    return Err(parents::default_of_generated(&column.name).into());
+                }
+                // Until the second pass, it only tells that the column has a value of its own.
+                (column.default, column.generated) = (Some("NULL".to_owned()), is_generated);
+                later.values.push((position, value));
             }
-            ColumnOption::Constraint(constraint) => later.push(constraint),
-            ColumnOption::Generated(value) => make_generated(context, relation, position, value)?,
+            ColumnOption::Constraint(constraint) => later.constraints.push(constraint),
             ColumnOption::Identity(identity) => {
                 make_identity(context, catalog, relation, position, identity)?;
             }
@@ -225,6 +302,11 @@ pub(super) fn make_generated(
 ) -> Result<()> {
     let (kind, columns) =
         (relation.columns[position].data_type, crate::write::named_columns(relation));
+    if whole_rows::is_in(relation, value) {
+        let message = "cannot use whole-row variable in column generation expression";
+        let detail = "This would cause the generated column to depend on its own value.";
+        return Err(Error::new(SqlState("42P17"), message).detail(detail).into());
+    }
     let bound = bind::bind_over(context, value, &columns, kind)?;
     refuse_generated(relation, &bound.columns())?;
     let refusal = "generation expression is not immutable";

@@ -442,8 +442,23 @@ fn depends_on(constraint: &Constraint, indexes: &[u32]) -> bool {
     }
 }
 
+/// Drops the foreign keys that need these indexes of a table, or refuses without CASCADE. The
+/// catalog has the table as it was before the statement, perhaps with keys that are gone.
+pub(super) fn settle_references(
+    catalog: &mut Catalog,
+    table: &mut Relation,
+    indexes: &[u32],
+    cascade: bool,
+    what: &str,
+) -> Result<()> {
+    refuse_if_referred(catalog, table, indexes, cascade, what)?;
+    drop_references_to(catalog, table, indexes);
+    table.constraints.retain(|own| !depends_on(own, indexes));
+    Ok(())
+}
+
 /// Foreign keys depend on the unique index that they refer to.
-pub(super) fn refuse_if_referred(
+fn refuse_if_referred(
     catalog: &Catalog,
     relation: &Relation,
     indexes: &[u32],
@@ -451,7 +466,9 @@ pub(super) fn refuse_if_referred(
     what: &str,
 ) -> Result<()> {
     for (table, constraint) in catalog.referring(relation.oid) {
-        if depends_on(&constraint, indexes) && !cascade {
+        let is_gone = table.oid == relation.oid
+            && relation.constraints.iter().all(|own| own.oid != constraint.oid);
+        if depends_on(&constraint, indexes) && !cascade && !is_gone {
             let dependent = format!("constraint {} on table {}", constraint.name, table.name);
             return Err(still_needed(what, format!("{dependent} depends on {what}")));
         }
@@ -459,7 +476,7 @@ pub(super) fn refuse_if_referred(
     Ok(())
 }
 
-pub(super) fn drop_references_to(catalog: &mut Catalog, relation: &Relation, indexes: &[u32]) {
+fn drop_references_to(catalog: &mut Catalog, relation: &Relation, indexes: &[u32]) {
     for (table, constraint) in catalog.referring(relation.oid) {
         if depends_on(&constraint, indexes) {
             remove_constraint(catalog, table.oid, constraint.oid);

@@ -27,6 +27,7 @@ pub(super) fn stored(
 ) -> Result<String> {
     // Mistakes are reported as the client wrote them.
     bind_over(context, expr, &named_columns(table), data_type)?;
+    super::whole_rows::admit(context, table, expr)?;
     let text = stored_expression(context, Site::Row(table, data_type), expr)?;
     let bound = bind_stored(context, table, &text, data_type)?;
     match Dependence::of(context, [&bound])? {

@@ -77,6 +77,9 @@ fn partition_key(
         let data_type = table.columns[column].data_type;
         return Ok(PartitionKey { column: Some(column), expression: None, data_type });
     }
+    if super::whole_rows::is_in(table, key) {
+        return Err(Error::unsupported("A whole row in a partition key").into());
+    }
     let columns = named_columns(table);
     let Typed { data_type, .. } = typed_over(context, key, &columns)?;
     let refusal = "functions in partition key expression must be marked IMMUTABLE";

@@ -66,7 +66,7 @@ impl Binder<'_> {
                 columns[place].guard = Some(guard);
             }
         }
-        Scope { columns, view: Some(view) }
+        Scope { columns, view: Some(view), row_of: None }
     }
 
     /// Binds a part of a view's query as that view would.

@@ -9,7 +9,7 @@ use crate::catalog::{Catalog, Check, Column, Constraint, ConstraintKind, Relatio
 use crate::context::Context;
 use crate::ddl::constraints::Table;
 use crate::ddl::inheritance::{add_index, parents, placed};
-use crate::ddl::{find_in, sequences};
+use crate::ddl::{find_in, sequences, whole_rows};
 use crate::outcome::{Result, refuse};
 use crate::partitions::Layout;
 
@@ -71,11 +71,12 @@ pub(in crate::ddl) fn add_columns(
 }
 
 /// Adds what concerns several columns.
-pub(in crate::ddl) fn finish(catalog: &mut Catalog, table: &mut Table, like: &Like) {
+pub(in crate::ddl) fn finish(catalog: &mut Catalog, table: &mut Table, like: &Like) -> Result<()> {
     let layout = Layout::new(&like.source, &table.relation);
     if like.includes("constraints") {
         for constraint in &like.source.constraints {
             let ConstraintKind::Check(check) = &constraint.kind else { continue };
+            whole_rows::refuse_copy_of_check(&like.source, constraint)?;
             let columns = check.columns.iter().filter_map(|&column| layout.place(column));
             let check = Check { columns: columns.collect(), ..check.clone() };
             let oid = catalog.take_oid_in(table.relation.schema);
@@ -89,7 +90,9 @@ pub(in crate::ddl) fn finish(catalog: &mut Catalog, table: &mut Table, like: &Li
     }
     if like.includes("indexes") {
         for index in &like.source.indexes {
+            whole_rows::refuse_copy_of_index(&like.source, index)?;
             add_index(catalog, None, placed(index, &layout), table);
         }
     }
+    Ok(())
 }

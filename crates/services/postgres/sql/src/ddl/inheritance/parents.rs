@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use sql_syntax::definition::{ColumnDef, ColumnOption, CreateTable, TableConstraint, TableElement};
+use sql_syntax::definition::{ColumnDef, ColumnOption, CreateTable, TableElement};
 use sql_syntax::tree::Name;
 use sql_types::error::{Error, SqlState, state};
 use sql_types::value::data_type::display_name;
@@ -92,7 +92,7 @@ pub(in crate::ddl) fn define_column<'a>(
     catalog: &mut Catalog,
     table: &mut Relation,
     definition: &'a ColumnDef,
-    later: &mut Vec<&'a TableConstraint>,
+    later: &mut create_table::SecondPass<'a>,
 ) -> Result<()> {
     let Some(position) = inherited_column(table, &folded(&definition.name)) else {
         return create_table::add_column(context, catalog, table, definition, later);
@@ -102,13 +102,13 @@ pub(in crate::ddl) fn define_column<'a>(
     create_table::add_column(context, catalog, table, definition, later)?;
     let own = std::mem::replace(&mut table.columns[position], rest.remove(0));
     table.columns.append(&mut rest);
-    let is_null = own.default.is_none() && has_default(definition);
-    merge_column(context, table, position, own)?;
-    let column = &mut table.columns[position];
-    if is_null && !column.generated {
-        column.default = None;
-    }
-    Ok(())
+    merge_column(context, table, position, own)
+}
+
+pub(in crate::ddl) fn default_of_generated(column: &str) -> Error {
+    let message =
+        format!("column \"{column}\" inherits from generated column but specifies default");
+    Error::new(INVALID_COLUMN_DEFINITION, message)
 }
 
 /// Merges a new table's own definition of a column into the inherited one.
@@ -129,9 +129,7 @@ pub(in crate::ddl) fn merge_column(
     let inherited = &mut table.columns[position];
     refuse_other_type("column", inherited, &own)?;
     if inherited.generated && own.default.is_some() {
-        let message =
-            format!("column \"{}\" inherits from generated column but specifies default", own.name);
-        return refuse(INVALID_COLUMN_DEFINITION, message);
+        return Err(default_of_generated(&own.name).into());
     }
     own.not_null |= inherited.not_null;
     own.generated |= inherited.generated;
@@ -183,6 +181,7 @@ pub(super) fn add_check(
     table: &mut Table,
 ) -> Result<()> {
     let name = &check.name;
+    crate::ddl::whole_rows::refuse_copy_of_check(parent, check)?;
     settle_check(catalog, parent, check, table, Checks::AreAdded)?;
     if table.relation.constraints.iter().any(|own| own.name == *name && !own.is_inherited) {
         notice(context, format!("merging constraint \"{name}\" with inherited definition"));
