@@ -12,6 +12,7 @@ mod expression;
 mod from;
 mod function_call;
 mod indexed;
+mod inherited_rows;
 mod open_types;
 mod operands;
 mod operator;
@@ -194,8 +195,13 @@ fn plan_by(binder: Binder<'_>, command: &Command) -> Result<Plan> {
 
 /// Binds the query of a COPY or of `create table as`, which may name `ctid` and `xmin`.
 pub(crate) fn query_with_keys(context: &mut Context, query: &ast::Query) -> Result<query::Bound> {
-    let parameters = context.statement.run.parameter_types();
-    Ok(Binder::new(context, parameters).with_system_columns(|it| it.settled_query(query))?.1)
+    let (parameters, variables) =
+        (context.statement.run.parameter_types(), context.statement.run.variables.clone());
+    let binder = match variables {
+        Some(variables) => Binder::of_program(context, variables),
+        None => Binder::new(context, parameters),
+    };
+    Ok(binder.with_system_columns(|it| it.settled_query(query))?.1)
 }
 
 /// Binds an expression of a program that needs no query.

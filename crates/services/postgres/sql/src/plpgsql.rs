@@ -52,7 +52,8 @@ pub(crate) struct Programs {
     catalog: Weak<Catalog>,
     /// The search paths and roles that functions have run with.
     environments: Vec<(Arc<[String]>, Arc<Principal>)>,
-    /// By the environment, the function, and the type and collation that a call has settled.
+    /// By the environment, the function, and the type and collation that a call has settled. For a
+    /// trigger, the type is that of its rows.
     compiled: BTreeMap<(usize, u32, u32, Derivation), Arc<Program>>,
     /// By the environment and the statement.
     plans: BTreeMap<(usize, u64), Planned>,
@@ -225,11 +226,19 @@ impl Context {
 
     /// The compiled body of a function.
     fn program(&mut self, routine: &Routine) -> Result<Arc<Program>> {
-        let key = (self.environment()?, routine.oid, routine.settled_for, routine.collation);
+        self.program_over(routine, None)
+    }
+
+    /// The same with the type of a trigger's rows.
+    fn program_over(&mut self, routine: &Routine, rows: Option<u32>) -> Result<Arc<Program>> {
+        let settled_for = rows.unwrap_or(routine.settled_for);
+        let key = (self.environment()?, routine.oid, settled_for, routine.collation);
         if let Some(known) = self.programs.compiled.get(&key) {
             return Ok(known.clone());
         }
-        let program = Arc::new(compile(self, routine)?);
+        let mut program = compile(self, routine)?;
+        rows.into_iter().for_each(|rows| program.settle_rows(rows));
+        let program = Arc::new(program);
         self.programs.memory += program.memory;
         self.programs.compiled.insert(key, program.clone());
         Ok(program)

@@ -156,6 +156,9 @@ impl Binder<'_> {
         if same || matches!(to.oid, oid::ANY | oid::UNKNOWN) {
             return Ok(typed.expr);
         }
+        if let Some(row) = self.as_inherited_row(&typed, to) {
+            return Ok(row.expr);
+        }
         // A whole row fits any type with such fields, as in releases up to 0.6.0.
         let from =
             if super::scope::is_row(&typed.expr) { DataType::plain(oid::RECORD) } else { from };

@@ -183,8 +183,15 @@ impl Binder<'_> {
                 true => routine.is_variadic().then(|| (values.clone(), names.clone()))?,
                 false => self.gathered(routine, &values, &names)?,
             };
-            let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
+            let mut types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
             let places = places(routine, &names)?;
+            for (input, place) in routine.inputs().zip(&places) {
+                // The row of a child fits, but not exactly.
+                let inherits = |at: &usize| self.as_inherited_row(&values[*at], input.data_type);
+                if let Some(place) = place.filter(|at| inherits(at).is_some()) {
+                    types[place] = DataType::plain(oid::RECORD);
+                }
+            }
             Some((fitness(routine, &places, &types)?, routine, places, values))
         });
         let first = fitting.next();

@@ -6,6 +6,7 @@ use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
 
 use super::LazyMap;
+use crate::bind::Variables;
 use crate::execute::{Lists, Lookups, Members, Meter, RowSpool};
 use crate::plan::CommonTable;
 use crate::session::prepared::Prepared;
@@ -16,6 +17,8 @@ pub(crate) struct Run {
     pub(crate) parameters: Arc<[Datum]>,
     /// The statement, if it has no plan. A query within it uses its parameters.
     pub(crate) command: Option<Arc<Prepared>>,
+    /// What such a query can name instead, if the statement is one of a program.
+    pub(crate) variables: Option<Arc<Variables>>,
     /// Rows of the queries around this one, the innermost last.
     pub(crate) outer: Vec<Row>,
     /// Those of each `Expr::Let` whose body is being computed. The innermost one's first is last.

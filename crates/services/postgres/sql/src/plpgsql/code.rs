@@ -20,15 +20,30 @@ pub(crate) struct Program {
     pub(super) arguments: Arc<[usize]>,
     /// Slots of what the function returns by name.
     pub(super) outputs: Vec<usize>,
+    /// Slots of `new` and `old`, once they have their type.
+    pub(super) rows: &'static [usize],
     pub(super) preferred: Preferred,
     /// About what it takes in memory.
     pub(super) memory: usize,
+}
+
+impl Program {
+    /// Gives `new` and `old` of a trigger the type of its table's rows.
+    pub(super) fn settle_rows(&mut self, row_type: u32) {
+        self.rows = &[NEW, OLD];
+        self.rows.iter().for_each(|slot| self.slots[*slot].data_type = DataType::plain(row_type));
+        self.types = self.slots.iter().map(|slot| slot.data_type).collect();
+    }
 }
 
 /// Variables that every program has.
 pub(super) const FOUND: usize = 0;
 pub(super) const SQLSTATE: usize = 1;
 pub(super) const SQLERRM: usize = 2;
+
+/// Those that follow them in the function of a trigger.
+pub(super) const NEW: usize = 3;
+pub(super) const OLD: usize = 4;
 
 /// See [`Instruction::Hold`].
 pub(super) const HELD: &str = "value";

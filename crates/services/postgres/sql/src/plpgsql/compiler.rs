@@ -159,6 +159,7 @@ impl<'a> Compiler<'a> {
             types,
             arguments,
             outputs,
+            rows: &[],
             preferred: self.preferred,
             memory: parser::memory_for(&self.text),
         }

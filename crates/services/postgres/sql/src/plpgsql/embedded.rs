@@ -242,8 +242,11 @@ impl Frame {
     ) -> Result<Answer> {
         if !sql.prepared.command.is_planned() {
             let kind = StatementKind::of(&sql.prepared.command);
-            return context
-                .inner_statement(kind, |it| run_command(&sql.prepared, Run::default(), it));
+            let run = || match sql.prepared.command.holds_query() {
+                true => Run { variables: Some(self.variables(sql)), ..self.run_with_values() },
+                false => Run::default(),
+            };
+            return context.inner_statement(kind, |it| run_command(&sql.prepared, run(), it));
         }
         match sql.value.is_some() && self.expression(sql, context)?.is_some() {
             false => self.run_planned(sql, wanted, context),
@@ -277,28 +280,58 @@ impl Frame {
             let message = "query string argument of EXECUTE is null";
             return refuse(state::NULL_NOT_ALLOWED, message);
         }
-        let (mut values, mut types) = (Vec::new(), Vec::new());
-        for value in using {
-            let (value, kind) = self.value(value, context)?;
-            values.push(value);
-            types.push(if kind.oid == oid::UNKNOWN { DataType::TEXT } else { kind });
-        }
-        let parameters: Arc<[Datum]> = values.into();
+        let (parameters, variables) = self.using(using, context)?;
         let text: Arc<str> = Arc::from(text.as_text());
         context.work.reserve(parser::memory_for(&text))?;
         let mut answer = Answer::default();
         for parsed in parser::parse(&text)? {
-            let statement = Arc::new(Prepared::new(parsed.into(), types.clone(), text.clone()));
-            answer = context.inner_statement(StatementKind::of(&statement.command), |context| {
-                let run = Run { parameters: parameters.clone(), ..Run::default() };
-                if statement.command.is_planned() {
-                    return run_plan(&bind::plan(context, &statement)?, run, wanted, context);
+            let statement = Arc::new(Prepared::new(parsed.into(), Vec::new(), text.clone()));
+            let command = &statement.command;
+            answer = context.inner_statement(StatementKind::of(command), |context| {
+                let (parameters, variables) = (parameters.clone(), variables.clone());
+                let run = Run { parameters, sees_earlier: false, ..self.run_with_values() };
+                match command.is_planned() {
+                    true => run_plan(
+                        &bind::plan_with(context, command, variables)?,
+                        run,
+                        wanted,
+                        context,
+                    ),
+                    false => {
+                        run_command(&statement, Run { variables: Some(variables), ..run }, context)
+                    }
                 }
-                run_command(&statement, Run { command: Some(statement.clone()), ..run }, context)
             })?;
             answer.dynamic = Some(statement);
         }
         Ok(answer)
+    }
+
+    /// The values of USING. Dynamic SQL names these by number, and the program's tables.
+    fn using(
+        &self,
+        using: &[Sql],
+        context: &mut Context,
+    ) -> Result<(Arc<[Datum]>, Arc<Variables>)> {
+        let (mut values, mut types, mut fields) = (Vec::new(), Vec::new(), Vec::new());
+        for sql in using {
+            let (value, kind) = self.value(sql, context)?;
+            types.push(if kind.oid == oid::UNKNOWN { DataType::TEXT } else { kind });
+            fields.push(match &value {
+                Datum::Record(record) if kind.oid == oid::RECORD => Some(record.fields.clone()),
+                _ => None,
+            });
+            values.push(value);
+        }
+        let variables = Variables {
+            names: Arc::from([]),
+            types: types.into(),
+            fields,
+            tables: self.tables.clone(),
+            arguments: (0..using.len()).collect(),
+            preferred: self.program.preferred,
+        };
+        Ok((values.into(), Arc::new(variables)))
     }
 
     /// Plans all statements, to find mistakes before the function is called.

@@ -49,6 +49,14 @@ pub(super) fn convert(
         return Ok(value);
     }
     let from = if from.oid == oid::UNKNOWN { DataType::TEXT } else { from };
+    if let Datum::Record(row) = &value
+        && from.oid != to.oid
+        && relation_of_rows(from.oid).is_some()
+        && let Some(fields) = context.known_catalog.row_fields(to.oid)
+    {
+        let types = row.fields.iter().map(|(_, kind)| *kind);
+        return record(&fields, row.values.clone(), types, context);
+    }
     let forms = context.forms();
     Ok(match strictness(from.oid, to.oid) {
         Some(Strictness::Explicit) => cast(value, from, to, Strictness::Explicit, &forms)?,
@@ -161,8 +169,8 @@ impl Frame {
     fn fields_of(&self, slot: usize, context: &mut Context) -> Result<Fields> {
         let kind = self.program.types[slot].oid;
         let fields = match relation_of_rows(kind) {
-            Some(_) => context.catalog()?.row_fields(kind),
-            None => self.fields[slot].clone(),
+            Some(_) if !self.program.rows.contains(&slot) => context.catalog()?.row_fields(kind),
+            _ => self.fields[slot].clone(),
         };
         let name = &self.program.slots[slot].name;
         let message = format!("record \"{name}\" is not assigned yet");

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use sql_types::value::data_type::oid;
+use sql_types::value::data_type::{oid, row_type};
 use sql_types::value::datum::{Array, Datum};
 
-use super::code::SQLERRM;
+use super::code::{NEW, OLD};
 use super::frame::Frame;
 use super::{Shape, depend_on};
 use crate::bind::{Fields, GivenTable};
@@ -53,15 +53,14 @@ fn run(firing: Firing<'_>, context: &mut Context) -> Result<Datum> {
     let routine = firing.routine;
     depend_on(routine, context)?;
     context.within(routine, false, |context| {
-        let program = context.program(routine)?;
+        let program = context.program_over(routine, type_of_rows(&firing, context))?;
         let mut frame = Frame::new(program);
         frame.shape = Shape::Open;
         frame.tables = firing.tables.into();
         frame.begin(Vec::new());
-        let (new, old) = (SQLERRM + 1, SQLERRM + 2);
         // A function may serve several kinds of triggers, so both have fields.
-        frame.fields[new] = Some(firing.fields.clone());
-        frame.fields[old] = Some(firing.fields.clone());
+        frame.fields[NEW] = Some(firing.fields.clone());
+        frame.fields[OLD] = Some(firing.fields.clone());
         let schema = context.known_catalog.schema_name(firing.table.schema).to_owned();
         let arguments = &firing.trigger.arguments;
         let values = [
@@ -81,7 +80,7 @@ fn run(firing: Firing<'_>, context: &mut Context) -> Result<Datum> {
             ))),
         ];
         let values = [firing.new, firing.old].into_iter().chain(values);
-        for (slot, value) in (new..).zip(values) {
+        for (slot, value) in (NEW..).zip(values) {
             frame.put(slot, value);
         }
         let returned = frame.run(context)?;
@@ -90,4 +89,12 @@ fn run(firing: Firing<'_>, context: &mut Context) -> Result<Datum> {
             sql_types::error::Error::new(sql_types::error::state::NO_RETURN, message).into()
         })
     })
+}
+
+/// `None` if the table has got other columns since the trigger was queued: its rows are records.
+fn type_of_rows(firing: &Firing<'_>, context: &Context) -> Option<u32> {
+    let (catalog, kind) = (&context.known_catalog, row_type(firing.table.oid));
+    let is_current = std::ptr::eq(&**catalog.relation(firing.table.oid)?, firing.table)
+        || catalog.row_fields(kind).as_ref() == Some(firing.fields);
+    is_current.then_some(kind)
 }

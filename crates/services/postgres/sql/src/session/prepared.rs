@@ -38,6 +38,15 @@ impl Command {
     pub(crate) fn is_planned(&self) -> bool {
         matches!(self, Self::Query(_) | Self::Session(SessionStatement::Call(_)))
     }
+
+    /// Whether it has no plan of its own, but a query that may use the variables of a program.
+    pub(crate) fn holds_query(&self) -> bool {
+        match self {
+            Self::Session(SessionStatement::Declare(_) | SessionStatement::Explain(_)) => true,
+            Self::Definition(definition) => matches!(**definition, Definition::CreateTableAs(_)),
+            _ => false,
+        }
+    }
 }
 
 impl From<Statement> for Command {
