@@ -37,7 +37,6 @@ use sql_syntax::tree::{self as ast, Span};
 use sql_types::error::{Error, state};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, oid};
-use sql_types::value::datum::Datum;
 
 pub(crate) use self::aggregation::window_frame::check_offset;
 pub(crate) use self::dependence::{Dependence, holds_times};
@@ -55,7 +54,6 @@ pub(crate) use self::writes::column_of;
 pub(crate) use self::writes::target::{accepts_write, is_writable, refuse_wrong_check};
 use crate::catalog::{Catalog, Relation, RelationKind};
 use crate::context::Context;
-use crate::execute::evaluate::evaluate as evaluate_expr;
 use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::{AggregateCall, Expr, Plan, PlanKind, SystemColumns, WindowCall};
@@ -220,16 +218,6 @@ pub(crate) fn value_with(
 pub(crate) fn data_type(context: &mut Context, name: &ast::TypeName) -> Result<DataType> {
     let (data_type, domain) = Binder::new(context, Vec::new()).type_with_domain(name)?;
     Ok(data_type.in_domain(domain))
-}
-
-/// Computes an expression that refers to no row.
-pub(crate) fn evaluate(
-    context: &mut Context,
-    expr: &ast::Expr,
-    data_type: DataType,
-) -> Result<Datum> {
-    let expr = context.defining(|context| bind_over(context, expr, &[], data_type))?;
-    evaluate_expr(&expr, &[], context)
 }
 
 /// Binds an expression over the columns of a table, such as a CHECK.

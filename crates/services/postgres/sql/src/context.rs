@@ -28,6 +28,7 @@ mod transaction_state;
 mod tuple_ids;
 mod waits;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -73,6 +74,8 @@ use crate::outcome::{Result, refuse};
 use crate::plpgsql::Programs;
 use crate::sequences::Sequences;
 use crate::session::named_statements::NamedStatements;
+use crate::session::portal::Portal;
+use crate::session::program_changes::ProgramChange;
 use crate::settings::{PostgresVersion, Settings};
 use crate::statistics::Tally;
 use crate::step::Notice;
@@ -128,6 +131,11 @@ pub(crate) struct Context {
     pub(crate) placeholders: LazySet<String>,
     pub(crate) sequences: Sequences,
     pub(crate) statements: NamedStatements,
+    /// All but the one that runs.
+    pub(crate) portals: BTreeMap<String, Box<Portal>>,
+    /// Since the host's history has begun. No rollback moves the cursor back.
+    pub(crate) has_moved_held_cursor: bool,
+    pub(crate) program_changes: Vec<ProgramChange>,
     pub(crate) notices: Vec<Notice>,
     /// What `set_config` has changed: name, value, and whether only for the transaction.
     pub(crate) changed_settings: Vec<(String, String, bool)>,
@@ -189,6 +197,9 @@ impl Context {
             placeholders: LazySet::default(),
             sequences: Sequences::default(),
             statements: NamedStatements::default(),
+            portals: BTreeMap::new(),
+            has_moved_held_cursor: false,
+            program_changes: Vec::new(),
             notices: Vec::new(),
             changed_settings: Vec::new(),
             programs: Programs::default(),
@@ -222,6 +233,7 @@ impl Context {
     /// Begins a statement. At READ COMMITTED it sees what is committed by now.
     pub(crate) fn begin_statement(&mut self) {
         self.statement.begin(self.now);
+        self.program_changes.clear();
         let rows = self.transaction.rows.as_ref();
         self.statement.began_at =
             rows.map(|rows| (rows.savepoint(), rows.read_mark())).unwrap_or_default();

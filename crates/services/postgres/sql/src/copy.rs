@@ -428,8 +428,12 @@ impl CopyIn {
     fn located(&self, fail: Fail, place: usize) -> Fail {
         let Fail::Error(mut error) = fail else { return fail };
         let line = self.read + place as u64 + 1 + u64::from(self.options.header);
-        let column = error.context.take().unwrap_or_default();
-        error.context = Some(format!("COPY {}, line {line}{column}", self.table.name));
+        let (known, place) =
+            (error.context.take(), format!("COPY {}, line {line}", self.table.name));
+        error.context = Some(match (known, error.has_call_stack) {
+            (Some(calls), true) => format!("{calls}\n{place}"),
+            (column, _) => place + &column.unwrap_or_default(),
+        });
         Fail::Error(error)
     }
 

@@ -20,10 +20,16 @@ use crate::execute::{Cursor, Measure, Rows, Running, start_as};
 use crate::outcome::Result;
 use crate::plan::{Plan, PlanKind};
 use crate::planner::plan_measured;
-use crate::session::prepared::Command;
-use crate::session::{Session, answer};
+use crate::session::prepared::{Command, PlanCache, Prepared};
+use crate::session::{answer, inner_plan, prepared_plan};
 
-pub(crate) fn run(session: &mut Session, explain: &Explain) -> Result<Running> {
+/// `text` is what the statement stands in.
+pub(crate) fn run(
+    explain: &Explain,
+    text: &Arc<str>,
+    plans: &mut PlanCache,
+    context: &mut Context,
+) -> Result<Running> {
     let option = |wanted| {
         let found = explain.options.iter().rfind(|(name, _)| name == wanted);
         found.map(|(_, value)| value.as_str())
@@ -38,8 +44,7 @@ pub(crate) fn run(session: &mut Session, explain: &Explain) -> Result<Running> {
     };
     let shown =
         Shown { costs: is_on("costs").unwrap_or(true), actual: is_on("analyze").unwrap_or(false) };
-    let plan = plan_of(session, &explain.statement)?;
-    let context = session.context();
+    let plan = plan_of(&explain.statement, text, plans, context)?;
     let kind = plan_measured(&plan.kind, context)?;
     let measures = if shown.actual { measure(&plan, &kind, context)? } else { BTreeMap::new() };
     let mut step = steps::of_plan(&kind, &measures);
@@ -57,20 +62,25 @@ pub(crate) fn outline(kind: &PlanKind) -> String {
 }
 
 /// The bound statement. EXECUTE also gives the run its parameters.
-fn plan_of(session: &mut Session, statement: &Statement) -> Result<Arc<Plan>> {
-    let prepared = match Command::from(statement.clone()) {
+fn plan_of(
+    statement: &Statement,
+    text: &Arc<str>,
+    plans: &mut PlanCache,
+    context: &mut Context,
+) -> Result<Arc<Plan>> {
+    let unsupported = || Error::unsupported("EXPLAIN of this statement").into();
+    let command = match Command::from(statement.clone()) {
         Command::Session(SessionStatement::Execute { name, parameters }) => {
-            session.with_parameters(&name.value, &parameters)?
+            return prepared_plan(&name.value, &parameters, plans, context)?
+                .1
+                .ok_or_else(unsupported);
         }
-        Command::Session(SessionStatement::Declare(declare)) => {
-            session.inner_statement(Command::Query(declare.query))
-        }
-        command => session.inner_statement(command),
+        Command::Session(SessionStatement::Declare(declare)) => Command::Query(declare.query),
+        command if command.is_planned() => command,
+        _ => return Err(unsupported()),
     };
-    if !prepared.command.is_planned() {
-        return Err(Error::unsupported("EXPLAIN of this statement").into());
-    }
-    session.plan(&prepared)
+    let types = context.statement.run.parameter_types();
+    inner_plan(&Prepared::new(command, types, text.clone()), plans, context)
 }
 
 /// Runs a statement to its end, with all its effects.

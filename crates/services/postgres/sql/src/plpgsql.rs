@@ -7,6 +7,7 @@
 //! when triggers fire (`write::triggers`).
 
 mod appending;
+mod call_stack;
 mod code;
 mod compiler;
 mod conditions;
@@ -29,6 +30,7 @@ use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::derivation::Derivation;
 
+use self::call_stack::CallStack;
 use self::code::Program;
 use self::embedded::Planned;
 use self::frame::Frame;
@@ -61,6 +63,7 @@ pub(crate) struct Programs {
     memory: usize,
     /// Who has written the functions that are running, the innermost last.
     authors: Vec<Author>,
+    calls: CallStack,
     /// How many triggers are running, each within the one before.
     triggers: usize,
     /// Where the stack was when the session went on.
@@ -84,6 +87,11 @@ impl Programs {
     /// Whether a function, procedure or trigger runs. A DO block is none.
     pub(crate) fn is_in_routine(&self) -> bool {
         !self.authors.is_empty()
+    }
+
+    /// Whether any program runs.
+    pub(crate) fn is_running(&self) -> bool {
+        !self.calls.is_empty()
     }
 
     pub(crate) fn author_names(&self) -> impl Iterator<Item = &str> {
@@ -320,8 +328,8 @@ pub(crate) fn check(context: &mut Context, routine: &Routine) -> Result<()> {
 /// Runs DO.
 pub(crate) fn run_block(context: &mut Context, body: &str) -> Result<()> {
     context.catalog()?;
-    let program = compiler::compile(context, None, body)?;
-    Frame::new(Arc::new(program)).run(context).map(drop)
+    let program = Arc::new(compiler::compile(context, None, body)?);
+    context.running(program.clone(), |context| Frame::new(program).run(context).map(drop))
 }
 
 /// Computes a call of a stored function.
@@ -355,15 +363,17 @@ pub(crate) fn run_routine(
         frame.shape = Shape::of(routine, context)?;
         frame.sees_earlier = context.programs.may_only_read() && context.statement.run.sees_earlier;
         frame.begin(arguments);
-        let returned = frame.run(context)?;
-        // A query without rows gives NULL, whatever the domain says.
-        let has_value =
-            routine.language != Language::Sql || routine.returns_set || frame.row_count > 0;
-        let result = frame.result(routine, returned, context)?;
-        if has_value {
-            domains::check_result(routine, &result, context)?;
-        }
-        Ok(result)
+        context.running(frame.program.clone(), |context| {
+            let returned = frame.run(context)?;
+            // A query without rows gives NULL, whatever the domain says.
+            let has_value =
+                routine.language != Language::Sql || routine.returns_set || frame.row_count > 0;
+            let result = frame.result(routine, returned, context)?;
+            if has_value {
+                domains::check_result(routine, &result, context)?;
+            }
+            Ok(result)
+        })
     })
 }
 

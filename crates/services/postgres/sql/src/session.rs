@@ -11,14 +11,15 @@ mod extended;
 mod formats;
 mod guesses;
 pub(crate) mod named_statements;
-mod portal;
+pub(crate) mod portal;
 pub(crate) mod prepared;
 mod procedure_run;
+pub(crate) mod program_changes;
 mod shapes;
 mod statistics;
 mod transaction_block;
 
-pub(crate) use commands::{answer, run_shared};
+pub(crate) use commands::{answer, inner_plan, prepared_plan, run_named, run_shared};
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -92,7 +93,6 @@ pub struct Session {
     request_counts: RequestCounts,
     /// The open transaction, whether BEGIN or a statement has opened it.
     block: Option<Block>,
-    portals: BTreeMap<String, Box<Portal>>,
     plans: PlanCache,
     /// Statements by shape; `None` for one that needs its literals.
     shapes: BTreeMap<String, Option<Arc<Prepared>>>,
@@ -114,8 +114,6 @@ pub struct Session {
     /// The request has run a COPY FROM STDIN, which ignores a Sync that came before its data.
     has_copied_in: bool,
     attempts: u32,
-    /// Since [`Session::begin_history`]. No rollback moves the cursor back.
-    has_moved_held_cursor: bool,
     /// The query that runs has further statements.
     is_one_of_several: bool,
     /// The statement that runs builds indexes, in several transactions.
@@ -147,7 +145,6 @@ impl Session {
             shown: Arc::from(""),
             request_counts: RequestCounts::default(),
             block: None,
-            portals: BTreeMap::new(),
             plans: PlanCache::default(),
             shapes: BTreeMap::new(),
             cached_bytes: 0,
@@ -161,7 +158,6 @@ impl Session {
             copy_input: VecDeque::new(),
             has_copied_in: false,
             attempts: 0,
-            has_moved_held_cursor: false,
             is_one_of_several: false,
             index_build: None,
             imported: None,
@@ -255,7 +251,7 @@ impl Session {
             let named = self.context.statements.memory();
             let programs = self.context.programs.memory();
             let temporary = self.context.temporary_rows.bytes();
-            let held: usize = self.portals.values_mut().map(|portal| portal.memory()).sum();
+            let held: usize = self.context.portals.values_mut().map(|portal| portal.memory()).sum();
             self.context.work.settle(named + self.cached_bytes + programs + temporary + held);
         }
     }
@@ -284,7 +280,7 @@ impl Session {
                 _ => self.bound_by_batch(request).map(|statement| statement.text.clone()),
             },
             Request::Execute { portal, .. } => {
-                self.portals.get(portal).map(|portal| portal.statement.text.clone())
+                self.context.portals.get(portal).map(|portal| portal.statement.text.clone())
             }
             _ => None,
         }
@@ -293,12 +289,12 @@ impl Session {
     /// The next request is the first one that the host would repeat after a conflict.
     pub fn begin_history(&mut self) {
         self.context.statements.begin_history();
-        self.has_moved_held_cursor = false;
+        self.context.has_moved_held_cursor = false;
     }
 
     /// Whether the requests since [`Session::begin_history`] would mean the same after a rollback.
     pub fn is_retryable(&self) -> bool {
-        self.context.statements.allow_retry() && !self.has_moved_held_cursor
+        self.context.statements.allow_retry() && !self.context.has_moved_held_cursor
     }
 
     /// Must come before a transaction that has failed at its commit is repeated, so that the client
@@ -527,9 +523,10 @@ impl Session {
 
     fn end_task(&mut self, task: Task) {
         self.context.temp_space.progress.begin(None);
+        self.context.program_changes.clear();
         // Many drivers leave a transaction open after a query, for hours.
         if !self.context.needs_earlier_snapshots()
-            && !self.portals.values().any(|one| one.has_query())
+            && !self.context.portals.values().any(|one| one.has_query())
         {
             self.context.transaction.first_snapshot = None;
         }
@@ -546,7 +543,7 @@ impl Session {
             Task::Query { statements, portal: None } => statements.is_empty(),
             Task::Extended { request, done } => match request.parts().get(*done) {
                 Some(Request::Execute { portal, .. }) => {
-                    self.portals.get(portal).is_some_and(|portal| portal.committed)
+                    self.context.portals.get(portal).is_some_and(|portal| portal.committed)
                 }
                 // The statement before it is answered, and may have committed.
                 Some(Request::Sync) => *done > 0,
@@ -594,14 +591,6 @@ impl Session {
                 Ok(false)
             }
         }
-    }
-
-    pub(crate) fn text(&self) -> Arc<str> {
-        self.context.query_text.clone()
-    }
-
-    pub(crate) fn context(&mut self) -> &mut Context {
-        &mut self.context
     }
 
     fn hand_out_notices(&mut self) {

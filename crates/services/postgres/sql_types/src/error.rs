@@ -165,6 +165,8 @@ pub struct ErrorFields {
     pub hint: Option<String>,
     /// Where in its data a statement was, such as a line of COPY.
     pub context: Option<String>,
+    /// `context` names all functions that were running when it was raised.
+    pub has_call_stack: bool,
     /// The character of the statement's text, the first one is 1.
     pub position: Option<u32>,
     pub schema: Option<String>,
@@ -186,6 +188,7 @@ impl Error {
             detail: None,
             hint: None,
             context: None,
+            has_call_stack: false,
             position: None,
             schema: None,
             table: None,

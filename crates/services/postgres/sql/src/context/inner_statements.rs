@@ -56,6 +56,7 @@ pub(crate) struct RunMark {
     changed_settings: usize,
     placeholders: LazySet<String>,
     cursors: Cursors,
+    program_changes: usize,
     temporary: Arc<Vec<Arc<Routine>>>,
     is_snapshot_used: bool,
 }
@@ -178,6 +179,7 @@ impl Context {
             changed_settings: self.changed_settings.len(),
             placeholders: self.placeholders.clone(),
             cursors: self.transaction.cursors.clone(),
+            program_changes: self.program_changes.len(),
             temporary: self.temporary.clone(),
             is_snapshot_used: self.transaction.is_snapshot_used,
         }
@@ -220,6 +222,7 @@ impl Context {
         self.undo_settings(&mark.settings, mark.changed_settings);
         (self.placeholders, self.temporary) = (mark.placeholders, mark.temporary);
         self.transaction.cursors = mark.cursors;
+        self.undo_program_changes(mark.program_changes);
         let transaction = &mut self.transaction;
         let is_old = transaction.is_outdated || transaction.newest_snapshot.is_some();
         if std::mem::take(&mut self.waits.run.has_effects)

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
 
 use super::LazyMap;
 use crate::bind::Variables;
 use crate::execute::{Lists, Lookups, Members, Meter, RowSpool};
-use crate::plan::CommonTable;
+use crate::plan::{CommonTable, Plan};
 use crate::session::prepared::Prepared;
 
 /// What belongs to one execution of a plan.
@@ -50,6 +51,16 @@ pub(crate) struct Run {
 }
 
 impl Run {
+    /// The simple protocol brings none.
+    pub(crate) fn require_parameters(&self, plan: &Plan) -> Result<(), Error> {
+        let given = self.parameters.len();
+        if given < plan.parameters.len() {
+            let message = format!("there is no parameter ${}", given + 1);
+            return Err(Error::new(state::UNDEFINED_PARAMETER, message));
+        }
+        Ok(())
+    }
+
     /// The types of the parameters of [`Self::command`].
     pub(crate) fn parameter_types(&self) -> Vec<DataType> {
         self.command.as_ref().map(|command| command.parameter_types().to_vec()).unwrap_or_default()

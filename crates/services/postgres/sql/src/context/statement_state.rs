@@ -38,7 +38,7 @@ pub(crate) struct StatementState {
     pub(super) slept_micros: i64,
     /// The time for its new keys, and how often the session had waited for others by then.
     pub(crate) first_clock_reading: Option<(i64, u64)>,
-    /// The named portals that were open when it began.
+    /// The named portals as `pg_cursors` shows them.
     pub(crate) portals: Vec<(String, Declaration)>,
 }
 

@@ -404,7 +404,7 @@ pub(super) fn drop_column(
         ConstraintKind::Check(check) => !check.columns.contains(&position),
         ConstraintKind::ForeignKey(key) => !key.columns.contains(&position),
     });
-    drops::settle_references(catalog, relation, &indexes, cascade, &what)?;
+    drops::settle_references(context, catalog, relation, &indexes, cascade, &what)?;
     drop_indexes(context, table, &indexes)?;
     let relation = &mut table.relation;
     let column = &mut relation.columns[position];
@@ -481,7 +481,7 @@ pub(super) fn drop_constraint(
         return Err(error.into());
     };
     let what = format!("constraint {name} on table {}", relation.name);
-    drops::settle_references(catalog, relation, &[oid], cascade, &what)?;
+    drops::settle_references(context, catalog, relation, &[oid], cascade, &what)?;
     drop_indexes(context, table, &[oid])
 }
 

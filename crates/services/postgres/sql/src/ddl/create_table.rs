@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use sql_syntax::definition::{
     self as syntax, ColumnDef, ColumnOption, CreateTable, CreateTableAs, IdentityDef, NewTable,
-    TableConstraint, TableElement,
+    RowSource, TableConstraint, TableElement,
 };
 use sql_syntax::tree::{self as ast, TypeName};
 use sql_types::error::{Error, SqlState, state};
@@ -30,6 +30,8 @@ use crate::limits;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 use crate::plan::Node;
+use crate::session::prepared::Command;
+use crate::session::prepared_plan;
 use crate::write::TableWriter;
 
 pub(super) fn run(context: &mut Context, create: &CreateTable) -> Result<()> {
@@ -358,7 +360,19 @@ pub(super) fn default_text(
 
 /// Returns the number of rows, if the query has run.
 pub(super) fn create_as(context: &mut Context, create: &CreateTableAs) -> Result<Option<usize>> {
-    let bound = bind::query_with_keys(context, &create.query)?;
+    let prepared;
+    let query = match &create.source {
+        RowSource::Query(query) => query,
+        RowSource::Execute { name, parameters } => {
+            prepared = prepared_plan(&name.value, parameters, &mut Default::default(), context)?.0;
+            context.statement.run.command = Some(prepared.clone());
+            match &prepared.command {
+                Command::Query(query) if !query.body.is_write() => query,
+                _ => return refuse(state::WRONG_OBJECT_TYPE, "prepared statement is not a SELECT"),
+            }
+        }
+    };
+    let bound = bind::query_with_keys(context, query)?;
     for (column, written) in bound.columns.iter().zip(&create.types) {
         let found = DataType::new(column.data_type.oid, column.data_type.modifier);
         if found != bind::data_type(context, written)? {

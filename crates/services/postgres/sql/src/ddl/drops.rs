@@ -445,13 +445,16 @@ fn depends_on(constraint: &Constraint, indexes: &[u32]) -> bool {
 /// Drops the foreign keys that need these indexes of a table, or refuses without CASCADE. The
 /// catalog has the table as it was before the statement, perhaps with keys that are gone.
 pub(super) fn settle_references(
+    context: &mut Context,
     catalog: &mut Catalog,
     table: &mut Relation,
     indexes: &[u32],
     cascade: bool,
     what: &str,
 ) -> Result<()> {
-    refuse_if_referred(catalog, table, indexes, cascade, what)?;
+    let keys = references_to(catalog, table, indexes).into_iter();
+    let dependents: Vec<_> = keys.map(|key| (key, what.to_owned())).collect();
+    settle_dependents(context, what, &dependents, cascade)?;
     drop_references_to(catalog, table, indexes);
     table.constraints.retain(|own| !depends_on(own, indexes));
     Ok(())
@@ -465,15 +468,23 @@ fn refuse_if_referred(
     cascade: bool,
     what: &str,
 ) -> Result<()> {
-    for (table, constraint) in catalog.referring(relation.oid) {
-        let is_gone = table.oid == relation.oid
-            && relation.constraints.iter().all(|own| own.oid != constraint.oid);
-        if depends_on(&constraint, indexes) && !cascade && !is_gone {
-            let dependent = format!("constraint {} on table {}", constraint.name, table.name);
-            return Err(still_needed(what, format!("{dependent} depends on {what}")));
-        }
+    match references_to(catalog, relation, indexes).first().filter(|_| !cascade) {
+        Some(dependent) => Err(still_needed(what, format!("{dependent} depends on {what}"))),
+        None => Ok(()),
     }
-    Ok(())
+}
+
+/// Describes the foreign keys that need these indexes.
+fn references_to(catalog: &Catalog, relation: &Relation, indexes: &[u32]) -> Vec<String> {
+    let mut keys = catalog.referring(relation.oid);
+    keys.retain(|(table, key)| {
+        let is_gone =
+            table.oid == relation.oid && relation.constraints.iter().all(|own| own.oid != key.oid);
+        depends_on(key, indexes) && !is_gone
+    });
+    keys.iter()
+        .map(|(table, key)| format!("constraint {} on table {}", key.name, table.name))
+        .collect()
 }
 
 fn drop_references_to(catalog: &mut Catalog, relation: &Relation, indexes: &[u32]) {

@@ -8,12 +8,17 @@ use sql_syntax::session::SessionStatement;
 use sql_syntax::tree::Expr;
 use sql_types::value::data_type::DataType;
 
+use super::call_stack::{Place, Quote};
 use crate::bind::{Preferred, Variable};
 use crate::session::prepared::{Command, Prepared};
 
 #[derive(Debug)]
 pub(crate) struct Program {
+    /// As a call stack shows it.
+    pub(super) name: String,
     pub(super) code: Vec<Instruction>,
+    /// By instruction. A function in SQL has one instruction for each statement instead.
+    pub(super) places: Option<Vec<Option<Place>>>,
     pub(super) slots: Vec<Slot>,
     pub(super) types: Arc<[DataType]>,
     /// Slots of the arguments.
@@ -63,6 +68,7 @@ pub(super) struct Sql {
     pub(super) prepared: Arc<Prepared>,
     /// The expression, if that is all.
     pub(super) value: Option<Box<Expr>>,
+    pub(super) quote: Quote,
     /// The variables that it can name.
     pub(super) names: Arc<[Variable]>,
 }

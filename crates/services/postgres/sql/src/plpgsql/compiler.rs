@@ -5,6 +5,7 @@
 
 mod cursors;
 mod loops;
+mod places;
 mod raise;
 mod statements;
 
@@ -18,6 +19,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::derivation::Derivation;
 
+use super::call_stack::{Place, Quote};
 use super::code::{Destination, Heights, Instruction, Program, Slot, Sql, Target};
 use super::conditions;
 use crate::bind::{Preferred, Variable};
@@ -48,6 +50,9 @@ pub(super) struct Compiler<'a> {
     tokens: Vec<Token<'a>>,
     at: usize,
     code: Vec<Instruction>,
+    places: Vec<Option<Place>>,
+    /// The bytes at which the lines of the text end.
+    line_ends: Vec<usize>,
     slots: Vec<Slot>,
     names: Vec<Variable>,
     /// The same, shared by all statements that can name them.
@@ -92,7 +97,11 @@ pub(super) fn compile(
     if !compiler.is_done() {
         return Err(compiler.unexpected());
     }
-    Ok(compiler.finish(arguments, outputs))
+    let Context { known_catalog, settings, .. } = &*compiler.context;
+    let name = routine.map(|routine| known_catalog.shown_routine(routine, &settings.search_path));
+    let places = Some(std::mem::take(&mut compiler.places));
+    let name = name.unwrap_or_else(|| "inline_code_block".to_owned());
+    Ok(Program { places, ..compiler.finish(name, arguments, outputs) })
 }
 
 /// Compiles the statements of a function in SQL, the last of which tells the result.
@@ -122,7 +131,7 @@ pub(super) fn compile_sql(context: &mut Context, routine: &Routine) -> Result<Pr
             false => Instruction::ReturnRow(last),
         });
     }
-    Ok(compiler.finish(arguments, Vec::new()))
+    Ok(compiler.finish(routine.name.clone(), arguments, Vec::new()))
 }
 
 impl<'a> Compiler<'a> {
@@ -134,6 +143,8 @@ impl<'a> Compiler<'a> {
             tokens: tokenize(body)?,
             at: 0,
             code: Vec::new(),
+            places: Vec::new(),
+            line_ends: body.match_indices('\n').map(|(at, _)| at).collect(),
             slots: Vec::new(),
             names: Vec::new(),
             shared_names: None,
@@ -151,10 +162,12 @@ impl<'a> Compiler<'a> {
         Ok(compiler)
     }
 
-    fn finish(self, arguments: Arc<[usize]>, outputs: Vec<usize>) -> Program {
+    fn finish(self, name: String, arguments: Arc<[usize]>, outputs: Vec<usize>) -> Program {
         let types = self.slots.iter().map(|slot| slot.data_type.in_domain(slot.domain)).collect();
         Program {
+            name,
             code: self.code,
+            places: None,
             slots: self.slots,
             types,
             arguments,
@@ -388,6 +401,7 @@ impl Compiler<'_> {
             if self.take("declare") {
                 continue;
             }
+            let (first, start) = (self.code.len(), self.at);
             let name = self.name()?;
             if self.take_words(&["alias", "for"]) {
                 let target = self.variable()?;
@@ -434,6 +448,7 @@ impl Compiler<'_> {
                 None => {}
             }
             (self.slots[slot].is_constant, self.slots[slot].not_null) = (is_constant, not_null);
+            self.place_from(first, Place::Declaration(self.line_of(start)));
             self.expect(";")?;
         }
         Ok(())
@@ -536,8 +551,8 @@ impl Compiler<'_> {
     /// An expression up to one of these words or signs.
     fn sql_until(&mut self, ends: &[&str]) -> Result<Sql> {
         let tokens = self.closed_until(ends)?;
-        let query = self.parser(tokens).whole(Parser::select_tail)?;
-        Ok(self.value_of(query))
+        let query = self.parser(tokens.clone()).whole(Parser::select_tail)?;
+        Ok(self.value_of(query, self.quote(Quote::EXPRESSION, tokens)))
     }
 
     fn parser(&self, tokens: Range<usize>) -> Parser<'_> {
@@ -545,24 +560,25 @@ impl Compiler<'_> {
     }
 
     fn expression(&mut self, expr: ast::Expr) -> Sql {
+        let quote = Quote { kind: Quote::EXPRESSION, text: expr.to_string().into() };
         let select =
             ast::Select { items: vec![SelectItem { expr, alias: None }], ..Default::default() };
-        self.value_of(QueryBody::Select(Box::new(select)).into())
+        self.value_of(QueryBody::Select(Box::new(select)).into(), quote)
     }
 
-    fn value_of(&mut self, query: Query) -> Sql {
+    fn value_of(&mut self, query: Query, quote: Quote) -> Sql {
         let value = crate::bind::bare_value(&query).cloned().map(Box::new);
-        Sql { value, ..self.embedded(Command::Query(Box::new(query))) }
+        Sql { value, ..self.embedded(Command::Query(Box::new(query)), quote) }
     }
 
     fn statement(&mut self, tokens: Range<usize>) -> Result<Sql> {
-        let statement = self.parser(tokens).whole(Parser::statement)?;
-        Ok(self.embedded(statement.into()))
+        let statement = self.parser(tokens.clone()).whole(Parser::statement)?;
+        Ok(self.embedded(statement.into(), self.quote(Quote::STATEMENT, tokens)))
     }
 
-    fn embedded(&mut self, command: Command) -> Sql {
+    fn embedded(&mut self, command: Command, quote: Quote) -> Sql {
         let prepared = Prepared::new(command, Vec::new(), self.text.clone());
-        Sql { prepared: Arc::new(prepared), value: None, names: self.visible_names() }
+        Sql { prepared: Arc::new(prepared), value: None, quote, names: self.visible_names() }
     }
 
     /// A variable, a field or an element that gets a value.

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use sql_syntax::session::Motion;
-use sql_types::error::{Error, state};
+use sql_types::error::state;
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
 
@@ -67,6 +67,15 @@ impl OpenCursor {
 
     pub(crate) fn rows(&self) -> &RowHistory {
         &self.rows
+    }
+
+    pub(crate) fn place(&self) -> usize {
+        self.at
+    }
+
+    /// For a [place](Self::place) that it has had.
+    pub(crate) fn return_to(&mut self, place: usize) {
+        self.at = place;
     }
 
     /// Adds rows of its query that were not read so far.
@@ -154,7 +163,7 @@ impl OpenCursor {
 
 impl Context {
     /// A cursor that a program has opened, with the rows that a move needs.
-    pub(crate) fn cursor_for(
+    pub(crate) fn opened_cursor_for(
         &mut self,
         name: &str,
         motion: Motion,
@@ -189,10 +198,14 @@ impl Frame {
             return refuse(state::SYNTAX_ERROR, "cannot open a query that returns no rows");
         };
         let name = match &self.values[slot] {
-            Datum::Null => format!("<unnamed portal {}>", context.transaction.cursors.len() + 1),
+            Datum::Null => {
+                let numbers = context.transaction.cursors.len() + 1..;
+                let mut names = numbers.map(|number| format!("<unnamed portal {number}>"));
+                names.find(|name| !context.has_cursor(name)).expect("the numbers have no end")
+            }
             name => name.as_text().to_owned(),
         };
-        if context.transaction.cursors.contains_key(&name) {
+        if context.has_cursor(&name) {
             return refuse(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already in use"));
         }
         let mut cursor = OpenCursor::new(columns, answer.rows);
@@ -227,11 +240,7 @@ impl Frame {
     }
 
     pub(super) fn close(&mut self, slot: usize, context: &mut Context) -> Result<()> {
-        let name = self.cursor_name(slot)?;
-        match context.transaction.cursors.remove(&name) {
-            Some(_) => Ok(()),
-            None => Err(unknown(&name).into()),
-        }
+        context.close_cursor(&self.cursor_name(slot)?)
     }
 
     pub(super) fn fetch(
@@ -254,7 +263,7 @@ impl Frame {
             Step::Relative(Some(sql), sign) => (count(sql)? * sign, false),
         };
         let motion = if is_absolute { Motion::Absolute(moved) } else { Motion::Relative(moved) };
-        let cursor = context.cursor_for(&name, motion)?.ok_or_else(|| unknown(&name))?;
+        let cursor = context.cursor_for(&name, motion)?;
         let [at, length] = [cursor.at, cursor.rows.len()].map(|place| place as i64);
         let place = match is_absolute {
             true if moved < 0 => length + 1 + moved,
@@ -268,8 +277,4 @@ impl Frame {
             None => Ok(()),
         }
     }
-}
-
-fn unknown(name: &str) -> Error {
-    Error::new(state::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
 }

@@ -8,6 +8,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Row};
 
+use super::call_stack::Quote;
 use super::code::{Destination, Instruction, Source, Sql, Target};
 use super::frame::Frame;
 use crate::bind::{self, Fields, Typed, Variables};
@@ -19,8 +20,8 @@ use crate::functions::Body;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser;
 use crate::plan::{Expr, OutputColumn, Plan, PlanKind};
-use crate::session::prepared::{Command, Prepared};
-use crate::session::run_shared;
+use crate::session::prepared::{Command, PlanCache, Prepared};
+use crate::session::{run_named, run_shared};
 
 /// Rows that a loop or cursor reads when it is opened. A query with fewer needs no snapshot.
 const FIRST_ROWS: usize = 10;
@@ -204,7 +205,8 @@ impl Frame {
     /// A restart may find another schema, so each run looks for the plan.
     fn run_planned(&self, sql: &Sql, wanted: Wanted, context: &mut Context) -> Result<Answer> {
         context.inner_statement(StatementKind::of(&sql.prepared.command), |context| {
-            run_plan(&*self.plan_of(sql, context)?, self.run_with_values(), wanted, context)
+            let (plan, run) = (self.plan_of(sql, context)?, self.run_with_values());
+            run_quoted(&plan, &sql.quote, run, wanted, context)
         })
     }
 
@@ -246,12 +248,14 @@ impl Frame {
                 true => Run { variables: Some(self.variables(sql)), ..self.run_with_values() },
                 false => Run::default(),
             };
-            return context.inner_statement(kind, |it| run_command(&sql.prepared, run(), it));
+            return context.inner_statement(kind, |context| {
+                context.quoting(&sql.quote, |it| run_command(&sql.prepared, run(), wanted, it))
+            });
         }
         match sql.value.is_some() && self.expression(sql, context)?.is_some() {
             false => self.run_planned(sql, wanted, context),
             true => {
-                let (value, data_type) = self.value(sql, context)?;
+                let (value, data_type) = context.quoting(&sql.quote, |it| self.value(sql, it))?;
                 let column = OutputColumn::computed("?column?", data_type);
                 let rows = vec![vec![value]];
                 Ok(Answer {
@@ -283,6 +287,7 @@ impl Frame {
         let (parameters, variables) = self.using(using, context)?;
         let text: Arc<str> = Arc::from(text.as_text());
         context.work.reserve(parser::memory_for(&text))?;
+        let quote = Quote { kind: Quote::STATEMENT, text: text.clone() };
         let mut answer = Answer::default();
         for parsed in parser::parse(&text)? {
             let statement = Arc::new(Prepared::new(parsed.into(), Vec::new(), text.clone()));
@@ -290,17 +295,12 @@ impl Frame {
             answer = context.inner_statement(StatementKind::of(command), |context| {
                 let (parameters, variables) = (parameters.clone(), variables.clone());
                 let run = Run { parameters, sees_earlier: false, ..self.run_with_values() };
-                match command.is_planned() {
-                    true => run_plan(
-                        &bind::plan_with(context, command, variables)?,
-                        run,
-                        wanted,
-                        context,
-                    ),
-                    false => {
-                        run_command(&statement, Run { variables: Some(variables), ..run }, context)
-                    }
+                if command.is_planned() {
+                    let plan = bind::plan_with(context, command, variables)?;
+                    return run_quoted(&plan, &quote, run, wanted, context);
                 }
+                let run = Run { variables: Some(variables), ..run };
+                context.quoting(&quote, |it| run_command(&statement, run, wanted, it))
             })?;
             answer.dynamic = Some(statement);
         }
@@ -357,6 +357,20 @@ fn needs_query(error: &Error) -> bool {
         .contains(&error.code)
 }
 
+/// As in PostgreSQL, errors quote a statement unless its rows are read one by one.
+fn run_quoted(
+    plan: &Plan,
+    quote: &Quote,
+    run: Run,
+    wanted: Wanted,
+    context: &mut Context,
+) -> Result<Answer> {
+    match wanted {
+        Wanted::OnDemand => run_plan(plan, run, wanted, context),
+        _ => context.quoting(quote, |context| run_plan(plan, run, wanted, context)),
+    }
+}
+
 fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Result<Answer> {
     let command = match &plan.kind {
         PlanKind::Insert(_) => Some("INSERT"),
@@ -371,7 +385,11 @@ fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Res
         let message = format!("{command} is not allowed in a non-volatile function");
         return refuse(state::FEATURE_NOT_SUPPORTED, message);
     }
-    context.nested(run, |context| match execute::start(plan, context)? {
+    context.nested(run, |context| take(execute::start(plan, context)?, wanted, context))
+}
+
+fn take(running: Running, wanted: Wanted, context: &mut Context) -> Result<Answer> {
+    match running {
         Running::Rows { columns, rows, .. } => {
             let answer = match rows {
                 Rows::Ready(rows) => take_ready(rows, wanted)?,
@@ -381,7 +399,7 @@ fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Res
         }
         Running::Complete(tag) => Ok(Answer { count: counted(&tag), ..Answer::default() }),
         _ => Err(Error::unsupported("COPY in a function").into()),
-    })
+    }
 }
 
 fn take_ready(mut ready: RowQueue, wanted: Wanted) -> Result<Answer> {
@@ -421,9 +439,30 @@ fn counted(tag: &str) -> usize {
 }
 
 /// Runs a statement that has no plan.
-fn run_command(statement: &Prepared, run: Run, context: &mut Context) -> Result<Answer> {
+fn run_command(
+    statement: &Prepared,
+    run: Run,
+    wanted: Wanted,
+    context: &mut Context,
+) -> Result<Answer> {
+    context.nested(run, |context| {
+        let Prepared { command, text, .. } = statement;
+        let named = match command {
+            Command::Session(inner) => run_named(inner, text, &mut PlanCache::default(), context)?,
+            _ => None,
+        };
+        let running = match named {
+            Some(running) => running,
+            None => Running::Complete(run_without_rows(command, context)?),
+        };
+        take(running, wanted, context)
+    })
+}
+
+/// Returns the command tag.
+fn run_without_rows(command: &Command, context: &mut Context) -> Result<String> {
     use TransactionStatement::{Commit, Rollback, RollbackTo, SetModes, SetSnapshot};
-    let tag = context.nested(run, |context| match &statement.command {
+    match command {
         Command::Session(SessionStatement::Transaction(statement)) => match statement {
             Commit { .. } | Rollback { .. } | RollbackTo(_) => {
                 refuse(state::INVALID_TERMINATION, "invalid transaction termination")
@@ -452,8 +491,7 @@ fn run_command(statement: &Prepared, run: Run, context: &mut Context) -> Result<
             Err(Error::unsupported("This statement in a function").into())
         }
         command => run_shared(context, command),
-    })?;
-    Ok(Answer { count: counted(&tag), ..Answer::default() })
+    }
 }
 
 fn needs_own_transaction(definition: &Definition) -> bool {

@@ -151,7 +151,7 @@ impl Frame {
                 (false, "row_count") => {
                     Datum::Int(i64::try_from(self.row_count).unwrap_or(i64::MAX))
                 }
-                (false, "pg_context") => Datum::text(""),
+                (false, "pg_context") => Datum::text(context.programs.calls.lines()),
                 (true, item) => self.told(item)?,
                 _ => return Err(unknown_item()),
             };
@@ -189,7 +189,7 @@ fn unknown_item() -> crate::outcome::Fail {
 }
 
 /// Tells the client, unless it does not want to know.
-fn tell(level: Level, content: Error, context: &mut Context) -> Result<()> {
+fn tell(level: Level, mut content: Error, context: &mut Context) -> Result<()> {
     let severity = match level {
         Level::Debug | Level::Log | Level::Exception => return Ok(()),
         Level::Info => "INFO",
@@ -198,6 +198,7 @@ fn tell(level: Level, content: Error, context: &mut Context) -> Result<()> {
     };
     if context.settings.sends(severity) {
         context.begin_effects()?;
+        context.programs.calls.trace(&mut content);
         context.notice(severity, content);
     }
     Ok(())

@@ -117,13 +117,14 @@ impl Frame {
         let depth = context.locks.depth();
         let returned = self.run_code(context);
         context.locks.leave_blocks(depth, &returned);
-        returned
+        returned.inspect(|_| context.programs.calls.go_to(None))
     }
 
     fn run_code(&mut self, context: &mut Context) -> Result<Option<Datum>> {
         let program = self.program.clone();
         let mut at = 0;
         while let Some(instruction) = program.code.get(at) {
+            context.programs.calls.go_to(Some(at));
             context.charge(1)?;
             at = match self.step(instruction, at, context) {
                 Ok(Flow::Next) => at + 1,
@@ -152,7 +153,8 @@ impl Frame {
     }
 
     /// Finds the handler of an error, and takes back what its block has done.
-    pub(super) fn handle(&mut self, error: Error, context: &mut Context) -> Result<usize> {
+    pub(super) fn handle(&mut self, mut error: Error, context: &mut Context) -> Result<usize> {
+        context.programs.calls.trace(&mut error);
         let program = self.program.clone();
         while let Some(attempt) = self.attempts.pop() {
             let Some(Instruction::Attempt(handlers)) = program.code.get(attempt.at) else {

@@ -129,7 +129,7 @@ impl Procedure {
 
     fn go_on(&mut self, context: &mut Context) -> Result<Stop> {
         let depth = context.locks.depth();
-        let stop = self.run_code(context);
+        let stop = context.running(self.frame.program.clone(), |it| self.run_code(it));
         context.locks.leave_blocks(depth, &stop);
         stop
     }
@@ -137,6 +137,7 @@ impl Procedure {
     fn run_code(&mut self, context: &mut Context) -> Result<Stop> {
         let program = self.frame.program.clone();
         while let Some(instruction) = program.code.get(self.at) {
+            context.programs.calls.go_to(Some(self.at));
             context.charge(1)?;
             self.at = match self.step(instruction, context) {
                 Ok(Ok(Flow::Next)) => self.at + 1,
@@ -170,7 +171,7 @@ impl Procedure {
         let Some(mut callee) = self.callee(sql, context)? else {
             return self.frame.step(step, self.at, context).map(Ok);
         };
-        match callee.run(context)? {
+        match context.quoting(&sql.quote, |context| callee.run(context))? {
             Stop::Ending(ending) => {
                 self.callee = Some(callee);
                 Ok(Err(ending))

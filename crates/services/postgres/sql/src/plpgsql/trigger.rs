@@ -83,10 +83,11 @@ fn run(firing: Firing<'_>, context: &mut Context) -> Result<Datum> {
         for (slot, value) in (NEW..).zip(values) {
             frame.put(slot, value);
         }
-        let returned = frame.run(context)?;
-        returned.ok_or_else(|| {
-            let message = "control reached end of trigger procedure without RETURN";
-            sql_types::error::Error::new(sql_types::error::state::NO_RETURN, message).into()
+        context.running(frame.program.clone(), |context| {
+            frame.run(context)?.ok_or_else(|| {
+                let message = "control reached end of trigger procedure without RETURN";
+                sql_types::error::Error::new(sql_types::error::state::NO_RETURN, message).into()
+            })
         })
     })
 }

@@ -1,35 +1,34 @@
 //! Commands: statements about the session itself, and the way of all others to where they run.
 
+mod cursors;
 mod index_build;
+mod named;
 mod shared;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use sql_syntax::definition::{Definition, SettingChange};
-use sql_syntax::session::{Declare, Discarded, Motion, SessionStatement, TransactionMode};
-use sql_syntax::tree::{Expr, ExprKind, Ident, Literal, Statement, TypeName};
-use sql_types::error::{Error, state};
+use sql_syntax::session::{Discarded, SessionStatement, TransactionMode};
+use sql_syntax::tree::{Expr, ExprKind, Ident, Literal};
+use sql_types::error::state;
 use sql_types::value::data_type::DataType;
 use sql_types::value::date_time::MICROS_PER_SECOND;
-use sql_types::value::datum::{Datum, Row};
+use sql_types::value::datum::Row;
 use sql_types::value::interval_text::{self, IntervalStyle, Range};
 use sql_types::value::time_zone::Zone;
 
 pub(super) use self::index_build::IndexBuild;
+pub(crate) use self::named::{inner_plan, prepared_plan, run_named};
 pub(crate) use self::shared::run_shared;
-use super::formats::Formats;
-use super::portal::{Portal, no_rows};
-use super::{Session, missing};
+use super::Session;
 use crate::context::Isolation;
 use crate::execute::{self, Rows, Running, Tag};
-use crate::names::folded;
-use crate::outcome::{Fail, Result, refuse};
+use crate::outcome::{Result, refuse};
 use crate::plan::{OutputColumn, Plan};
-use crate::plpgsql::cursors::OpenCursor;
-use crate::session::prepared::{Command, Prepared, check_columns};
+use crate::session::prepared::{Command, Prepared};
 use crate::settings::{Settings, without_effect};
-use crate::{bind, changefeeds, copy, ddl, explain};
+use crate::{changefeeds, copy, ddl};
 
 impl Session {
     /// Runs a statement up to its first row, or to its end.
@@ -37,12 +36,7 @@ impl Session {
         self.context.query_text = statement.text.clone();
         if statement.command.is_planned() {
             let plan = self.plan(statement)?;
-            // The simple protocol brings none.
-            let given = self.context.statement.run.parameters.len();
-            if given < plan.parameters.len() {
-                let message = format!("there is no parameter ${}", given + 1);
-                return refuse(state::UNDEFINED_PARAMETER, message);
-            }
+            self.context.statement.run.require_parameters(&plan)?;
             return execute::start(&plan, &mut self.context);
         }
         self.context.statement.run.command = Some(statement.clone());
@@ -73,32 +67,7 @@ impl Session {
 
     /// The plan for the catalog as it is now.
     pub(crate) fn plan(&mut self, statement: &Arc<Prepared>) -> Result<Arc<Plan>> {
-        if let Some(known) = self.plans.get(statement, &self.context.known_catalog) {
-            if !known.uses_catalog {
-                return Ok(known);
-            }
-            self.plans.use_for(self.context.principal()?);
-            if let Some(plan) = self.plans.get(statement, &self.context.known_catalog) {
-                return Ok(plan);
-            }
-        }
-        let plan = bind::plan(&mut self.context, statement);
-        let plan = Arc::new(plan.map_err(|fail| fail.positioned(&statement.text))?);
-        if plan.uses_catalog {
-            self.plans.use_for(self.context.principal()?);
-        }
-        self.plans.insert(statement, &self.context.known_catalog, plan.clone());
-        Ok(plan)
-    }
-
-    /// A plan that must not run. A statement may be prepared before its role is set.
-    pub(super) fn plan_to_describe(&mut self, statement: &Arc<Prepared>) -> Result<Arc<Plan>> {
-        match self.plan(statement) {
-            Err(Fail::Error(error)) if error.code == state::INSUFFICIENT_PRIVILEGE => {
-                self.context.describing(|context| bind::plan(context, statement)).map(Arc::new)
-            }
-            planned => planned,
-        }
+        self.plans.plan(statement, &mut self.context)
     }
 
     /// Rejects a statement that no rollback could undo.
@@ -147,41 +116,36 @@ impl Session {
             SessionStatement::SetDefaultModes(modes) => {
                 self.set_default_modes(modes).map(|()| "SET")?
             }
-            SessionStatement::Show(name) => return self.show(name.as_deref()).map(Some),
             SessionStatement::Discard(what) => self.discard(*what)?,
-            SessionStatement::Prepare { name, types, statement } => {
-                self.prepare(name, types, statement).map(|()| "PREPARE")?
-            }
             SessionStatement::Execute { name, parameters } => {
-                let statement = self.with_parameters(&name.value, parameters)?;
+                let (context, plans) = (&mut self.context, &mut self.plans);
+                let statement = prepared_plan(&name.value, parameters, plans, context)?.0;
                 return self.execute(&statement).map(Some);
             }
-            SessionStatement::Deallocate(None) => {
-                self.context.statements.deallocate_all();
-                "DEALLOCATE ALL"
-            }
-            SessionStatement::Deallocate(Some(Ident { value: name, .. })) => {
-                if !self.context.statements.deallocate(name) {
-                    return Err(missing(state::INVALID_STATEMENT_NAME, "prepared statement", name));
-                }
-                "DEALLOCATE"
-            }
-            SessionStatement::Declare(declare) => {
-                self.declare(declare).map(|()| "DECLARE CURSOR")?
+            SessionStatement::Declare(declare) if !declare.is_held && !self.is_in_block() => {
+                let message = "DECLARE CURSOR can only be used in transaction blocks";
+                return refuse(state::NO_ACTIVE_TRANSACTION, message);
             }
             SessionStatement::Fetch { cursor, motion, moves } => {
-                return self.fetch(cursor, *motion, *moves).map(Some);
+                self.begin_portal(&cursor.value)?;
+                return self.context.fetch(&cursor.value, *motion, *moves).map(Some);
             }
-            SessionStatement::Close(cursor) => self.close_cursor(cursor.as_ref())?,
             SessionStatement::Copy(copy) => return copy::start(&mut self.context, copy).map(Some),
-            SessionStatement::Explain(explain) => return explain::run(self, explain).map(Some),
             // Several statements of one query are a block of their own.
             SessionStatement::Lock(_) if !self.is_one_of_several => {
                 return self.explicit_block("LOCK TABLE").map(|_| None);
             }
-            _ => return Ok(None),
+            other => {
+                let text = self.context.query_text.clone();
+                return run_named(other, &text, &mut self.plans, &mut self.context);
+            }
         };
         Ok(Some(Running::Complete(tag.to_owned())))
+    }
+
+    /// Whether BEGIN has opened the transaction.
+    fn is_in_block(&self) -> bool {
+        self.block.as_ref().is_some_and(|block| block.explicit)
     }
 
     fn execute_set(&mut self, change: &SettingChange, local: bool) -> Result<()> {
@@ -274,17 +238,6 @@ impl Session {
         Ok(())
     }
 
-    fn show(&mut self, name: Option<&str>) -> Result<Running> {
-        let text = |row: [String; 3]| row.map(Datum::text).to_vec();
-        let Some(name) = name.map(shown_name) else {
-            let all = self.context.settings.all().into_iter();
-            let rows = all.map(|(name, value)| text([name, value, String::new()])).collect();
-            return Ok(answer(&["name", "setting", "description"], rows, "SHOW"));
-        };
-        let value = self.context.shown_setting(&name)?;
-        Ok(answer(&[&name], VecDeque::from([vec![Datum::text(value)]]), "SHOW"))
-    }
-
     fn discard(&mut self, what: Discarded) -> Result<&'static str> {
         match what {
             Discarded::All => {
@@ -292,7 +245,7 @@ impl Session {
                     let message = "DISCARD ALL cannot run inside a transaction block";
                     return refuse(state::ACTIVE_TRANSACTION, message);
                 }
-                self.portals.clear();
+                self.context.portals.clear();
                 self.context.statements.deallocate_all();
                 self.context.sequences.discard();
                 self.context.locks.free_session_locks();
@@ -312,136 +265,21 @@ impl Session {
         }
     }
 
-    fn prepare(&mut self, name: &Ident, types: &[TypeName], statement: &Statement) -> Result<()> {
-        let name = folded(name);
-        let types = types.iter().map(|data_type| bind::data_type(&mut self.context, data_type));
-        let types = types.collect::<Result<Vec<DataType>>>()?;
-        let prepared = Arc::new(Prepared::new(statement.clone().into(), types, self.text()));
-        let plan = match prepared.command.is_planned() {
-            true => Some(self.plan_to_describe(&prepared)?),
-            false => None,
-        };
-        self.keep_statement(&name, prepared, plan.as_deref(), true)
-    }
-
-    /// A part of the statement at hand, with the same parameters.
-    pub(crate) fn inner_statement(&self, command: Command) -> Arc<Prepared> {
-        let types = self.context.statement.run.parameter_types();
-        Arc::new(Prepared::new(command, types, self.text()))
-    }
-
-    /// Finds a prepared statement, and gives the run its parameters.
-    pub(crate) fn with_parameters(
-        &mut self,
-        name: &str,
-        parameters: &[Expr],
-    ) -> Result<Arc<Prepared>> {
-        self.context.statements.note_use(name);
-        let named = self.named_statement(name)?;
-        let (statement, told) = (named.prepared.clone(), named.columns.clone());
-        if statement.command.is_planned() {
-            let plan = self.plan(&statement)?;
-            check_columns(told.as_ref(), plan.columns.as_ref())?;
-            let types = plan.parameters.clone();
-            if types.len() != parameters.len() {
-                let message =
-                    format!("wrong number of parameters for prepared statement \"{name}\"");
-                return Err(Error::new(state::SYNTAX_ERROR, message)
-                    .detail(format!(
-                        "Expected {} parameters but got {}.",
-                        types.len(),
-                        parameters.len()
-                    ))
-                    .into());
-            }
-            let values = parameters.iter().zip(&types).map(|(parameter, &data_type)| {
-                bind::evaluate(&mut self.context, parameter, data_type)
-            });
-            self.context.statement.run.parameters = values.collect::<Result<_>>()?;
+    /// Begins a portal that was bound by a message, and of which nothing was executed yet.
+    fn begin_portal(&mut self, name: &str) -> Result<()> {
+        if self.context.portals.get(name).is_none_or(|portal| portal.is_begun()) {
+            return Ok(());
         }
-        Ok(statement)
-    }
-
-    fn declare(&mut self, declare: &Declare) -> Result<()> {
-        let (name, held) = (folded(&declare.name), declare.is_held);
-        if self.portals.contains_key(&name) {
-            return refuse(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists"));
-        }
-        if !held && !self.block.as_ref().is_some_and(|block| block.explicit) {
-            let message = "DECLARE CURSOR can only be used in transaction blocks";
-            return refuse(state::NO_ACTIVE_TRANSACTION, message);
-        }
-        let statement = self.inner_statement(Command::Query(declare.query.clone()));
-        let mut portal = Portal::new(statement.clone(), Arc::default(), Formats::default());
-        (portal.is_declared, portal.held, portal.since) = (true, held, self.context.now);
-        (portal.is_binary, portal.forward_only) = (declare.is_binary, declare.forward_only);
-        let running = self.execute(&statement)?;
-        portal.open(running, std::mem::take(&mut self.context.statement.run));
-        let settled = if held { self.settle(&mut portal) } else { Ok(()) };
-        // A run that lacks locks is undone, which a portal would outlast.
-        self.context.locker().end_run(settled)?;
-        self.portals.insert(name, Box::new(portal));
-        Ok(())
-    }
-
-    fn fetch(&mut self, name: &Ident, motion: Motion, moves: bool) -> Result<Running> {
-        let name = folded(name);
-        self.open_portal(&name, motion)?;
-        if !self.portals.contains_key(&name)
-            && let Some(cursor) = self.context.cursor_for(&name, motion)?
-        {
-            return Ok(fetched(cursor, motion, moves));
-        }
-        let Some(portal) = self.portals.get_mut(&name) else {
-            return Err(missing(state::INVALID_CURSOR_NAME, "cursor", &name));
-        };
-        let forward_only = portal.forward_only;
-        let cursor = portal.cursor.as_mut().ok_or_else(|| no_rows(&name))?;
-        if forward_only && cursor.goes_back(motion) {
-            return Err(Error::new(
-                state::NOT_IN_PREREQUISITE_STATE,
-                "cursor can only scan forward",
-            )
-            .hint("Declare it with SCROLL option to enable backward scan.")
-            .into());
-        }
-        Ok(fetched(cursor, motion, moves))
-    }
-
-    /// Begins a portal that was bound by a message, and of which nothing was executed yet. Then
-    /// reads what the move needs.
-    fn open_portal(&mut self, name: &str, motion: Motion) -> Result<()> {
-        let Some(mut portal) = self.portals.remove(name) else { return Ok(()) };
-        self.has_moved_held_cursor |= portal.kept;
-        let opened = match portal.is_begun() {
-            true => Ok(()),
-            false => {
-                self.context.statement.run.parameters = portal.parameters.clone();
-                let running = self.execute(&portal.statement.clone());
-                self.context.locker().end_run(running).and_then(|running| {
-                    self.context.secrets.keep_sequences();
-                    portal.open(running, std::mem::take(&mut self.context.statement.run));
-                    self.settle(&mut portal)
-                })
-            }
-        };
-        let read = opened.and_then(|()| self.read_for(&mut portal, motion));
-        self.portals.insert(name.to_owned(), portal);
-        read
-    }
-
-    fn close_cursor(&mut self, cursor: Option<&Ident>) -> Result<&'static str> {
-        let Some(Ident { value: name, .. }) = cursor else {
-            self.portals.clear();
-            self.context.transaction.cursors.clear();
-            return Ok("CLOSE CURSOR ALL");
-        };
-        if self.portals.remove(name).is_none()
-            && self.context.transaction.cursors.remove(name).is_none()
-        {
-            return Err(missing(state::INVALID_CURSOR_NAME, "cursor", name));
-        }
-        Ok("CLOSE CURSOR")
+        let mut portal = self.context.portals.remove(name).expect("it was just seen");
+        self.context.statement.run.parameters = portal.parameters.clone();
+        let running = self.execute(&portal.statement.clone());
+        let opened = self.context.locker().end_run(running).and_then(|running| {
+            self.context.secrets.keep_sequences();
+            portal.open(running, std::mem::take(&mut self.context.statement.run));
+            portal.settle(&mut self.context)
+        });
+        self.context.portals.insert(name.to_owned(), portal);
+        opened
     }
 
     /// Columns of statements that have no plan, for the extended protocol.
@@ -452,7 +290,7 @@ impl Session {
         let Command::Session(statement) = &statement.command else { return Ok(None) };
         Ok(match statement {
             SessionStatement::Fetch { cursor: Ident { value: name, .. }, moves: false, .. } => {
-                match self.portals.get(name) {
+                match self.context.portals.get(name) {
                     Some(portal) => portal.columns(),
                     None => self.context.transaction.cursors.get(name).map(|it| it.columns.clone()),
                 }
@@ -469,17 +307,6 @@ impl Session {
             }
             _ => None,
         })
-    }
-}
-
-fn fetched(cursor: &mut OpenCursor, motion: Motion, moves: bool) -> Running {
-    let rows = cursor.go(motion);
-    match moves {
-        true => Running::Complete(format!("MOVE {}", rows.len())),
-        false => {
-            let columns = cursor.columns.clone();
-            Running::Rows { columns, rows: Rows::Ready(rows), tag: Tag::Fetch }
-        }
     }
 }
 

@@ -15,9 +15,7 @@ use super::{Session, Task, missing};
 use crate::context::Isolation;
 use crate::limits;
 use crate::outcome::{Result, refuse};
-use crate::parser;
 use crate::plan::Plan;
-use crate::session::named_statements::NamedStatement;
 use crate::session::prepared::{Command, Prepared, check_columns};
 use crate::step::{Format, Request, Step, TransactionStatus};
 
@@ -71,13 +69,13 @@ impl Session {
             Request::DescribeStatement { statement } => {
                 let (name, statement) = (statement, self.statement(statement)?);
                 let plan = self.described_plan(&statement)?;
-                let parameters = &self.named_statement(name)?.parameters;
+                let parameters = &self.context.named_statement(name)?.parameters;
                 let types = parameters.iter().map(|data_type| data_type.declared_oid()).collect();
                 self.steps.push_back(Step::Parameters(types));
                 self.describe(&statement, &Formats::default(), plan.as_deref())
             }
             Request::DescribePortal { portal } => {
-                let Some(found) = self.portals.get(portal) else {
+                let Some(found) = self.context.portals.get(portal) else {
                     return self.describe_program_cursor(portal);
                 };
                 let (statement, formats) = (found.statement.clone(), found.formats.clone());
@@ -85,13 +83,13 @@ impl Session {
                 self.describe(&statement, &formats, plan.as_deref())
             }
             Request::Execute { portal, row_limit, sync_follows } => {
-                let Some(mut found) = self.portals.remove(portal) else {
+                let Some(mut found) = self.context.portals.remove(portal) else {
                     return Err(missing(state::INVALID_CURSOR_NAME, "portal", portal));
                 };
-                self.has_moved_held_cursor |= found.kept;
+                self.context.has_moved_held_cursor |= found.kept;
                 let ends_transaction = *sync_follows && !self.has_copied_in;
                 let result = self.run_portal(&mut found, *row_limit, ends_transaction);
-                self.portals.insert(portal.clone(), found);
+                self.context.portals.insert(portal.clone(), found);
                 result
             }
             Request::CloseStatement { statement } => {
@@ -100,7 +98,7 @@ impl Session {
                 Ok(true)
             }
             Request::ClosePortal { portal } => {
-                self.portals.remove(portal);
+                self.context.portals.remove(portal);
                 self.steps.push_back(Step::Closed);
                 Ok(true)
             }
@@ -109,7 +107,7 @@ impl Session {
                 self.end_implicit()?;
                 if self.block.is_none() {
                     // The last one may have ended the transaction itself.
-                    self.portals.retain(|_, portal| portal.held);
+                    self.context.portals.retain(|_, portal| portal.held);
                 }
                 Ok(true)
             }
@@ -117,58 +115,7 @@ impl Session {
     }
 
     pub(crate) fn statement(&self, name: &str) -> Result<Arc<Prepared>> {
-        self.named_statement(name).map(|named| named.prepared.clone())
-    }
-
-    pub(super) fn named_statement(&self, name: &str) -> Result<&NamedStatement> {
-        let found = self.context.statements.by_name().get(name);
-        found.ok_or_else(|| missing(state::INVALID_STATEMENT_NAME, "prepared statement", name))
-    }
-
-    /// Names a statement. Only the unnamed one may be replaced.
-    pub(super) fn keep_statement(
-        &mut self,
-        name: &str,
-        prepared: Arc<Prepared>,
-        plan: Option<&Plan>,
-        from_sql: bool,
-    ) -> Result<()> {
-        let statements = self.context.statements.by_name();
-        if !name.is_empty() && statements.contains_key(name) {
-            let message = format!("prepared statement \"{name}\" already exists");
-            return refuse(state::DUPLICATE_PREPARED_STATEMENT, message);
-        }
-        if statements.len() >= limits::PREPARED_STATEMENTS {
-            return refuse(state::PROGRAM_LIMIT, "the session has too many prepared statements");
-        }
-        if prepared.text.len() > limits::SHORT_STATEMENT_BYTES {
-            let texts = statements.values().map(|known| known.prepared.text.len());
-            let long = texts.filter(|bytes| *bytes > limits::SHORT_STATEMENT_BYTES).sum::<usize>();
-            if long > 0 && long + prepared.text.len() > limits::PREPARED_BYTES {
-                let message = format!(
-                    "the session's prepared statements have more than {} MiB of text",
-                    limits::PREPARED_BYTES >> 20
-                );
-                return refuse(state::PROGRAM_LIMIT, message);
-            }
-        }
-        if let Some(plan) = plan {
-            prepared.settle_parameters(&plan.parameters);
-        }
-        // The session holds what it has prepared before.
-        self.context.work.reserve(0)?;
-        let own_plan = plan.filter(|_| prepared.command.is_planned());
-        let named = NamedStatement {
-            memory: parser::memory_for(&prepared.text),
-            prepared,
-            from_sql,
-            since: self.context.now,
-            parameters: plan.map(|plan| plan.parameters.clone()).unwrap_or_default(),
-            columns: own_plan.and_then(|plan| plan.columns.clone()),
-            used_in: None,
-        };
-        self.context.statements.insert(name, named);
-        Ok(())
+        self.context.named_statement(name).map(|named| named.prepared.clone())
     }
 
     fn parse(&mut self, name: &str, text: &str, declared: &[u32]) -> Result<bool> {
@@ -188,7 +135,7 @@ impl Session {
         // Finds errors and the types of the parameters, as PostgreSQL does now.
         let part = prepared.parameterized_part().map(Arc::new);
         let plan = self.described_plan(part.as_ref().unwrap_or(&prepared))?;
-        self.keep_statement(name, prepared, plan.as_deref(), false)?;
+        self.context.keep_statement(name, prepared, plan.as_deref(), false)?;
         self.steps.push_back(Step::Parsed);
         Ok(true)
     }
@@ -206,7 +153,7 @@ impl Session {
             self.open_block(false);
             self.context.begin_statement();
         }
-        self.plan_to_describe(statement).map(Some)
+        self.plans.plan_to_describe(statement, &mut self.context).map(Some)
     }
 
     fn describe_program_cursor(&mut self, name: &str) -> Result<bool> {
@@ -237,16 +184,16 @@ impl Session {
         let Request::Bind { parameters, parameter_formats, result_formats, .. } = request else {
             return Ok(true);
         };
-        if !name.is_empty() && self.portals.contains_key(name) {
+        if !name.is_empty() && self.context.portals.contains_key(name) {
             return refuse(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists"));
         }
-        if self.portals.len() >= limits::PORTALS {
+        if self.context.portals.len() >= limits::PORTALS {
             return refuse(state::PROGRAM_LIMIT, "the session has too many open portals");
         }
         self.context.statements.note_use(statement);
         let (named, statement) = (statement, self.statement(statement)?);
         let plan = self.described_plan(&statement)?;
-        let named = self.named_statement(named)?;
+        let named = self.context.named_statement(named)?;
         // The plan may be another one by now. The client sends what it was told.
         let (told, types) = (named.columns.clone(), &named.parameters);
         if let Some(plan) = &plan {
@@ -272,7 +219,7 @@ impl Session {
         }
         let mut portal = Portal::new(statement, values, Formats::of(result_formats));
         (portal.told, portal.since) = (told, self.context.now);
-        self.portals.insert(name.to_owned(), Box::new(portal));
+        self.context.portals.insert(name.to_owned(), Box::new(portal));
         self.steps.push_back(Step::Bound);
         Ok(true)
     }

@@ -75,12 +75,6 @@ impl NamedStatements {
         true
     }
 
-    /// A repeated DEALLOCATE would remove what was prepared after it.
-    pub(crate) fn deallocate(&mut self, name: &str) -> bool {
-        self.history.is_unrepeatable = true;
-        self.close(name)
-    }
-
     pub(crate) fn deallocate_all(&mut self) {
         self.by_name.clear();
         (self.memory, self.history.is_unrepeatable) = (0, true);

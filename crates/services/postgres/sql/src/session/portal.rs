@@ -15,7 +15,7 @@ use super::procedure_run::ProcedureRun;
 use super::shapes::Shaped;
 use super::transaction_block::{End, serialization_failure};
 use super::{CopyInput, Session};
-use crate::context::{Run, StatementKind, locks_rows};
+use crate::context::{Context, Run, StatementKind, locks_rows};
 use crate::execute::{Cursor, Restartable, RowQueue, Rows, Running, Tag};
 use crate::limits;
 use crate::outcome::{Fail, Result, refuse};
@@ -24,7 +24,7 @@ use crate::plpgsql::cursors::{Declaration, OpenCursor};
 use crate::session::prepared::{Command, Prepared, check_columns};
 use crate::step::{DataRow, Format, Need, Step};
 
-pub(super) struct Portal {
+pub(crate) struct Portal {
     pub(super) statement: Arc<Prepared>,
     pub(super) parameters: Arc<[Datum]>,
     /// Literals that the parameters come from.
@@ -112,7 +112,7 @@ impl Portal {
         self.run = run;
     }
 
-    fn declaration(&self) -> Declaration {
+    pub(super) fn declaration(&self) -> Declaration {
         Declaration {
             statement: self.statement.clone(),
             is_embedded: false,
@@ -150,6 +150,47 @@ impl Portal {
         match &mut self.running {
             Some(Running::Rows { rows: Rows::Ready(rows), .. }) => Some(rows),
             _ => None,
+        }
+    }
+
+    /// Reads all rows that are left.
+    pub(super) fn settle(&mut self, context: &mut Context) -> Result<()> {
+        self.read_ahead(usize::MAX, context)
+    }
+
+    /// Gives its cursor the rows that a move needs. It reads at least as many as it has,
+    /// since a query that gives way begins again.
+    pub(super) fn read_for(&mut self, motion: Motion, context: &mut Context) -> Result<()> {
+        let Some(columns) = self.columns() else { return Ok(()) };
+        let ready = self.rows_mut().map(std::mem::take);
+        let cursor = self.cursor.get_or_insert_with(|| OpenCursor::new(columns, Vec::new()));
+        cursor.extend(ready.unwrap_or_default());
+        match (cursor.lacks(motion), cursor.rows().len()) {
+            (0, _) => Ok(()),
+            (lacking, known) => self.read_ahead(lacking.max(known), context),
+        }
+    }
+
+    /// Only a portal with a cursor can leave rows unread.
+    fn read_ahead(&mut self, count: usize, context: &mut Context) -> Result<()> {
+        let Some(Running::Rows { rows, .. }) = &mut self.running else { return Ok(()) };
+        let Rows::Cursor(query) = rows else { return Ok(()) };
+        let mut read = context.in_run(&mut self.run, |context| query.at_least(count, context))?;
+        let has_ended = read.len() < count;
+        if let Some(cursor) = &mut self.cursor {
+            cursor.extend(std::mem::take(&mut read));
+        }
+        if has_ended {
+            *rows = Rows::Ready(read);
+        }
+        Ok(())
+    }
+
+    /// From now on its query does not see what the transaction writes.
+    pub(super) fn detach(&mut self, context: &mut Context) -> Result<()> {
+        match self.query_mut() {
+            Some((query, run)) => context.in_run(run, |context| query.detach(context)),
+            None => Ok(()),
         }
     }
 
@@ -201,7 +242,7 @@ impl Session {
                 self.refuse_if_failed()?;
                 if portal.cursor.is_some() {
                     // FETCH may have read ahead.
-                    self.settle(portal)?;
+                    portal.settle(&mut self.context)?;
                 }
             }
             Some(_) => {}
@@ -246,6 +287,7 @@ impl Session {
             return Err(serialization_failure().into());
         }
         self.context.forget_notices_from(0);
+        self.context.undo_program_changes(0);
         self.context.placeholders = self.placeholders_before.clone();
         self.context.locks.replay_session_locks();
         Ok(())
@@ -337,7 +379,7 @@ impl Session {
         self.bind_literals(portal)?;
         if let Command::Session(SessionStatement::Fetch { cursor, .. }) = &portal.statement.command
             && portal.plain
-            && self.portals.get(&cursor.value).is_some_and(|cursor| cursor.is_binary)
+            && self.context.portals.get(&cursor.value).is_some_and(|cursor| cursor.is_binary)
         {
             portal.formats = Formats::All(Format::Binary);
         }
@@ -374,9 +416,7 @@ impl Session {
             true => self.context.begin_statement_in_snapshot(),
             false => self.context.begin_statement(),
         }
-        let named = self.portals.iter().filter(|(name, _)| !name.is_empty());
-        self.context.statement.portals =
-            named.map(|(name, portal)| (name.clone(), portal.declaration())).collect();
+        self.context.list_portals();
         Ok(())
     }
 
@@ -385,67 +425,40 @@ impl Session {
     fn only_uses_cursor(&self, command: &Command) -> bool {
         let uses_cursor = match command {
             Command::Session(SessionStatement::Fetch { cursor, .. }) => {
-                self.portals.get(&cursor.value).is_some_and(|portal| portal.begun)
+                self.context.portals.get(&cursor.value).is_some_and(|portal| portal.begun)
             }
             command => is_close(command),
         };
-        uses_cursor && self.portals.values().any(|portal| portal.reads_on())
+        uses_cursor && self.context.portals.values().any(|portal| portal.reads_on())
     }
 
     /// Such cursors were declared after the last savepoint and without HOLD, so COMMIT and each
     /// ROLLBACK end them.
     fn close_unread_cursors(&mut self) {
-        self.portals.retain(|_, portal| !(portal.is_declared && portal.reads_on()));
+        self.context.portals.retain(|_, portal| !(portal.is_declared && portal.reads_on()));
     }
 
     /// Open portals must not see what later statements write.
     pub(super) fn detach_portals(&mut self) -> Result<()> {
-        for (query, run) in self.portals.values_mut().filter_map(|portal| portal.query_mut()) {
-            self.context.in_run(run, |context| query.detach(context))?;
-        }
-        Ok(())
+        self.for_each_portal(Portal::detach)
     }
 
     /// Reads the rest of the cursors whose snapshots get old.
     fn finish_due_cursors(&mut self) -> Result<()> {
-        for (query, run) in self.portals.values_mut().filter_map(|portal| portal.query_mut()) {
-            if query.is_due(self.context.now) {
-                self.context.in_run(run, |context| query.finish(context))?;
+        self.for_each_portal(|portal, context| match portal.query_mut() {
+            Some((query, run)) if query.is_due(context.now) => {
+                context.in_run(run, |context| query.finish(context))
             }
-        }
+            _ => Ok(()),
+        })?;
         self.context.finish_due_cursors()
     }
 
-    /// Reads all rows that are left.
-    pub(super) fn settle(&mut self, portal: &mut Portal) -> Result<()> {
-        self.read_ahead(portal, usize::MAX)
-    }
-
-    /// Gives a portal's cursor the rows that a move needs. It reads at least as many as it has,
-    /// since a query that gives way begins again.
-    pub(super) fn read_for(&mut self, portal: &mut Portal, motion: Motion) -> Result<()> {
-        let Some(columns) = portal.columns() else { return Ok(()) };
-        let ready = portal.rows_mut().map(std::mem::take);
-        let cursor = portal.cursor.get_or_insert_with(|| OpenCursor::new(columns, Vec::new()));
-        cursor.extend(ready.unwrap_or_default());
-        match (cursor.lacks(motion), cursor.rows().len()) {
-            (0, _) => Ok(()),
-            (lacking, known) => self.read_ahead(portal, lacking.max(known)),
-        }
-    }
-
-    /// Only a portal with a cursor can leave rows unread.
-    fn read_ahead(&mut self, portal: &mut Portal, count: usize) -> Result<()> {
-        let Some(Running::Rows { rows, .. }) = &mut portal.running else { return Ok(()) };
-        let Rows::Cursor(query) = rows else { return Ok(()) };
-        let mut read =
-            self.context.in_run(&mut portal.run, |context| query.at_least(count, context))?;
-        let has_ended = read.len() < count;
-        if let Some(cursor) = &mut portal.cursor {
-            cursor.extend(std::mem::take(&mut read));
-        }
-        if has_ended {
-            *rows = Rows::Ready(read);
+    /// For those that have rows left to read. Their functions can reach all others meanwhile.
+    fn for_each_portal(&mut self, work: fn(&mut Portal, &mut Context) -> Result<()>) -> Result<()> {
+        let reading = self.context.portals.iter().filter(|(_, portal)| portal.has_query());
+        for name in reading.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.context.with_portal(&name, work).transpose()?;
         }
         Ok(())
     }

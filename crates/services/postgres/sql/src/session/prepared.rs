@@ -4,16 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
-use sql_syntax::definition::Definition;
+use sql_syntax::definition::{Definition, RowSource};
 use sql_syntax::session::SessionStatement;
 use sql_syntax::tree::{Query, Statement};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 
 use crate::access::Principal;
+use crate::bind;
 use crate::catalog::Catalog;
 use crate::changefeeds::CopyStep;
+use crate::context::Context;
 use crate::limits;
+use crate::outcome::{Fail, Result};
 use crate::parser::is_readiness_update;
 use crate::plan::{OutputColumn, Plan};
 use crate::statistics::{query_id, without_literals};
@@ -104,7 +107,8 @@ impl Prepared {
             Command::Session(SessionStatement::Explain(it)) => it.statement.clone().into(),
             Command::Definition(definition) => match &**definition {
                 Definition::CreateTableAs(create) if !create.is_materialized => {
-                    Command::Query(create.query.clone().into())
+                    let RowSource::Query(query) = &create.source else { return None };
+                    Command::Query(query.clone())
                 }
                 _ => return None,
             },
@@ -138,7 +142,7 @@ impl Prepared {
 pub(crate) fn check_columns(
     told: Option<&Arc<[OutputColumn]>>,
     columns: Option<&Arc<[OutputColumn]>>,
-) -> Result<(), Error> {
+) -> std::result::Result<(), Error> {
     let is_told = match (told, columns) {
         (Some(told), Some(columns)) => {
             let is_same = |(told, column): (&OutputColumn, &OutputColumn)| {
@@ -170,6 +174,44 @@ pub(crate) struct PlanCache {
 }
 
 impl PlanCache {
+    /// The plan for the catalog as it is now.
+    pub(crate) fn plan(
+        &mut self,
+        statement: &Prepared,
+        context: &mut Context,
+    ) -> Result<Arc<Plan>> {
+        if let Some(known) = self.get(statement, &context.known_catalog) {
+            if !known.uses_catalog {
+                return Ok(known);
+            }
+            self.use_for(context.principal()?);
+            if let Some(plan) = self.get(statement, &context.known_catalog) {
+                return Ok(plan);
+            }
+        }
+        let plan = bind::plan(context, statement);
+        let plan = Arc::new(plan.map_err(|fail| fail.positioned(&statement.text))?);
+        if plan.uses_catalog {
+            self.use_for(context.principal()?);
+        }
+        self.insert(statement, &context.known_catalog, plan.clone());
+        Ok(plan)
+    }
+
+    /// A plan that must not run. A statement may be prepared before its role is set.
+    pub(super) fn plan_to_describe(
+        &mut self,
+        statement: &Prepared,
+        context: &mut Context,
+    ) -> Result<Arc<Plan>> {
+        match self.plan(statement, context) {
+            Err(Fail::Error(error)) if error.code == state::INSUFFICIENT_PRIVILEGE => {
+                context.describing(|context| bind::plan(context, statement)).map(Arc::new)
+            }
+            planned => planned,
+        }
+    }
+
     /// Must come before a plan that uses the catalog is kept or run.
     pub(crate) fn use_for(&mut self, principal: Arc<Principal>) {
         if !self.principal.as_ref().is_some_and(|known| Arc::ptr_eq(known, &principal)) {

@@ -268,8 +268,8 @@ impl Session {
 
     pub(super) fn end_block(&mut self) {
         self.context.end_listens(true);
-        self.portals.retain(|_, portal| portal.held);
-        self.portals.values_mut().for_each(|portal| portal.kept = true);
+        self.context.portals.retain(|_, portal| portal.held);
+        self.context.portals.values_mut().for_each(|portal| portal.kept = true);
         self.end_transaction();
         if let Some(block) = self.block.take() {
             self.count_commit();
@@ -278,7 +278,7 @@ impl Session {
     }
 
     pub(super) fn roll_back(&mut self) {
-        self.portals.retain(|_, portal| portal.kept);
+        self.context.portals.retain(|_, portal| portal.kept);
         self.committing = false;
         let outcome = self.outcome.take();
         self.context.end_listens(false);

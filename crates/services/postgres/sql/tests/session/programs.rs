@@ -286,3 +286,42 @@ fn what_the_previous_release_would_misread_waits_for_feature_level_7() {
     }
     assert_eq!(client.query("grant readers to ann with inherit true", ""), "GRANT ROLE\n");
 }
+
+/// Trap: no rollback takes back PREPARE or the move of a cursor, but the statement runs again.
+#[test]
+fn a_statement_that_starts_over_finds_names_and_cursors_as_they_were() {
+    let mut host = MemoryHost::default();
+    let (mut first, mut second) = (host.connect(), host.connect());
+    setup(
+        &mut first,
+        &[
+            "create table t (id int primary key, n int)",
+            "insert into t values (1, 0)",
+            "create function taken() returns int language plpgsql as $$
+             declare numbers refcursor := 'numbers'; n int;
+             begin
+               deallocate former;
+               prepare later as select 1;
+               execute 'close unused; declare made cursor for select 1';
+               fetch numbers into n;
+               return n;
+             end $$",
+            "begin",
+            "update t set n = 10",
+        ],
+    );
+    setup(
+        &mut second,
+        &[
+            "prepare former as select 1",
+            "begin",
+            "declare numbers cursor for select generate_series(1, 3)",
+            "declare unused cursor for select 1",
+        ],
+    );
+    assert_eq!(second.query("update t set n = n + v from taken() v", ""), "waits\n");
+    first.query("commit", "");
+    assert_eq!(second.resume(), "UPDATE 1\n");
+    assert_eq!(second.query("select n from t", ""), "n\n11\n");
+    assert_eq!(second.query("fetch numbers", ""), "generate_series\n2\n");
+}

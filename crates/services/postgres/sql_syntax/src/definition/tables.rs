@@ -43,15 +43,27 @@ pub struct CreateTableAs {
     pub columns: Vec<Ident>,
     /// Other dialects repeat the types of these columns.
     pub types: Vec<TypeName>,
-    pub query: Query,
+    pub source: RowSource,
     pub with_data: bool,
+}
+
+/// What gives a new table its columns and rows.
+#[derive(Clone, Debug)]
+pub enum RowSource {
+    Query(Box<Query>),
+    /// A prepared statement. Not for materialized views.
+    Execute {
+        name: Ident,
+        parameters: Vec<Expr>,
+    },
 }
 
 impl CreateTableAs {
     /// What SELECT INTO means.
     pub fn new(name: Name, is_temporary: bool, query: Query) -> Self {
         let (table, columns, types) = (NewTable::new(name, is_temporary), Vec::new(), Vec::new());
-        Self { table, is_materialized: false, columns, types, query, with_data: true }
+        let source = RowSource::Query(Box::new(query));
+        Self { table, is_materialized: false, columns, types, source, with_data: true }
     }
 }
 

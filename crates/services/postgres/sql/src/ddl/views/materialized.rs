@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use sql_syntax::definition::{CreateTableAs, Refresh};
+use sql_syntax::definition::{CreateTableAs, Refresh, RowSource};
 use sql_types::error::{Error, state};
 
 use super::columns_of_query;
@@ -19,9 +19,11 @@ pub(in crate::ddl) fn create(
     context: &mut Context,
     create: &CreateTableAs,
 ) -> Result<Option<usize>> {
-    let (_, bound) =
-        Binder::of_kept(context).with_system_columns(|it| it.settled_query(&create.query))?;
-    let query = stored_query(context, &create.query)?;
+    let RowSource::Query(query) = &create.source else {
+        return refuse(state::SYNTAX_ERROR, "syntax error at or near \"execute\"");
+    };
+    let (_, bound) = Binder::of_kept(context).with_system_columns(|it| it.settled_query(query))?;
+    let query = stored_query(context, query)?;
     let created = context.change_catalog(|context, catalog| {
         let kind = RelationKind::MaterializedView;
         let Some(mut view) = empty(context, catalog, &create.table, kind)? else { return Ok(None) };

@@ -55,6 +55,13 @@ impl Compiler<'_> {
         Ok(true)
     }
 
+    /// Whether a token is the name of a declared cursor.
+    pub(super) fn names_cursor(&self, token: usize) -> bool {
+        let name = self.tokens.get(token).map(|token| &*token.text);
+        let found = self.names.iter().rev().find(|known| Some(&*known.name) == name);
+        found.is_some_and(|found| self.bound_cursor(found.slot).is_some())
+    }
+
     fn bound_cursor(&self, slot: usize) -> Option<usize> {
         self.cursors.iter().rposition(|cursor| cursor.slot == slot)
     }

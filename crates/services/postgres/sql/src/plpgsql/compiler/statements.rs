@@ -10,6 +10,7 @@ use super::{Compiler, Returns};
 use crate::bind::Variable;
 use crate::limits;
 use crate::outcome::{Result, refuse};
+use crate::plpgsql::call_stack::Quote;
 use crate::plpgsql::code::{Destination, HELD, Heights, Instruction, Source, Target};
 
 impl Compiler<'_> {
@@ -22,14 +23,16 @@ impl Compiler<'_> {
             if self.is_done() {
                 return Err(self.unexpected());
             }
-            self.one()?;
+            let (label, first) = (self.label()?, self.code.len());
+            let token = self.at;
+            self.one(label)?;
+            self.place_statement(first, token);
             self.expect(";")?;
         }
         Ok(())
     }
 
-    fn one(&mut self) -> Result<()> {
-        let label = self.label()?;
+    fn one(&mut self, label: Option<String>) -> Result<()> {
         if self.is_next("declare") || self.is_next("begin") {
             return self.block_after(label);
         }
@@ -52,7 +55,9 @@ impl Compiler<'_> {
             "execute" => self.execute(),
             "perform" => {
                 self.at += 1;
-                let query = self.sql_until(&[";"])?;
+                let mut query = self.sql_until(&[";"])?;
+                let text = format!("SELECT {}", query.quote.text).into();
+                query.quote = Quote { kind: Quote::STATEMENT, text };
                 self.code.push(Instruction::Perform(query));
                 Ok(())
             }
@@ -96,9 +101,11 @@ impl Compiler<'_> {
     }
 
     fn assignment(&mut self) -> Result<()> {
+        let start = self.at;
         let target = self.variable()?;
         self.at += 1;
-        let value = self.sql_until(&[";"])?;
+        let mut value = self.sql_until(&[";"])?;
+        value.quote = self.quote(Quote::ASSIGNMENT, start..self.at);
         self.code.push(Instruction::Assign { target, value });
         Ok(())
     }
@@ -326,14 +333,16 @@ impl Compiler<'_> {
         };
         let mut into: Option<Destination> = None;
         let mut tokens = self.tokens[written.clone()].to_vec();
+        let mut quote = self.quote(Quote::STATEMENT, written.clone());
         if let Some(place) = written.clone().skip(1).find(is_into) {
             self.at = place + 1;
             into = Some(self.into()?);
             tokens.drain(place - written.start..self.at - written.start);
+            quote = self.quote_without(written.clone(), place..self.at);
             self.at = written.end;
         }
         let statement = Parser::new(&self.text, &tokens).whole(Parser::statement)?;
-        let statement = self.embedded(statement.into());
+        let statement = self.embedded(statement.into(), quote);
         self.code.push(Instruction::Run { source: Source::Fixed(statement), into });
         Ok(())
     }

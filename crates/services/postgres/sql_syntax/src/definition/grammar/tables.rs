@@ -6,7 +6,8 @@ use super::{
 };
 use crate::definition::{
     CreateTable, CreateTableAs, CreateView, Definition, NewTable, OnCommit, PartitionBound,
-    PartitionBy, RangeEdge, Refresh, StorageParameter, TableElement, TableLike, Truncate,
+    PartitionBy, RangeEdge, Refresh, RowSource, StorageParameter, TableElement, TableLike,
+    Truncate,
 };
 use crate::tree::{
     ExprKind, FromItem, Ident, Name, Query, QueryBody, Relation, Select, SelectItem, Span,
@@ -119,12 +120,17 @@ pub(super) fn access_method(parser: &mut Parser<'_>) -> Result<()> {
 /// `AS query WITH DATA`.
 fn filled(parser: &mut Parser<'_>, table: NewTable, columns: Vec<Ident>) -> Result<CreateTableAs> {
     parser.expect("as")?;
-    if parser.at("execute") {
-        return Err(parser.unsupported("CREATE TABLE AS EXECUTE"));
-    }
-    let (query, with_data) = (parser.query()?, with_data(parser)?);
-    let types = Vec::new();
-    Ok(CreateTableAs { table, is_materialized: false, columns, types, query, with_data })
+    let source = match parser.take("execute") {
+        true => {
+            let name = parser.ident()?;
+            let parameters =
+                if parser.at("(") { parser.enclosed_list(Parser::expression)? } else { Vec::new() };
+            RowSource::Execute { name, parameters }
+        }
+        false => RowSource::Query(Box::new(parser.query()?)),
+    };
+    let (types, with_data) = (Vec::new(), with_data(parser)?);
+    Ok(CreateTableAs { table, is_materialized: false, columns, types, source, with_data })
 }
 
 fn with_data(parser: &mut Parser<'_>) -> Result<bool> {
