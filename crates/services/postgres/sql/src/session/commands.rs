@@ -208,6 +208,9 @@ impl Session {
             Some(value) => settings.set(name, value)?,
             None => settings.reset(name)?,
         }
+        if name.eq_ignore_ascii_case("transaction_read_only") && settings.get(name) != Some("on") {
+            self.check_read_write()?;
+        }
         if let Some(warning) = value.as_ref().and_then(|value| without_effect(name, value)) {
             self.context.notice("WARNING", warning);
         }

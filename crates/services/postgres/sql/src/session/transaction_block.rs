@@ -204,7 +204,10 @@ impl Session {
         for mode in modes {
             match mode {
                 TransactionMode::ReadOnly => self.context.transaction.read_only = true,
-                TransactionMode::ReadWrite => self.context.transaction.read_only = false,
+                TransactionMode::ReadWrite => {
+                    self.check_read_write()?;
+                    self.context.transaction.read_only = false;
+                }
                 // A transaction that only reads is never refused, so this is only shown.
                 TransactionMode::Deferrable | TransactionMode::NotDeferrable => {
                     let shown = if *mode == TransactionMode::Deferrable { "on" } else { "off" };
@@ -228,6 +231,21 @@ impl Session {
             }
         }
         Ok(())
+    }
+
+    /// A read-only transaction can become read-write only at its beginning.
+    pub(super) fn check_read_write(&self) -> Result<()> {
+        let message = match &self.block {
+            _ if !self.context.transaction.read_only => return Ok(()),
+            Some(block) if !block.savepoints.is_empty() => {
+                "cannot set transaction read-write mode inside a read-only transaction"
+            }
+            Some(block) if block.has_queried || self.context.has_snapshot() => {
+                "transaction read-write mode must be set before any query"
+            }
+            _ => return Ok(()),
+        };
+        refuse(state::ACTIVE_TRANSACTION, message)
     }
 
     fn roll_back_to_savepoint(&mut self, name: &str) -> Result<()> {

@@ -1,0 +1,22 @@
+-- A read-only transaction can become read-write only before its first query.
+begin read only;
+set transaction read write;
+set transaction read only;
+select 1;
+set transaction read only;
+set transaction read write;
+rollback;
+begin read only;
+savepoint s;
+set transaction read write;
+rollback to s;
+set transaction_read_only = off;
+rollback;
+begin;
+select 1;
+savepoint s;
+set transaction read write;
+set transaction read only;
+rollback to s;
+show transaction_read_only;
+commit;
