@@ -201,7 +201,7 @@ impl Context {
 
     /// The run has ended with an error. Its notices and sequence numbers stay.
     pub(crate) fn fail_run(&mut self, mark: &RunMark) {
-        self.roll_back_to(&mark.place.savepoint);
+        self.abort_to(&mark.place.savepoint);
         self.undo_settings(&mark.settings, mark.changed_settings);
     }
 

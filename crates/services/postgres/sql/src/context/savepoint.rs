@@ -1,10 +1,12 @@
 //! Savepoint: a place in a transaction to which it can go back.
 
-use sql_transactions::{Savepoint as Written, Transaction};
+use bytes::Bytes;
+use sql_transactions::{Check, Savepoint as Written, Transaction};
 
 use super::dependencies::DependencyMark;
 use super::{Context, Isolation};
 use crate::changefeeds::OpenPack;
+use crate::sequences::sequence_key;
 use crate::write::{AfterMark, DeferredMark};
 
 /// What a transaction had written, and which checks it had left for COMMIT. The default is its
@@ -19,6 +21,7 @@ pub(crate) struct Savepoint {
     destructive: usize,
     administrative: usize,
     account_changes: usize,
+    new_counts: usize,
 }
 
 /// A place within a statement.
@@ -51,6 +54,7 @@ impl Context {
             destructive: self.transaction.destructive.len(),
             administrative: self.transaction.administrative.len(),
             account_changes: self.transaction.account_changes.len(),
+            new_counts: self.transaction.new_counts.len(),
         }
     }
 
@@ -72,6 +76,29 @@ impl Context {
         self.transaction.destructive.truncate(savepoint.destructive);
         self.transaction.administrative.truncate(savepoint.administrative);
         self.transaction.account_changes.truncate(savepoint.account_changes);
+        self.transaction.new_counts.truncate(savepoint.new_counts);
+    }
+
+    /// A rollback that the client sees, so sequences keep the numbers that they have given. Those
+    /// that the transaction has created or restarted count in its own writes.
+    pub(crate) fn abort_to(&mut self, savepoint: &Savepoint) {
+        let counts = &self.transaction.new_counts;
+        let (older, newer) = counts.split_at(savepoint.new_counts.min(counts.len()));
+        let kept = older.iter().filter(|oid| !newer.contains(oid));
+        let keys: Vec<Bytes> = kept.map(|oid| sequence_key(self.cluster_number(*oid))).collect();
+        let reached: Vec<_> = keys.iter().map(|key| self.own_write(key)).collect();
+        self.roll_back_to(savepoint);
+        for (key, reached) in keys.into_iter().zip(reached) {
+            let lost = reached.filter(|row| self.own_write(&key).as_ref() != Some(row));
+            if let Some((row, transaction)) = lost.zip(self.transaction.rows.as_mut()) {
+                transaction.put(key, row);
+            }
+        }
+    }
+
+    fn own_write(&mut self, key: &Bytes) -> Option<Bytes> {
+        let transaction = self.transaction.rows.as_mut().filter(|it| !it.is_sealed())?;
+        transaction.writes(key).then(|| transaction.get(key, Check::Never).ok()?)?
     }
 
     pub(crate) fn written_so_far(&self) -> Written {

@@ -49,6 +49,8 @@ pub(crate) struct TransactionState {
     pub(crate) database_copy: Option<Box<DatabaseCopy>>,
     /// The snapshot after which it has read the sequences of a template.
     pub(crate) sequences_asked_at: Option<Timestamp>,
+    /// The sequences that it has created or restarted, in that order.
+    pub(crate) new_counts: Vec<u32>,
     /// What the host does once it is committed.
     pub(crate) account_changes: Vec<AccountChange>,
     /// Records of changefeeds that are not among its writes yet.

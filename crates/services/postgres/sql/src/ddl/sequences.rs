@@ -160,6 +160,7 @@ fn add(
 ) -> u32 {
     let oid = catalog.take_oid_in(schema);
     context.sequences.created(oid);
+    context.transaction.new_counts.push(oid);
     catalog.put_relation(Relation {
         sequence: Some(sequence),
         ..Relation::new(oid, schema, name, RelationKind::Sequence)
@@ -296,5 +297,6 @@ pub(super) fn restart_at(context: &mut Context, oid: u32, last: i64) -> Result<(
     let number = context.cluster_number(oid);
     put_own(context.transaction()?, number, SequenceState { last, called: false });
     context.sequences.restarted(oid);
+    context.transaction.new_counts.push(oid);
     Ok(())
 }

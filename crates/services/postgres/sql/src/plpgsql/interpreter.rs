@@ -167,7 +167,7 @@ impl Frame {
                 context.locks.set_depth(attempt.lock_depth);
                 continue;
             };
-            context.roll_back_to(&attempt.savepoint);
+            context.abort_to(&attempt.savepoint);
             context.locks.free_above(attempt.lock_depth);
             context.changed_settings.truncate(attempt.changed_settings);
             context.settings = attempt.settings;

@@ -264,7 +264,7 @@ impl Session {
             self.context.temporary = target.temporary.clone();
             self.plans.clear();
         }
-        self.context.roll_back_to(&target.savepoint);
+        self.context.abort_to(&target.savepoint);
         self.context.take_back_listens(target.listen_changes);
         self.context.locks.free_from(at + 1);
         self.replace_settings(settings);

@@ -1,0 +1,24 @@
+-- No rollback takes back the numbers of a sequence that the transaction has created or restarted.
+begin;
+create sequence s;
+create temp sequence own;
+savepoint a;
+select nextval('s'), nextval('own');
+rollback to a;
+select nextval('s'), nextval('own');
+select 1 / (nextval('s') - 3);
+rollback to a;
+do $$ begin perform nextval('s'); raise division_by_zero; exception when others then null; end $$;
+commit;
+select nextval('s'), nextval('own');
+begin;
+alter sequence s restart 100;
+savepoint a;
+select setval('s', 200), nextval('s');
+rollback to a;
+savepoint b;
+alter sequence s restart 300;
+select nextval('s');
+rollback to b;
+commit;
+select nextval('s');
