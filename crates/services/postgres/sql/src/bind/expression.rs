@@ -352,7 +352,10 @@ impl Binder<'_> {
         let nested = element_of(element.oid);
         let array = nested.map(|_| element.oid).or_else(|| array_of(element.oid));
         let array = array.ok_or_else(|| Error::unsupported("An array of this type"))?;
-        let data_type = DataType::plain(array).collated(element.collation);
+        // The elements of a `char(n)` get their blanks from the type when they are shown.
+        let is_padded = nested.unwrap_or(element.oid) == oid::BPCHAR;
+        let modifier = if is_padded { element.modifier } else { -1 };
+        let data_type = DataType::new(array, modifier).collated(element.collation);
         let data_type = data_type.in_domain(element.array_domain());
         let element = nested.unwrap_or(element.oid);
         Ok(Typed { expr: Expr::Array { element, values }, data_type })
