@@ -7,6 +7,7 @@
 //! when triggers fire (`write::triggers`).
 
 mod appending;
+pub(crate) mod builtin_triggers;
 mod call_stack;
 mod code;
 mod compiler;
@@ -19,7 +20,7 @@ mod frame;
 pub(crate) mod inlining;
 mod interpreter;
 pub(crate) mod procedure;
-pub(crate) mod search_trigger;
+mod search_trigger;
 pub(crate) mod trigger;
 
 use std::collections::BTreeMap;

@@ -33,6 +33,7 @@ use sql_types::value::text_form::to_text;
 
 pub(crate) use after::{AfterMark, AfterTriggers};
 pub(crate) use deferred::{Deferred, DeferredMark, check_deferred, check_immediate};
+pub(crate) use entries::is_identical;
 pub(crate) use foreign_keys::{DeferredCheck, end_statement};
 pub(crate) use key_checks::Comparison;
 pub(crate) use keys::witness_key;

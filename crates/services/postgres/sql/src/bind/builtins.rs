@@ -59,8 +59,12 @@ pub(crate) struct BuiltinCast {
 const FIRST_CAST: u32 = 10_000;
 
 /// The binder has code of its own for each of these.
-const SPECIAL: [&str; 3] =
-    ["pg_collation_for", "tsvector_update_trigger", "tsvector_update_trigger_column"];
+const SPECIAL: [&str; 4] = [
+    "pg_collation_for",
+    "suppress_redundant_updates_trigger",
+    "tsvector_update_trigger",
+    "tsvector_update_trigger_column",
+];
 
 static FUNCTIONS: LazyLock<Vec<Builtin>> = LazyLock::new(|| {
     let indirect = indirect_meanings();

@@ -19,6 +19,7 @@ use crate::context::Context;
 use crate::names::{self, folded};
 use crate::outcome::{Result, refuse};
 use crate::partitions::referring;
+use crate::plpgsql::builtin_triggers::{SUPPRESS_UPDATES, SUPPRESS_UPDATES_LEVEL};
 use crate::write::named_columns;
 
 const INVALID_DEFINITION: SqlState = SqlState("42P17");
@@ -31,11 +32,14 @@ pub(super) fn create(context: &mut Context, create: &CreateTrigger) -> Result<()
     let found = context.routines(schema.as_deref(), &plain)?;
     let shown = names::parts(&create.function).join(".");
     let function = found.into_iter().find(|one| one.inputs().next().is_none());
-    let builtin = || crate::plpgsql::search_trigger::named(schema.as_deref(), &plain);
+    let builtin = || crate::plpgsql::builtin_triggers::named(schema.as_deref(), &plain);
     let Some(function) = function.or_else(builtin) else {
         let message = format!("function {shown}() does not exist");
         return refuse(state::UNDEFINED_FUNCTION, message);
     };
+    if function.oid == SUPPRESS_UPDATES {
+        super::require_level(context, SUPPRESS_UPDATES_LEVEL, &function.name)?;
+    }
     context.require_on_schema(Privileges::USAGE, function.schema)?;
     context.require(Privileges::EXECUTE, function.securable())?;
     if !function.is_trigger() {

@@ -1,6 +1,4 @@
 //! `tsvector_update_trigger`: has a column hold the words of others.
-//!
-//! Triggers name functions by their numbers, and these two have those of PostgreSQL.
 
 use std::sync::Arc;
 
@@ -8,63 +6,17 @@ use sql_types::error::{Error, state};
 use sql_types::search::configuration_named;
 use sql_types::search::dictionaries::Configuration;
 use sql_types::search::document::Document;
-use sql_types::value::data_type::{DataType, is_textual, oid};
+use sql_types::value::data_type::{is_textual, oid};
 use sql_types::value::datum::{Datum, Record};
 
-use crate::catalog::{Language, PG_CATALOG, Routine, TriggerEvent, Volatility};
+use super::builtin_triggers::SEARCH_BY_COLUMN;
+use crate::catalog::TriggerEvent;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 use crate::plpgsql::trigger::Firing;
 
-/// The second one finds the configuration in a column.
-const FUNCTIONS: [(&str, u32); 2] =
-    [("tsvector_update_trigger", 3752), ("tsvector_update_trigger_column", BY_COLUMN)];
-const BY_COLUMN: u32 = 3753;
-
-pub(crate) fn is_one(function: u32) -> bool {
-    FUNCTIONS.iter().any(|(_, oid)| *oid == function)
-}
-
-pub(crate) fn named(schema: Option<&str>, name: &str) -> Option<Arc<Routine>> {
-    let (_, oid) = FUNCTIONS.iter().find(|(known, _)| *known == name)?;
-    schema.is_none_or(|schema| schema == "pg_catalog").then(|| numbered(*oid)).flatten()
-}
-
-/// The function as if a user had created it.
-pub(crate) fn numbered(function: u32) -> Option<Arc<Routine>> {
-    let (name, oid) = FUNCTIONS.iter().find(|(_, oid)| *oid == function)?;
-    Some(Arc::new(Routine {
-        oid: *oid,
-        schema: PG_CATALOG,
-        name: (*name).to_owned(),
-        is_procedure: false,
-        aggregation: None,
-        parameters: Vec::new(),
-        result: DataType::plain(oid::TRIGGER),
-        domain: None,
-        returns_set: false,
-        language: Language::PlPgSql,
-        body: String::new(),
-        standard_body: None,
-        volatility: Volatility::Volatile,
-        strict: false,
-        security_definer: false,
-        runs_as_owner: false,
-        access: crate::access::Access::default(),
-        leakproof: false,
-        parallel: 's',
-        cost: None,
-        rows: None,
-        settings: Vec::new(),
-        owner: String::new(),
-        settled_for: 0,
-        collation: Default::default(),
-        comment: None,
-    }))
-}
-
 /// Arguments are the column to fill, the configuration or its column, and the columns to read.
-pub(crate) fn fire(firing: &Firing<'_>, context: &mut Context) -> Result<Datum> {
+pub(super) fn fire(firing: &Firing<'_>, context: &mut Context) -> Result<Datum> {
     let name = &firing.routine.name;
     let trigger = firing.trigger;
     let rules = [
@@ -89,7 +41,7 @@ pub(crate) fn fire(firing: &Firing<'_>, context: &mut Context) -> Result<Datum> 
         return refuse(state::DATATYPE_MISMATCH, message);
     }
     let configuration = match firing.routine.oid {
-        BY_COLUMN => in_column(firing, row, configuration)?,
+        SEARCH_BY_COLUMN => in_column(firing, row, configuration)?,
         _ if !configuration.contains('.') => {
             let message = format!(
                 "text search configuration name \"{configuration}\" must be schema-qualified"

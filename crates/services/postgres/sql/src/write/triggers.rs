@@ -78,7 +78,7 @@ impl Triggers {
         let mut all = Vec::new();
         for trigger in triggers {
             let routine = catalog.routines.get(&trigger.function).cloned();
-            let builtin = || crate::plpgsql::search_trigger::numbered(trigger.function);
+            let builtin = || crate::plpgsql::builtin_triggers::numbered(trigger.function);
             let Some(routine) = routine.or_else(builtin) else { continue };
             let condition =
                 trigger.condition.as_deref().map(stored_text::expression).transpose()?;
@@ -181,8 +181,8 @@ impl Triggers {
             new: self.record(new),
             tables,
         };
-        match crate::plpgsql::search_trigger::is_one(bound.routine.oid) {
-            true => crate::plpgsql::search_trigger::fire(&firing, context),
+        match crate::plpgsql::builtin_triggers::is_one(bound.routine.oid) {
+            true => crate::plpgsql::builtin_triggers::fire(&firing, context),
             false => fire(firing, context),
         }
     }
