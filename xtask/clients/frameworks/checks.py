@@ -1,6 +1,6 @@
 """A framework's own tests pass, except those that `expected_failures.toml` lists.
 
-Usage: checks.py django|sqlalchemy|asyncpg FOLDER HOST:PORT…
+Usage: checks.py django|sqlalchemy|asyncpg|pgtap FOLDER HOST:PORT…
 With `stock` in the place of the address, the tests run on PostgreSQL 15. Only those of the kind
 `postgresql` may fail there. FOLDER gets the source packages, the logs and the results.
 ONLY="LABEL…" runs some tests, by the labels of the framework's runner.
@@ -22,7 +22,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 
 def expected_failures(framework: str, is_stock: bool) -> dict[str, str]:
     """The kind of each listed test."""
-    causes = tomllib.loads((HERE / "expected_failures.toml").read_text())[framework]
+    causes = tomllib.loads((HERE / "expected_failures.toml").read_text()).get(framework, [])
     listed = [(test, cause["kind"]) for cause in causes for test in cause["tests"]]
     assert len(dict(listed)) == len(listed), "a test is listed twice"
     return {test: kind for test, kind in listed if kind == "postgresql" or not is_stock}

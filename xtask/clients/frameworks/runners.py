@@ -1,8 +1,10 @@
 """Downloads each framework's source package, and runs the tests in it that use a database."""
 
 import importlib.metadata
+import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -35,6 +37,8 @@ ASYNCPG_TESTS = [f"tests/test_{name}.py" for name in ASYNCPG_FILES.split()] + [
 ]
 # If it fails, it leaves a table behind that its neighbours create.
 ASYNCPG_LAST = "tests/test_execute.py::TestExecuteMany::test_executemany_client_failure_in_transaction"
+
+PGTAP_SCRIPT = "/usr/share/postgresql/15/extension/pgtap.sql"
 
 
 class Run:
@@ -120,6 +124,21 @@ def asyncpg(run: Run) -> None:
         run.pytest(sources, ["-p", "asyncpg_timeout", *labels], PGDATABASE="postgres")
 
 
+def pgtap(run: Run) -> None:
+    """Debian's package lacks pgTAP's own tests, so `pgtap_suite.sql` uses each kind of assertion."""
+    run.execute("postgres", "drop database if exists pgtap", "create database pgtap")
+    server = [f"--{name}={value}" for name, value in run.server.items()]
+    psql = ["psql", "-XAtq", "--set=ON_ERROR_STOP=1", "--dbname=pgtap", *server]
+    files = ["--file", PGTAP_SCRIPT, "--file", str(HERE / "pgtap_suite.sql")]
+    ended = subprocess.run([*psql, *files], capture_output=True, text=True, check=False)
+    run.log.write_text(ended.stdout + ended.stderr)
+    assert ended.returncode == 0, f"see {run.log}"
+    answers = re.findall(r"^(not )?ok \d+ - (.*)((?:\n#.*)*)", ended.stdout, re.MULTILINE)
+    assert f"1..{len(answers)}" in ended.stdout.splitlines(), f"see {run.log}"
+    outcomes = [[test, "failed" if failed else "passed", why] for failed, test, why in answers]
+    run.results.write_text("".join(json.dumps(outcome) + "\n" for outcome in outcomes))
+
+
 RUNNERS: dict[str, Callable[[Run], None]] = {
-    runner.__name__: runner for runner in [django, sqlalchemy, asyncpg]
+    runner.__name__: runner for runner in [django, sqlalchemy, asyncpg, pgtap]
 }
