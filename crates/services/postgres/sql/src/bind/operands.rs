@@ -84,6 +84,11 @@ pub(super) fn may_copy(value: &Expr) -> bool {
     parts(value) <= SEARCHED_PARTS && !value.is_volatile()
 }
 
+/// Whether it calls a function such as `random`. Those of users are often volatile only by default.
+pub(super) fn differs_each_time(value: &Expr) -> bool {
+    value.contains(|part, _| matches!(part, Expr::Call(_)) && part.is_volatile_call())
+}
+
 fn parts(value: &Expr) -> usize {
     let mut parts = 0;
     value.walk(0, &mut |_, _| parts += 1);

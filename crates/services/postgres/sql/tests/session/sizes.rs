@@ -254,6 +254,17 @@ fn between_and_lists_of_rows_compute_their_operand_once() {
 }
 
 #[test]
+fn a_volatile_value_is_refused_where_it_would_be_computed_again() {
+    let mut client = MemoryHost::default().connect();
+    for call in [
+        "rank(random()) within group (order by 1)",
+        "count(*) over (order by random() range 1 preceding)",
+    ] {
+        assert!(client.query(&format!("select {call}"), "").contains("0A000"), "{call}");
+    }
+}
+
+#[test]
 fn only_union_all_combines_any_number_of_queries() {
     let mut client = MemoryHost::default().connect();
     let chain =

@@ -6,6 +6,7 @@ use sql_syntax::tree::{
 };
 use sql_types::error::{Error, state};
 
+use crate::bind::operands::differs_each_time;
 use crate::bind::{Binder, Typed, is_descending};
 use crate::outcome::Result;
 
@@ -109,6 +110,14 @@ impl Binder<'_> {
                 binary(as_float(plus_one(count(call, None, Some(reached)))), "/", plus_one(all()))
             }
         };
-        self.expression(&result).map(Some)
+        let known = self.calls.aggregates.len();
+        let bound = self.expression(&result)?;
+        // Each key and argument stands in several places.
+        let mut filters = self.calls.aggregates.iter().skip(known).flat_map(|it| &it.filter);
+        if call.filter.is_none() && filters.any(differs_each_time) {
+            let what = "A volatile function in a hypothetical-set aggregate";
+            return Err(Error::unsupported(what).into());
+        }
+        Ok(Some(bound))
     }
 }

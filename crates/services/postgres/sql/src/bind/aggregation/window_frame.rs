@@ -6,6 +6,7 @@ use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, display_name, oid};
 use sql_types::value::datum::Datum;
 
+use crate::bind::operands::differs_each_time;
 use crate::bind::{Binder, Typed, is_descending};
 use crate::outcome::{Result, refuse};
 use crate::plan::{Exclusion, Expr, Frame, FrameBound, FrameLimits, FrameUnits};
@@ -105,6 +106,10 @@ impl Binder<'_> {
                 return refuse(state::FEATURE_NOT_SUPPORTED, message);
             }
         };
+        // The key is computed for the order, and again for each limit.
+        if differs_each_time(&value.expr) {
+            return Err(Error::unsupported("RANGE with an offset over a volatile value").into());
+        }
         let wanted = DataType::plain(wanted);
         let expr = self.coerce(value, wanted, Strictness::Explicit)?;
         let value = Typed { expr, data_type: wanted };
