@@ -122,7 +122,9 @@ impl DomainRules {
             let parent = domain.parent.and_then(|oid| catalog.domains.get(&oid));
             let collation = parent.map(|one| one.base.collation).unwrap_or_default();
             let columns = [(VALUE.to_owned(), domain.base.collated(collation))];
-            for check in &domain.checks {
+            let mut by_name: Vec<_> = domain.checks.iter().collect();
+            by_name.sort_by_key(|check| &check.name);
+            for check in by_name {
                 let condition = stored_text::expression(&check.condition)?;
                 let bind = |it: &mut Context| bind_over(it, &condition, &columns, DataType::BOOL);
                 checks.push((check.name.clone(), at_home(context, domain.schema, bind)?));

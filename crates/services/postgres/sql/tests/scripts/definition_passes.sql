@@ -79,3 +79,5 @@ create table heirs () inherits (ranges);
 create table wrong (a int, b text generated always as (wrong::text) stored);
 create table filled (a int, b int, check (filled is not null));
 insert into filled values (1, null);
+create domain large as int constraint z check (value > 2) constraint a check (value > 1);
+select 0::large;
