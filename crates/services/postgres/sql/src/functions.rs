@@ -22,6 +22,7 @@ pub(crate) mod quantified;
 pub(crate) mod reshape;
 mod search;
 mod sequence;
+pub(crate) mod similar_records;
 mod size;
 mod sort_key;
 mod standard;

@@ -269,6 +269,13 @@ impl Binder<'_> {
             let [left, right] = sides;
             return Ok((left.expr, right.expr));
         }
+        let is_record_variable = |side: &Typed| {
+            side.data_type.oid == oid::RECORD && matches!(side.expr, Expr::Parameter(_))
+        };
+        if self.visible_variables().is_some() && sides.iter().all(is_record_variable) {
+            let [left, right] = sides.map(|side| side.expr);
+            return Ok((functions::similar_records::checked(left, right.clone()), right));
+        }
         if all_known && (types[0].oid == types[1].oid || kinds == ['N', 'N']) {
             // Numbers compare as they are.
             let [left, right] = sides;

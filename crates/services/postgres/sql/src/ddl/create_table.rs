@@ -110,8 +110,10 @@ impl SecondPass<'_> {
                 continue;
             }
             let text = default_text(context, column, value)?;
-            // NULL is what a column has without a default, unless its domain has one.
-            let is_null = text.starts_with("NULL::") && column.domain.is_none();
+            // NULL is what a column has without a default, unless its domain has one. PostgreSQL
+            // also keeps it for a type with a modifier.
+            let is_plain = column.domain.is_none() && column.data_type.modifier == -1;
+            let is_null = text.starts_with("NULL::") && is_plain;
             column.default = Some(text).filter(|_| !is_null);
         }
         Ok(())

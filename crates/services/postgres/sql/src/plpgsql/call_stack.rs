@@ -23,6 +23,17 @@ pub(super) enum Place {
     Declaration(usize),
 }
 
+/// How the line of a program tells where it is.
+#[derive(Debug)]
+pub(super) enum Places {
+    /// By instruction.
+    Lines(Vec<Option<Place>>),
+    /// A function in SQL has one instruction for each statement.
+    Statements,
+    /// One that only computes a value has no line, since PostgreSQL inlines it.
+    Omitted,
+}
+
 /// The SQL that an instruction runs.
 #[derive(Clone, Debug)]
 pub(super) struct Quote {
@@ -65,9 +76,13 @@ impl CallStack {
         let mut lines = Vec::new();
         for Call { program, at, quote } in self.0.iter().rev() {
             let name = &program.name;
-            let Some(places) = &program.places else {
-                lines.extend(at.map(|at| format!("SQL function \"{name}\" statement {}", at + 1)));
-                continue;
+            let places = match (&program.places, at) {
+                (Places::Lines(places), _) => places,
+                (Places::Statements, Some(at)) => {
+                    lines.push(format!("SQL function \"{name}\" statement {}", at + 1));
+                    continue;
+                }
+                _ => continue,
             };
             if let Some(Quote { kind, text }) = quote {
                 let shown = &text[..text.floor_char_boundary(QUOTED_BYTES)];

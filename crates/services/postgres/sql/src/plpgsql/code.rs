@@ -8,7 +8,7 @@ use sql_syntax::session::SessionStatement;
 use sql_syntax::tree::Expr;
 use sql_types::value::data_type::DataType;
 
-use super::call_stack::{Place, Quote};
+use super::call_stack::{Places, Quote};
 use crate::bind::{Preferred, Variable};
 use crate::session::prepared::{Command, Prepared};
 
@@ -17,8 +17,7 @@ pub(crate) struct Program {
     /// As a call stack shows it.
     pub(super) name: String,
     pub(super) code: Vec<Instruction>,
-    /// By instruction. A function in SQL has one instruction for each statement instead.
-    pub(super) places: Option<Vec<Option<Place>>>,
+    pub(super) places: Places,
     pub(super) slots: Vec<Slot>,
     pub(super) types: Arc<[DataType]>,
     /// Slots of the arguments.

@@ -19,7 +19,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::derivation::Derivation;
 
-use super::call_stack::{Place, Quote};
+use super::call_stack::{Place, Places, Quote};
 use super::code::{Destination, Heights, Instruction, Program, Slot, Sql, Target};
 use super::conditions;
 use crate::bind::{Preferred, Variable};
@@ -99,7 +99,7 @@ pub(super) fn compile(
     }
     let Context { known_catalog, settings, .. } = &*compiler.context;
     let name = routine.map(|routine| known_catalog.shown_routine(routine, &settings.search_path));
-    let places = Some(std::mem::take(&mut compiler.places));
+    let places = Places::Lines(std::mem::take(&mut compiler.places));
     let name = name.unwrap_or_else(|| "inline_code_block".to_owned());
     Ok(Program { places, ..compiler.finish(name, arguments, outputs) })
 }
@@ -131,7 +131,8 @@ pub(super) fn compile_sql(context: &mut Context, routine: &Routine) -> Result<Pr
             false => Instruction::ReturnRow(last),
         });
     }
-    Ok(compiler.finish(routine.name.clone(), arguments, Vec::new()))
+    let places = places::of_sql_function(routine, &compiler.code);
+    Ok(Program { places, ..compiler.finish(routine.name.clone(), arguments, Vec::new()) })
 }
 
 impl<'a> Compiler<'a> {
@@ -167,7 +168,7 @@ impl<'a> Compiler<'a> {
         Program {
             name,
             code: self.code,
-            places: None,
+            places: Places::Statements,
             slots: self.slots,
             types,
             arguments,

@@ -65,3 +65,5 @@ select failure('update t set n = 2');
 select failure('insert into t values (1)');
 select failure('select * from nothing');
 select failure('select endless()');
+create function inlined() returns int language sql as $$ select tell() $$;
+select inlined();

@@ -81,3 +81,5 @@ create table filled (a int, b int, check (filled is not null));
 insert into filled values (1, null);
 create domain large as int constraint z check (value > 2) constraint a check (value > 1);
 select 0::large;
+create table nulls (a int default null, b numeric(5, 2) default null, c varchar(3) default null);
+select column_name, column_default from information_schema.columns where table_name = 'nulls' order by 1;

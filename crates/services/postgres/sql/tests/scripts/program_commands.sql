@@ -98,3 +98,17 @@ begin
     open third for select 3;
     raise notice '% %', next_of(second), next_of(third);
 end $$;
+
+-- Record variables compare only as far as their fields have the same types.
+create function differ(one text, other text) returns bool language plpgsql as $$
+declare
+    have record;
+    want record;
+begin
+    execute one into have;
+    execute other into want;
+    return have is distinct from want;
+end $$;
+select differ('select 1, null', 'select 1, null::text'), differ('select 1, 2', 'select 2');
+select differ('select 1', 'select 1::bigint');
+select differ('select 1', 'select 1, 2');

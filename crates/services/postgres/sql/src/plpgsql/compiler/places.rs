@@ -2,9 +2,14 @@
 
 use std::ops::Range;
 
+use sql_syntax::visit::{Flow, Node};
+
 use super::Compiler;
-use crate::plpgsql::call_stack::{Place, Quote};
+use crate::bind::bare_value;
+use crate::catalog::Routine;
+use crate::plpgsql::call_stack::{Place, Places, Quote};
 use crate::plpgsql::code::{Instruction, Source};
+use crate::session::prepared::Command;
 
 impl Compiler<'_> {
     pub(super) fn line_of(&self, token: usize) -> usize {
@@ -68,6 +73,21 @@ impl Compiler<'_> {
         let tokens = &self.tokens[tokens];
         let ends = tokens.first().zip(tokens.last());
         ends.map_or(0..0, |(first, last)| first.span.start as usize..last.span.end as usize)
+    }
+}
+
+pub(super) fn of_sql_function(routine: &Routine, code: &[Instruction]) -> Places {
+    let [Instruction::ReturnRow(sql)] = code else { return Places::Statements };
+    let Command::Query(query) = &sql.prepared.command else { return Places::Statements };
+    let is_plain = bare_value(query).is_some_and(|value| {
+        !Node::Expr(value).walk(&mut |node| match node {
+            Node::Query(_) => Flow::Stop,
+            _ => Flow::Descend,
+        })
+    });
+    match is_plain && !routine.security_definer && routine.settings.is_empty() {
+        true => Places::Omitted,
+        false => Places::Statements,
     }
 }
 
