@@ -144,7 +144,9 @@ def check(family: Family, here: Connection, stock: Connection) -> None:
             known[listed.reason] += 1
         else:
             new.append(f"{statement} gives {got[:200]}, PostgreSQL {wanted[:200]}")
-    summary = f"{title(family)}: {len(statements)} calls, {errors} invalid, {len(new)} new differences"
+    summary = (
+        f"{title(family)}: {len(statements)} calls, {errors} invalid, {len(new)} new differences"
+    )
     reasons = [f"known, {times} times: {reason}" for reason, times in known.most_common()]
     print(summary, *reasons, *new, sep="\n  ", file=sys.stderr)
     assert errors < len(statements) / 10, "nearly all calls must be valid"

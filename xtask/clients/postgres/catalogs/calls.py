@@ -1,6 +1,15 @@
 """Ordinary arguments for the built-in functions, and the accepted differences of their results."""
 
+from collections.abc import Sequence
+
 from values.known import Known, are, are_close
+
+Texts = Sequence[str | None]
+
+
+def each(names: str, texts: Texts) -> dict[str, Texts]:
+    return dict.fromkeys(names.split(), texts)
+
 
 SCHEMA = """
     create extension citext; create extension hstore; create extension ltree;
@@ -29,16 +38,16 @@ POLYMORPHIC = {
 TEXTS = ["Fat cats sat", "at"]
 INTEGERS = ["4", "2"]
 # Two values of each type. The places of a call take them in turn.
-VALUES = {
-    **dict.fromkeys(["text", "varchar", "bpchar", "name", "citext"], TEXTS),
-    **dict.fromkeys(["int2", "int4", "int8", "xid", "xid8", "cid", "cstring"], INTEGERS),
-    **dict.fromkeys(["float4", "float8", "numeric"], ["0.5", "2.25"]),
-    **dict.fromkeys(["json", "jsonb"], ['{"a": 1, "at": [2, null]}', '[1, "at", {"a": 2}]']),
-    **dict.fromkeys(["bit", "varbit"], ["1010", "0110"]),
-    **dict.fromkeys(["int4range", "int8range", "numrange"], ["[1,5)", "[3,9)"]),
-    **dict.fromkeys(["daterange", "tsrange", "tstzrange"], ["[2020-01-01,2020-03-01)"]),
-    **dict.fromkeys(["_int2", "_int4", "_float4", "_float8", "_numeric"], ["{1,2,3}", "{2,4}"]),
-    **dict.fromkeys(["int2vector", "oidvector"], ["23 25", "25"]),
+VALUES: dict[str, Texts] = {
+    **each("text varchar bpchar name citext", TEXTS),
+    **each("int2 int4 int8 xid xid8 cid cstring", INTEGERS),
+    **each("float4 float8 numeric", ["0.5", "2.25"]),
+    **each("json jsonb", ['{"a": 1, "at": [2, null]}', '[1, "at", {"a": 2}]']),
+    **each("bit varbit", ["1010", "0110"]),
+    **each("int4range int8range numrange", ["[1,5)", "[3,9)"]),
+    **each("daterange tsrange tstzrange", ["[2020-01-01,2020-03-01)"]),
+    **each("_int2 _int4 _float4 _float8 _numeric", ["{1,2,3}", "{2,4}"]),
+    **each("int2vector oidvector", ["23 25", "25"]),
     "_aclitem": ["{postgres=r/postgres}"],
     "_char": ["{a,b}"],
     "_lquery": ["{a.*,*.c}"],
@@ -89,22 +98,22 @@ VALUES = {
 }
 
 # The first arguments of a function, by its name or signature, where any value will not do.
-ARGUMENTS: dict[str, list[str | None]] = {
-    **dict.fromkeys(["date_part", "extract", "date_trunc"], ["'hour'", None, "'Asia/Tokyo'"]),
-    **dict.fromkeys(["encode", "decode"], ["'6162'", "'hex'"]),
-    **dict.fromkeys(["convert", "convert_from", "convert_to"], [None, "'UTF8'", "'UTF8'"]),
-    **dict.fromkeys(["nextval", "currval", "setval", "pg_sequence_last_value"], ["'counter'"]),
-    **dict.fromkeys(["normalize", "is_normalized"], [None, "'NFC'"]),
-    **dict.fromkeys(["pg_sleep", "setseed"], ["0"]),
-    **dict.fromkeys(["to_regclass", "pg_get_serial_sequence"], ["'things'", "'id'"]),
-    **dict.fromkeys(["regexp_match", "regexp_matches", "regexp_like"], [None, None, "'i'"]),
-    **dict.fromkeys(["regexp_split_to_array", "regexp_split_to_table"], [None, None, "'i'"]),
-    **dict.fromkeys(["json_populate_record", "json_populate_recordset"], ["null::pair"]),
-    **dict.fromkeys(["jsonb_populate_record", "jsonb_populate_recordset"], ["null::pair"]),
-    **dict.fromkeys(["ts_parse(text,text)", "ts_token_type(text)"], ["'default'"]),
-    **dict.fromkeys(["ts_parse(oid,text)", "ts_token_type(oid)", "pg_ts_parser_is_visible"], ["3722"]),
-    **dict.fromkeys(["pg_tablespace_size(oid)", "pg_tablespace_location"], ["1663"]),
-    **dict.fromkeys(["pg_opclass_is_visible", "pg_opfamily_is_visible"], ["1981"]),
+ARGUMENTS: dict[str, Texts] = {
+    **each("date_part extract date_trunc", ["'hour'", None, "'Asia/Tokyo'"]),
+    **each("encode decode", ["'6162'", "'hex'"]),
+    **each("convert convert_from convert_to", [None, "'UTF8'", "'UTF8'"]),
+    **each("nextval currval setval pg_sequence_last_value", ["'counter'"]),
+    **each("normalize is_normalized", [None, "'NFC'"]),
+    **each("pg_sleep setseed", ["0"]),
+    **each("to_regclass pg_get_serial_sequence", ["'things'", "'id'"]),
+    **each("regexp_match regexp_matches regexp_like", [None, None, "'i'"]),
+    **each("regexp_split_to_array regexp_split_to_table", [None, None, "'i'"]),
+    **each("json_populate_record json_populate_recordset", ["null::pair"]),
+    **each("jsonb_populate_record jsonb_populate_recordset", ["null::pair"]),
+    **each("ts_parse(text,text) ts_token_type(text)", ["'default'"]),
+    **each("ts_parse(oid,text) ts_token_type(oid) pg_ts_parser_is_visible", ["3722"]),
+    **each("pg_tablespace_size(oid) pg_tablespace_location", ["1663"]),
+    **each("pg_opclass_is_visible pg_opfamily_is_visible", ["1981"]),
     "acldefault": ["'r'", "10"],
     "aclitemin": ["'postgres=r/postgres'"],
     "crypt": [None, "'$2a$04$abcdefghijklmnopqrstuu'"],
@@ -200,9 +209,13 @@ KNOWN = [
         are("error 0A000", ""),
     ),
     Known("A `tid` is a row's key, and no page and line.", '"tid"', are("error 22P02", "")),
-    Known("An `oidvector` sorts as an array, not by its length first.", "oidvector", are("16", "16")),
+    Known(
+        "An `oidvector` sorts as an array, not by its length first.", "oidvector", are("16", "16")
+    ),
     Known("The last digit depends on the library.", r"cbrt|\|\|/", are_close),
-    Known("A NULL among several ranges gives NULL.", "multirange.*null", are(".*null", "error 22004")),
+    Known(
+        "A NULL among several ranges gives NULL.", "multirange.*null", are(".*null", "error 22004")
+    ),
     Known("A NULL row has no fields to list.", r'"hstore"\(null::"pair', are(".*null", "user:")),
     Known("The keys must be given as one array.", '"jsonb_delete"', are("error 42883", "")),
     Known("No rows lie in a tablespace.", "pg_tablespace_size", are("20:null", "20:")),

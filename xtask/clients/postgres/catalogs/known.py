@@ -98,7 +98,9 @@ KNOWN = [
         "opckeytype|att(typid|len|byval|storage|typmod|collation|align)",
         r"^gi(n|st)\.|^shop\.(customers_data|orders_code|orders_customer_during_excl) ",
     ),
-    Known("Foreign keys are checked without triggers.", "pg_trigger|pg_depend", "missing", "RI_Con"),
+    Known(
+        "Foreign keys are checked without triggers.", "pg_trigger|pg_depend", "missing", "RI_Con"
+    ),
     # The system relations themselves.
     Known(
         "System relations are computed. They have no indexes, rules, grants or domains, and Quorate "

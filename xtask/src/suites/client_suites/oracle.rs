@@ -1,6 +1,6 @@
-//! Generated values, catalogs and schedules of transactions, with Debian's PostgreSQL as the oracle.
+//! Values, catalogs and schedules of transactions, with Debian's PostgreSQL as the oracle.
 //!
-//! Their seeds are fixed, so that the lists of known differences can be complete.
+//! The seeds are fixed, so that the lists of known differences can be complete.
 
 use std::path::Path;
 use std::process::Command;

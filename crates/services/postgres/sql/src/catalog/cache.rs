@@ -87,7 +87,7 @@ impl Parsed {
         self.root == root && self.stored == *stored
     }
 
-    /// Adds the descriptors to an empty catalog. Parses those that none of `known` has in this form.
+    /// Fills an empty catalog. Parses the descriptors that none of `known` has in the same form.
     fn new(
         mut catalog: Catalog,
         root: Root,

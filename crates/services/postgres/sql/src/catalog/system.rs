@@ -322,9 +322,14 @@ impl Catalog {
             return format!("{schema}.{}", display_name(data_type));
         }
         if let Some(relation) = relation_of_rows(data_type.oid)
-            && let Some(name) = self.shown_relation(relation, search_path)
+            && let Some((schema, name)) = self.relation_name(relation)
         {
-            return name;
+            // The view of an extension is found without its schema, but not by PostgreSQL.
+            let is_searched = self.searched_with_catalog(search_path).contains(&schema);
+            return match is_searched && self.is_visible(relation, search_path) {
+                true => quoted(name),
+                false => format!("{}.{}", quoted(self.schema_name(schema)), quoted(name)),
+            };
         }
         match element_of(data_type.oid) {
             Some(element) if element >= oid::FIRST_USER => {

@@ -205,7 +205,7 @@ fn is_system_relation(name: &Name, catalog: &Catalog) -> bool {
     let parts = names::parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     matches!(parts[..], [name] | ["pg_catalog", name] if system::named(name, V17).is_some())
-        || matches!(parts[..], [.., "information_schema", name] if system::of_standard(name).is_some())
+        || matches!(parts[..], [.., "information_schema", it] if system::of_standard(it).is_some())
         || (parts.last().and_then(|name| system::of_extension(name, V17)))
             .is_some_and(|view| catalog.find_relation(&parts, &[]) == Some(view.oid))
 }

@@ -199,8 +199,10 @@ pub(super) fn index_definition(
     let index = shown.index(table, index)?;
     let text = match usize::try_from(column).ok().and_then(|column| column.checked_sub(1)) {
         None => definition::index(&catalog, table, &index, &path, shown.parentheses),
+        Some(at) if at < index.keys.len() => definition::index_key(table, &index.keys[at]),
         Some(at) => {
-            index.keys.get(at).map(|it| definition::index_key(table, it)).unwrap_or_default()
+            let included = index.included.get(at - index.keys.len());
+            included.map(|&column| quoted(&table.columns[column].name)).unwrap_or_default()
         }
     };
     Ok(for_session(text, context))

@@ -181,7 +181,20 @@ impl ObjectNames<'_> {
     ) -> Result<u32, Error> {
         let parts = parse_name(name)?;
         let mut found = self.overloads(&parts[parts.len() - 1], kind, &self.schemas(&parts)?);
-        found.retain(|one| types.is_none_or(|types| types == one.types));
+        let is_same = |(named, own): (&u32, &u32)| {
+            named == own
+                || self
+                    .catalog
+                    .domains
+                    .get(named)
+                    .is_some_and(|it| it.base.oid == *own && !it.is_range())
+        };
+        let has = |one: &Overload, types: &[u32]| {
+            types.len() == one.types.len() && types.iter().zip(&one.types).all(is_same)
+        };
+        found.retain(|one| types.is_none_or(|types| has(one, types)));
+        found.sort_by_key(|one| types.is_some_and(|types| types != one.types));
+        found.truncate(if types.is_some() { 1 } else { found.len() });
         // A stored definition keeps such a name as text, and must outlive a further overload.
         let stored = found.iter().find(|one| one.oid >= oid::FIRST_USER && types.is_none());
         let is_function = matches!(kind, oid::REGPROC | oid::REGPROCEDURE);

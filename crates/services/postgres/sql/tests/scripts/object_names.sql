@@ -24,6 +24,11 @@ select 'lower(int)'::regprocedure;
 select 'lower'::regproc;
 select 'lower'::regprocedure;
 select '+(int, int8)'::regoperator, '-(none, int)'::regoperator, '||/'::regoper, '"C"'::regcollation, to_regoper('+');
+create domain amount as numeric;
+create function doubled(amount) returns numeric language sql as 'select $1 * 2';
+select 'doubled(amount)'::regprocedure::regproc;
+create index covering on readings (id) include (marks);
+select attname, pg_get_indexdef(attrelid, attnum, true) from pg_attribute where attrelid = 'covering'::regclass order by attnum;
 
 -- The numbers of row types fit into an integer, and find their type again.
 create type pair as (a int, b int);

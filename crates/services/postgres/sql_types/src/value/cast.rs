@@ -136,6 +136,17 @@ pub fn cast(
     {
         return fit(converted?, to, how);
     }
+    cast_single(value, from, to, how, forms)
+}
+
+/// The casts that convert a value as a whole, and not its elements or fields.
+fn cast_single(
+    value: Datum,
+    from: DataType,
+    to: DataType,
+    how: Strictness,
+    forms: &Forms<'_>,
+) -> Result<Datum, Error> {
     let converted = match (from.oid, to.oid) {
         (same, other) if same == other => value,
         (oid::CITEXT, other) if strictness(from.oid, other) == Some(Strictness::Explicit) => {
