@@ -151,6 +151,7 @@ impl Procedure {
             returns_set: self.returns_set,
             language: Language::Sql,
             body: self.name.to_owned(),
+            standard_body: None,
             volatility: self.volatility,
             strict: self.strict,
             security_definer: false,

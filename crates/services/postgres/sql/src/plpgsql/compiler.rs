@@ -114,7 +114,8 @@ pub(super) fn compile_sql(context: &mut Context, routine: &Routine) -> Result<Pr
     compiler.names.retain(|known| arguments.contains(&known.slot));
     compiler.shared_names = None;
     for query in standard.map(stored_text::statements).transpose()?.flatten().unwrap_or_default() {
-        let statement = compiler.embedded(Statement::Query(Box::new(query)).into());
+        let quote = Quote { kind: Quote::STATEMENT, text: compiler.text.clone() };
+        let statement = compiler.embedded(Statement::Query(Box::new(query)).into(), quote);
         compiler.code.push(Instruction::Perform(statement));
     }
     while standard.is_none() && !compiler.is_done() {
