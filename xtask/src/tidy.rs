@@ -19,6 +19,7 @@ mod pattern_index;
 mod planted_bugs;
 mod reachable_pages;
 mod source_tree;
+mod sql_modules;
 #[cfg(test)]
 mod tests;
 mod vocabulary;
@@ -83,6 +84,7 @@ pub(crate) fn complain(root: &Path) -> Result<(), String> {
 fn check(tree: &SourceTree) -> Vec<Violation> {
     let mut violations = Vec::new();
     violations.extend(layers::check(tree));
+    violations.extend(sql_modules::check(tree));
     violations.extend(build_settings::check(tree));
     violations.extend(harness_imports::check(tree));
     violations.extend(names::check(tree));

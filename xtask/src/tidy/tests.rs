@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use super::source_tree::SourceTree;
-use super::{check, exceptions};
+use super::{check, exceptions, sql_modules};
 
 const PATTERN_FILE: &str = "crates/clocks/src/pattern.rs";
 const CODE_LINK: &str = "[code](../../crates/clocks/src/pattern.rs)";
@@ -247,6 +247,24 @@ fn the_harness_is_found_in_commands_that_are_no_tests() {
         fixture.write(&format!("crates/quorate/{path}"), "//! A file.\nuse harness::chaos;\n");
     }
     fixture.expect(&["harness-import crates/quorate/src/status.rs"]);
+}
+
+#[test]
+fn an_import_against_the_order_of_sql_modules_is_found() {
+    let fixture = Fixture::new("module-order");
+    let path = |name: &str| format!("{}{name}.rs", sql_modules::FOLDER);
+    let write = |name: &str, code: &str| fixture.write(&path(name), &format!("//! A.\n{code}\n"));
+    write("lib", "mod ddl;\nmod names;\nmod parser;\nmod step;\nmod unplaced;");
+    write("ddl", "use crate::names;\n#[cfg(test)]\nmod tests {\n    use crate::session;\n}");
+    write("names", "use crate::{limits, session};");
+    write("parser", "fn parse() -> crate::ddl::Change {}");
+    write("step", "// Its exception is not used.");
+    write("unplaced", "use crate::names;");
+    let mut found = fixture.violations();
+    found.retain(|violation| violation.starts_with("module-order"));
+    found.sort();
+    let expected = ["names", "parser", "step", "unplaced"];
+    assert_eq!(found, expected.map(|name| format!("module-order {}", path(name))));
 }
 
 #[test]

@@ -39,6 +39,7 @@ use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{DataType, oid};
 
 pub(crate) use self::aggregation::window_frame::check_offset;
+pub(crate) use self::collations::warn_of_ignored_collation;
 pub(crate) use self::dependence::{Dependence, holds_times};
 pub(crate) use self::from::partitioned::partition_rows;
 pub(crate) use self::function_call::is_descending;
@@ -53,12 +54,12 @@ pub(crate) use self::variables::{Fields, GivenTable, Preferred, Variable, Variab
 pub(crate) use self::writes::column_of;
 pub(crate) use self::writes::target::{accepts_write, is_writable, refuse_wrong_check};
 use crate::catalog::{Catalog, Relation, RelationKind};
+use crate::command::Command;
 use crate::context::Context;
 use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::{AggregateCall, Expr, Plan, PlanKind, SystemColumns, WindowCall};
 use crate::planner::KeptPlan;
-use crate::session::prepared::{Command, Prepared};
 
 /// An expression with its type.
 #[derive(Clone, Debug)]
@@ -144,10 +145,14 @@ pub(crate) struct Binder<'a> {
 }
 
 /// Plans a statement that [`Command::is_planned`].
-pub(crate) fn plan(context: &mut Context, statement: &Prepared) -> Result<Plan> {
-    let parameters = statement.parameter_types().to_vec();
+pub(crate) fn plan(
+    context: &mut Context,
+    command: &Command,
+    parameters: &[DataType],
+) -> Result<Plan> {
+    let parameters = parameters.to_vec();
     let (plan, resolved) =
-        context.resolving(|context| plan_by(Binder::new(context, parameters), &statement.command));
+        context.resolving(|context| plan_by(Binder::new(context, parameters), command));
     Ok(Plan { resolved, ..plan? })
 }
 

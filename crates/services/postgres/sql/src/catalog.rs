@@ -5,6 +5,7 @@
 //! needs no read while its snapshots say that no shared row has changed.
 
 mod cache;
+mod changefeed;
 pub(crate) mod collations;
 pub(crate) mod databases;
 pub(crate) mod declarations;
@@ -15,6 +16,7 @@ pub(crate) mod extensions;
 pub(crate) mod footprint;
 pub(crate) mod index_methods;
 mod inheritance;
+mod memo;
 pub(crate) mod operator_classes;
 pub(crate) mod origin;
 pub(crate) mod partition;
@@ -38,6 +40,7 @@ use sql_types::value::data_type::DataType;
 
 pub(crate) use cache::CatalogCache;
 pub use cache::SharedCatalogs;
+pub(crate) use changefeed::Changefeed;
 pub(crate) use descriptor::{
     Check, Column, Constraint, ConstraintKind, Deferral, Domain, DomainCheck, Enum, Extension,
     ForeignKey, Identity, Index, IndexKey, KeyRule, Label, OnCommit, ReferentialAction, Relation,

@@ -9,12 +9,15 @@ mod clock;
 mod cluster_activity;
 mod dependencies;
 mod destructive;
+pub(crate) mod effects;
+mod gathering;
 mod inner_statements;
-mod lazy;
 mod locking;
+mod login;
 mod numbers;
 mod other_changes;
 mod query_snapshot;
+mod roles;
 mod run;
 mod savepoint;
 mod secret_numbers;
@@ -43,14 +46,15 @@ use sql_types::work::Work;
 
 pub(crate) use self::autonomous::AutonomousTransaction;
 pub use self::clock::Clock;
+pub(crate) use self::clock::UNIX_EPOCH_MICROS;
 pub(crate) use self::inner_statements::StatementKind;
-pub(crate) use self::lazy::{LazyMap, LazySet};
 use self::locking::LockManager;
 pub(crate) use self::locking::{
     ChangedRows, Claim, TableLock, TableMode, TableUse, is_interruption, locks_rows, not_available,
 };
 use self::numbers::Numbers;
 pub(crate) use self::query_snapshot::QuerySnapshot;
+use self::roles::SessionRoles;
 pub(crate) use self::run::Run;
 pub(crate) use self::savepoint::Savepoint;
 pub(crate) use self::secret_numbers::SecretPlace;
@@ -60,44 +64,25 @@ use self::statement_state::StatementState;
 use self::transaction_state::TransactionState;
 use self::tuple_ids::TupleIds;
 use self::waits::Waits;
-use crate::access::SessionRoles;
 use crate::catalog::CatalogCache;
 use crate::catalog::collations::Locale;
 use crate::catalog::databases::DEFAULT_DATABASE;
 use crate::catalog::temporary::{self, TemporaryRows};
 use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
 use crate::changefeeds::KnownFeeds;
-use crate::effects::notifications::Notifications;
-use crate::effects::{Nothing, Outside};
+use crate::context::effects::notifications::Notifications;
+use crate::lazy::LazySet;
 use crate::locks::{Locks, Owner};
 use crate::outcome::{Result, refuse};
+use crate::outside::{Nothing, Outside};
 use crate::plpgsql::Programs;
 use crate::sequences::Sequences;
 use crate::session::named_statements::NamedStatements;
 use crate::session::portal::Portal;
 use crate::session::program_changes::ProgramChange;
-use crate::settings::{PostgresVersion, Settings};
+use crate::settings::{Isolation, PostgresVersion, Settings};
 use crate::statistics::Tally;
 use crate::step::Notice;
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Isolation {
-    #[default]
-    ReadCommitted,
-    /// Runs as the next one, unless `quorate.repeatable_read` asks for snapshot isolation.
-    RepeatableRead,
-    Serializable,
-}
-
-impl Isolation {
-    pub(crate) fn named(name: Option<&str>) -> Self {
-        match name {
-            Some("serializable") => Self::Serializable,
-            Some("repeatable read") => Self::RepeatableRead,
-            _ => Self::ReadCommitted,
-        }
-    }
-}
 
 /// See [`Context::random_mark`].
 #[derive(Clone, Default)]

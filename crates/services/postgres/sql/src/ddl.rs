@@ -44,7 +44,6 @@ use sql_types::value::datum::Row;
 
 pub(crate) use changefeeds::{check_changefeeds, follow_partitions};
 pub(crate) use collations::collated::settle_collations;
-pub(crate) use collations::warn_of_ignored_collation;
 pub(crate) use constraints::deferral::set_constraints;
 pub(crate) use databases::template::{DatabaseCopy, register_copy};
 pub(crate) use dependents::settle_drops;

@@ -8,6 +8,7 @@ mod aggregate_state;
 mod append;
 mod arbiters;
 mod combine;
+pub(crate) mod copy;
 mod distinct;
 pub(crate) mod evaluate;
 mod function_scan;
@@ -44,9 +45,9 @@ use std::sync::Arc;
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 
+use self::copy::{CopyIn, CopyOut};
 use self::evaluate::{evaluate, evaluate_all, evaluate_into, is_true};
 use crate::context::Context;
-use crate::copy::{CopyIn, CopyOut};
 use crate::outcome::{Result, refuse};
 use crate::plan::{
     CommonTable, CommonTablePlan, Expr, Node, OutputColumn, Plan, PlanKind, SortKey,

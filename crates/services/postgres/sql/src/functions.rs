@@ -55,7 +55,6 @@ pub(crate) use definition::extension_of;
 pub(crate) use sequence::{NEXT_IDENTITY, newest_state};
 pub(crate) use sort_key::TextOrder;
 pub(crate) use sql_types::functions::aggregate::{Accumulator, Aggregate, find_aggregate};
-pub(crate) use trigram::trigrams as word_trigrams;
 
 use crate::context::Context;
 use crate::outcome::Result;

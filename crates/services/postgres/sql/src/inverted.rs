@@ -10,6 +10,7 @@ mod clauses;
 mod json_paths;
 mod lexemes;
 mod trigrams;
+pub(crate) mod word_trigrams;
 
 use sql_types::error::Error;
 use sql_types::functions::pattern::similar_pattern;
@@ -322,10 +323,7 @@ mod tests {
         };
         let hashes = |key: &IndexKey, value: &Datum, format| {
             let number = |element: Element| u64::from_be_bytes(element.try_into().unwrap());
-            elements(key, value, format, KeyFormat::Original)
-                .into_iter()
-                .map(number)
-                .collect::<Vec<_>>()
+            elements(key, value, format).into_iter().map(number).collect::<Vec<_>>()
         };
         let old = |key: &IndexKey, value: &Datum| hashes(key, value, Format::Hashes);
         let json = Json::parse(r#"{"a": [1.0, {"b": "x"}], "c": null}"#).unwrap();
@@ -358,7 +356,7 @@ mod tests {
             found.iter().map(|one| one >> 24).collect::<Vec<_>>(),
             [0x0077_6f72_6400, 0x0077_6f72_646c]
         );
-        let whole = elements(&key(Some(LEXEME_CLASS)), &words, Format::Words, KeyFormat::Original);
+        let whole = elements(&key(Some(LEXEME_CLASS)), &words, Format::Words);
         assert_eq!(whole, [&b"word\0"[..], b"wordless\0"]);
         assert_eq!(
             hashes(&key(Some("gin_trgm_ops")), &Datum::text("Wo"), Format::Words),

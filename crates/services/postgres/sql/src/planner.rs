@@ -48,6 +48,7 @@ mod lookups;
 mod orders;
 mod probes;
 mod rewrites;
+pub(crate) mod router;
 mod samples;
 mod scans;
 mod subqueries;
@@ -64,7 +65,7 @@ use self::common_tables::KnownTable;
 pub(crate) use self::costs::{GET_COST, SEEK_COST};
 use self::costs::{Goal, ROW_WORK, UNKNOWN_ROWS, selectivity_of_all, sort_cost};
 use self::fixed_conditions::{Assumption, is_gate};
-pub(crate) use self::kept_plan::{ChosenPlan, KeptPlan, PlanChoice};
+pub(crate) use self::kept_plan::{ChosenPlan, KeptPlan};
 use self::probes::Statistics;
 pub(crate) use self::probes::unless_refused;
 use self::rewrites::{conjunction, conjuncts_of, passing};
@@ -73,6 +74,7 @@ use crate::limits::PLANNING_STEPS;
 use crate::outcome::Result;
 use crate::plan::{Estimate, Expr, Node, PlanKind, SetOperation, SortKey};
 use crate::plpgsql::inlining::Inlined;
+use crate::settings::PlanChoice;
 
 /// Nodes that give the rows of a bound node.
 #[derive(Clone)]

@@ -41,9 +41,9 @@ use crate::bind::Fields;
 use crate::catalog::routine::{Language, Volatility};
 use crate::catalog::{Catalog, Routine, descriptor_key};
 use crate::context::Context;
-use crate::effects::Outside;
 use crate::limits;
 use crate::outcome::{Result, refuse};
+use crate::outside::Outside;
 use crate::plan::ProgramCall;
 use crate::settings::PostgresVersion;
 

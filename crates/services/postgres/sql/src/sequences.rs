@@ -25,7 +25,7 @@ pub(crate) use self::stored_row::{
     new_epoch, next_block, put_own, read_row, sequence_key, void_counter,
 };
 use crate::catalog::temporary;
-use crate::context::{LazyMap, LazySet};
+use crate::lazy::{LazyMap, LazySet};
 use crate::limits::SEQUENCE_BLOCK;
 
 #[derive(Debug, Default)]

@@ -6,6 +6,7 @@
 
 mod commands;
 mod commit;
+mod explain;
 mod exported_snapshot;
 mod extended;
 mod formats;
@@ -36,15 +37,18 @@ use sql_types::work::Interrupter;
 
 use self::exported_snapshot::ImportedSnapshot;
 use self::portal::Portal;
-use self::prepared::{Command, PlanCache, Prepared};
+use self::prepared::{PlanCache, Prepared};
 use self::statistics::RequestCounts;
 use self::transaction_block::Block;
 use crate::catalog::SharedCatalogs;
-use crate::context::{AutonomousTransaction, Clock, Context, LazySet};
-use crate::effects::Outside;
+use crate::command::Command;
+use crate::context::UNIX_EPOCH_MICROS;
+use crate::context::{AutonomousTransaction, Clock, Context};
+use crate::lazy::LazySet;
 use crate::limits;
 use crate::locks::Locks;
 use crate::outcome::{Fail, Result};
+use crate::outside::Outside;
 use crate::parser;
 use crate::settings::{Server, Settings, Timeout};
 use crate::step::{
@@ -629,9 +633,6 @@ impl Session {
         self.failure = Some(Box::new(error));
     }
 }
-
-pub(crate) const UNIX_EPOCH_MICROS: i64 =
-    sql_types::value::date_time::UNIX_EPOCH_DAYS * sql_types::value::date_time::MICROS_PER_DAY;
 
 /// A statement or portal that a client names and that does not exist.
 fn missing(code: crate::SqlState, what: &str, name: &str) -> Fail {

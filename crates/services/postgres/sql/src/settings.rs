@@ -3,6 +3,7 @@
 //! Settings that tune PostgreSQL's own machinery are accepted and have no effect. Those that would
 //! change results are obeyed, rejected, or accepted with a warning.
 
+mod choices;
 mod kilobytes;
 mod known;
 mod server;
@@ -20,12 +21,11 @@ use sql_types::value::interval_text::IntervalStyle;
 use sql_types::value::text_form::Style;
 use sql_types::value::time_zone::Zone;
 
+pub(crate) use self::choices::{Isolation, PlanChoice};
 use self::known::BY_NAME;
 pub(crate) use self::known::Known;
 pub use self::server::{PostgresVersion, Server};
 use crate::catalog::collations::Locale;
-use crate::context::Isolation;
-use crate::planner::PlanChoice;
 
 const SEARCH_LANGUAGE: &str = "default_text_search_config";
 

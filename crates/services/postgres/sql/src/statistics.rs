@@ -6,7 +6,6 @@
 
 mod counts;
 mod fingerprint;
-mod gathering;
 mod statement_costs;
 mod tally;
 
@@ -17,8 +16,6 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::counts::{DatabaseCounts, RelationCounts, StatementCounts};
 pub(crate) use self::fingerprint::{query_id, without_literals};
-pub(crate) use self::gathering::Gathered;
-pub use self::gathering::OtherNodes;
 pub(crate) use self::statement_costs::{Call, StatementKey};
 pub use self::statement_costs::{SampledPlan, StatementCosts};
 pub(crate) use self::tally::Tally;
@@ -80,6 +77,14 @@ pub struct Report {
     pub(crate) statements: Vec<(StatementKey, String, StatementCounts)>,
     /// How often statements were dropped for lack of room.
     pub(crate) evictions: u64,
+}
+
+/// What the other nodes have answered.
+#[derive(Debug, Default)]
+pub struct OtherNodes {
+    pub reports: Vec<Report>,
+    /// The names of those without an answer.
+    pub missing: Vec<String>,
 }
 
 impl Statistics {
@@ -163,7 +168,7 @@ impl Database {
 }
 
 impl Report {
-    fn add(&mut self, other: Self) {
+    pub(crate) fn add(&mut self, other: Self) {
         self.since = self.since.max(other.since);
         self.evictions = self.evictions.saturating_add(other.evictions);
         for (oid, (counts, reset_at)) in other.databases {

@@ -86,7 +86,7 @@ impl Viewer {
             database,
             database_name: name.to_owned(),
         };
-        let now = self.now - crate::session::UNIX_EPOCH_MICROS;
+        let now = self.now - crate::context::UNIX_EPOCH_MICROS;
         roles.check_login(now).ok().map(|()| roles.principal(&self.user))
     }
 

@@ -106,7 +106,7 @@ pub enum AccountChange {
 }
 
 /// For hosts without authentication.
-pub(super) struct NoAccounts;
+pub(crate) struct NoAccounts;
 
 impl Accounts for NoAccounts {
     fn revision(&self) -> Option<u64> {

@@ -223,6 +223,11 @@ impl RoleNames for Roles {
 }
 
 impl Principal {
+    /// Whether it may read the statements of all roles.
+    pub(crate) fn reads_all_statistics(&self) -> bool {
+        self.inherits("pg_read_all_stats") || self.permissions.manages_databases
+    }
+
     /// Whether it has all privileges in the database, and may change all objects.
     pub(crate) fn administers(&self) -> bool {
         self.attributes.superuser || self.permissions.writes
@@ -379,7 +384,7 @@ impl Principal {
 
     /// Whether the cluster's permission to read is all that it has in this database. It then cannot
     /// write through what PUBLIC may do, such as calling an owner's function.
-    pub(super) fn only_reads(&self, roles: &Roles) -> bool {
+    pub(crate) fn only_reads(&self, roles: &Roles) -> bool {
         let has_more =
             self.administers() || self.creates_databases() || self.attributes.create_role;
         self.permissions.reads

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use sql_syntax::tree::{Expr as Ast, Name};
-use sql_types::collation::NONDETERMINISTIC;
+use sql_types::collation::{NONDETERMINISTIC, is_byte_order};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, display_name, element_of, oid, relation_of_rows};
 use sql_types::value::datum::Datum;
@@ -21,7 +21,7 @@ use crate::context::Context;
 use crate::functions::TextOrder;
 use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, OutputColumn};
-use crate::{ddl, limits, names};
+use crate::{limits, names};
 
 impl Binder<'_> {
     /// `value COLLATE name`
@@ -38,8 +38,8 @@ impl Binder<'_> {
 
     /// The type of a column, domain, index key or variable that is declared with COLLATE.
     pub(crate) fn declared(&mut self, data_type: DataType, name: &[String]) -> Result<DataType> {
-        if !ddl::has_level_6(self.context)? {
-            ddl::warn_of_ignored_collation(self.context, name.last().map_or("", String::as_str));
+        if self.context.transaction()?.feature_level() < sql_rows::limits::STAGES_LEVEL {
+            warn_of_ignored_collation(self.context, name.last().map_or("", String::as_str));
             return Ok(data_type);
         }
         let collation = self.collation_named(name)?;
@@ -288,4 +288,16 @@ fn has_fields(kind: DataType) -> bool {
 fn not_collatable(kind: DataType) -> Error {
     let name = display_name(DataType::plain(kind.oid));
     Error::new(state::DATATYPE_MISMATCH, format!("collations are not supported by type {name}"))
+}
+
+/// Tells once in a statement that a collation or locale is not stored, unless it orders by bytes.
+pub(crate) fn warn_of_ignored_collation(context: &mut Context, name: &str) {
+    let builtin = builtin_named(&[name.to_owned()]);
+    let is_harmless =
+        is_byte_order(name) || builtin.is_some_and(|it| it.locale.language().is_none());
+    let message = format!("collation \"{name}\" has no effect: text is compared by its bytes");
+    if !is_harmless && context.notices.iter().all(|known| known.content.message != message) {
+        let hint = "Collations need feature level 6, and a locale such as \"en_US.UTF-8\".";
+        context.notice("WARNING", Error::new(state::WARNING, message).hint(hint));
+    }
 }

@@ -34,7 +34,8 @@ pub(crate) fn bind_indexes(context: &mut Context, table: &Relation) -> Result<()
 /// Names the indexes of a table that queries pass by, so that an operator can replace them.
 pub(super) fn report_unused(context: &Context, table: &Relation) {
     for index in &table.indexes {
-        if index.bound.get().is_some_and(|known| known.dependence == Dependence::Session) {
+        if index.bound.get::<Indexed>().is_some_and(|known| known.dependence == Dependence::Session)
+        {
             context.outside.unused_index(&context.database, &index.name);
         }
     }

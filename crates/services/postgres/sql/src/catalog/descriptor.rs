@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 use sql_types::value::data_type::{DataType, element_of};
 use sql_types::value::key_encoding::KeyFormat;
 
+use super::Changefeed;
+use super::memo::Memo;
 use super::partition::{Partition, Partitioning};
 use super::routine::Trigger;
 use crate::access::{Access, RowSecurity};
-use crate::changefeeds::Changefeed;
-use crate::plan::indexed::Known;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schema {
@@ -202,7 +202,7 @@ pub(crate) struct Index {
     pub(crate) key_format: KeyFormat,
     /// For indexes over expressions, and partial ones.
     #[serde(skip)]
-    pub(crate) bound: Known,
+    pub(crate) bound: Memo,
 }
 
 /// What is built for an index, whatever its method is called.

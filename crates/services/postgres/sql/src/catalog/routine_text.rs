@@ -105,7 +105,8 @@ impl Catalog {
 
     /// The base type stands for a domain that was dropped.
     fn declared(&self, base: DataType, domain: Option<u32>, path: &[String]) -> String {
-        let domain = domain.filter(|oid| self.domains.contains_key(&element_of(*oid).unwrap_or(*oid)));
+        let domain =
+            domain.filter(|oid| self.domains.contains_key(&element_of(*oid).unwrap_or(*oid)));
         match domain.map_or(base, DataType::plain) {
             DataType { oid, modifier: -1, .. } => self.type_name(oid, path),
             with_modifier => self.shown_type(with_modifier, path),
@@ -244,7 +245,8 @@ impl Catalog {
             let columns = &super::system::numbered(oid, self.postgres_version)?.columns;
             return Some(columns.as_slice().into());
         };
-        let field = |(_, column): (usize, &super::Column)| (column.name.clone(), column.declared_type());
+        let field =
+            |(_, column): (usize, &super::Column)| (column.name.clone(), column.declared_type());
         Some(relation.live_columns().map(field).collect())
     }
 

@@ -6,9 +6,9 @@
 use sql_types::value::datum::Datum;
 
 use super::envelope::{self, RowChange};
+use super::key_columns;
 use super::progress::is_copied;
-use super::{Changefeed, key_columns};
-use crate::catalog::Relation;
+use crate::catalog::{Changefeed, Relation};
 use crate::context::Context;
 use crate::outcome::Result;
 

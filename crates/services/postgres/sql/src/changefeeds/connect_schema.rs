@@ -6,8 +6,8 @@ use std::fmt::Write;
 use sql_types::value::data_type::{element_of, oid};
 use sql_types::value::json::write_string;
 
-use super::{Changefeed, key_columns};
-use crate::catalog::Relation;
+use super::key_columns;
+use crate::catalog::{Changefeed, Relation};
 
 const SOURCE: &str = concat!(
     r#"{"type":"struct","fields":["#,

@@ -17,8 +17,9 @@ use sql_types::error::{Error, state};
 use super::capture::send;
 use super::envelope::{self, RowChange};
 use super::progress::own_key;
-use super::{Changefeed, Progress, Snapshot};
-use crate::catalog::{Relation, storage_prefix};
+use super::{Progress, Snapshot};
+use crate::catalog::{Changefeed, Relation, storage_prefix};
+use crate::command::CopyStep;
 use crate::context::{Context, TableLock, TableMode, TableUse};
 use crate::execute::{row_key, stored_row};
 use crate::limits::{COPIED_BYTES, COPIED_ROWS};
@@ -27,15 +28,6 @@ use crate::outcome::{Fail, Result};
 
 /// Rows that one read fetches.
 const CHUNK_ROWS: usize = 100;
-
-/// What the copier asks of a session.
-#[derive(Clone, Debug)]
-pub struct CopyStep {
-    /// See [`PendingCopy::feed`].
-    pub feed: u32,
-    /// Why the feed's topic cannot be created, or takes no more records. The step only notes that.
-    pub topic_problem: Option<String>,
-}
 
 /// The rows that a step has sent.
 struct Batch {

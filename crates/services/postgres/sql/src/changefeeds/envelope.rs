@@ -15,8 +15,8 @@ use sql_types::value::text_form::{Forms, Style, to_text};
 use sql_types::work::bytes_of;
 
 use super::connect_schema::{key_schema, write_value_schema};
-use super::{Changefeed, key_columns};
-use crate::catalog::Relation;
+use super::key_columns;
+use crate::catalog::{Changefeed, Relation};
 use crate::context::Context;
 
 /// Of key and value. The batch around them takes the rest.

@@ -21,7 +21,7 @@ use sql_rows::limits::STORAGE_BYTES;
 use sql_transactions::Check;
 use sql_types::error::{Error, state};
 
-use super::Changefeed;
+use crate::catalog::Changefeed;
 use crate::context::Context;
 use crate::limits::UNCOPIED_WRITES;
 use crate::outcome::Result;

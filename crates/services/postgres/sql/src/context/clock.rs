@@ -1,10 +1,13 @@
 //! Clock: what a statement reads of the host's time, and its sleeps.
 
+use sql_types::value::date_time::{MICROS_PER_DAY, UNIX_EPOCH_DAYS};
+
 use super::Context;
 use crate::outcome::Result;
-use crate::session::UNIX_EPOCH_MICROS;
 use crate::step::Need;
 
+/// From 1970-01-01, where the host counts from, to 2000-01-01, where SQL does.
+pub(crate) const UNIX_EPOCH_MICROS: i64 = UNIX_EPOCH_DAYS * MICROS_PER_DAY;
 /// What a statement uses in a microsecond, at most.
 const UNITS_PER_MICRO: usize = 16;
 

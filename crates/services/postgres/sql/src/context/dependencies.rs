@@ -22,11 +22,12 @@ use self::duplicates::NewKeys;
 use self::recheck::{KeptCommit, Recheck};
 pub(super) use self::replay::ReplayGuard;
 use self::replay::SentCommit;
-use super::{Context, Isolation, TableUse};
+use super::{Context, TableUse};
 use crate::catalog::{Relation, Routine, descriptor_key};
 use crate::execute::Children;
 use crate::limits::LOCKED_ROWS;
 use crate::outcome::Result;
+use crate::settings::Isolation;
 
 /// Snapshots of earlier statements that a transaction keeps for its references.
 const KEPT_SNAPSHOTS: usize = 64;

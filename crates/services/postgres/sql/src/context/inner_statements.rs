@@ -15,14 +15,15 @@ use sql_syntax::session::SessionStatement;
 use super::locking::{AdvisoryMark, StatementLocks, locks_rows};
 use super::savepoint::Mark;
 use super::waits::RunState;
-use super::{Context, Isolation, LazySet, RandomMark};
+use super::{Context, RandomMark};
 use crate::catalog::Routine;
+use crate::command::Command;
+use crate::lazy::LazySet;
 use crate::limits::{CONTENDED_RESTARTS, SNAPSHOT_WORK};
 use crate::outcome::{Fail, MISSED_ROWS, Pause, Result};
 use crate::plpgsql::cursors::Cursors;
 use crate::sequences::SequenceMark;
-use crate::session::prepared::Command;
-use crate::settings::Settings;
+use crate::settings::{Isolation, Settings};
 use crate::step::Need;
 
 /// What a statement may do, as far as its text tells.

@@ -51,14 +51,15 @@ use self::row_sets::{RowSets, StatementSets};
 pub(super) use self::tables::{HOLDER_MARK, SHARE_HOLDER_MARK};
 use self::tables::{StatementTables, TableLocks};
 pub(crate) use self::tables::{TableLock, TableMode, TableUse, not_available};
+use super::Context;
 use super::transaction_state::TransactionState;
 use super::waits::Waiter;
-use super::{Context, Isolation};
 use crate::catalog::Catalog;
 use crate::limits::ROW_LOCK_RESTARTS;
 use crate::locks::{Attempt, Locks, Owner};
 use crate::outcome::{Result, refuse};
 use crate::sequences::Sequences;
+use crate::settings::Isolation;
 use crate::step::{Answer, Need};
 
 pub(crate) struct LockManager {

@@ -13,10 +13,11 @@ use sql_rows::{Span, Timestamp};
 use sql_transactions::RowSnapshot;
 use sql_types::error::{Error, state};
 
-use super::{Context, Isolation};
+use super::Context;
 use crate::catalog::footprint::Footprint;
 use crate::catalog::{self, Catalog, Root, root_key};
 use crate::outcome::Result;
+use crate::settings::Isolation;
 
 /// SQLSTATE classes and codes of errors that an inconsistent catalog can cause: dependent objects,
 /// missing schemas, missing, duplicate or mistyped objects, their state, and dangling references.

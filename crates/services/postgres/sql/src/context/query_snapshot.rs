@@ -9,11 +9,11 @@ use sql_rows::Span;
 use sql_rows::limits::STAGES_LEVEL;
 use sql_transactions::{CursorSnapshot, Unready};
 
-use super::{Context, Isolation};
+use super::Context;
 use crate::catalog::Catalog;
 use crate::limits::CURSOR_SNAPSHOT_MICROS;
 use crate::outcome::Result;
-use crate::settings::Settings;
+use crate::settings::{Isolation, Settings};
 
 pub(crate) struct QuerySnapshot {
     rows: CursorSnapshot,

@@ -6,9 +6,9 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
 
-use super::LazyMap;
 use crate::bind::Variables;
 use crate::execute::{Lists, Lookups, Members, Meter, RowSpool};
+use crate::lazy::LazyMap;
 use crate::plan::{CommonTable, Plan};
 use crate::session::prepared::Prepared;
 

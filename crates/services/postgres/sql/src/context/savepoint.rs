@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use sql_transactions::{Check, Savepoint as Written, Transaction};
 
+use super::Context;
 use super::dependencies::DependencyMark;
-use super::{Context, Isolation};
 use crate::changefeeds::OpenPack;
 use crate::sequences::sequence_key;
+use crate::settings::Isolation;
 use crate::write::{AfterMark, DeferredMark};
 
 /// What a transaction had written, and which checks it had left for COMMIT. The default is its

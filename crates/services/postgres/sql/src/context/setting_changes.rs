@@ -5,9 +5,9 @@
 
 use sql_types::error::{Error, state};
 
-use super::{Context, Isolation};
+use super::Context;
 use crate::outcome::Result;
-use crate::settings::Settings;
+use crate::settings::{Isolation, Settings};
 
 impl Context {
     /// The value that SHOW and `current_setting` return.

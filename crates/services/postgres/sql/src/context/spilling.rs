@@ -5,9 +5,10 @@ use outbox::FeedRecord;
 use sql_transactions::{Bulk, KeySet, Phase, Transaction};
 use sql_types::error::{Error, state};
 
-use super::{Context, Isolation};
+use super::Context;
 use crate::limits::{EARLY_SPILL_BYTES, REPORTED_ROWS, UNCOMMITTED_BYTES};
 use crate::outcome::Result;
+use crate::settings::Isolation;
 use crate::step::Need;
 
 impl Context {

@@ -8,8 +8,8 @@ use sql_types::error::Error;
 use super::Run;
 use super::tables_in_use::TablesInUse;
 use crate::activity::ClusterActivity;
+use crate::context::gathering::Gathered;
 use crate::plpgsql::cursors::Declaration;
-use crate::statistics::Gathered;
 use crate::write::{AfterTriggers, DeferredCheck, Queue};
 
 #[derive(Default)]

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use sql_rows::Timestamp;
 use sql_transactions::{Check, RowSnapshot, Transaction};
 
+use super::Context;
 use super::dependencies::CommitDependencies;
 use super::locking::LockManager;
 use super::other_changes::Base;
-use super::{Context, Isolation};
 use crate::access::AccountChange;
 use crate::changefeeds::OpenPack;
 use crate::ddl::DatabaseCopy;
 use crate::outcome::Result;
 use crate::plpgsql::cursors::Cursors;
+use crate::settings::Isolation;
 use crate::step::Need;
 use crate::write::Deferred;
 

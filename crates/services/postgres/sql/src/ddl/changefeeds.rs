@@ -20,10 +20,10 @@ use sql_types::value::row_encoding::encode_row;
 pub(crate) use self::partitions::follow_partitions;
 use crate::access::{Principal, Privileges};
 use crate::bind::column_of;
-use crate::catalog::{Catalog, Label, Relation, RelationKind};
+use crate::catalog::{Catalog, Changefeed, Label, Relation, RelationKind};
 use crate::changefeeds::capture::record;
 use crate::changefeeds::{
-    Changefeed, FEED_OPTIONS_LEVEL, Progress, RowChange, Snapshot, key_columns, key_schema,
+    FEED_OPTIONS_LEVEL, Progress, RowChange, Snapshot, key_columns, key_schema,
 };
 use crate::context::{Context, TableLock, TableMode};
 use crate::ddl::alter_table::widening;

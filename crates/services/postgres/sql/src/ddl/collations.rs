@@ -8,29 +8,18 @@ use std::sync::Arc;
 
 use sql_syntax::definition::{CollationChange, CollationSource, LocaleOptions};
 use sql_syntax::tree::{Ident, Name};
-use sql_types::collation::{check_locale, is_byte_order};
+use sql_types::collation::check_locale;
 use sql_types::error::{Error, state};
 use sql_types::value::derivation::DEFAULT;
 
 use crate::bind::Binder;
+use crate::bind::warn_of_ignored_collation;
 use crate::catalog::Catalog;
-use crate::catalog::collations::{Collation, Locale, builtin_named};
+use crate::catalog::collations::{Collation, Locale};
 use crate::context::Context;
 use crate::ddl::{access, has_level_6, require_level_7, skipping, target, user_types};
 use crate::names::{folded, parts};
 use crate::outcome::{Fail, Result, refuse};
-
-/// Tells once in a statement that a collation or locale is not stored, unless it orders by bytes.
-pub(crate) fn warn_of_ignored_collation(context: &mut Context, name: &str) {
-    let builtin = builtin_named(&[name.to_owned()]);
-    let is_harmless =
-        is_byte_order(name) || builtin.is_some_and(|it| it.locale.language().is_none());
-    let message = format!("collation \"{name}\" has no effect: text is compared by its bytes");
-    if !is_harmless && context.notices.iter().all(|known| known.content.message != message) {
-        let hint = "Collations need feature level 6, and a locale such as \"en_US.UTF-8\".";
-        context.notice("WARNING", Error::new(state::WARNING, message).hint(hint));
-    }
-}
 
 /// Earlier releases accepted any options, so a locale that cannot be obeyed raises a warning.
 pub(in crate::ddl) fn database_locale(

@@ -25,12 +25,12 @@ use super::{any_target, partitions, sequences, skipping, storage_options, whole_
 use crate::bind::definitions::{Site, stored_expression};
 use crate::bind::{self, Binder};
 use crate::catalog::{Catalog, Column, Identity, OnCommit, Relation, RelationKind};
+use crate::command::Command;
 use crate::context::Context;
 use crate::limits;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 use crate::plan::Node;
-use crate::session::prepared::Command;
 use crate::session::prepared_plan;
 use crate::write::TableWriter;
 

@@ -12,7 +12,7 @@ use super::sort::charge_for;
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::{Comparison, Quantifier};
-use crate::planner::PlanChoice;
+use crate::settings::PlanChoice;
 
 /// Lists of so many values are always walked.
 pub(crate) const SHORT_LIST: usize = 16;

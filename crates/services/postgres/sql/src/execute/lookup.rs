@@ -21,7 +21,8 @@ pub(super) use self::memo::memoized;
 use super::evaluate::{evaluate_into, with_outer};
 use super::row_map::{Alternative, RowMap};
 use super::{Cursor, Demand, open_for};
-use crate::context::{Context, LazyMap};
+use crate::context::Context;
+use crate::lazy::LazyMap;
 use crate::outcome::{Fail, Result};
 use crate::plan::{Lookup, Node};
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use sql_types::value::datum::Row;
 
 use super::{Cursor, Demand, open_for};
-use crate::context::{Context, LazyMap};
+use crate::context::Context;
+use crate::lazy::LazyMap;
 use crate::outcome::Result;
 use crate::plan::Node;
 use crate::planner::ChosenPlan;

@@ -21,6 +21,7 @@ use crate::context::Context;
 use crate::inverted::{Clauses, Elements, Range, entry_prefix, similar};
 use crate::limits::{MULTIPLIED_SPAN_BYTES, MULTIPLIED_SPANS};
 use crate::outcome::Result;
+use crate::plan::indexed::Indexed;
 use crate::plan::{Access, Comparison, ElementSearch, KeyBound, KeyPart, KeyRange, Pattern};
 use crate::planner::unless_refused;
 use crate::settings::{STRICT_WORD_SIMILARITY, WORD_SIMILARITY};
@@ -428,7 +429,10 @@ fn is_unreliable(index: &Index, context: &mut Context) -> Result<bool> {
 /// Whether the entries of an index were made with another language than the session's.
 fn has_other_language(index: &Index, context: &Context) -> bool {
     !context.settings.searches_english
-        && index.bound.get().is_some_and(|known| known.dependence == Dependence::SearchLanguage)
+        && index
+            .bound
+            .get::<Indexed>()
+            .is_some_and(|known| known.dependence == Dependence::SearchLanguage)
 }
 
 /// What entries all rows have that meet a condition, and whether no other rows have them. Without

@@ -9,8 +9,9 @@ use sql_types::value::datum::Datum;
 
 use super::{Function, function};
 use crate::context::Context;
-use crate::effects::{StoredStart, WorkflowStart, record_options};
+use crate::context::effects::record_options;
 use crate::outcome::{Result, refuse};
+use crate::outside::{StoredStart, WorkflowStart};
 
 pub(super) static FUNCTIONS: &[Function] = &[
     function("quorate.send", &[TEXT, TEXT, TEXT], VOID, |c, a, _| send(c, a)).volatile().lenient(),

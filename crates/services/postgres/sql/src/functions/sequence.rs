@@ -10,11 +10,12 @@ use sql_types::value::datum::{Datum, Record};
 use super::{Function, function};
 use crate::access::Privileges;
 use crate::catalog::{Relation, Sequence};
-use crate::context::{Context, Isolation, TableMode, TableUse};
+use crate::context::{Context, TableMode, TableUse};
 use crate::limits::RESTARTED_NUMBERS;
 use crate::outcome::{Pause, Result, refuse};
 use crate::plan::Signature;
 use crate::sequences::{Source, next_block, put_own, read_row};
+use crate::settings::Isolation;
 
 /// An identity column needs no privilege on its sequence.
 pub(crate) static NEXT_IDENTITY: Function =

@@ -1,6 +1,6 @@
 //! pg_trgm: how alike two texts are, by the groups of three characters that they share.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use sql_types::value::data_type::oid::*;
 use sql_types::value::datum::Datum;
@@ -8,6 +8,7 @@ use sql_types::value::datum::Datum;
 use self::Extent::{Any, WholeWords};
 use super::{Function, function};
 use crate::context::Context;
+use crate::inverted::word_trigrams::{Trigram, in_order, trigrams};
 use crate::outcome::Result;
 use crate::settings::{SIMILARITY, STRICT_WORD_SIMILARITY, WORD_SIMILARITY};
 
@@ -47,26 +48,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
     .volatile(),
 ];
 
-type Trigram = [char; 3];
-
 fn real(number: f32) -> Datum {
     Datum::Float(number.into())
-}
-
-pub(crate) fn trigrams(text: &str) -> BTreeSet<Trigram> {
-    in_order(&text.to_lowercase()).collect()
-}
-
-/// Of each word, with two blanks before and one after it.
-fn in_order(text: &str) -> impl Iterator<Item = Trigram> {
-    let words =
-        text.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());
-    words.flat_map(|word| {
-        word.chars().chain([' ']).scan([' '; 3], |last, letter| {
-            *last = [last[1], last[2], letter];
-            Some(*last)
-        })
-    })
 }
 
 /// The part of all trigrams that both texts have.

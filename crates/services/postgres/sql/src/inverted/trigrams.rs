@@ -6,8 +6,8 @@
 use sql_types::matcher::{Required, required_text};
 
 use super::clauses::{Clauses, Range, ranges};
+use super::word_trigrams::trigrams as word_trigrams;
 use super::{Format, LEAF, sorted};
-use crate::functions::word_trigrams;
 
 /// Trigrams of a text that a search for similar ones reads.
 const SIMILAR_ELEMENTS: usize = 256;

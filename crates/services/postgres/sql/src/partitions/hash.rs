@@ -18,7 +18,7 @@ pub(crate) fn can_hash(data_type: u32) -> bool {
 }
 
 /// The hash of a row's keys.
-pub(super) fn of(values: &[Datum]) -> u64 {
+pub(crate) fn of(values: &[Datum]) -> u64 {
     let hashes = values.iter().filter_map(|value| match value {
         Datum::Int(value) => Some(of_integer(*value)),
         Datum::Text(text) => Some(of_bytes(text.as_bytes(), SEED)),

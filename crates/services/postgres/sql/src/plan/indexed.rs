@@ -4,7 +4,7 @@
 //! Where its text has a constant, a condition may have a parameter: then the scan is *guarded*, and
 //! looks when it begins whether the parameter is that constant.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use sql_types::value::datum::Datum;
 
@@ -30,32 +30,6 @@ pub(crate) struct EntryKey {
     pub(crate) data_type: u32,
     pub(crate) descending: bool,
     pub(crate) nulls_first: bool,
-}
-
-/// Keeps what an index is over, once a query has asked for it. Changing the index forgets it.
-#[derive(Debug, Default)]
-pub(crate) struct Known(OnceLock<Option<Arc<Indexed>>>);
-
-impl Clone for Known {
-    fn clone(&self) -> Self {
-        Self::default()
-    }
-}
-
-impl Known {
-    pub(crate) fn is_set(&self) -> bool {
-        self.0.get().is_some()
-    }
-
-    /// `None` if the index cannot be used.
-    pub(crate) fn set(&self, indexed: Option<Indexed>) {
-        // Another session may have been first.
-        let _ = self.0.set(indexed.map(Arc::new));
-    }
-
-    pub(crate) fn get(&self) -> Option<Arc<Indexed>> {
-        self.0.get().cloned().flatten()
-    }
 }
 
 impl IndexKey {
@@ -97,7 +71,7 @@ impl Index {
     /// What it is over; `None` if that is not known.
     pub(crate) fn indexed(&self, table: &Relation) -> Option<Arc<Indexed>> {
         if !self.is_plain() {
-            return self.bound.get();
+            return self.bound.get::<Indexed>();
         }
         let data_type =
             |column: usize| table.columns.get(column).map_or(0, |one| one.data_type.oid);

@@ -11,7 +11,7 @@ use super::{Expr, KeyPart, Scan};
 use crate::catalog::Relation;
 use crate::catalog::system::SystemRelation;
 use crate::functions::Aggregate;
-use crate::partitions::{Restriction, Router};
+use crate::planner::router::{Restriction, Router};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Node {

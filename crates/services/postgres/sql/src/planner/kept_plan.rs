@@ -17,31 +17,12 @@ use crate::limits::UNWATCHED_READS;
 use crate::outcome::Result;
 use crate::plan::PlanKind;
 use crate::plpgsql::inlining::Inlined;
+use crate::settings::PlanChoice;
 
 /// A run may read so many times its estimate.
 const TOLERANCE: f64 = 10.0;
 /// The cost from which a plan is dear.
 const DEAR_COST: f64 = 5000.0;
-
-/// The setting `quorate.plan`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PlanChoice {
-    Cheapest,
-    /// The bound tree runs as it is.
-    Plain,
-    /// All costs and thresholds are random.
-    Seeded(u64),
-}
-
-impl PlanChoice {
-    pub(crate) fn named(name: &str) -> Option<Self> {
-        match name {
-            "cheapest" => Some(Self::Cheapest),
-            "plain" => Some(Self::Plain),
-            seed => seed.parse().ok().map(Self::Seeded),
-        }
-    }
-}
 
 #[derive(Debug)]
 pub(crate) struct ChosenPlan {

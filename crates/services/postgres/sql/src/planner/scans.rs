@@ -24,10 +24,10 @@ use crate::catalog::Relation;
 use crate::inverted::Format;
 use crate::limits::PROBED_ENTRIES;
 use crate::outcome::Result;
-use crate::partitions::Restriction;
 use crate::plan::{
     Access, Comparison, Covering, Estimate, Expr, Guard, KeyBound, KeyPart, KeyRange, Node, Scan,
 };
+use crate::planner::router::Restriction;
 
 /// Entries that a probe counts for each row that a LIMIT wants of an index in its order.
 const PROBED_PER_WANTED: f64 = 4.0;

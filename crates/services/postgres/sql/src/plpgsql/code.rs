@@ -10,7 +10,8 @@ use sql_types::value::data_type::DataType;
 
 use super::call_stack::{Places, Quote};
 use crate::bind::{Preferred, Variable};
-use crate::session::prepared::{Command, Prepared};
+use crate::command::Command;
+use crate::session::prepared::Prepared;
 
 #[derive(Debug)]
 pub(crate) struct Program {

@@ -24,10 +24,11 @@ use super::code::{Destination, Heights, Instruction, Program, Slot, Sql, Target}
 use super::conditions;
 use crate::bind::{Preferred, Variable};
 use crate::catalog::{Parameter, Routine, stored_text};
+use crate::command::Command;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 use crate::parser;
-use crate::session::prepared::{Command, Prepared};
+use crate::session::prepared::Prepared;
 
 /// What stands around the statement at hand.
 struct Around {

@@ -13,6 +13,7 @@ use super::code::{Destination, Instruction, Source, Sql, Target};
 use super::frame::Frame;
 use crate::bind::{self, Fields, Typed, Variables};
 use crate::catalog::Parameter;
+use crate::command::Command;
 use crate::context::{Context, Run, StatementKind};
 use crate::execute::evaluate::evaluate;
 use crate::execute::{self, Cursor, DetachedQuery, Restartable, RowQueue, Rows, Running};
@@ -20,7 +21,7 @@ use crate::functions::Body;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser;
 use crate::plan::{Expr, OutputColumn, Plan, PlanKind};
-use crate::session::prepared::{Command, PlanCache, Prepared};
+use crate::session::prepared::{PlanCache, Prepared};
 use crate::session::{run_named, run_shared};
 
 /// Rows that a loop or cursor reads when it is opened. A query with fewer needs no snapshot.

@@ -16,12 +16,12 @@ use super::frame::Frame;
 use super::interpreter::Flow;
 use super::{Language, Shape, compiler, depend_on, domains};
 use crate::catalog::Routine;
+use crate::command::Command;
 use crate::context::{Context, Run};
 use crate::execute::evaluate::evaluate_all;
 use crate::execute::{Rows, Running, Tag};
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::{Expr, OutputColumn, Plan, PlanKind};
-use crate::session::prepared::Command;
 
 pub(crate) struct Procedure {
     frame: Frame,

@@ -22,13 +22,13 @@ pub(super) use self::index_build::IndexBuild;
 pub(crate) use self::named::{inner_plan, prepared_plan, run_named};
 pub(crate) use self::shared::run_shared;
 use super::Session;
-use crate::context::Isolation;
-use crate::execute::{self, Rows, Running, Tag};
+use crate::command::Command;
+use crate::execute::{self, Rows, Running, Tag, copy};
 use crate::outcome::{Result, refuse};
 use crate::plan::{OutputColumn, Plan};
-use crate::session::prepared::{Command, Prepared};
-use crate::settings::{Settings, without_effect};
-use crate::{changefeeds, copy, ddl};
+use crate::session::prepared::Prepared;
+use crate::settings::{Isolation, Settings, without_effect};
+use crate::{changefeeds, ddl};
 
 impl Session {
     /// Runs a statement up to its first row, or to its end.

@@ -10,8 +10,9 @@ use sql_transactions::RowSnapshot;
 use sql_types::error::{Error, state};
 
 use super::Session;
-use crate::context::{Context, Isolation};
+use crate::context::Context;
 use crate::outcome::{Result, refuse};
+use crate::settings::Isolation;
 use crate::step::Need;
 
 /// `None` if the timestamp is too old, or lies in the future.

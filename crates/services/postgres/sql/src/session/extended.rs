@@ -12,11 +12,12 @@ use sql_types::value::{binary_form, text_form};
 use super::formats::Formats;
 use super::portal::Portal;
 use super::{Session, Task, missing};
-use crate::context::Isolation;
+use crate::command::Command;
 use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plan::Plan;
-use crate::session::prepared::{Command, Prepared, check_columns};
+use crate::session::prepared::{Prepared, check_columns};
+use crate::settings::Isolation;
 use crate::step::{Format, Request, Step, TransactionStatus};
 
 impl Session {

@@ -1,7 +1,8 @@
 //! Guesses: the host's side of a first run in a stale snapshot (`context::locking`).
 
 use super::{Session, Task};
-use crate::context::{Isolation, locks_rows};
+use crate::context::locks_rows;
+use crate::settings::Isolation;
 
 impl Session {
     /// Whether [`Answer::StaleSnapshot`](crate::Answer) may answer the last

@@ -15,13 +15,14 @@ use super::procedure_run::ProcedureRun;
 use super::shapes::Shaped;
 use super::transaction_block::{End, serialization_failure};
 use super::{CopyInput, Session};
+use crate::command::Command;
 use crate::context::{Context, Run, StatementKind, locks_rows};
 use crate::execute::{Cursor, Restartable, RowQueue, Rows, Running, Tag};
 use crate::limits;
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::OutputColumn;
 use crate::plpgsql::cursors::{Declaration, OpenCursor};
-use crate::session::prepared::{Command, Prepared, check_columns};
+use crate::session::prepared::{Prepared, check_columns};
 use crate::step::{DataRow, Format, Need, Step};
 
 pub(crate) struct Portal {

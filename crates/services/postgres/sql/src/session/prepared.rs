@@ -6,62 +6,18 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use sql_syntax::definition::{Definition, RowSource};
 use sql_syntax::session::SessionStatement;
-use sql_syntax::tree::{Query, Statement};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 
 use crate::access::Principal;
 use crate::bind;
 use crate::catalog::Catalog;
-use crate::changefeeds::CopyStep;
+use crate::command::Command;
 use crate::context::Context;
 use crate::limits;
 use crate::outcome::{Fail, Result};
-use crate::parser::is_readiness_update;
 use crate::plan::{OutputColumn, Plan};
 use crate::statistics::{query_id, without_literals};
-
-/// What a session runs: a statement of its client, or a request of the server.
-#[derive(Debug)]
-pub(crate) enum Command {
-    Query(Box<Query>),
-    Definition(Box<Definition>),
-    Session(SessionStatement),
-    /// See [`is_readiness_update`].
-    ReadinessUpdate,
-    CopyChangefeed(CopyStep),
-    /// For the table with this number.
-    ResetWitnesses(u32),
-    /// No statement at all, which the extended protocol allows.
-    Empty,
-}
-
-impl Command {
-    /// Whether the statement reads or writes rows, and so has a plan.
-    pub(crate) fn is_planned(&self) -> bool {
-        matches!(self, Self::Query(_) | Self::Session(SessionStatement::Call(_)))
-    }
-
-    /// Whether it has no plan of its own, but a query that may use the variables of a program.
-    pub(crate) fn holds_query(&self) -> bool {
-        match self {
-            Self::Session(SessionStatement::Declare(_) | SessionStatement::Explain(_)) => true,
-            Self::Definition(definition) => matches!(**definition, Definition::CreateTableAs(_)),
-            _ => false,
-        }
-    }
-}
-
-impl From<Statement> for Command {
-    fn from(statement: Statement) -> Self {
-        match statement {
-            Statement::Query(query) if is_readiness_update(&query) => Self::ReadinessUpdate,
-            Statement::Query(query) => Self::Query(query),
-            Statement::Definition(definition) => Self::Definition(definition),
-            Statement::Session(statement) => Self::Session(*statement),
-        }
-    }
-}
 
 #[derive(Debug)]
 pub(crate) struct Prepared {
@@ -115,6 +71,10 @@ impl Prepared {
             _ => return None,
         };
         Some(Self::new(part, self.declared.clone(), self.text.clone()))
+    }
+
+    fn bind(&self, context: &mut Context) -> Result<Plan> {
+        bind::plan(context, &self.command, self.parameter_types())
     }
 
     pub(crate) fn id(&self) -> u64 {
@@ -189,7 +149,7 @@ impl PlanCache {
                 return Ok(plan);
             }
         }
-        let plan = bind::plan(context, statement);
+        let plan = statement.bind(context);
         let plan = Arc::new(plan.map_err(|fail| fail.positioned(&statement.text))?);
         if plan.uses_catalog {
             self.use_for(context.principal()?);
@@ -206,7 +166,7 @@ impl PlanCache {
     ) -> Result<Arc<Plan>> {
         match self.plan(statement, context) {
             Err(Fail::Error(error)) if error.code == state::INSUFFICIENT_PRIVILEGE => {
-                context.describing(|context| bind::plan(context, statement)).map(Arc::new)
+                context.describing(|context| statement.bind(context)).map(Arc::new)
             }
             planned => planned,
         }

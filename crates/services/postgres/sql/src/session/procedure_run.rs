@@ -10,11 +10,12 @@ use sql_syntax::session::SessionStatement;
 use super::Session;
 use super::portal::Portal;
 use super::transaction_block::{End, serialization_failure};
-use crate::context::{Isolation, Run};
+use crate::command::Command;
+use crate::context::Run;
 use crate::execute::Running;
 use crate::outcome::Result;
 use crate::plpgsql::procedure::{Ending, Procedure, Stop};
-use crate::session::prepared::Command;
+use crate::settings::Isolation;
 use crate::step::{Need, Step};
 
 /// How far the procedure of a portal is.

@@ -10,10 +10,11 @@ use sql_types::value::text_form::input;
 
 use super::Session;
 use super::portal::Portal;
+use crate::command::Command;
 use crate::limits;
 use crate::outcome::{Fail, Result};
 use crate::parser::{self, Literal};
-use crate::session::prepared::{Command, Prepared};
+use crate::session::prepared::Prepared;
 
 /// A statement that stands for another one with literals.
 pub(super) struct Shaped {

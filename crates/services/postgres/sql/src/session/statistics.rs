@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use sql_types::error::{SqlState, state};
 
+use super::Session;
 use super::portal::Portal;
-use super::{Session, UNIX_EPOCH_MICROS};
+use crate::context::UNIX_EPOCH_MICROS;
 use crate::planner::ChosenPlan;
 use crate::session::prepared::Prepared;
 use crate::statistics::{Call, SampledPlan, StatementKey, Statistics};
@@ -90,7 +91,8 @@ impl Session {
         if costs.add(&key, &statement.text, &call, at)
             && let Some(plan) = plan
         {
-            let (database, text) = (context.database.clone(), crate::explain::outline(&plan.kind));
+            let (database, text) =
+                (context.database.clone(), crate::session::explain::outline(&plan.kind));
             costs.set_plan(&key, SampledPlan { database, text, at });
         }
     }

@@ -7,9 +7,9 @@ use sql_types::error::{Error, state};
 
 use super::Session;
 use crate::catalog::Routine;
-use crate::context::{Isolation, Savepoint};
+use crate::context::Savepoint;
 use crate::outcome::{Result, refuse};
-use crate::settings::Settings;
+use crate::settings::{Isolation, Settings};
 use crate::step::Step;
 
 pub(super) struct Block {

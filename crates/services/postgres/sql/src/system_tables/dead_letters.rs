@@ -13,8 +13,9 @@ use std::collections::BTreeMap;
 use super::{Table, number, optional};
 use crate::catalog::databases::Databases;
 use crate::context::Context;
-use crate::effects::{StoredStart, VisibleLetter};
+use crate::context::effects::VisibleLetter;
 use crate::outcome::Result;
+use crate::outside::StoredStart;
 
 /// Memory of the view's rows, about. Further ones are left out, with a warning.
 const SHOWN_BYTES: usize = 64 << 20;

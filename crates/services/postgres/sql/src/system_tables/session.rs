@@ -6,8 +6,8 @@ use sql_types::value::datum::Datum;
 
 use super::{OWNER, Table, activity, number, optional};
 use crate::catalog::{Catalog, PG_CATALOG, extensions};
+use crate::command::Command;
 use crate::context::Context;
-use crate::session::prepared::Command;
 use crate::settings::Known;
 
 pub(super) fn rows(context: &Context, catalog: &Catalog, table: &mut Table) {

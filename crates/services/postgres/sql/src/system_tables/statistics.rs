@@ -10,9 +10,8 @@ use super::{Table, number};
 use crate::access::Principal;
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, Relation};
-use crate::context::Context;
+use crate::context::{Context, UNIX_EPOCH_MICROS};
 use crate::outcome::Result;
-use crate::session::UNIX_EPOCH_MICROS;
 use crate::statistics::{RelationCounts, Report, StatisticsRequest};
 
 /// Of `pg_stat_user_tables`.

@@ -14,7 +14,8 @@ use super::event::{Event, Subject};
 use super::prefetch::prefetch_spans;
 use super::{Queue, Window, end_statement};
 use crate::catalog::Relation;
-use crate::context::{Context, LazyMap};
+use crate::context::Context;
+use crate::lazy::LazyMap;
 use crate::limits;
 use crate::outcome::{Result, refuse};
 

@@ -14,7 +14,8 @@ use crate::catalog::Relation;
 use crate::catalog::stored_text::key_in_message;
 use crate::context::{Context, TableUse};
 use crate::outcome::Result;
-use crate::partitions::{Layout, Router, ancestors, leaves};
+use crate::partitions::{Layout, ancestors, leaves};
+use crate::planner::router::Router;
 
 /// The partitions of a table, and how its rows get there.
 #[derive(Debug)]

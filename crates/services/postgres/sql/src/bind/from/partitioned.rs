@@ -12,8 +12,9 @@ use crate::bind::system_columns::{TABLE_OID, scanned_columns, system_column};
 use crate::catalog::Relation;
 use crate::context::Context;
 use crate::outcome::Result;
-use crate::partitions::{Layout, Router};
+use crate::partitions::Layout;
 use crate::plan::{Expr, Node, Scan, SystemColumns};
+use crate::planner::router::Router;
 
 impl Binder<'_> {
     pub(in crate::bind) fn partitioned_source(

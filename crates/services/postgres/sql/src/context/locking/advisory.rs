@@ -6,8 +6,8 @@
 use bytes::Bytes;
 
 use super::{LockManager, Locker};
-use crate::context::LazySet;
-use crate::context::lazy::Lazy;
+use crate::lazy::Lazy;
+use crate::lazy::LazySet;
 use crate::locks::Strength;
 use crate::outcome::Result;
 

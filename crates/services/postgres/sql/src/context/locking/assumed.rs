@@ -17,7 +17,7 @@ use sql_transactions::{LockMode, LockName, WaitPolicy, WantedLock};
 use sql_types::error::{Error, state};
 
 use super::{LockManager, Locker};
-use crate::context::LazyMap;
+use crate::lazy::LazyMap;
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
 use crate::outcome::{Fail, Pause, Result};
 use crate::step::Need;

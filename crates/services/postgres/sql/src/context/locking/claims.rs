@@ -13,7 +13,7 @@ use sql_types::error::{Error, state};
 
 use super::{LockManager, Locker};
 use crate::catalog::temporary::is_key;
-use crate::context::LazySet;
+use crate::lazy::LazySet;
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
 use crate::locks::{GivenLocks, GrantTime, Guard, LockAnswer, LockRequest, Strength};
 use crate::outcome::Result;

@@ -15,10 +15,10 @@ use sql_syntax::tree::Query;
 use sql_transactions::{LockName, RowSnapshot, Scope, WaitPolicy, WantedLock};
 
 use super::{LockManager, Locker, is_interruption};
+use crate::command::Command;
 use crate::context::Context;
 use crate::locks::{LockAnswer, LockRequest};
 use crate::outcome::{Fail, Pause, Result};
-use crate::session::prepared::Command;
 use crate::step::Need;
 
 /// How far the running statement is with its guess.

@@ -16,7 +16,7 @@ use sql_transactions::{LockMode, LockName, RowParts, RowSet, row_hash};
 
 use super::{Claim, LockManager, Locker, TableMode};
 use crate::catalog::temporary;
-use crate::context::LazyMap;
+use crate::lazy::LazyMap;
 use crate::limits::{LOCKED_ROWS, ROW_LOCK_RESTARTS};
 use crate::locks::Strength;
 use crate::outcome::{Fail, Result};

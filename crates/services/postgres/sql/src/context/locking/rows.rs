@@ -10,10 +10,10 @@ use sql_types::error::{Error, state};
 use super::row_sets::SINGLE_LOCKS_MAX;
 use super::{Claim, Locker};
 use crate::catalog::temporary;
-use crate::context::Isolation;
 use crate::limits::LOCKED_ROWS;
 use crate::locks::{Attempt, GrantTime, Strength};
 use crate::outcome::{Fail, Result};
+use crate::settings::Isolation;
 use crate::step::Need;
 
 /// Why a row is locked.

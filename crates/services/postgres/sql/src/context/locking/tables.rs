@@ -26,7 +26,7 @@ use sql_types::error::{Error, state};
 use super::{Claim, LockManager, Locker};
 use crate::catalog::temporary;
 use crate::catalog::{Relation, RelationKind, descriptor_key, storage_prefix};
-use crate::context::{LazyMap, LazySet};
+use crate::lazy::{LazyMap, LazySet};
 use crate::limits::{TABLE_LOCK_RESTARTS, TABLE_LOCK_YIELDS};
 use crate::locks::Strength;
 use crate::outcome::{Fail, Result};

@@ -7,8 +7,8 @@ use sql_transactions::Check;
 use sql_types::error::{Error, state};
 
 use super::{Start, add, send_deletions, take_off};
-use crate::catalog::{Catalog, Relation};
-use crate::changefeeds::{Changefeed, key_columns, pending_copy};
+use crate::catalog::{Catalog, Changefeed, Relation};
+use crate::changefeeds::{key_columns, pending_copy};
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::partitions::{ancestors, leaves};

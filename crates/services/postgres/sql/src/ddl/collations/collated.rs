@@ -16,8 +16,8 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, category};
 use sql_types::value::derivation::Derivation;
 
-use super::warn_of_ignored_collation;
 use crate::bind::definitions::typed_stored;
+use crate::bind::warn_of_ignored_collation;
 use crate::bind::{Binder, Typed};
 use crate::catalog::{Catalog, Index, Relation, Strategy};
 use crate::context::Context;

@@ -13,11 +13,12 @@ use sql_types::value::datum::Datum;
 use sql_types::value::row_encoding::encode_exact;
 use sql_types::work::{footprint, units};
 
-use crate::context::{Context, LazyMap};
+use crate::context::Context;
+use crate::lazy::LazyMap;
 use crate::limits::MEMO_BYTES;
 use crate::outcome::Result;
 use crate::plan::{Expr, Node, Subquery, SubqueryKind};
-use crate::planner::PlanChoice;
+use crate::settings::PlanChoice;
 
 /// A full memo needs a hit for so many results to be filled again.
 const RESULTS_PER_HIT: usize = 8;

@@ -15,7 +15,7 @@ use crate::execute::aggregate_state::State;
 use crate::execute::paged_rows::PagedRows;
 use crate::outcome::Result;
 use crate::plan::{AggregateCall, Expr};
-use crate::planner::PlanChoice;
+use crate::settings::PlanChoice;
 
 pub(super) struct Sliding {
     /// Of the last row before the middle, of the last two, and so on.

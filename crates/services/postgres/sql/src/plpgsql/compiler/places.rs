@@ -7,9 +7,9 @@ use sql_syntax::visit::{Flow, Node};
 use super::Compiler;
 use crate::bind::bare_value;
 use crate::catalog::Routine;
+use crate::command::Command;
 use crate::plpgsql::call_stack::{Place, Places, Quote};
 use crate::plpgsql::code::{Instruction, Source};
-use crate::session::prepared::Command;
 
 impl Compiler<'_> {
     pub(super) fn line_of(&self, token: usize) -> usize {

@@ -7,6 +7,7 @@ use sql_syntax::session::{Declare, Motion};
 use sql_types::error::{Error, state};
 
 use super::inner_plan;
+use crate::command::Command;
 use crate::context::Context;
 use crate::execute::{self, Rows, Running, Tag};
 use crate::limits;
@@ -16,7 +17,7 @@ use crate::plpgsql::cursors::OpenCursor;
 use crate::session::formats::Formats;
 use crate::session::missing;
 use crate::session::portal::{Portal, no_rows};
-use crate::session::prepared::{Command, PlanCache, Prepared};
+use crate::session::prepared::{PlanCache, Prepared};
 use crate::session::program_changes::ProgramChange;
 
 pub(super) fn declare(

@@ -7,13 +7,13 @@ use sql_rows::limits::STAGES_LEVEL;
 use sql_syntax::definition::Definition;
 use sql_types::error::state;
 
-use crate::context::Isolation;
 use crate::ddl::{self, BuildStatement};
 use crate::execute::Running;
 use crate::limits::STATEMENT_ATTEMPTS;
 use crate::outcome::{Fail, Result};
 use crate::session::Session;
 use crate::session::transaction_block::{End, serialization_failure};
+use crate::settings::Isolation;
 
 /// How often a step runs again after an unknown outcome. A change of leader causes one.
 const UNKNOWN_OUTCOMES: u32 = 3;

@@ -17,11 +17,12 @@ use crate::execute::{self, Running};
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
 use crate::plan::Plan;
+use crate::session::explain;
 use crate::session::missing;
 use crate::session::named_statements::NamedStatement;
 use crate::session::prepared::{PlanCache, Prepared, check_columns};
 use crate::session::program_changes::ProgramChange;
-use crate::{bind, explain, limits, parser};
+use crate::{bind, limits, parser};
 
 /// `None` for other statements. `text` is what the statement stands in.
 pub(crate) fn run_named(

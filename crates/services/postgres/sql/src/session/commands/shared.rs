@@ -3,9 +3,9 @@
 use sql_syntax::session::SessionStatement;
 use sql_types::error::{Error, state};
 
+use crate::command::Command;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
-use crate::session::prepared::Command;
 use crate::{ddl, plpgsql};
 
 /// Returns the command tag. Rejects the commands that need a session.

@@ -9,10 +9,10 @@ use outbox::{DeadLetter, Effect};
 use sql_transactions::Check;
 use sql_types::error::{Error, state};
 
-use super::{Outside, StoredStart};
 use crate::catalog::databases::DEFAULT_DATABASE;
 use crate::context::Context;
 use crate::outcome::Result;
+use crate::outside::{Outside, StoredStart};
 
 /// A dead letter that the session may see, retry and discard.
 pub(crate) struct VisibleLetter {

@@ -7,20 +7,11 @@ use std::sync::Arc;
 
 use sql_types::error::{Error, state};
 
-use super::{Report, StatisticsRequest};
-use crate::access::Principal;
-use crate::context::{Context, LazyMap};
+use crate::context::{Context, UNIX_EPOCH_MICROS};
+use crate::lazy::LazyMap;
 use crate::outcome::Result;
-use crate::session::UNIX_EPOCH_MICROS;
+use crate::statistics::{OtherNodes, Report, StatisticsRequest};
 use crate::step::Need;
-
-/// What the other nodes have answered.
-#[derive(Debug, Default)]
-pub struct OtherNodes {
-    pub reports: Vec<Report>,
-    /// The names of those without an answer.
-    pub missing: Vec<String>,
-}
 
 /// The sums that a statement has asked for, each with the nodes that it lacks.
 #[derive(Default)]
@@ -48,12 +39,5 @@ impl Context {
         let mut sum = self.tally.node.answer(&request, self.now + UNIX_EPOCH_MICROS);
         others.reports.into_iter().for_each(|report| sum.add(report));
         self.statement.gathered.0.insert(request, (Arc::new(sum), others.missing));
-    }
-}
-
-impl Principal {
-    /// Whether it may read the statements of all roles.
-    pub(crate) fn reads_all_statistics(&self) -> bool {
-        self.inherits("pg_read_all_stats") || self.permissions.manages_databases
     }
 }

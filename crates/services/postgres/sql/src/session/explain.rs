@@ -15,12 +15,13 @@ use sql_types::error::Error;
 use sql_types::value::datum::Datum;
 
 use self::output::Shown;
+use crate::command::Command;
 use crate::context::Context;
 use crate::execute::{Cursor, Measure, Rows, Running, start_as};
 use crate::outcome::Result;
 use crate::plan::{Plan, PlanKind};
 use crate::planner::plan_measured;
-use crate::session::prepared::{Command, PlanCache, Prepared};
+use crate::session::prepared::{PlanCache, Prepared};
 use crate::session::{answer, inner_plan, prepared_plan};
 
 /// `text` is what the statement stands in.

@@ -1,4 +1,4 @@
-//! Checks: which role a session acts as, and whether that role may do something.
+//! Roles: which role a session acts as, and whether that role may do something.
 //!
 //! `role` and `session_authorization` are settings, which many ways can change. So
 //! [`Context::principal`] verifies them whenever it is asked.
@@ -9,14 +9,14 @@ use std::sync::Arc;
 use sql_transactions::Check;
 use sql_types::error::{Error, state};
 
-use super::accounts::NoAccounts;
-use super::{
-    ACCESS_LEVEL, AccountChange, Accounts, Directory, Principal, Privileges, Roles, Securable,
+use super::Context;
+use crate::access::{
+    ACCESS_LEVEL, AccountChange, Accounts, Directory, NoAccounts, Principal, Privileges, Roles,
+    Securable, denied, missing_role,
 };
 use crate::catalog::{ConstraintKind, Relation};
-use crate::context::Context;
 use crate::limits;
-use crate::outcome::{Fail, Result, refuse};
+use crate::outcome::{Result, refuse};
 use crate::partitions::ancestors;
 
 /// What a session knows about roles.
@@ -78,15 +78,6 @@ impl SessionRoles {
         self.principals.insert(name.to_owned(), principal.clone());
         principal
     }
-}
-
-pub(crate) fn denied(object: Securable<'_>) -> Error {
-    let message = format!("permission denied for {} {}", object.noun, object.name);
-    Error::new(state::INSUFFICIENT_PRIVILEGE, message)
-}
-
-pub(crate) fn missing_role(name: &str) -> Error {
-    Error::new(state::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
 }
 
 impl Context {
@@ -353,12 +344,5 @@ impl Context {
             error.detail = None;
         }
         error
-    }
-}
-
-impl Securable<'_> {
-    pub(crate) fn not_owned(self) -> Fail {
-        let message = format!("must be owner of {} {}", self.noun, self.name);
-        Error::new(state::INSUFFICIENT_PRIVILEGE, message).into()
     }
 }
