@@ -284,7 +284,7 @@ impl Expansion {
             clauses.formatted.extend_from_slice(&self.formatted);
             clauses.arguments = JsonArguments::Passing;
         }
-        call.json = Some(Box::new(clauses));
+        call.json = (clauses != JsonClauses::default()).then(|| Box::new(clauses));
         ExprKind::Call(Box::new(call)).into()
     }
 }
