@@ -70,7 +70,7 @@ const LIBRARIES: [(&str, &str); 5] = [
 ];
 
 /// Imports that the rules would reject. A new one needs a reason.
-const EXCEPTIONS: [(&str, &str); 12] = [
+const EXCEPTIONS: [(&str, &str); 13] = [
     // The binary keeps the planted bugs out of its optimised builds.
     ("quorate", "mutants"),
     // Group 0 says which groups and members exist.
@@ -89,6 +89,8 @@ const EXCEPTIONS: [(&str, &str); 12] = [
     // These decide without the core.
     ("admin mapreduce_batch", "diagnosis mapreduce_jobs mapreduce_sorting"),
     ("determinism", "clocks"),
+    // Statements that wait in place need threads, and the tests of SQL use the same ones.
+    ("simulator", "lock_step"),
     // The lab runs the server's Raft.
     ("catalogue", "clocks consensus mutants"),
 ];

@@ -26,9 +26,10 @@ const NAMED_BY: [(&str, &str); 11] = [
 ];
 
 /// Who may name the function that plants.
-const PLANTERS: [&str; 10] = [
+const PLANTERS: [&str; 11] = [
     "crates/core/mutants/",
     "crates/core/replica/tests/",
+    "crates/proof/lock_step/",
     "crates/proof/simulator/",
     "crates/services/postgres/rows/tests/",
     "crates/services/postgres/sql/tests/",

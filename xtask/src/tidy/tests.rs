@@ -254,9 +254,9 @@ fn an_import_against_the_order_of_sql_modules_is_found() {
     let fixture = Fixture::new("module-order");
     let path = |name: &str| format!("{}{name}.rs", sql_modules::FOLDER);
     let write = |name: &str, code: &str| fixture.write(&path(name), &format!("//! A.\n{code}\n"));
-    write("lib", "mod ddl;\nmod names;\nmod parser;\nmod step;\nmod unplaced;");
-    write("ddl", "use crate::names;\n#[cfg(test)]\nmod tests {\n    use crate::session;\n}");
-    write("names", "use crate::{limits, session};");
+    write("lib", "mod lazy;\nmod names;\nmod parser;\nmod step;\nmod unplaced;");
+    write("lazy", "#[cfg(test)]\nmod tests {\n    use crate::session;\n}");
+    write("names", "use crate::{lazy, session};");
     write("parser", "fn parse() -> crate::ddl::Change {}");
     write("step", "// Its exception is not used.");
     write("unplaced", "use crate::names;");

@@ -12,7 +12,7 @@
 //!         match session.next(unix_micros_now()) {
 //!             // The session needs something, such as:
 //!             Step::Need(Need::Snapshot) => session.provide(Answer::Snapshot(read().await?)),
-//!             Step::Need(Need::Commit(all)) => session.provide(Answer::Outcome(commit(all).await)),
+//!             Step::Need(Need::Commit(it)) => session.provide(Answer::Outcome(commit(it).await)),
 //!             Step::Need(Need::LocalLock(lock)) => locks.freed(lock).await,
 //!             // The client is answered.
 //!             Step::Columns(columns) => client.write_row_description(columns),

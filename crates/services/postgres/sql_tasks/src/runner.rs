@@ -3,7 +3,8 @@
 //! A transaction that fails because another one came first is retried here, if the client cannot
 //! tell the difference. Futures that few requests need are boxed: each message of a client makes a
 //! request's future, with room for its largest part, and copies it several times. Not here: needs
-//! (`needs`), commits (`commits`), waits for locks (`waits`), and runs in stale snapshots (`guesses`).
+//! (`needs`), commits (`commits`), waits for locks (`waits`), and runs in stale snapshots
+//! (`guesses`).
 
 mod commits;
 mod growth;

@@ -2,8 +2,8 @@
 //!
 //! Whatever a client can make long uses fuel. Once that is used up, the statement sees whether
 //! somebody stops it, and whether its memory is too large. On a thread that serves other clients
-//! too, it then gives way: it unwinds, and begins again on a thread of its own. On a thread for short
-//! statements it gives way in place.
+//! too, it then gives way: it unwinds, and begins again on a thread of its own. On a thread for
+//! short statements it gives way in place.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};

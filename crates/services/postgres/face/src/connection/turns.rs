@@ -1,8 +1,8 @@
 //! Turns: where a session works, and what stops it while it does.
 //!
 //! Short turns run on the front end's thread, between those of other clients. A statement that
-//! takes long or waits in place goes on in a pool. It ends when its time is up or its client has left,
-//! also while it waits for a thread.
+//! takes long or waits in place goes on in a pool. It ends when its time is up or its client has
+//! left, also while it waits for a thread.
 
 use super::{Connection, Ended};
 use crate::fair_queue::Place;

@@ -210,15 +210,7 @@ impl Binder<'_> {
             return self.call_one_of(&call, &found, values, is_call);
         }
         let Some((_, routine, places, values)) = best else {
-            let location = self.location(name.span());
-            let kind = if is_call { "procedure" } else { "function" };
-            let message = format!("{kind} {} does not exist", self.shown(name, &names, &types));
-            let hint = format!(
-                "No {kind} matches the given name and argument types. You might need to add \
-                 explicit type casts."
-            );
-            let error = Error::new(state::UNDEFINED_FUNCTION, message).hint(hint);
-            return Err(error.spotted(location).into());
+            return Err(self.no_routine(name, &names, &types, is_call).into());
         };
         if routine.is_procedure != is_call {
             let (is, other) = if is_call { ("not a", "function") } else { ("a", "procedure") };
@@ -240,6 +232,24 @@ impl Binder<'_> {
         let routine = self.settled(routine, &given.collect::<Vec<_>>())?;
         let routine = self.in_collation_of(routine, &values)?;
         self.program_call(&routine, places, values)
+    }
+
+    fn no_routine(
+        &self,
+        name: &ast::Name,
+        names: &[Option<&str>],
+        types: &[DataType],
+        is_call: bool,
+    ) -> Error {
+        let location = self.location(name.span());
+        let kind = if is_call { "procedure" } else { "function" };
+        let message = format!("{kind} {} does not exist", self.shown(name, names, types));
+        let hint = format!(
+            "No {kind} matches the given name and argument types. You might need to add \
+                 explicit type casts."
+        );
+        let error = Error::new(state::UNDEFINED_FUNCTION, message).hint(hint);
+        error.spotted(location)
     }
 
     /// The function of an installed extension that fits a call better than those of users do.

@@ -1,7 +1,8 @@
 //! Dependents: the definitions that need an object. They keep it from being dropped, or go with it.
 //!
-//! Invariant: after each change of the catalog, every definition has all objects that it had before.
-//! A drop that knows other dependents asks here first, so that its message lists all of them.
+//! Invariant: after each change of the catalog, every definition has all objects that it had
+//! before. A drop that knows other dependents asks here first, so that its message lists all of
+//! them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

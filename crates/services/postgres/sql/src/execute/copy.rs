@@ -410,8 +410,9 @@ impl CopyIn {
         Ok(self.writer.insert(row, context)?.is_some())
     }
 
-    /// Writes the first row that waits. If that lacks a lock, it goes on with the next ones, so that
-    /// one request gets their locks too. Returns how many of the `done` rows were not left out.
+    /// Writes the first row that waits. If that lacks a lock, it goes on with the next ones, so
+    /// that one request gets their locks too. Returns how many of the `done` rows were not left
+    /// out.
     fn insert_some(&mut self, done: &mut usize, context: &mut Context) -> Result<u64> {
         let mut written = 0;
         loop {

@@ -181,8 +181,8 @@ fn is_definition(key: &[u8]) -> bool {
     key < &FIXED_STORAGES.to_be_bytes()[..]
 }
 
-/// For each table by its schema and name, a sum of the hashes of the rows that were written. A table
-/// that the transaction creates has other numbers in each run.
+/// For each table by its schema and name, a sum of the hashes of the rows that were written. A
+/// table that the transaction creates has other numbers in each run.
 fn digests<'a>(
     sent: &SentCommit,
     catalog: &'a Catalog,

@@ -1,4 +1,5 @@
-//! Passes: the order in which the actions of one ALTER TABLE run, whatever order they are written in.
+//! Passes: the order in which the actions of one ALTER TABLE run, whatever order they are written
+//! in.
 //!
 //! It is PostgreSQL's. So `add unique (a), add a int, drop a` drops the old column, adds a new one,
 //! and then gives that the key.

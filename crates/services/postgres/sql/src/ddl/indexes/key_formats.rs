@@ -1,4 +1,5 @@
-//! Key formats: an index keeps the format that it was built with, and a new storage gets the newest.
+//! Key formats: an index keeps the format that it was built with, and a new storage gets the
+//! newest.
 //!
 //! So CREATE INDEX, REINDEX, TRUNCATE and each rewrite of a table convert. An index whose keys are
 //! the same in all formats is not marked.

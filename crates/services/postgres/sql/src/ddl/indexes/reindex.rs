@@ -118,7 +118,8 @@ pub(in crate::ddl) fn rebuild_now(context: &mut Context, indexes: &[IndexId]) ->
     tables.iter().try_for_each(|(table, work)| rebuild::finish(context, table, work))
 }
 
-/// Rewrites the tables whose primary keys are named and outdated. Returns the indexes left to build.
+/// Rewrites the tables whose primary keys are named and outdated. Returns the indexes left to
+/// build.
 fn convert_primary_keys(context: &mut Context, indexes: &[IndexId]) -> Result<Vec<IndexId>> {
     let (before, level) = (context.catalog()?, context.transaction()?.feature_level());
     let mut left = indexes.to_vec();

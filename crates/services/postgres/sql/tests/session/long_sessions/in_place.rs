@@ -93,7 +93,8 @@ fn a_trigger_sees_what_a_sharer_of_its_row_has_committed() {
         assert_eq!(
             rows(
                 &mut client,
-                "with done as (update periods set closed = true where id = 1 returning total) table done"
+                "with done as (update periods set closed = true where id = 1 returning total)
+                 table done"
             ),
             "15"
         );
@@ -151,7 +152,8 @@ fn a_write_waits_in_place_once_its_triggers_have_run() {
             client.measure(
                 "create table notes (period int references periods);
                 create trigger called before insert on marks for each row execute function called();
-                create trigger called before insert on notes for each row execute function called()",
+                create trigger called before insert on notes
+                    for each row execute function called()",
             );
             holder.measure(&format!("set session_replication_role = replica; begin; {held}"));
             assert!(client.query(write, "1\n2\n3\n").ends_with("waits\n"), "{write}");

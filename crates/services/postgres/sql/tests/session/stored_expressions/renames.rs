@@ -1,6 +1,6 @@
 //! Each kind of definition keeps its meaning after everything is renamed, overloaded and shadowed,
-//! in a session with another search path, time zone and date style. What it needs cannot be dropped.
-//! The statements are in `renames.sql`.
+//! in a session with another search path, time zone and date style. What it needs cannot be
+//! dropped. The statements are in `renames.sql`.
 
 use std::collections::BTreeMap;
 
