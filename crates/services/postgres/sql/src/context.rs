@@ -41,6 +41,7 @@ use sql_transactions::spill::TempSpace;
 use sql_transactions::{Check, Direction, RowSnapshot, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::functions::CallContext;
+use sql_types::value::data_type::DataType;
 use sql_types::value::text_form::Forms;
 use sql_types::work::Work;
 
@@ -68,7 +69,7 @@ use crate::catalog::CatalogCache;
 use crate::catalog::collations::Locale;
 use crate::catalog::databases::DEFAULT_DATABASE;
 use crate::catalog::temporary::{self, TemporaryRows};
-use crate::catalog::{self, Catalog, KnownRoot, Routine, TEMPORARY_SCHEMA};
+use crate::catalog::{self, Catalog, KnownRoot, Relation, Routine, TEMPORARY_SCHEMA};
 use crate::changefeeds::KnownFeeds;
 use crate::context::effects::notifications::Notifications;
 use crate::lazy::LazySet;
@@ -379,6 +380,16 @@ impl Context {
             return refuse(state::READ_ONLY_TRANSACTION, message);
         }
         Ok(())
+    }
+
+    /// A type as an error message names it, without a modifier.
+    pub(crate) fn type_name(&self, kind: DataType) -> String {
+        self.known_catalog.shown_type(DataType::plain(kind.oid), &self.settings.search_path)
+    }
+
+    /// A read-only transaction may write the session's temporary tables.
+    pub(crate) fn check_writable(&self, table: &Relation, command: &str) -> Result<()> {
+        if table.is_temporary() { Ok(()) } else { self.refuse_if_read_only(command) }
     }
 
     /// Has all reads within checked at commit, whatever the isolation.

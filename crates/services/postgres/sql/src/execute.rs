@@ -223,8 +223,8 @@ fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<B
         Node::Scan(_) => scan::open(node, demand, context)?,
         Node::Append { .. } => append::open(node, demand, context)?,
         Node::SystemScan { relation, key } => scan::open_system(relation, key.as_ref(), context)?,
-        Node::FunctionScan { calls, widths, ordinality } => {
-            function_scan::open(calls, widths, *ordinality, context)?
+        Node::FunctionScan { calls, widths, declared, ordinality } => {
+            function_scan::open(calls, widths, declared, *ordinality, context)?
         }
         Node::Kept(id) => match context.statement.run.results.get(id).cloned() {
             Some(rows) => Box::new(SpooledRows::new(rows, 0)),

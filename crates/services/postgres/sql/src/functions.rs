@@ -224,15 +224,18 @@ pub(crate) fn resolve(
         .filter_map(|function| Some((fitness(function, types)?, function)))
         .reduce(|best, next| if next.0 > best.0 { next } else { best });
     let Some((_, function)) = best else {
-        let types: Vec<String> =
-            types.iter().map(|kind| display_name(DataType::plain(kind.oid))).collect();
-        let message = format!("function {name}({}) does not exist", types.join(", "));
-        return Err(Error::new(state::UNDEFINED_FUNCTION, message).hint(
-            "No function matches the given name and argument types. You might need to add explicit \
-             type casts.",
-        ));
+        let types = types.iter().map(|kind| display_name(DataType::plain(kind.oid)));
+        return Err(no_function(name, types));
     };
     Ok((function, signature(function, types)))
+}
+
+pub(crate) fn no_function(name: &str, types: impl Iterator<Item = String>) -> Error {
+    let message = format!("function {name}({}) does not exist", Vec::from_iter(types).join(", "));
+    Error::new(state::UNDEFINED_FUNCTION, message).hint(
+        "No function matches the given name and argument types. You might need to add explicit \
+         type casts.",
+    )
 }
 
 /// Whether an operator takes two values of this type. A literal beside one is such a value then.

@@ -428,7 +428,8 @@ fn checked(known: &Known, value: &str, before: &str) -> Result<String, Error> {
             }
         },
         "i" if name != "extra_float_digits" => {
-            read_duration(value).map(|_| value.to_owned()).ok_or_else(|| invalid(name, value))
+            read_duration(value).ok_or_else(|| invalid(name, value))?;
+            Ok(known.checked_number(value).unwrap_or_else(|_| value.to_owned()))
         }
         "k" => kilobytes::checked(name, value),
         "n" => known.checked_number(value),

@@ -1,6 +1,6 @@
 //! Types as SQL names them, and the type that several expressions have in common.
 
-use sql_syntax::tree::TypeName;
+use sql_syntax::tree::{Name, TypeName};
 use sql_types::error::{Error, state};
 use sql_types::geometry::is_geometric;
 use sql_types::value::cast::{Strictness, strictness};
@@ -15,8 +15,10 @@ use sql_types::value::text_form::{self, Forms, Style};
 use sql_types::value::time_zone::Zone;
 
 use super::{Binder, Typed};
+use crate::access::Privileges;
 use crate::catalog::extensions::of_type;
 use crate::functions::domain::{checked, has_domains};
+use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::Expr;
 
@@ -72,6 +74,9 @@ fn modifier(kind: u32, name: &TypeName) -> Result<i32> {
 impl Binder<'_> {
     /// The type that a name stands for. If that is a domain, its base type and its number.
     pub(crate) fn type_with_domain(&mut self, name: &TypeName) -> Result<(DataType, Option<u32>)> {
+        if name.is_of_column {
+            return self.type_of_column(&name.name);
+        }
         let (element, domain) = self.element_type(name)?;
         if !name.is_array {
             return Ok((element, domain));
@@ -83,6 +88,25 @@ impl Binder<'_> {
         let array = array.ok_or_else(|| Error::unsupported(format!("The type {name}")))?;
         let array = DataType::new(array, element.modifier).collated(element.collation);
         Ok((array, domain.and_then(array_of)))
+    }
+
+    /// `table.column%TYPE`
+    fn type_of_column(&mut self, name: &Name) -> Result<(DataType, Option<u32>)> {
+        let parts = names::parts(name);
+        let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
+        let Some((column, table @ [_, ..])) = parts.split_last() else {
+            let message = format!("improper %TYPE reference (too few dotted names): {name}");
+            return refuse(state::SYNTAX_ERROR, message);
+        };
+        let catalog = self.context.catalog()?;
+        let found = catalog.find_relation(table, &self.context.settings.search_path);
+        let Some(table) = found.and_then(|oid| catalog.relation(oid)) else {
+            let message = format!("relation \"{}\" does not exist", table.join("."));
+            return refuse(state::UNDEFINED_TABLE, message);
+        };
+        self.context.require_on_schema(Privileges::USAGE, table.schema)?;
+        let column = &table.columns[super::column_of(table, column)?];
+        Ok((column.data_type, column.domain))
     }
 
     pub(crate) fn data_type(&mut self, name: &TypeName) -> Result<DataType> {
@@ -164,8 +188,7 @@ impl Binder<'_> {
             if super::scope::is_row(&typed.expr) { DataType::plain(oid::RECORD) } else { from };
         let allowed = strictness(from.oid, to.oid).filter(|&allowed| allowed <= how);
         if allowed.is_none() && from.oid != oid::UNKNOWN {
-            let (from, to) =
-                (display_name(DataType::plain(from.oid)), display_name(DataType::plain(to.oid)));
+            let (from, to) = (self.context.type_name(from), self.context.type_name(to));
             let message = format!("cannot cast type {from} to {to}");
             return refuse(state::CANNOT_COERCE, message);
         }

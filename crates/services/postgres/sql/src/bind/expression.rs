@@ -8,6 +8,7 @@ use std::sync::Arc;
 use mutants::{Bug, planted};
 use sql_syntax::tree::{self as ast, Expr as Ast, ExprKind, LikeKind, Literal, Name, Step, Test};
 use sql_types::error::{Error, state};
+use sql_types::functions::part::OPEN_BOUNDS;
 use sql_types::value::bits;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::{
@@ -456,10 +457,10 @@ impl Binder<'_> {
                     arguments.push(self.subscript(index)?);
                 }
                 Step::Slice { lower, upper } => {
-                    for bound in [lower, upper] {
+                    for (bound, open) in [lower, upper].into_iter().zip(OPEN_BOUNDS) {
                         arguments.push(match bound {
                             Some(bound) => self.subscript(bound)?,
-                            None => constant(Datum::Null),
+                            None => constant(Datum::Int(open)),
                         });
                     }
                 }

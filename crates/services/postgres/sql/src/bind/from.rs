@@ -462,8 +462,11 @@ impl Binder<'_> {
         self.calls.scanning = outer;
         let call = call?;
         let fields = set_fields(&call.expr);
-        let mut source =
-            functions_source(vec![Scanned { call, fields, name: table.to_owned() }], table, false);
+        let mut source = functions_source(
+            vec![Scanned { call, fields, is_declared: false, name: table.to_owned() }],
+            table,
+            false,
+        );
         own(&mut source.columns, relation.oid);
         Ok(source)
     }

@@ -378,7 +378,11 @@ impl Binder<'_> {
         }
         match resolved {
             Ok((function, signature)) => self.call_function(function, signature, values),
-            Err(error) => otherwise(self, values, error),
+            Err(_) => {
+                let types = types.iter().map(|kind| self.context.type_name(*kind));
+                let error = functions::no_function(name, types);
+                otherwise(self, values, error)
+            }
         }
     }
 

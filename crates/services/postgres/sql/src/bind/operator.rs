@@ -178,7 +178,7 @@ impl Binder<'_> {
         match functions::resolve(symbol, &types) {
             Ok((function, signature)) => self.call_function(function, signature, vec![left, right]),
             Err(_) => {
-                let [left, right] = types.map(|kind| display_name(DataType::plain(kind.oid)));
+                let [left, right] = types.map(|kind| self.context.type_name(kind));
                 let message = format!("operator does not exist: {left} {symbol} {right}");
                 Err(Error::new(state::UNDEFINED_FUNCTION, message)
                     .hint(
@@ -258,7 +258,7 @@ impl Binder<'_> {
         let all_known = types.iter().all(|kind| kind.oid != oid::UNKNOWN);
         // What was stored while they were compared stays.
         if !types.iter().all(has_order) && !self.is_kept && self.views == 0 {
-            let [left, right] = types.map(|kind| display_name(DataType::plain(kind.oid)));
+            let [left, right] = types.map(|kind| self.context.type_name(kind));
             return Err(no_operator(&left, "=", &right).into());
         }
         if let Some(at) = (0..2).find(|at| wraps_into(&sides[1 - at], types[*at].oid)) {
@@ -268,6 +268,9 @@ impl Binder<'_> {
                 self.coerce(integer, DataType::plain(oid::OID), Strictness::Implicit)?;
             let [left, right] = sides;
             return Ok((left.expr, right.expr));
+        }
+        if types[0].oid != types[1].oid && !self.is_kept && self.views == 0 {
+            functions::similar_records::check_row_types(types, self.context)?;
         }
         let is_record_variable = |side: &Typed| {
             side.data_type.oid == oid::RECORD && matches!(side.expr, Expr::Parameter(_))
@@ -295,7 +298,7 @@ impl Binder<'_> {
             return Ok((left.expr, right.expr));
         }
         let common = Self::common_type(&types, "comparison").map_err(|_| {
-            let [left, right] = types.map(|kind| display_name(DataType::plain(kind.oid)));
+            let [left, right] = types.map(|kind| self.context.type_name(kind));
             no_operator(&left, "=", &right)
         })?;
         let common = DataType::plain(common.oid);

@@ -105,6 +105,13 @@ impl Binder<'_> {
         keys: Keys,
     ) -> Result<Bound> {
         for ast::NamedWindow { name, window } in &select.windows {
+            if self.calls.named_windows.iter().any(|(known, _)| *known == folded(name))
+                && !self.is_kept
+                && self.views == 0
+            {
+                let message = format!("window \"{}\" is already defined", folded(name));
+                return refuse(state::WINDOWING_ERROR, message);
+            }
             let window = self.with_base_window(window)?;
             self.calls.named_windows.push((folded(name), window));
         }

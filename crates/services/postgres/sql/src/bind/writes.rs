@@ -16,7 +16,7 @@ use sql_syntax::tree::{
 };
 use sql_types::error::{Error, state};
 use sql_types::value::cast::Strictness;
-use sql_types::value::data_type::{DataType, display_name, element_of};
+use sql_types::value::data_type::{DataType, element_of};
 use sql_types::value::datum::Datum;
 
 use self::column_parts::{Goal, changes_part, written_part};
@@ -241,8 +241,8 @@ impl Binder<'_> {
         let from = value.data_type;
         self.coerce(value, column.data_type, Strictness::Assignment).map_err(|fail| match fail {
             crate::outcome::Fail::Error(error) if error.code == state::CANNOT_COERCE => {
-                let wanted = display_name(DataType::plain(column.data_type.oid));
-                let found = display_name(DataType::plain(from.oid));
+                let wanted = self.context.type_name(column.data_type);
+                let found = self.context.type_name(from);
                 let message = format!(
                     "column \"{}\" is of type {wanted} but expression is of type {found}",
                     column.name

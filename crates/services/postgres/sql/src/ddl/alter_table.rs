@@ -1,5 +1,6 @@
 //! ALTER TABLE.
 
+mod applicable;
 pub(super) mod identity;
 pub(super) mod partition_rules;
 mod passes;
@@ -15,7 +16,7 @@ use sql_syntax::definition::{
 use sql_syntax::tree::{self as ast, Ident, Name};
 use sql_types::error::{Error, state};
 use sql_types::value::cast::{Strictness, strictness};
-use sql_types::value::data_type::{DataType, display_name, is_integer};
+use sql_types::value::data_type::{DataType, is_integer};
 use sql_types::value::row_encoding::encode;
 
 use self::widening::Cost;
@@ -196,6 +197,7 @@ pub(super) fn operate(
     change: &TableChange,
 ) -> Result<()> {
     let relation = &mut table.relation;
+    applicable::check(relation, change)?;
     match change {
         TableChange::AddConstraint(added) => constraints::add(context, catalog, table, added),
         TableChange::AddColumn { column, if_not_exists } => {
@@ -522,12 +524,6 @@ pub(super) fn alter_column(
             relation.columns[position].not_null = false;
         }
         // Its default takes numbers without a privilege on the sequence.
-        ColumnChange::SetDefault(_) if relation.columns[position].identity.is_some() => {
-            let table = &relation.name;
-            let message =
-                format!("column \"{name}\" of relation \"{table}\" is an identity column");
-            return refuse(state::SYNTAX_ERROR, message);
-        }
         ColumnChange::SetDefault(value) => {
             let text = create_table::default_text(context, &relation.columns[position], value)?;
             relation.columns[position].default = Some(text);
@@ -617,7 +613,7 @@ fn set_type(
         Some(using) => crate::bind::bind_over(context, using, &columns, to)?,
         None => {
             if strictness(from.oid, to.oid).is_none_or(|how| how == Strictness::Explicit) {
-                let shown = display_name(DataType::plain(to.oid));
+                let shown = context.type_name(to);
                 let message =
                     format!("column \"{name}\" cannot be cast automatically to type {shown}");
                 return Err(Error::new(state::DATATYPE_MISMATCH, message)

@@ -12,6 +12,7 @@ use sql_syntax::definition::{
     RowSource, TableConstraint, TableElement,
 };
 use sql_syntax::tree::{self as ast, TypeName};
+use sql_syntax::visit::{self, Flow};
 use sql_types::error::{Error, SqlState, state};
 use sql_types::value::data_type::oid::RECORD;
 use sql_types::value::data_type::{
@@ -354,10 +355,25 @@ pub(super) fn default_text(
     column: &Column,
     value: &ast::Expr,
 ) -> Result<String> {
+    refuse_columns(value, "DEFAULT")?;
     let mut binder = Binder::of_kept(context);
     let typed = binder.in_scope(Vec::new(), |binder| binder.expression(value))?;
     binder.assigned(typed, column)?;
     stored_expression(context, Site::Default(column.data_type), value)
+}
+
+/// For an expression that has no row. The usual mistake is a text in double quotes.
+pub(super) fn refuse_columns(value: &ast::Expr, place: &str) -> Result<()> {
+    let has_column = visit::Node::Expr(value).walk(&mut |node| match node {
+        visit::Node::Query(_) => Flow::Skip,
+        visit::Node::Expr(expr) if matches!(expr.kind, ast::ExprKind::Column(_)) => Flow::Stop,
+        _ => Flow::Descend,
+    });
+    if has_column {
+        let message = format!("cannot use column reference in {place} expression");
+        return refuse(state::FEATURE_NOT_SUPPORTED, message);
+    }
+    Ok(())
 }
 
 /// Returns the number of rows, if the query has run.

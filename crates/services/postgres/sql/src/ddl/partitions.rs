@@ -8,11 +8,12 @@ use std::sync::Arc;
 use sql_syntax::definition::{PartitionBound, PartitionBy, RangeEdge};
 use sql_syntax::tree::{self as ast, IndexElement};
 use sql_types::error::{Error, state};
-use sql_types::value::data_type::DataType;
+use sql_types::value::data_type::{DataType, display_name, oid};
 use sql_types::value::derivation::{C, DEFAULT, POSIX};
 
 use super::alter_table::retyped_keys;
 use super::constraints::{Table, collated_value, plain_column};
+use super::create_table::refuse_columns;
 use super::indexes::index_build::Fill;
 use super::inheritance::{Checks, follow, settle};
 use super::rebuild::{self, Work};
@@ -28,6 +29,7 @@ use crate::execute::evaluate::evaluate;
 use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
 use crate::partitions::{ancestors, can_hash, is_empty, leaves, overlap, referring};
+use crate::plan::Expr;
 use crate::write::named_columns;
 
 pub(super) fn partitioning(
@@ -45,6 +47,10 @@ pub(super) fn partitioning(
             return refuse(state::INVALID_PARAMETER_VALUE, message);
         }
     };
+    if strategy == Strategy::List && by.keys.len() != 1 {
+        let message = "cannot use \"list\" partition strategy with more than one column";
+        return refuse(state::INVALID_DEFINITION, message);
+    }
     let mut keys = Vec::new();
     for key in &by.keys {
         let key = partition_key(context, table, key)?;
@@ -52,10 +58,6 @@ pub(super) fn partitioning(
             return Err(Error::unsupported("A hash of this type").into());
         }
         keys.push(key);
-    }
-    if strategy == Strategy::List && keys.len() != 1 {
-        let message = "cannot use \"list\" partition strategy with more than one column";
-        return refuse(state::INVALID_TABLE_DEFINITION, message);
     }
     Ok(Partitioning { strategy, keys })
 }
@@ -74,6 +76,7 @@ fn partition_key(
             let message = format!("column \"{name}\" named in partition key does not exist");
             return refuse(state::UNDEFINED_COLUMN, message);
         };
+        refuse_generated(&table.columns[column])?;
         let data_type = table.columns[column].data_type;
         return Ok(PartitionKey { column: Some(column), expression: None, data_type });
     }
@@ -81,10 +84,35 @@ fn partition_key(
         return Err(Error::unsupported("A whole row in a partition key").into());
     }
     let columns = named_columns(table);
-    let Typed { data_type, .. } = typed_over(context, key, &columns)?;
+    let Typed { mut expr, data_type } = typed_over(context, key, &columns)?;
+    if matches!(data_type.oid, oid::RECORD | oid::UNKNOWN) {
+        let message = format!("partition key has pseudo-type {}", display_name(data_type));
+        return refuse(state::INVALID_TABLE_DEFINITION, message);
+    }
+    let mut used = Vec::new();
+    expr.visit(0, &mut |expr, _| {
+        if let Expr::Column(column) = expr {
+            used.push(*column);
+        }
+    });
+    used.iter().filter_map(|at| table.columns.get(*at)).try_for_each(refuse_generated)?;
+    if used.is_empty() {
+        let message = "cannot use constant expression as partition key";
+        return refuse(state::INVALID_DEFINITION, message);
+    }
     let refusal = "functions in partition key expression must be marked IMMUTABLE";
     let expression = Some(immutable::stored(context, table, key, data_type, refusal)?);
     Ok(PartitionKey { column: None, expression, data_type })
+}
+
+/// A row finds its partition before its generated columns have values.
+fn refuse_generated(column: &Column) -> Result<()> {
+    if !column.generated {
+        return Ok(());
+    }
+    let detail = format!("Column \"{}\" is a generated column.", column.name);
+    let message = "cannot use generated column in partition key";
+    Err(Error::new(state::INVALID_DEFINITION, message).detail(detail).into())
 }
 
 /// Refuses unique indexes that could not see rows of other partitions.
@@ -135,7 +163,10 @@ pub(super) fn find_parent(
 ) -> Result<Arc<Relation>> {
     let parent = find_in(catalog, context, name)?;
     if parent.partitioning.is_none() {
-        return refuse(state::WRONG_OBJECT_TYPE, format!("\"{}\" is not partitioned", parent.name));
+        return refuse(
+            state::INVALID_DEFINITION,
+            format!("\"{}\" is not partitioned", parent.name),
+        );
     }
     Ok(parent)
 }
@@ -149,6 +180,16 @@ pub(super) fn join(
     values: &PartitionBound,
     checks: Checks,
 ) -> Result<()> {
+    // Otherwise rows of a permanent table would end with a session.
+    if parent.is_temporary() != table.relation.is_temporary() {
+        let kinds = ["permanent", "temporary"];
+        let [own, above] =
+            [&table.relation, parent].map(|it| kinds[usize::from(it.is_temporary())]);
+        let name = &parent.name;
+        let message =
+            format!("cannot attach a {own} relation as partition of {above} relation \"{name}\"");
+        return refuse(state::WRONG_OBJECT_TYPE, message);
+    }
     let bound = bound(context, parent, values)?;
     let name = &table.relation.name;
     if let Bound::Range { from, to } = &bound
@@ -191,12 +232,19 @@ pub(super) fn join(
 
 fn bound(context: &mut Context, parent: &Relation, values: &PartitionBound) -> Result<Bound> {
     let Some(partitioning) = &parent.partitioning else {
-        return refuse(state::WRONG_OBJECT_TYPE, format!("\"{}\" is not partitioned", parent.name));
+        return refuse(
+            state::INVALID_DEFINITION,
+            format!("\"{}\" is not partitioned", parent.name),
+        );
     };
     let keys = &partitioning.keys;
     let mut value = |value: &ast::Expr, data_type: DataType| -> Result<StoredValue> {
-        let bound = bind_over(context, value, &[], data_type)?;
-        Ok(StoredValue::new(evaluate(&bound, &[], context)?))
+        refuse_columns(value, "partition bound")?;
+        let value = evaluate(&bind_over(context, value, &[], data_type)?, &[], context)?;
+        if value.is_null() && partitioning.strategy == Strategy::Range {
+            return refuse(state::INVALID_DEFINITION, "cannot specify NULL in range bound");
+        }
+        Ok(StoredValue::new(value))
     };
     let bound = match (values, partitioning.strategy) {
         (PartitionBound::Default, Strategy::Hash) => {
@@ -213,7 +261,7 @@ fn bound(context: &mut Context, parent: &Relation, values: &PartitionBound) -> R
                 let side = if from.len() == keys.len() { "TO" } else { "FROM" };
                 let message =
                     format!("{side} must specify exactly one value per partitioning column");
-                return refuse(state::SYNTAX_ERROR, message);
+                return refuse(state::INVALID_TABLE_DEFINITION, message);
             }
             let mut edges = |edges: &[RangeEdge]| -> Result<Vec<Edge>> {
                 let edge = |(edge, key): (&RangeEdge, &PartitionKey)| match edge {

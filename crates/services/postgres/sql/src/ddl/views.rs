@@ -7,7 +7,7 @@ use sql_syntax::tree::Ident;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::element_of;
 
-use super::{any_target, storage_options};
+use super::any_target;
 use crate::access::Privileges;
 use crate::bind::definitions::{relations_of_view, stored_query};
 use crate::bind::{Binder, refuse_wrong_check};
@@ -34,7 +34,7 @@ pub(super) fn create_view(context: &mut Context, create: &CreateView) -> Result<
         }
         let columns = columns_of_query(context, &create.columns, &bound.columns)?;
         if let Some(known) = &existing {
-            refuse_other_columns(known, &columns)?;
+            refuse_other_columns(context, known, &columns)?;
         }
         let new = |catalog: &mut Catalog| {
             let oid = catalog.take_oid_in(schema);
@@ -45,7 +45,7 @@ pub(super) fn create_view(context: &mut Context, create: &CreateView) -> Result<
             context.require_on_schema(Privileges::CREATE, schema)?;
             take_over(context, &mut known)?;
         }
-        let options = storage_options(&create.parameters);
+        let options = view_options(&create.parameters)?;
         let view = Relation { columns, query: Some(query), options, ..known };
         refuse_wrong_check(&view)?;
         catalog.put_relation(view);
@@ -73,7 +73,7 @@ pub(super) fn set_view_options(
     take_over(context, view)?;
     let is_named = |known: &str, name: &str| known.split('=').next() == Some(name);
     view.options.retain(|known| !removed.iter().any(|one| is_named(known, &one.name)));
-    view.options.extend(storage_options(added));
+    view.options.extend(view_options(added)?);
     refuse_wrong_check(view)
 }
 
@@ -125,7 +125,7 @@ pub(super) fn refuse_equal_names(columns: &[Column]) -> Result<()> {
 }
 
 /// A view that is replaced keeps its columns, and may get more.
-fn refuse_other_columns(view: &Relation, columns: &[Column]) -> Result<()> {
+fn refuse_other_columns(context: &Context, view: &Relation, columns: &[Column]) -> Result<()> {
     if columns.len() < view.columns.len() {
         return refuse(state::INVALID_TABLE_DEFINITION, "cannot drop columns from view");
     }
@@ -135,6 +135,49 @@ fn refuse_other_columns(view: &Relation, columns: &[Column]) -> Result<()> {
             let message = format!("cannot change name of view column \"{old}\" to \"{new}\"");
             return refuse(state::INVALID_TABLE_DEFINITION, message);
         }
+        // Other views and functions were bound for the old type. Earlier releases did not always
+        // store a modifier.
+        let [from, to] = [old, new].map(|column| column.data_type.settled());
+        let has_modifiers = from.modifier >= 0 && to.modifier >= 0;
+        if from.oid != to.oid || (has_modifiers && from.modifier != to.modifier) {
+            let path = &context.settings.search_path;
+            let [from, to] = [from, to].map(|kind| context.known_catalog.shown_type(kind, path));
+            let name = &old.name;
+            let message =
+                format!("cannot change data type of view column \"{name}\" from {from} to {to}");
+            return refuse(state::INVALID_TABLE_DEFINITION, message);
+        }
     }
     Ok(())
+}
+
+/// The options of WITH or SET. They decide about privileges, so none may be misread or ignored.
+fn view_options(parameters: &[StorageParameter]) -> Result<Vec<String>> {
+    let checked = |parameter: &StorageParameter| {
+        let (name, value) = (parameter.name.as_str(), parameter.value.to_lowercase());
+        let message = match name {
+            "security_barrier" | "security_invoker" => match boolean(&value) {
+                Some(is_on) => {
+                    let is_usual = ["true", "on", "false", "off"].contains(&value.as_str());
+                    let value = if is_usual { value } else { is_on.to_string() };
+                    return Ok(format!("{name}={value}"));
+                }
+                None => format!("invalid value for boolean option \"{name}\": {value}"),
+            },
+            "check_option" if ["local", "cascaded"].contains(&value.as_str()) => {
+                return Ok(format!("{name}={value}"));
+            }
+            "check_option" => format!("invalid value for enum option \"{name}\": {value}"),
+            _ => format!("unrecognized parameter \"{name}\""),
+        };
+        refuse(state::INVALID_PARAMETER_VALUE, message)
+    };
+    parameters.iter().map(checked).collect()
+}
+
+fn boolean(value: &str) -> Option<bool> {
+    let begins = |word: &str| !value.is_empty() && word.starts_with(value);
+    let is_on = begins("true") || begins("yes") || ["on", "1"].contains(&value);
+    let is_off = begins("false") || begins("no") || ["of", "off", "0"].contains(&value);
+    (is_on || is_off).then_some(is_on)
 }

@@ -119,7 +119,21 @@ fn chosen(table: &Relation, columns: &[Ident]) -> Result<Vec<usize>> {
         let live = table.live_columns().filter(|(_, column)| !column.generated);
         return Ok(live.map(|(position, _)| position).collect());
     }
-    columns.iter().map(|name| column_of(table, &folded(name))).collect()
+    let mut positions = Vec::new();
+    for name in columns.iter().map(folded) {
+        let position = column_of(table, &name)?;
+        if table.columns[position].generated {
+            let message = format!("column \"{name}\" is a generated column");
+            let error = Error::new(state::INVALID_COLUMN_REFERENCE, message);
+            return Err(error.detail("Generated columns cannot be used in COPY.").into());
+        }
+        if positions.contains(&position) {
+            let message = format!("column \"{name}\" specified more than once");
+            return refuse(state::DUPLICATE_COLUMN, message);
+        }
+        positions.push(position);
+    }
+    Ok(positions)
 }
 
 pub(crate) struct CopyOut {
@@ -213,7 +227,6 @@ impl CopyOut {
 }
 
 fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
-    context.refuse_if_read_only("COPY FROM")?;
     let CopySource::Table { name, columns } = &copy.source else {
         return refuse(state::SYNTAX_ERROR, "COPY FROM needs a table");
     };
@@ -224,6 +237,7 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
     let defaults = binder.defaults(&table)?;
     let condition = copy.condition.as_ref().map(|it| bind::copy_condition(context, it, &table));
     let condition = condition.transpose()?;
+    context.check_writable(&table, "COPY FROM")?;
     let writer = TableWriter::new(context, &table)?;
     context.note_written_table(table.oid);
     context.feeds.expect_bulk();

@@ -4,10 +4,13 @@
 
 use std::sync::Arc;
 
+use sql_types::error::{Error, state};
 use sql_types::functions::series::Series;
-use sql_types::value::datum::{Array, Datum, Row};
+use sql_types::value::cast::{Strictness, cast, strictness};
+use sql_types::value::datum::{Array, Datum, Record, Row};
 
 use super::{Cursor, evaluate, evaluate_all};
+use crate::catalog::Fields;
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::Expr;
@@ -57,6 +60,7 @@ fn begin(calls: &[Expr], row: &[Datum], context: &mut Context) -> Result<Vec<Res
 struct FunctionScan {
     results: Vec<Results>,
     widths: Vec<usize>,
+    declared: Vec<Option<Fields>>,
     /// WITH ORDINALITY: the number of the last row.
     number: Option<i64>,
 }
@@ -65,20 +69,25 @@ struct FunctionScan {
 pub(super) fn open(
     calls: &[Expr],
     widths: &[usize],
+    declared: &[Option<Fields>],
     ordinality: bool,
     context: &mut Context,
 ) -> Result<Box<dyn Cursor>> {
     let results = begin(calls, &[], context)?;
-    Ok(Box::new(FunctionScan { results, widths: widths.to_vec(), number: ordinality.then_some(0) }))
+    let (widths, declared) = (widths.to_vec(), declared.to_vec());
+    Ok(Box::new(FunctionScan { results, widths, declared, number: ordinality.then_some(0) }))
 }
 
 impl Cursor for FunctionScan {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
         let (mut row, mut has_value) = (Row::with_capacity(self.widths.len()), false);
-        for (results, &width) in self.results.iter_mut().zip(&self.widths) {
+        for (at, (results, &width)) in self.results.iter_mut().zip(&self.widths).enumerate() {
             let value = results.next(context)?;
             has_value |= value.is_some();
             match (value, width) {
+                (Some(Datum::Record(record)), _) if let Some(fields) = &self.declared[at] => {
+                    add_as_declared(&record, fields, &mut row, context)?;
+                }
                 (Some(Datum::Record(record)), 1..) => {
                     let values = record.values.iter().cloned();
                     row.extend(values.chain(std::iter::repeat(Datum::Null)).take(width));
@@ -91,6 +100,41 @@ impl Cursor for FunctionScan {
         row.extend(self.number.map(Datum::Int));
         Ok(has_value.then_some(row))
     }
+}
+
+/// The rest of the plan relies on the declared types.
+fn add_as_declared(
+    record: &Record,
+    declared: &Fields,
+    row: &mut Row,
+    context: &Context,
+) -> Result<()> {
+    let mismatch = |detail: String| {
+        let message = "function return row and query-specified return row do not match";
+        Err(Error::new(state::DATATYPE_MISMATCH, message).detail(detail).into())
+    };
+    let (found, wanted) = (record.values.len(), declared.len());
+    if found != wanted {
+        return mismatch(format!(
+            "Returned row contains {found} attributes, but query expects {wanted}."
+        ));
+    }
+    let types = record.fields.iter().zip(declared.iter()).map(|(from, to)| (from.1, to.1));
+    for (place, (value, (from, to))) in record.values.iter().zip(types).enumerate() {
+        let is_same = from.oid == to.oid && (to.modifier < 0 || from.modifier == to.modifier);
+        if value.is_null() || is_same {
+            row.push(value.clone());
+        } else if strictness(from.oid, to.oid).is_some_and(|it| it <= Strictness::Assignment) {
+            row.push(cast(value.clone(), from, to, Strictness::Assignment, &context.forms())?);
+        } else {
+            let [from, to] = [from, to].map(|kind| context.type_name(kind));
+            return mismatch(format!(
+                "Returned type {from} at ordinal position {}, but query expects {to}.",
+                place + 1
+            ));
+        }
+    }
+    Ok(())
 }
 
 struct ProjectSet {

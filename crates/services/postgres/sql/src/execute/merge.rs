@@ -14,7 +14,7 @@ use crate::plan::{Merge, MergeStep};
 use crate::write::{Change, Queue, check_policies};
 
 pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
-    context.refuse_if_read_only("MERGE")?;
+    context.check_writable(&merge.table, "MERGE")?;
     let (width, mut seen, mut count) = (merge.table.columns.len(), KeySet::default(), 0_usize);
     let key = |row: &[Datum]| match &row[merge.from + width] {
         Datum::Bytes(key) => Some(Bytes::copy_from_slice(key)),

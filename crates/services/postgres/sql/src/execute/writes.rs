@@ -133,7 +133,7 @@ fn fire_for_statement(plan: &PlanKind, is_before: bool, context: &mut Context) -
 }
 
 fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
-    context.refuse_if_read_only("INSERT")?;
+    context.check_writable(&insert.table, "INSERT")?;
     if let Node::Values(rows) = &*insert.source {
         context.sequences.expect_rows(rows.len());
     }
@@ -314,7 +314,7 @@ struct Updated {
 }
 
 fn run_update(update: &Update, context: &mut Context) -> Result<Written> {
-    context.refuse_if_read_only("UPDATE")?;
+    context.check_writable(&update.table, "UPDATE")?;
     let changed = ChangedRows::new(LockMode::Exclusive, &context.locker());
     let targets = targets(&update.source, update.table.columns.len(), None, changed, context)?;
     let mut updated = Updated::default();
@@ -378,7 +378,7 @@ fn update_rows(
 }
 
 fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
-    context.refuse_if_read_only("DELETE")?;
+    context.check_writable(&delete.table, "DELETE")?;
     context.transaction.deletes = true;
     let width = delete.table.columns.len();
     // A DELETE must not need as much temporary space as it frees. So it reads its rows again,

@@ -87,7 +87,7 @@ fn sequence(context: &mut Context, value: &Datum) -> Result<(Arc<Relation>, Sequ
 pub(crate) fn next_value(context: &mut Context, value: &Datum) -> Result<i64> {
     let (relation, sequence) = sequence(context, value)?;
     let oid = relation.oid;
-    context.refuse_if_read_only("nextval()")?;
+    context.check_writable(&relation, "nextval()")?;
     share(context, oid)?;
     if context.sequences.is_own(oid) {
         // The transaction itself counts. ROLLBACK TO may have undone its restart: then others count

@@ -36,6 +36,8 @@ pub(crate) enum Node {
     FunctionScan {
         calls: Vec<Expr>,
         widths: Vec<usize>,
+        /// For each call, the column definition list that its records must fit.
+        declared: Vec<Option<crate::catalog::Fields>>,
         ordinality: bool,
     },
     /// Rows that were computed before under this number.

@@ -34,7 +34,12 @@ impl Planner<'_> {
 }
 
 fn only_call(node: &Node) -> Option<&ProgramCall> {
-    let Node::FunctionScan { calls, widths, ordinality: false } = node else { return None };
+    let Node::FunctionScan { calls, widths, declared, ordinality: false } = node else {
+        return None;
+    };
+    if declared.iter().any(Option::is_some) {
+        return None;
+    }
     let ([Expr::Program(call)], [width]) = (&calls[..], &widths[..]) else { return None };
     (*width == call.fields.as_ref().map_or(0, |fields| fields.len())).then_some(call)
 }

@@ -446,8 +446,10 @@ impl Compiler<'_> {
                     );
                     return refuse(state::NULL_NOT_ALLOWED, message);
                 }
-                // A block may run several times.
-                None if !self.around.is_empty() => self.code.push(Instruction::Clear(slot)),
+                // A block may run several times, and a domain may reject NULL.
+                None if !self.around.is_empty() || domain.is_some() => {
+                    self.code.push(Instruction::Clear(slot));
+                }
                 None => {}
             }
             (self.slots[slot].is_constant, self.slots[slot].not_null) = (is_constant, not_null);

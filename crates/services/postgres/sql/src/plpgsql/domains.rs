@@ -17,6 +17,12 @@ pub(super) fn check(domain: Option<u32>, value: &Datum, context: &mut Context) -
     }
 }
 
+pub(super) fn check_fields(row: &Datum, context: &mut Context) -> Result<()> {
+    let Datum::Record(record) = row else { return Ok(()) };
+    let mut fields = record.fields.iter().zip(&record.values);
+    fields.try_for_each(|((_, kind), value)| check(kind.domain(), value, context))
+}
+
 pub(super) fn check_arguments(
     routine: &Routine,
     arguments: &[Datum],

@@ -125,7 +125,9 @@ impl Frame {
         message: Option<&Sql>,
         context: &mut Context,
     ) -> Result<()> {
-        if self.is_true(condition, context)? {
+        let setting = context.settings.get("plpgsql.check_asserts");
+        let is_off = setting.is_some_and(|value| ["off", "false", "no", "0"].contains(&&*value));
+        if is_off || self.is_true(condition, context)? {
             return Ok(());
         }
         let message = match message {

@@ -210,6 +210,8 @@ impl Frame {
             fields = context.known_catalog.row_fields(kind.oid).unwrap_or_default();
         }
         *part = convert(value, from, kind, context)?;
+        domains::check(kind.domain(), part, context)?;
+        domains::check(self.program.slots[slot].domain, &whole, context)?;
         self.put(slot, whole);
         Ok(())
     }
@@ -225,7 +227,8 @@ impl Frame {
         let Some(element) = element_of(self.program.types[slot].oid) else {
             return Err(Error::unsupported("An assignment to a part of this type").into());
         };
-        let value = convert(value, from, DataType::plain(element), context)?;
+        let modifier = self.program.slots[slot].data_type.modifier;
+        let value = convert(value, from, DataType::new(element, modifier), context)?;
         let places = places.iter().map(|place| Ok(self.value(place, context)?.0.as_int()));
         let places = places.collect::<Result<Vec<Option<i64>>>>()?;
         if let domain @ Some(_) = self.program.slots[slot].domain {
@@ -261,6 +264,30 @@ impl Frame {
         Ok(())
     }
 
+    /// Several variables take the fields of an element that is a row.
+    pub(super) fn store_element(
+        &mut self,
+        into: &Destination,
+        value: Datum,
+        from: DataType,
+        context: &mut Context,
+    ) -> Result<()> {
+        match (&into.targets[..], value) {
+            ([only], value) => self.assign(only, value, from, context),
+            (_, Datum::Null) => self.store(into, &[], None, context),
+            (_, Datum::Record(record)) => {
+                let column =
+                    |(name, kind): &(String, DataType)| OutputColumn::computed(name, *kind);
+                let columns: Vec<OutputColumn> = record.fields.iter().map(column).collect();
+                self.store(into, &columns, Some(record.values.clone()), context)
+            }
+            _ => {
+                let message = "cannot assign non-composite value to a row variable";
+                refuse(state::DATATYPE_MISMATCH, message)
+            }
+        }
+    }
+
     fn takes_rows(&self, slot: usize, columns: &[OutputColumn]) -> bool {
         let kind = self.program.types[slot].oid;
         let is_record = |kind: u32| kind == oid::RECORD || relation_of_rows(kind).is_some();
@@ -289,6 +316,10 @@ impl Frame {
             Some(row) => record(&fields, row, types, context)?,
             None => Datum::Null,
         };
+        if self.program.types[slot].oid != oid::RECORD {
+            domains::check_fields(&value, context)?;
+            domains::check(self.program.slots[slot].domain, &value, context)?;
+        }
         self.put(slot, value);
         self.fields[slot] = Some(fields);
         Ok(())

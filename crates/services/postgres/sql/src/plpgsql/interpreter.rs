@@ -207,7 +207,10 @@ impl Frame {
                     Flow::To(*to)
                 });
             }
-            Instruction::Clear(slot) => self.put(*slot, Datum::Null),
+            Instruction::Clear(slot) => {
+                super::domains::check(self.program.slots[*slot].domain, &Datum::Null, context)?;
+                self.put(*slot, Datum::Null);
+            }
             Instruction::Assign { target, value } => {
                 if !self.append(target, value, context)? {
                     let (value, from) = self.value(value, context)?;
@@ -416,7 +419,7 @@ impl Frame {
             Values::Elements { element, values, next } => match values.get(*next).cloned() {
                 Some(value) => {
                     *next += 1;
-                    self.assign(&into.targets[0], value, *element, context)?;
+                    self.store_element(into, value, *element, context)?;
                     true
                 }
                 None => false,

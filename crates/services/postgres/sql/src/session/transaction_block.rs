@@ -104,6 +104,7 @@ impl Session {
                 tag
             }
             TransactionStatement::Commit { chain } => {
+                self.check_chain(*chain, "COMMIT")?;
                 let failed = self.block.as_ref().is_some_and(|block| block.failed);
                 if failed {
                     self.roll_back();
@@ -121,6 +122,7 @@ impl Session {
                 "ROLLBACK"
             }
             TransactionStatement::Rollback { chain } => {
+                self.check_chain(*chain, "ROLLBACK")?;
                 self.warn_if_none();
                 self.roll_back();
                 self.chain(*chain);
@@ -185,6 +187,15 @@ impl Session {
                 Error::new(state::NO_ACTIVE_TRANSACTION, "there is no transaction in progress");
             self.context.notice("WARNING", error);
         }
+    }
+
+    /// Otherwise the client would be in a transaction that it has never begun.
+    fn check_chain(&self, chain: bool, command: &str) -> Result<()> {
+        if chain && !self.committing && !self.block.as_ref().is_some_and(|block| block.explicit) {
+            let message = format!("{command} AND CHAIN can only be used in transaction blocks");
+            return refuse(state::NO_ACTIVE_TRANSACTION, message);
+        }
+        Ok(())
     }
 
     /// AND CHAIN opens the next transaction at once.

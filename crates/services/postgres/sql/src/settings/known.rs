@@ -102,7 +102,17 @@ impl Known {
             let message = format!("{number} is outside {range}");
             return Err(Error::new(state::INVALID_PARAMETER_VALUE, message));
         }
-        Ok(value.trim().to_owned())
+        Ok(self.with_unit(number).unwrap_or_else(|| value.trim().to_owned()))
+    }
+
+    /// A positive amount in the largest unit that divides it.
+    fn with_unit(&self, number: f64) -> Option<String> {
+        [MEMORY_UNITS, TIME_UNITS].iter().filter(|_| number > 0.0).find_map(|units| {
+            let own = units.iter().find(|(name, _)| *name == self.unit)?.1;
+            let amount = (number * own as f64).round() as u64;
+            let divides = |unit: &&(&str, u64)| unit.0 != "8kB" && amount.is_multiple_of(unit.1);
+            units.iter().find(divides).map(|(name, size)| format!("{}{name}", amount / size))
+        })
     }
 
     pub(super) fn checked_label(&self, value: &str) -> Result<String, Error> {

@@ -90,9 +90,14 @@ pub(super) fn copy(parser: &mut Parser<'_>) -> Result<SessionStatement> {
     }
     parser.take("with");
     if parser.take("(") {
-        listed_option(parser, &mut options)?;
-        while parser.take(",") {
-            listed_option(parser, &mut options)?;
+        let mut given = Vec::new();
+        while given.is_empty() || parser.take(",") {
+            let name = parser.label()?;
+            if given.contains(&name.value) {
+                return Err(parser.error("42601", "conflicting or redundant options", name.span));
+            }
+            listed_option(parser, &name, &mut options)?;
+            given.push(name.value);
         }
         parser.expect(")")?;
     } else {
@@ -109,8 +114,7 @@ pub(super) fn copy(parser: &mut Parser<'_>) -> Result<SessionStatement> {
     Ok(SessionStatement::Copy(Box::new(Copy { source, to_client, options, condition })))
 }
 
-fn listed_option(parser: &mut Parser<'_>, options: &mut CopyOptions) -> Result<()> {
-    let name = parser.label()?;
+fn listed_option(parser: &mut Parser<'_>, name: &Ident, options: &mut CopyOptions) -> Result<()> {
     let enclosed = |parser: &mut Parser<'_>| parser.enclosed_list(Parser::label);
     let rejected =
         |parser: &Parser<'_>, code, message: String| Err(parser.error(code, message, name.span));

@@ -105,13 +105,22 @@ pub struct TypeName {
     pub interval_fields: Option<IntervalFields>,
     /// PostgreSQL ignores the number and the bounds of dimensions.
     pub is_array: bool,
+    /// `table.column%TYPE` in the signature of a function: `name` is that of a column.
+    pub is_of_column: bool,
     pub span: Span,
 }
 
 impl TypeName {
     pub fn new(name: Name) -> Self {
         let span = name.span();
-        Self { name, modifiers: Vec::new(), interval_fields: None, is_array: false, span }
+        Self {
+            name,
+            modifiers: Vec::new(),
+            interval_fields: None,
+            is_array: false,
+            is_of_column: false,
+            span,
+        }
     }
 }
 

@@ -231,6 +231,9 @@ fn subscript(arguments: &[Datum]) -> Datum {
 /// stay whole.
 fn slice(arguments: &[Datum]) -> Datum {
     let Datum::Array(array) = &arguments[0] else { return Datum::Null };
+    if arguments.iter().any(Datum::is_null) {
+        return Datum::Null;
+    }
     let bounds: Vec<&[Datum]> = arguments[1..].chunks(2).collect();
     let mut ranges = Vec::new();
     for (number, &(length, lower)) in array.dimensions.iter().enumerate() {

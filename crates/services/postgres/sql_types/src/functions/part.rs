@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::error::state;
+use crate::error::{Error, state};
 use crate::functions::{CallContext, Function, function, refuse};
 use crate::value::array_text::check_bounds;
 use crate::value::data_type::{element_of, oid::*};
@@ -17,6 +17,9 @@ pub const WITH_PART: &str = "with_part";
 
 /// The same for a part of an array. Two numbers for each dimension tell where it begins and ends.
 pub const WITH_SLICE: &str = "with_slice";
+
+/// What stands for the bounds that `[:]` omits. No subscript is that large.
+pub const OPEN_BOUNDS: [i64; 2] = [i64::MIN, i64::MAX];
 
 /// The same for a field of a composite value, with its position.
 pub const WITH_FIELD: &str = "with field";
@@ -69,6 +72,10 @@ fn with_slice(
     bounds: &[Datum],
     context: &mut CallContext<'_>,
 ) -> Result<Datum> {
+    if bounds.iter().any(Datum::is_null) {
+        let message = "array subscript in assignment must not be null";
+        return Err(Error::new(state::NULL_NOT_ALLOWED, message).into());
+    }
     let Datum::Array(source) = source else { return Ok(array.clone()) };
     let (mut dimensions, mut values) = match array {
         Datum::Array(array) => (array.dimensions.clone(), array.values.clone()),
@@ -77,7 +84,7 @@ fn with_slice(
     context.charge(values.len() / 64)?;
     let pairs: Vec<[Option<i64>; 2]> = bounds
         .chunks(2)
-        .map(|pair| [0, 1].map(|at| pair.get(at).and_then(Datum::as_int)))
+        .map(|pair| [0, 1].map(|at| pair.get(at)?.as_int().filter(|it| *it != OPEN_BOUNDS[at])))
         .collect();
     if dimensions.is_empty() {
         return of_slice(source, element, &pairs);

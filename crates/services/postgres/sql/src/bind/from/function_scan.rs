@@ -20,6 +20,8 @@ pub(in crate::bind) struct Scanned {
     pub(in crate::bind) call: Typed,
     /// Its columns, if it returns records.
     pub(in crate::bind) fields: Option<Fields>,
+    /// The query has declared them, so the records may have others.
+    pub(in crate::bind) is_declared: bool,
     /// Its only column otherwise.
     pub(in crate::bind) name: String,
 }
@@ -79,7 +81,7 @@ impl Binder<'_> {
             for call in self.calls_of(written)? {
                 let is_record = call.data_type.oid == oid::RECORD;
                 let fields = match (self.fields_of(&call)?, &declared) {
-                    (Some(known), Some(declared)) => Some(with_names(&known, declared)),
+                    (Some(known), Some(declared)) => Some(with_names(&known, declared)?),
                     (None, Some(declared)) if is_record => Some(declared.clone()),
                     (None, Some(_)) => {
                         let message = "a column definition list is only allowed for functions \
@@ -89,7 +91,8 @@ impl Binder<'_> {
                     (None, None) if is_record => return refuse(state::SYNTAX_ERROR, NO_COLUMNS),
                     (known, None) => known,
                 };
-                all.push(Scanned { call, fields, name: item_name(written) });
+                let is_declared = declared.is_some();
+                all.push(Scanned { call, fields, is_declared, name: item_name(written) });
             }
         }
         Ok(all)
@@ -123,12 +126,18 @@ impl Binder<'_> {
 }
 
 /// The fields that a function is known to have, under the names that a query declares for them.
-fn with_names(known: &Fields, declared: &Fields) -> Fields {
+fn with_names(known: &Fields, declared: &Fields) -> Result<Fields> {
+    let types = |fields: &Fields| Vec::from_iter(fields.iter().map(|(_, kind)| kind.oid));
+    if types(known) != types(declared) {
+        let message =
+            "a column definition list is redundant for a function whose columns are known";
+        return refuse(state::SYNTAX_ERROR, message);
+    }
     let mut fields = known.to_vec();
     for ((name, _), (declared, _)) in fields.iter_mut().zip(declared.iter()) {
         name.clone_from(declared);
     }
-    fields.into()
+    Ok(fields.into())
 }
 
 /// The name that a function gives to its only result.
@@ -157,7 +166,9 @@ pub(in crate::bind) fn functions_source(
     let mut add = |name: &str, data_type| {
         columns.push(ScopeColumn::new(Some(table), name.to_owned(), data_type, (0, 0)));
     };
-    for Scanned { call, fields, name } in calls {
+    let mut declared = Vec::new();
+    for Scanned { call, fields, is_declared, name } in calls {
+        declared.push(fields.clone().filter(|_| is_declared));
         match fields {
             Some(fields) => {
                 fields.iter().for_each(|(name, data_type)| add(name, *data_type));
@@ -179,5 +190,5 @@ pub(in crate::bind) fn functions_source(
     if let [only] = &mut columns[..] {
         only.is_result = widths == [0];
     }
-    Source::new(Node::FunctionScan { calls: exprs, widths, ordinality }, columns)
+    Source::new(Node::FunctionScan { calls: exprs, widths, declared, ordinality }, columns)
 }

@@ -2,6 +2,7 @@
 //!
 //! Frames move little from row to row, so their edges are searched from where they were.
 
+use std::cmp::Ordering;
 use std::ops::Range;
 
 use sql_types::error::state;
@@ -165,13 +166,14 @@ impl Call<'_> {
         context: &mut Context,
     ) -> Result<usize> {
         let (partition, place) = (self.partition, self.current.place);
+        let own = partition.evaluate(key, place, context)?;
         let limit = match limit {
-            Some(limit) if !partition.evaluate(key, place, context)?.is_null() => {
-                partition.evaluate(limit, place, context)?
-            }
+            Some(limit) if !own.is_null() => partition.evaluate(limit, place, context)?,
             // NULLs have only themselves around them.
             _ => return Ok(self.edge_of_peers(side)),
         };
+        // Infinity less infinity: all numbers are within the limit, and NaN is not.
+        let is_unbounded = is_nan(&limit) && !is_nan(&own);
         let is_descending = self.call.order.first().is_some_and(|key| key.descending);
         let nulls_first = self.call.order.first().is_some_and(|key| key.nulls_first);
         self.search(side, |row| {
@@ -179,7 +181,12 @@ impl Call<'_> {
             if key.is_null() {
                 return Ok(nulls_first);
             }
-            let order = if is_descending { limit.cmp(&key) } else { key.cmp(&limit) };
+            let order = match is_unbounded {
+                true if is_nan(&key) => Ordering::Greater,
+                true => Ordering::Equal,
+                false => key.cmp(&limit),
+            };
+            let order = if is_descending { order.reverse() } else { order };
             Ok(if side == Side::Start { order.is_lt() } else { order.is_le() })
         })
     }
@@ -251,5 +258,13 @@ impl Call<'_> {
             Some((target, value)) => self.partition.evaluate(value, target, context),
             None => Ok(Datum::Null),
         }
+    }
+}
+
+fn is_nan(value: &Datum) -> bool {
+    match value {
+        Datum::Float(number) => number.is_nan(),
+        Datum::Numeric(number) => number.is_nan(),
+        _ => false,
     }
 }

@@ -63,7 +63,10 @@ impl Compiler<'_> {
 
     /// `FOREACH x SLICE 1 IN ARRAY a`
     fn elements(&mut self) -> Result<Destination> {
-        let target = self.variable()?;
+        let mut targets = vec![self.variable()?];
+        while self.take(",") {
+            targets.push(self.variable()?);
+        }
         let mut slice = 0;
         if self.take("slice") {
             let Some(digits) = self.take_kind(TokenKind::Number) else {
@@ -75,7 +78,7 @@ impl Compiler<'_> {
         self.expect("array")?;
         let array = self.sql_until(&["loop"])?;
         self.code.push(Instruction::Elements { array, slice });
-        Ok(Destination { targets: vec![target], strict: false })
+        Ok(Destination { targets, strict: false })
     }
 
     /// `FOR i IN [REVERSE] 1..10 [BY 2]`, or `FOR row IN query`.

@@ -174,10 +174,8 @@ fn returns(parser: &mut Parser<'_>, create: &mut CreateRoutine) -> Result<()> {
 }
 
 fn parameter_type(parser: &mut Parser<'_>) -> Result<TypeName> {
-    let name = parser.type_name()?;
-    if parser.at_all(&["%", "type"]) {
-        return Err(parser.unsupported("%TYPE in the signature of a function"));
-    }
+    let mut name = parser.type_name()?;
+    name.is_of_column = parser.take_all(&["%", "type"]);
     Ok(name)
 }
 
