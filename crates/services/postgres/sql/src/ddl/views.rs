@@ -164,10 +164,8 @@ fn view_options(parameters: &[StorageParameter]) -> Result<Vec<String>> {
                 }
                 None => format!("invalid value for boolean option \"{name}\": {value}"),
             },
-            "check_option" if ["local", "cascaded"].contains(&value.as_str()) => {
-                return Ok(format!("{name}={value}"));
-            }
-            "check_option" => format!("invalid value for enum option \"{name}\": {value}"),
+            // `refuse_wrong_check` looks at its value.
+            "check_option" => return Ok(format!("{name}={value}")),
             _ => format!("unrecognized parameter \"{name}\""),
         };
         refuse(state::INVALID_PARAMETER_VALUE, message)

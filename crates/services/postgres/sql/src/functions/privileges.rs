@@ -39,9 +39,8 @@ pub(super) static INQUIRIES: &[[Function; 2]] = &[
     inquiry("has_schema_privilege", |c, a, _| on_object(c, a, Kind::Schema, REGNAMESPACE)),
     inquiry("has_type_privilege", |c, a, _| on_object(c, a, Kind::Type, REGTYPE)),
     inquiry("has_database_privilege", |c, a, _| on_database(c, a)),
-    // All roles may use the languages and the one tablespace.
-    inquiry("has_language_privilege", |_, a, _| any_asked(a, Kind::Type, |_, option| !option)),
-    inquiry("has_tablespace_privilege", |_, a, _| any_asked(a, Kind::Schema, |_, option| !option)),
+    inquiry("has_language_privilege", |c, a, _| on_fixed(c, a, "language", Kind::Type)),
+    inquiry("has_tablespace_privilege", |c, a, _| on_fixed(c, a, "tablespace", Kind::Schema)),
     inquiry("pg_has_role", |c, a, _| on_role(c, a)),
 ];
 
@@ -123,6 +122,20 @@ fn subject<'a>(
     }
     let name = role_name(context, &all[0])?;
     Ok((context.roles.principal(&name), &all[1..]))
+}
+
+/// The privileges on languages and tablespaces are PostgreSQL's initial ones, and cannot change.
+fn on_fixed(context: &mut Context, all: &[Datum], noun: &str, kind: Kind) -> Result<Datum> {
+    let (principal, rest) = subject(context, all, 2)?;
+    let is_public = match (noun, rest[0].as_int(), rest[0].as_text()) {
+        (_, Some(_), _) => noun == "language",
+        ("language", _, "sql" | "plpgsql" | "c" | "internal") => true,
+        ("tablespace", _, "pg_default" | "pg_global") => false,
+        (_, _, name) => {
+            return refuse(state::UNDEFINED_OBJECT, format!("{noun} \"{name}\" does not exist"));
+        }
+    };
+    any_asked(rest, kind, |_, option| principal.attributes.superuser || (is_public && !option))
 }
 
 /// An object by its number, or by its name as a value of this type.

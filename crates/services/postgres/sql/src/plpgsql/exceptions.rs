@@ -126,7 +126,7 @@ impl Frame {
         context: &mut Context,
     ) -> Result<()> {
         let setting = context.settings.get("plpgsql.check_asserts");
-        let is_off = setting.is_some_and(|value| ["off", "false", "no", "0"].contains(&&*value));
+        let is_off = setting.is_some_and(|value| ["off", "false", "no", "0"].contains(&value));
         if is_off || self.is_true(condition, context)? {
             return Ok(());
         }

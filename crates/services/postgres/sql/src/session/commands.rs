@@ -106,7 +106,10 @@ impl Session {
         statement: &SessionStatement,
     ) -> Result<Option<Running>> {
         let tag = match statement {
-            SessionStatement::Transaction(statement) => self.control_transaction(statement)?,
+            SessionStatement::Transaction(statement) => {
+                self.check_chain(statement)?;
+                self.control_transaction(statement)?
+            }
             SessionStatement::Set { change, is_local, tag } => {
                 self.execute_set(change, *is_local).map(|()| *tag)?
             }

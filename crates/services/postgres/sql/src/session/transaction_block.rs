@@ -104,7 +104,6 @@ impl Session {
                 tag
             }
             TransactionStatement::Commit { chain } => {
-                self.check_chain(*chain, "COMMIT")?;
                 let failed = self.block.as_ref().is_some_and(|block| block.failed);
                 if failed {
                     self.roll_back();
@@ -122,7 +121,6 @@ impl Session {
                 "ROLLBACK"
             }
             TransactionStatement::Rollback { chain } => {
-                self.check_chain(*chain, "ROLLBACK")?;
                 self.warn_if_none();
                 self.roll_back();
                 self.chain(*chain);
@@ -190,8 +188,13 @@ impl Session {
     }
 
     /// Otherwise the client would be in a transaction that it has never begun.
-    fn check_chain(&self, chain: bool, command: &str) -> Result<()> {
-        if chain && !self.committing && !self.block.as_ref().is_some_and(|block| block.explicit) {
+    pub(super) fn check_chain(&self, statement: &TransactionStatement) -> Result<()> {
+        let command = match statement {
+            TransactionStatement::Commit { chain: true } => "COMMIT",
+            TransactionStatement::Rollback { chain: true } => "ROLLBACK",
+            _ => return Ok(()),
+        };
+        if !self.committing && !self.block.as_ref().is_some_and(|block| block.explicit) {
             let message = format!("{command} AND CHAIN can only be used in transaction blocks");
             return refuse(state::NO_ACTIVE_TRANSACTION, message);
         }

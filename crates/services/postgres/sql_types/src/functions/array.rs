@@ -74,7 +74,7 @@ pub static FUNCTIONS: &[Function] = &[
             let message = format!("number of elements to trim must be between 0 and {count}");
             return refuse(state::ARRAY_SUBSCRIPT, message);
         }
-        Ok(slice(&[a[0].clone(), Datum::Null, Datum::Int(lower + count - dropped - 1)]))
+        Ok(slice(&[a[0].clone(), Datum::Int(lower), Datum::Int(lower + count - dropped - 1)]))
     }),
     function("array_positions", &[ANYARRAY, ANYELEMENT], 1007, |_, a, _| {
         let Datum::Array(array) = &a[0] else { return Ok(Datum::Null) };
