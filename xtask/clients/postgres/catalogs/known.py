@@ -188,7 +188,6 @@ KNOWN = [
         "missing|castfunc|castmethod",
         "shop.span",
     ),
-    Known("A domain has no array type.", "pg_type", "missing|typarray", r"shop\._?(amount|code)$"),
     Known(
         "Collations come from Quorate's own tables, and not from the machine's libraries.",
         "pg_collation|collation.*|(role_)?usage_(privileges|grants)",

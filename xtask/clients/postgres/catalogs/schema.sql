@@ -17,6 +17,7 @@ create type shop.address as (street varchar(40), zip int, tags text[]);
 create type shop.span as range (subtype = float8);
 create domain shop.amount as numeric(12, 2) not null default 0 constraint positive check (value >= 0);
 create domain shop.code as varchar(8) collate "C";
+create table shop.price_lists (amounts shop.amount[], codes shop.code[]);
 create collation shop.bytewise (locale = 'C');
 create sequence shop.tickets as int start 10 increment 5 maxvalue 1000 cycle;
 

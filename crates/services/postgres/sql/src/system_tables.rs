@@ -310,11 +310,14 @@ fn domain_types(catalog: &Catalog, table: &mut Table) {
             user_types::range_type(domain, table);
             continue;
         }
-        if !table.wanted.has_object(domain.oid, &domain.name) {
+        if !table.wanted.has_type_or_array(domain.oid, &domain.name) {
             continue;
         }
+        let array = user_types::array_of_domain(domain, table);
         let base = data_type::builtin(domain.base.oid);
         let size = i64::from(domain.base.size());
+        let shown_default =
+            domain.default.as_deref().map(crate::catalog::stored_text::without_callees);
         table.add(&[
             ("oid", number(domain.oid)),
             ("typname", Datum::text(&domain.name)),
@@ -332,11 +335,12 @@ fn domain_types(catalog: &Catalog, table: &mut Table) {
             ("typsend", number(base.map_or(0, |base| base.functions[3]))),
             ("typalign", letter(base.map_or('i', |base| base.align))),
             ("typstorage", letter(base.map_or('x', |base| base.storage))),
+            ("typarray", number(array.unwrap_or(0))),
             ("typnotnull", Datum::Bool(domain.not_null)),
             ("typbasetype", number(domain.parent.unwrap_or(domain.base.oid))),
             ("typtypmod", Datum::Int(i64::from(domain.base.modifier))),
             ("typcollation", number(domain.base.collation_oid())),
-            ("typdefault", optional(domain.default.as_ref())),
+            ("typdefault", shown_default.map_or(Datum::Null, Datum::text)),
             ("typdefaultbin", optional(domain.default.as_ref())),
         ]);
     }

@@ -109,10 +109,6 @@ impl Binder<'_> {
         Ok((column.data_type, column.domain))
     }
 
-    pub(crate) fn data_type(&mut self, name: &TypeName) -> Result<DataType> {
-        Ok(self.type_with_domain(name)?.0)
-    }
-
     /// What an OID stands for, which may be that of a domain or of an array of one.
     pub(crate) fn type_of_oid(&self, kind: u32) -> DataType {
         let element = element_of(kind);

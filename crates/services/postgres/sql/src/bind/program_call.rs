@@ -203,7 +203,8 @@ impl Binder<'_> {
         {
             return self.call_function(found.0, found.1, values);
         }
-        if best.is_none() && matches!(call.callee, Callee::Routine(_)) {
+        if best.is_none() && matches!(call.callee, Callee::Routine(_)) && self.context.roles.defines
+        {
             // The type of a column has changed, and its expressions find their functions again.
             let call = ast::Call { callee: Callee::ByName, ..call.clone() };
             let found = self.routines_named(&call, arguments.len())?.unwrap_or_default();

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
-use sql_syntax::tree::Ident;
+use sql_syntax::tree::{Call, ExprKind, Ident, Name};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid, row_type};
 use sql_types::value::datum::Datum;
 
 use super::writes::view_layers::ViewScope;
 use super::{Binder, Typed};
+use crate::catalog::Routine;
 use crate::names::folded;
-use crate::outcome::Result;
+use crate::outcome::{Fail, Result};
 use crate::plan::{Expr, OutputColumn};
 
 #[derive(Clone, Debug)]
@@ -212,7 +213,32 @@ impl Binder<'_> {
         if let Some(found) = self.system_column(table, name) {
             return Ok(found);
         }
+        if let Some(called) = self.function_of_row(names)? {
+            return Ok(called);
+        }
         Err(self.missing_column(table, name).spotted(location).into())
+    }
+
+    /// `posts.count` means `count(posts)` if the table has no such column. Stored definitions
+    /// could not record the call, so they must spell it out.
+    fn function_of_row(&mut self, names: &[Ident]) -> Result<Option<Typed>> {
+        let [table, function] = names else { return Ok(None) };
+        let takes_row = |routine: &Arc<Routine>| routine.inputs().count() == 1;
+        let is_known = ["count", "to_json", "to_jsonb", "row_to_json"].contains(&&*function.value)
+            || self.context.routines(None, &function.value)?.iter().any(takes_row);
+        if !is_known
+            || self.is_kept
+            || self.takes_notes()
+            || self.whole_row(&table.value)?.is_none()
+        {
+            return Ok(None);
+        }
+        let row = ExprKind::Column(Name(vec![table.clone()])).into();
+        let call = Call::new(Name(vec![function.clone()]), vec![row]);
+        match self.expression(&ExprKind::Call(Box::new(call)).into()) {
+            Err(Fail::Error(error)) if error.code == state::UNDEFINED_FUNCTION => Ok(None),
+            called => called.map(Some),
+        }
     }
 
     pub(super) fn column_at(&mut self, depth: usize, column: usize) -> Typed {
@@ -279,8 +305,13 @@ impl Binder<'_> {
             let is_other =
                 |column: &ScopeColumn| column.table.as_deref().is_some_and(|other| other != table);
             let is_joined = self.scopes[depth].columns.iter().any(is_other);
-            let values = of_table.into_iter().map(|position| self.column_at(depth, position).expr);
-            let values: Vec<Expr> = values.collect();
+            // A definition with a whole row follows its table, and so needs none of the columns.
+            let values: Vec<Expr> = self.without_notes(|binder| {
+                of_table
+                    .into_iter()
+                    .map(|position| binder.column_at(depth, position).expr)
+                    .collect()
+            });
             let nothing =
                 values.iter().map(|value| Expr::IsNull(Box::new(value.clone()))).collect();
             let record = Expr::Record { fields, values };

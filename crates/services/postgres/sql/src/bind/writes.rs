@@ -308,7 +308,8 @@ impl Binder<'_> {
             }
         }
         found.retain(|index| is_complete(&self.context.known_catalog, table, *index));
-        if found.is_empty() {
+        // A dump creates functions before the keys of tables.
+        if found.is_empty() && !self.takes_notes() && !self.context.roles.only_describes {
             return Err(crate::execute::no_arbiter().into());
         }
         Ok((found, open))
@@ -329,7 +330,9 @@ impl Binder<'_> {
                     table.indexes.iter().find(|index| index.name == *name && index.constraint);
                 let message =
                     format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
-                (vec![found.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?.oid], None)
+                let index = found.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?;
+                self.note_key(table.oid, index);
+                (vec![index.oid], None)
             }
             Some(ConflictTarget::Index { elements, filter }) => {
                 self.inferred(target, elements, filter.as_ref())?

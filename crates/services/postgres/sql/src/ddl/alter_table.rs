@@ -34,6 +34,7 @@ use crate::catalog::stored_text::{mentions, mentions_in};
 use crate::catalog::{Catalog, ConstraintKind, Relation, Trigger, differences};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
+use crate::functions::domain::has_rules;
 use crate::names::{folded, qualified};
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::Expr;
@@ -319,7 +320,7 @@ pub(super) fn fill_column(
 ) -> Result<()> {
     let column = table.relation.columns[position].clone();
     let domains = || column.domain.into_iter().flat_map(|oid| catalog.domain_chain(oid));
-    table.work.validate |= domains().any(|one| one.not_null || !one.checks.is_empty());
+    table.work.validate |= has_rules(catalog, column.declared_type());
     let default =
         column.default.as_ref().or_else(|| domains().find_map(|one| one.default.as_ref()));
     if let Some(default) = default.filter(|_| !column.generated) {
@@ -539,9 +540,9 @@ pub(super) fn alter_column(
             set_type(context, table, position, kind, using.as_ref())?;
             identity::follow_type(catalog, &table.relation, position);
             // The rules of a new domain have to be proved for all rows.
-            let new = domain.filter(|_| domain != before.columns[position].domain);
-            let mut chain = new.into_iter().flat_map(|new| catalog.domain_chain(new));
-            table.work.validate |= chain.any(|one| one.not_null || !one.checks.is_empty());
+            let (old, new) = (before.columns[position].declared_type(), kind.in_domain(domain));
+            table.work.validate |=
+                old.declared_oid() != new.declared_oid() && has_rules(catalog, new);
             super::immutable::keep_indexes(context, &before, &table.relation)?;
             table.relation.columns[position].domain = domain;
         }

@@ -409,7 +409,7 @@ pub(super) fn refuse_missing_columns(parent: &Relation, table: &Relation) -> Res
         };
         let own = &table.columns[own];
         let [first, second] = [own, column].map(|one| one.data_type);
-        if (first.oid, first.modifier) != (second.oid, second.modifier) {
+        if (first.oid, first.modifier, own.domain) != (second.oid, second.modifier, column.domain) {
             let message = format!(
                 "child table \"{}\" has different type for column \"{}\"",
                 table.name, column.name

@@ -118,20 +118,38 @@ fn replace(known: &Routine, routine: &mut Routine, replaces: bool) -> Result<()>
     {
         return refuse(state::WRONG_OBJECT_TYPE, "cannot change routine kind");
     }
-    let outputs = |routine: &Routine| {
-        routine.outputs().map(|one| (one.name.clone(), one.data_type.oid)).collect::<Vec<_>>()
-    };
-    if known.result.oid != routine.result.oid
-        || known.returns_set != routine.returns_set
-        || outputs(known) != outputs(routine)
-    {
-        let message = "cannot change return type of existing function";
+    if let Some(message) = change_for_callers(known, routine) {
         return Err(Error::new(state::INVALID_FUNCTION_DEFINITION, message)
             .hint(format!("Use DROP FUNCTION {} first.", known.name))
             .into());
     }
     routine.oid = known.oid;
     Ok(())
+}
+
+/// What would give a stored call another meaning, or leave it without a function.
+fn change_for_callers(known: &Routine, routine: &Routine) -> Option<String> {
+    // A single output is the result, whatever its name.
+    let outputs = |routine: &Routine| {
+        let all = routine.outputs().map(|one| (one.name.clone(), one.data_type.oid));
+        Some(Vec::from_iter(all)).filter(|all| all.len() > 1 || routine.is_procedure)
+    };
+    if known.result.oid != routine.result.oid
+        || known.returns_set != routine.returns_set
+        || outputs(known) != outputs(routine)
+    {
+        return Some("cannot change return type of existing function".to_owned());
+    }
+    known.inputs().zip(routine.inputs()).find_map(|(old, new)| {
+        if !old.name.is_empty() && old.name != new.name {
+            Some(format!("cannot change name of input parameter \"{}\"", old.name))
+        } else if old.default.is_some() && new.default.is_none() {
+            Some("cannot remove parameter defaults from existing function".to_owned())
+        } else {
+            let message = "cannot change whether a parameter is variadic";
+            (old.is_variadic != new.is_variadic).then(|| message.to_owned())
+        }
+    })
 }
 
 fn create_temporary(context: &mut Context, mut routine: Routine, replaces: bool) -> Result<()> {

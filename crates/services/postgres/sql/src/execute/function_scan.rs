@@ -12,6 +12,7 @@ use sql_types::value::datum::{Array, Datum, Record, Row};
 use super::{Cursor, evaluate, evaluate_all};
 use crate::catalog::Fields;
 use crate::context::Context;
+use crate::functions::domain::DomainRules;
 use crate::outcome::Result;
 use crate::plan::Expr;
 
@@ -107,7 +108,7 @@ fn add_as_declared(
     record: &Record,
     declared: &Fields,
     row: &mut Row,
-    context: &Context,
+    context: &mut Context,
 ) -> Result<()> {
     let mismatch = |detail: String| {
         let message = "function return row and query-specified return row do not match";
@@ -132,6 +133,9 @@ fn add_as_declared(
                 "Returned type {from} at ordinal position {}, but query expects {to}.",
                 place + 1
             ));
+        }
+        if let (Some(domain), Some(value)) = (to.domain(), row.last()) {
+            DomainRules::of(context, domain)?.check(value, context)?;
         }
     }
     Ok(())

@@ -45,6 +45,14 @@ pub(crate) fn checked(value: Expr, to: DataType) -> Expr {
     }))
 }
 
+/// Whether a value of the type can violate a domain: its own, or that of an element or a field.
+pub(crate) fn has_rules(catalog: &Catalog, kind: DataType) -> bool {
+    let domain = kind.element_domain().or(kind.domain());
+    let mut chain = domain.into_iter().flat_map(|domain| catalog.domain_chain(domain));
+    chain.any(|one| one.not_null || !one.checks.is_empty() || one.base.element_domain().is_some())
+        || has_domains(catalog, kind.oid)
+}
+
 /// Whether a row type, or an array of one, has a domain among its fields or theirs.
 pub(crate) fn has_domains(catalog: &Catalog, kind: u32) -> bool {
     let (mut open, mut seen) = (vec![kind], BTreeSet::new());

@@ -88,7 +88,8 @@ impl Sql {
 pub(super) enum Target {
     Variable(usize),
     /// A field of a record, or a field of that field, and so on.
-    Field(usize, Vec<String>),
+    /// With subscripts, an element of that field.
+    Field(usize, Vec<String>, Vec<Sql>),
     /// An element of an array.
     Element(usize, Vec<Sql>),
 }

@@ -625,15 +625,16 @@ impl Compiler<'_> {
             let message = format!("variable \"{}\" is declared CONSTANT", self.slots[slot].name);
             return refuse(state::ERROR_IN_ASSIGNMENT, message);
         }
-        if self.word(0) == "[" && field.is_none() {
-            let mut places = Vec::new();
-            while self.take("[") {
-                places.push(self.sql_until(&["]"])?);
-                self.expect("]")?;
-            }
-            return Ok(Target::Element(slot, places));
+        let mut places = Vec::new();
+        while self.take("[") {
+            places.push(self.sql_until(&["]"])?);
+            self.expect("]")?;
         }
-        Ok(field.map_or(Target::Variable(slot), |field| Target::Field(slot, field)))
+        Ok(match field {
+            Some(field) => Target::Field(slot, field, places),
+            None if places.is_empty() => Target::Variable(slot),
+            None => Target::Element(slot, places),
+        })
     }
 
     fn whole_variable(&self, target: &Target) -> Result<usize> {

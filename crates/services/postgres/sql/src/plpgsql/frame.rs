@@ -158,7 +158,9 @@ impl Frame {
                 self.put(*slot, value);
                 Ok(())
             }
-            Target::Field(slot, field) => self.assign_field(*slot, field, value, from, context),
+            Target::Field(slot, field, places) => {
+                self.assign_field(*slot, (field, places), value, from, context)
+            }
             Target::Element(slot, places) => {
                 self.assign_element(*slot, places, value, from, context)
             }
@@ -184,12 +186,12 @@ impl Frame {
     fn assign_field(
         &mut self,
         slot: usize,
-        path: &[String],
+        (path, places): (&[String], &[Sql]),
         value: Datum,
         from: DataType,
         context: &mut Context,
     ) -> Result<()> {
-        let fields = self.fields_of(slot, context)?;
+        let (fields, places) = (self.fields_of(slot, context)?, self.subscripts(places, context)?);
         let mut whole = self.values[slot].clone();
         let (mut part, mut kind, mut fields) = (&mut whole, from, fields);
         for field in path {
@@ -209,7 +211,13 @@ impl Frame {
             part = &mut Arc::make_mut(record).values[position];
             fields = context.known_catalog.row_fields(kind.oid).unwrap_or_default();
         }
-        *part = convert(value, from, kind, context)?;
+        if places.is_empty() {
+            *part = convert(value, from, kind, context)?;
+        } else {
+            let element = element_type(kind)?;
+            let value = convert(value, from, element, context)?;
+            set_element(part, element.oid, &places, value, &mut context.for_call())?;
+        }
         domains::check(kind.domain(), part, context)?;
         domains::check(self.program.slots[slot].domain, &whole, context)?;
         self.put(slot, whole);
@@ -224,13 +232,9 @@ impl Frame {
         from: DataType,
         context: &mut Context,
     ) -> Result<()> {
-        let Some(element) = element_of(self.program.types[slot].oid) else {
-            return Err(Error::unsupported("An assignment to a part of this type").into());
-        };
-        let modifier = self.program.slots[slot].data_type.modifier;
-        let value = convert(value, from, DataType::new(element, modifier), context)?;
-        let places = places.iter().map(|place| Ok(self.value(place, context)?.0.as_int()));
-        let places = places.collect::<Result<Vec<Option<i64>>>>()?;
+        let element = element_type(self.program.slots[slot].data_type)?;
+        let (value, element) = (convert(value, from, element, context)?, element.oid);
+        let places = self.subscripts(places, context)?;
         if let domain @ Some(_) = self.program.slots[slot].domain {
             // A handler of the error finds the array as it was.
             let mut array = self.values[slot].clone();
@@ -241,6 +245,10 @@ impl Frame {
         }
         let array = &mut Arc::make_mut(&mut self.values)[slot];
         Ok(set_element(array, element, &places, value, &mut context.for_call())?)
+    }
+
+    fn subscripts(&mut self, places: &[Sql], context: &mut Context) -> Result<Vec<Option<i64>>> {
+        places.iter().map(|place| Ok(self.value(place, context)?.0.as_int())).collect()
     }
 
     /// Puts a row where INTO says; without one, NULL.
@@ -413,6 +421,11 @@ impl Frame {
             }
         }
     }
+}
+
+fn element_type(array: DataType) -> Result<DataType> {
+    let element = element_of(array.oid).map(|element| DataType::new(element, array.modifier));
+    element.ok_or_else(|| Error::unsupported("An assignment to a part of this type").into())
 }
 
 fn other_structure(found: usize, wanted: usize) -> Error {

@@ -59,9 +59,10 @@ fn add_whole(table: &mut Table, object: (u32, u32), on: (u32, u32), kind: char) 
 fn programs(catalog: &Catalog, table: &mut Table) {
     let mut add = |object, on, kind| add_whole(table, object, on, kind);
     for routine in catalog.routines.values() {
-        let types = routine.parameters.iter().map(|parameter| parameter.data_type);
-        for kind in types.chain([routine.result]).filter(|kind| kind.oid >= oid::FIRST_USER) {
-            add((PG_PROC, routine.oid), (PG_TYPE, kind.oid), 'n');
+        let types = routine.parameters.iter().map(|one| one.domain.unwrap_or(one.data_type.oid));
+        let result = routine.domain.unwrap_or(routine.result.oid);
+        for kind in types.chain([result]).filter(|kind| *kind >= oid::FIRST_USER) {
+            add((PG_PROC, routine.oid), (PG_TYPE, kind), 'n');
         }
         for function in routine.support_functions().filter(|it| *it >= oid::FIRST_USER) {
             add((PG_PROC, routine.oid), (PG_PROC, function), 'n');

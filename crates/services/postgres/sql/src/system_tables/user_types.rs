@@ -1,6 +1,8 @@
 //! Range types in pg_type and pg_range, and what pg_depend says about types.
 
-use sql_types::value::data_type::{ARRAY_FUNCTIONS, DataType, builtin, builtins, element_of, oid};
+use sql_types::value::data_type::{
+    ARRAY_FUNCTIONS, DataType, array_of, builtin, builtins, element_of, oid,
+};
 use sql_types::value::datum::Datum;
 use sql_types::value::range::{bound_type, multirange_of, range_of};
 
@@ -45,6 +47,33 @@ pub(super) fn range_type(range: &Domain, table: &mut Table) {
     }
 }
 
+/// Adds the row of a domain's array type, and returns its number.
+pub(super) fn array_of_domain(domain: &Domain, table: &mut Table) -> Option<u32> {
+    let array = array_of(domain.oid)?;
+    let is_wide = builtin(domain.base.oid).is_some_and(|base| base.align == 'd');
+    table.add(&[
+        ("oid", number(array)),
+        ("typname", Datum::text(format!("_{}", domain.name))),
+        ("typnamespace", number(domain.schema)),
+        ("typowner", number(OWNER)),
+        ("typlen", Datum::Int(-1)),
+        ("typtype", letter('b')),
+        ("typcategory", letter('A')),
+        ("typisdefined", Datum::Bool(true)),
+        ("typdelim", letter(',')),
+        ("typelem", number(domain.oid)),
+        ("typinput", number(ARRAY_FUNCTIONS[0])),
+        ("typoutput", number(ARRAY_FUNCTIONS[1])),
+        ("typreceive", number(ARRAY_FUNCTIONS[2])),
+        ("typsend", number(ARRAY_FUNCTIONS[3])),
+        ("typalign", letter(if is_wide { 'd' } else { 'i' })),
+        ("typstorage", letter('x')),
+        ("typtypmod", Datum::Int(-1)),
+        ("typcollation", number(domain.base.collation_oid())),
+    ]);
+    Some(array)
+}
+
 pub(super) fn ranges(catalog: &Catalog, table: &mut Table) {
     for range in builtins().map(|kind| kind.oid).chain(catalog.domains.keys().copied()) {
         let Some((bound, multirange)) = bound_type(range).zip(multirange_of(range)) else {
@@ -86,6 +115,9 @@ pub(super) fn dependencies(catalog: &Catalog, table: &mut Table) {
         }
     }
     for domain in catalog.domains.values() {
+        if let Some(array) = array_of(domain.oid).filter(|_| !domain.is_range()) {
+            add([PG_TYPE, array], 0, [PG_TYPE, domain.oid], 'i');
+        }
         let base = domain.parent.unwrap_or(domain.base.oid);
         if let Some(range) = range_of(domain.oid) {
             add([PG_TYPE, domain.oid], 0, [PG_TYPE, range], 'i');

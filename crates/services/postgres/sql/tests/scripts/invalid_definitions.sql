@@ -72,3 +72,21 @@ select 'fine'::mood + 1;
 select 'fine'::mood::int;
 select abs('fine'::mood);
 insert into items (price) values ('fine'::mood);
+
+-- A function that is replaced must still take the calls that definitions have stored.
+create function allowed(a int, b int default 1) returns bool language sql return a = b;
+create or replace function allowed(a int, b int) returns bool language sql return a = b;
+create or replace function allowed(b int, a int default 1) returns bool language sql return a = b;
+create or replace function allowed(a int, b int default 2, out is_allowed bool) language sql return a = b;
+
+-- No way into a domain skips its check.
+create domain positive as int check (value > 0);
+create table counted (n positive) partition by range (n);
+create table unchecked (n int);
+alter table counted attach partition unchecked default;
+create table lists (items int[]);
+insert into lists values ('{-1}');
+alter table lists alter items type positive[];
+alter table lists add more positive[] default '{-1}';
+select * from json_to_record('{"a": -1}') as t(a positive);
+select pg_typeof(a) from json_to_record('{"a": 1}') as t(a positive);

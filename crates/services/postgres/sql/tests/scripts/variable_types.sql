@@ -17,3 +17,7 @@ begin
 end $$;
 set plpgsql.check_asserts = off;
 do $$ begin assert false; end $$;
+create table posts (tags text[]);
+create function tag() returns trigger language plpgsql as $$ begin new.tags[2] := 'b'; return new; end $$;
+create trigger tag before insert on posts for each row execute function tag();
+insert into posts values ('{a}'), (null) returning tags;

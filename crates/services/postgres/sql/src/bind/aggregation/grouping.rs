@@ -260,7 +260,7 @@ impl Binder<'_> {
             })
         });
         if let Some(key) = grouped_key {
-            self.note_grouping_key(found.origin.0, key);
+            self.note_key(found.origin.0, key);
             return Ok(groups.add(Expr::Column(column)));
         }
         let name = match &found.table {

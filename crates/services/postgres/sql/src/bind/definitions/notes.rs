@@ -314,7 +314,7 @@ impl Binder<'_> {
         }
     }
 
-    pub(in crate::bind) fn note_grouping_key(&mut self, table: u32, key: &Index) {
+    pub(in crate::bind) fn note_key(&mut self, table: u32, key: &Index) {
         if self.takes_notes() {
             self.notes.keys.insert((table, constraint_oid(key)));
         }

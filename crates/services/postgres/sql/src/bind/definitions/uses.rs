@@ -22,7 +22,7 @@ pub(crate) enum Object {
     Relation(u32),
     /// By its relation and its position.
     Column(u32, usize),
-    /// A primary key that a GROUP BY depends on, by its table and its constraint.
+    /// A key that a GROUP BY or ON CONFLICT depends on, by its table and its constraint.
     Key(u32, u32),
     /// Never an array.
     Type(u32),

@@ -114,7 +114,8 @@ impl Binder<'_> {
     /// `f() AS t(a int, b text)` tells what the records have that a function returns.
     fn declared_fields(&mut self, columns: &[TypedColumn]) -> Result<Option<Fields>> {
         let field = |column: &TypedColumn| {
-            let mut data_type = self.data_type(&column.type_name)?;
+            let (data_type, domain) = self.type_with_domain(&column.type_name)?;
+            let mut data_type = data_type.in_domain(domain);
             if let Some(collation) = &column.collation {
                 data_type = self.explicit(data_type, collation)?.of_column();
             }

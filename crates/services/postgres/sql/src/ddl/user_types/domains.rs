@@ -200,7 +200,7 @@ fn check_rows(context: &mut Context, domain: u32) -> Result<()> {
         let message = format!("cannot alter type \"{name}\" because column \"{column}\" uses it");
         return refuse(state::FEATURE_NOT_SUPPORTED, message);
     }
-    for table in tables.iter().filter(|table| table.is_table()) {
+    for table in tables.iter().filter(|table| table.has_rows()) {
         crate::ddl::rebuild::check_domains(context, table)?;
     }
     Ok(())

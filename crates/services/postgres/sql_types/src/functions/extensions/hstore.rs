@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::error::state;
 use crate::functions::{CallContext, Function, Signature, function, refuse};
+use crate::value::data_type::DataType;
 use crate::value::data_type::oid::*;
 use crate::value::datum::{Array, Datum, Record};
 use crate::value::hstore::{of_pairs, pairs_of};
@@ -25,7 +26,8 @@ pub static FUNCTIONS: &[Function] = &[
     .lenient(),
     function("hstore", &[1009], HSTORE, |_, a, _| of_list(&a[0])),
     function("hstore", &[1009, 1009], HSTORE, |_, a, _| of_lists(&a[0], &a[1])).lenient(),
-    function("hstore", &[RECORD], HSTORE, |c, a, _| Ok(of_record(c, &a[0]))),
+    function("hstore", &[RECORD], HSTORE, |c, a, s| Ok(of_record(c, &a[0], s.arguments[0])))
+        .lenient(),
     function("->", &[HSTORE, TEXT], TEXT, |_, a, _| Ok(get(&a[0], a[1].as_text()))),
     function("fetchval", &[HSTORE, TEXT], TEXT, |_, a, _| Ok(get(&a[0], a[1].as_text()))),
     function("->", &[HSTORE, 1009], 1009, |_, a, _| {
@@ -153,8 +155,12 @@ fn key(key: &Datum) -> Result<String> {
     Ok(key.as_text().to_owned())
 }
 
-fn of_record(context: &CallContext<'_>, value: &Datum) -> Datum {
-    let Datum::Record(record) = value else { return Datum::Null };
+/// A row that is NULL has all its fields too, as `old` does in the trigger of an INSERT.
+fn of_record(context: &CallContext<'_>, value: &Datum, kind: DataType) -> Datum {
+    let Datum::Record(record) = value else {
+        let Some(fields) = context.forms.catalog.row_fields(kind.oid) else { return Datum::Null };
+        return of_pairs(fields.iter().map(|(name, _)| (name.clone(), Json::Null)).collect());
+    };
     let fields = record.fields.iter().zip(&record.values);
     let pairs = fields.map(|((name, data_type), value)| {
         let shown = match value {
