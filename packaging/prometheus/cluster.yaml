@@ -214,6 +214,14 @@ groups:
           summary: "{{ $labels.instance }} has parked Raft groups after a panic: run quorate status"
           runbook: docs/operate/troubleshooting.md
 
+      - alert: QuorateLogLosesLines
+        expr: increase(quorate_log_lines_lost_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} loses {{ $labels.kind }} lines: check what takes its log"
+          runbook: docs/operate/troubleshooting.md
+
       # The task is restarted, but its work may not get done.
       - alert: QuorateTaskPanics
         expr: increase(quorate_task_panics_total[10m]) > 0

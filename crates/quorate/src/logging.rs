@@ -5,11 +5,12 @@
 mod json_format;
 
 use std::fs::OpenOptions;
-use std::io::{IsTerminal, Write};
+use std::io::{IsTerminal, Write, stderr, stdout};
 use std::os::unix::fs::OpenOptionsExt;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Arc;
 
 use json_format::JsonFormat;
+use node::log_queue::{LineKind, LogQueue, Opener};
 use node::{LogConfig, LogFormat, LogOutput, audit};
 use tracing::Metadata;
 use tracing_subscriber::EnvFilter;
@@ -53,8 +54,8 @@ pub(crate) fn start(config: &LogConfig, level: Option<&str>) -> Result<(), Strin
     let filter = EnvFilter::try_new(full.trim_start_matches(','))
         .map_err(|error| format!("QUORATE_LOG is {filter:?}: {error}"))?;
     let terminal = config.outputs.iter().chain(&config.audit_outputs).all(|output| match output {
-        LogOutput::StandardError => std::io::stderr().is_terminal(),
-        LogOutput::StandardOutput => std::io::stdout().is_terminal(),
+        LogOutput::StandardError => stderr().is_terminal(),
+        LogOutput::StandardOutput => stdout().is_terminal(),
         LogOutput::File(_) => false,
     });
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(terminal);
@@ -98,9 +99,9 @@ fn with_moved_modules(filter: &str) -> String {
 }
 
 struct Outputs {
-    log: ToAll,
+    log: Vec<Arc<LogQueue>>,
     /// `None`: audit events go to the log.
-    audit: Option<ToAll>,
+    audit: Option<Vec<Arc<LogQueue>>>,
 }
 
 impl Outputs {
@@ -108,55 +109,58 @@ impl Outputs {
     /// A file that is named for audit events must work.
     fn open(config: &LogConfig) -> Result<Outputs, String> {
         let or_stderr = |output| {
-            writer(output, LOG_FILE_MODE).unwrap_or_else(|error| {
+            queue(output, LOG_FILE_MODE).or_else(|error| {
                 eprintln!("quorate: cannot write the log to {error}");
-                Box::new(std::io::stderr())
+                queue(&LogOutput::StandardError, LOG_FILE_MODE)
             })
         };
-        let log = ToAll(Mutex::new(config.outputs.iter().map(or_stderr).collect()));
+        let log = config.outputs.iter().map(or_stderr).collect::<Result<_, _>>()?;
         if config.audit_outputs == config.outputs {
             return Ok(Outputs { log, audit: None });
         }
-        let audit = config.audit_outputs.iter().map(|output| writer(output, AUDIT_FILE_MODE));
+        let audit = config.audit_outputs.iter().map(|output| queue(output, AUDIT_FILE_MODE));
         let audit = audit.collect::<Result<_, _>>();
         let audit = audit.map_err(|error| format!("cannot write the audit log to {error}"))?;
-        Ok(Outputs { log, audit: Some(ToAll(Mutex::new(audit))) })
+        Ok(Outputs { log, audit: Some(audit) })
     }
 }
 
 impl<'a> MakeWriter<'a> for Outputs {
-    type Writer = &'a ToAll;
+    type Writer = ToAll<'a>;
 
-    fn make_writer(&'a self) -> &'a ToAll {
-        &self.log
+    fn make_writer(&'a self) -> ToAll<'a> {
+        ToAll(&self.log, LineKind::Log)
     }
 
-    fn make_writer_for(&'a self, event: &Metadata<'_>) -> &'a ToAll {
-        self.audit.as_ref().filter(|_| event.target() == audit::TARGET).unwrap_or(&self.log)
-    }
-}
-
-/// The error has the file and the cause.
-fn writer(output: &LogOutput, mode: u32) -> Result<Box<dyn Write + Send>, String> {
-    Ok(match output {
-        LogOutput::StandardError => Box::new(std::io::stderr()),
-        LogOutput::StandardOutput => Box::new(std::io::stdout()),
-        LogOutput::File(path) => {
-            let file = OpenOptions::new().append(true).create(true).mode(mode).open(path);
-            Box::new(file.map_err(|error| format!("{}: {error}", path.display()))?)
+    fn make_writer_for(&'a self, event: &Metadata<'_>) -> ToAll<'a> {
+        match event.target() {
+            audit::TARGET => ToAll(self.audit.as_ref().unwrap_or(&self.log), LineKind::Audit),
+            _ => self.make_writer(),
         }
-    })
+    }
 }
 
-/// Writes the log to several outputs. If one fails, the others still get every line.
-struct ToAll(Mutex<Vec<Box<dyn Write + Send>>>);
+/// The error has the output and the cause.
+fn queue(output: &LogOutput, mode: u32) -> Result<Arc<LogQueue>, String> {
+    let (name, open): (String, Opener) = match output.clone() {
+        LogOutput::StandardError => ("stderr".into(), Box::new(|| Ok(Box::new(stderr())))),
+        LogOutput::StandardOutput => ("stdout".into(), Box::new(|| Ok(Box::new(stdout())))),
+        LogOutput::File(path) => {
+            let name = path.display().to_string();
+            let open = move || OpenOptions::new().append(true).create(true).mode(mode).open(&path);
+            (name, Box::new(move || Ok(Box::new(open()?))))
+        }
+    };
+    LogQueue::start(name.clone(), open).map_err(|error| format!("{name}: {error}"))
+}
 
-impl Write for &ToAll {
+/// Passes an event to several outputs. If one fails, the others still get every line.
+struct ToAll<'a>(&'a [Arc<LogQueue>], LineKind);
+
+impl Write for ToAll<'_> {
     fn write(&mut self, event: &[u8]) -> std::io::Result<usize> {
         let line = as_one_line(event);
-        for output in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
-            let _lost = output.write_all(line.as_bytes()).and_then(|()| output.flush());
-        }
+        self.0.iter().for_each(|queue| queue.push(&line, self.1));
         Ok(event.len())
     }
 

@@ -41,6 +41,7 @@ fn main() -> ExitCode {
     }
     let code = cli::run(&Quorate);
     node::audit::flush();
+    node::log_queue::flush();
     code
 }
 

@@ -301,6 +301,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: quorate_log_lines_lost_total{instance="n1",kind="audit"}
+        values: 0x4 2x5
+    alert_rule_test:
+      - {alertname: QuorateLogLosesLines, eval_time: 4m, exp_alerts: []}
+      - alertname: QuorateLogLosesLines
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, kind: audit}
+            exp_annotations:
+              summary: "n1 loses audit lines: check what takes its log"
+              runbook: docs/operate/troubleshooting.md
+
+  - interval: 1m
+    input_series:
       - series: quorate_parked_groups{instance="n1"}
         values: 0x4 3x5
       - series: quorate_task_panics_total{instance="n1",service="tables"}

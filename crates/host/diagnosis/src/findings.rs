@@ -35,6 +35,8 @@ pub enum Problem {
     ClockSkew,
     /// A background task has panicked lately.
     TaskPanic,
+    /// An output of the log has lately lost lines or audit events.
+    LogLoss,
     /// The continuous backup fails or lags.
     Archive,
     /// A new member does not vote everywhere yet.
@@ -44,8 +46,8 @@ pub enum Problem {
 }
 
 const KEEP_OTHERS: &str = "restart no other node now";
-/// For how long the panic of a background task is a finding.
-const TASK_PANIC_SECONDS: u64 = 600;
+/// For how long the panic of a background task, or a lost line of the log, is a finding.
+const RECENT_SECONDS: u64 = 600;
 
 impl Finding {
     pub(crate) fn about(
@@ -124,13 +126,20 @@ fn own_state(member: &Member) -> Vec<Finding> {
             "save its log and restart it; if it parks again, the manual has the next steps";
         note(Problem::Parked, &parked.to_string(), remedy);
     }
-    for tasks in report.panics.tasks.iter().filter(|tasks| tasks.seconds_ago < TASK_PANIC_SECONDS) {
+    for tasks in report.panics.tasks.iter().filter(|tasks| tasks.seconds_ago < RECENT_SECONDS) {
         let (service, count, seconds) = (&tasks.service, tasks.count, tasks.seconds_ago);
         let cause = format!(
             "restarts background tasks of {service} that panic: {count} so far, the last \
              {seconds} s ago"
         );
         note(Problem::TaskPanic, &cause, "read its log, and report the bug");
+    }
+    if let Some(lost) = report.log_losses.filter(|lost| lost.seconds_ago < RECENT_SECONDS) {
+        let cause = format!(
+            "has lost {} lines of its log and {} audit events, the last {} s ago",
+            lost.lines, lost.audit_events, lost.seconds_ago
+        );
+        note(Problem::LogLoss, &cause, "check the disk or the program that takes its log");
     }
     if report.is_damaged {
         let remedy = "keep the others up until its log says that the corruption is repaired";

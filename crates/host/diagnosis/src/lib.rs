@@ -31,7 +31,9 @@ pub use groups::{AVAILABLE, GroupState, Lag};
 pub use hold::{HeldSnapshot, OldestHold};
 pub use member::{Answer, Contact, Member};
 pub use panics::{Panics, ParkedApplier, TaskPanics};
-pub use report::{AvailableReport, FeatureLevels, GroupReport, Progress, Report, Shortage};
+pub use report::{
+    AvailableReport, FeatureLevels, GroupReport, LogLosses, Progress, Report, Shortage,
+};
 pub use restart::{MayRestart, Restart};
 pub use throttles::{GroupThrottle, ServiceThrottle, SlowReplica};
 pub use tolerance::Tolerance;

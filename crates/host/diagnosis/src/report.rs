@@ -46,6 +46,17 @@ pub struct Report {
     /// `None` unless it has compared its clock with those of a majority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<ClockReport>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_losses: Option<LogLosses>,
+}
+
+/// What the outputs of a member's log have not taken since its process started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogLosses {
+    pub lines: u64,
+    pub audit_events: u64,
+    /// Since the last loss.
+    pub seconds_ago: u64,
 }
 
 /// The versions of formats that a member uses and could use.

@@ -5,6 +5,7 @@ mod admission_metrics;
 pub(crate) mod call_meters;
 pub(crate) mod call_traces;
 mod certificate_expiry;
+pub(crate) mod front_ends;
 mod group_gauges;
 mod headroom_gauges;
 pub(crate) mod log_throttle;

@@ -593,6 +593,7 @@ impl Node {
             let ports = ports.map_err(unshared)?;
             let (face, handle) = (Arc::clone(face), self.handle.clone());
             self.outer.push(self.runtime(FRONT_END, async move {
+                handle.meters().front_ends.add_current();
                 if !handle.has_state(&ports).await || !handle.passes_gate().await {
                     return Ok(());
                 }

@@ -57,6 +57,7 @@ const PROBLEMS = {
   short_of_space: "low on space",
   parked: "parked",
   task_panic: "a task panicked",
+  log_loss: "loses log lines",
   damage: "corruption",
   link_down: "link down",
   alarm: "alarm",

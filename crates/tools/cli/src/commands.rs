@@ -114,7 +114,10 @@ pub fn run(binary: &'static dyn Binary) -> ExitCode {
         Ok(arguments) => arguments,
         Err(error) => return arguments::refuse(&error),
     };
-    match run_task(binary, arguments.task, notes) {
+    let ended = run_task(binary, arguments.task, notes);
+    // The log comes before the last words.
+    node::log_queue::flush();
+    match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::Usage(sentence)) => {
             eprintln!("quorate: {sentence}");

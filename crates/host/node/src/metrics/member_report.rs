@@ -138,6 +138,7 @@ impl NodeHandle {
             shortage: self.shortage(&status),
             largest_services: self.largest_services().into_iter().map(str::to_owned).collect(),
             panics: self.meters().panics.report(),
+            log_losses: crate::log_queue::losses(),
             is_damaged,
             is_frozen: self.is_frozen(),
             // With the real factor, no member would be ready while the groups grow to five.

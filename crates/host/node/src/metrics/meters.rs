@@ -177,6 +177,8 @@ pub struct Meters {
     pub engine_flush: Histogram,
     /// What clients' calls cost, but for etcd's.
     pub protocols: Protocols,
+    /// The threads that serve clients.
+    pub front_ends: crate::FrontEnds,
     /// Requests from faces.
     pub requests: Counter,
     /// Requests that ended with an error.
@@ -267,6 +269,7 @@ impl Meters {
         }
         self.damage.render(&mut text);
         self.panics.render(&mut text);
+        crate::log_queue::render(&mut text);
         self.render_peers(&mut text);
         for (name, help, histogram) in self.histograms() {
             histogram.render(&mut MetricFamily::histogram(&mut text, name, help), &[]);

@@ -187,7 +187,7 @@ async fn report(handle: &NodeHandle, probes: &[Probe], uri: &Uri) -> Response {
         let name = probe.name();
         let _ = match probe.ask(handle).await {
             // A healthy member's list is etcd's.
-            Ok(()) if *probe == Probe::Primary => continue,
+            Ok(()) if matches!(probe, Probe::Primary | Probe::FrontEnds) => continue,
             Ok(()) => writeln!(details, "[+]{name} ok"),
             Err(error) => {
                 failed = true;

@@ -25,6 +25,8 @@ pub(super) enum Probe {
     NonLearner,
     /// No standby has taken the place of this cluster. Only Quorate has this check.
     Primary,
+    /// No thread that serves clients is stuck. Only Quorate has this check.
+    FrontEnds,
     /// This member has what all its groups have committed. Only Quorate has this check, and
     /// `/readyz` leaves it out.
     CaughtUp,
@@ -38,12 +40,13 @@ impl Probe {
     pub(super) const LIVE: [Probe; 1] = [Probe::SerializableRead];
 
     /// Checks for `/readyz`: whether the member should get requests.
-    pub(super) const READY: [Probe; 5] = [
+    pub(super) const READY: [Probe; 6] = [
         Probe::DataCorruption,
         Probe::SerializableRead,
         Probe::LinearizableRead,
         Probe::NonLearner,
         Probe::Primary,
+        Probe::FrontEnds,
     ];
 
     pub(super) fn name(self) -> &'static str {
@@ -53,6 +56,7 @@ impl Probe {
             Probe::LinearizableRead => "linearizable_read",
             Probe::NonLearner => "non_learner",
             Probe::Primary => "primary",
+            Probe::FrontEnds => "front_ends",
             Probe::CaughtUp => "caught_up",
             Probe::Quorum => "quorum",
         }
@@ -86,6 +90,7 @@ impl Probe {
                 Ok(_) => Err("a standby was promoted".to_owned()),
                 Err(failure) => Err(failure.to_string()),
             },
+            Probe::FrontEnds => handle.meters().front_ends.check().await,
             Probe::CaughtUp => handle.await_groups().await,
             Probe::Quorum => handle.confirm_majorities().await,
         }

@@ -56,6 +56,7 @@ fn stand_by(
         telling.store(true, Ordering::Release);
         stopping.notify_one();
         std::thread::sleep(STOP_TIMEOUT);
+        node::log_queue::flush();
         std::process::exit(0);
     };
     stop_when_told(on_signal, stop_with_stdin)?;
@@ -105,6 +106,7 @@ fn start_again() -> std::io::Error {
     // An upgrade may have replaced the file. The operator decides when the new one runs.
     let program = std::env::current_exe().ok().filter(|program| program.exists());
     let program = program.unwrap_or_else(|| "/proc/self/exe".into());
+    node::log_queue::flush();
     Command::new(program).arg0(name).args(arguments).exec()
 }
 
@@ -122,20 +124,23 @@ pub(super) fn log_to_stderr(binary: &dyn Binary, level: Option<&str>) -> Result<
     binary.start_logging(&LogConfig::of_terminal(), level)
 }
 
-/// Stops the node in good order on SIGINT and SIGTERM.
+/// Stops the node in good order on SIGINT and SIGTERM. SIGHUP reopens the files of the log.
 fn stop_on_signals(stop: impl Fn() + Send + 'static) -> Result<(), String> {
     let cannot = |error: std::io::Error| format!("cannot listen for signals: {error}");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
     let runtime = runtime.map_err(cannot)?;
-    let signals = runtime.block_on(async {
-        Ok((signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?))
-    });
-    let (mut interrupt, mut terminate) = signals.map_err(cannot)?;
+    let kinds = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()];
+    let [interrupt, terminate, hangup] = runtime.block_on(async { kinds.map(signal) });
+    let (mut interrupt, mut terminate) = (interrupt.map_err(cannot)?, terminate.map_err(cannot)?);
+    let mut hangup = hangup.map_err(cannot)?;
     let wait = move || {
         runtime.block_on(async {
-            tokio::select! {
-                _ = interrupt.recv() => {}
-                _ = terminate.recv() => {}
+            loop {
+                tokio::select! {
+                    _ = interrupt.recv() => break,
+                    _ = terminate.recv() => break,
+                    _ = hangup.recv() => node::log_queue::reopen(),
+                }
             }
         });
         stop();
