@@ -48,6 +48,7 @@ use sql_types::value::data_type::{
     DataType, array_of, builtin, category, display_name, element_of, oid,
 };
 use sql_types::value::datum::Datum;
+use sql_types::value::depth::check_depth;
 use sql_types::value::range::{bound_type, multirange_of, range_of, range_over};
 use sql_types::{geometry, ltree, vector};
 
@@ -91,10 +92,12 @@ impl Body {
         arguments: &[Datum],
         signature: &Signature,
     ) -> Result<Datum> {
-        match self {
-            Self::OfValues(body) => Ok(body(&mut context.for_call(), arguments, signature)?),
-            Self::OfSession(body) => body(context, arguments, signature),
-        }
+        let value = match self {
+            Self::OfValues(body) => body(&mut context.for_call(), arguments, signature)?,
+            Self::OfSession(body) => body(context, arguments, signature)?,
+        };
+        check_depth(&value)?;
+        Ok(value)
     }
 }
 

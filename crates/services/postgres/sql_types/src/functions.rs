@@ -28,6 +28,7 @@ mod regression;
 pub mod series;
 pub mod set;
 pub mod text;
+mod text_buffer;
 pub mod time;
 pub mod trigonometry;
 

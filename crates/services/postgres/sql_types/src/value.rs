@@ -11,6 +11,7 @@ pub mod date_style;
 pub mod date_text;
 pub mod date_time;
 pub mod datum;
+pub mod depth;
 pub mod derivation;
 pub mod domain;
 pub mod folded;

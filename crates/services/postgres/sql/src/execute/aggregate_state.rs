@@ -4,6 +4,7 @@
 
 use sql_types::value::data_type::category;
 use sql_types::value::datum::{Datum, Row};
+use sql_types::value::depth::check_depth;
 use sql_types::work::{footprint, units};
 
 use super::evaluate::with_values;
@@ -164,7 +165,9 @@ impl State {
             let Some(finish) = &fold.finish else { return Ok(state) };
             return evaluate(finish, &[state], context);
         }
-        Ok(self.accumulator.finish(&mut context.for_call())?)
+        let value = self.accumulator.finish(&mut context.for_call())?;
+        check_depth(&value)?;
+        Ok(value)
     }
 
     /// A percentile or the mode, of rows that have so many keys before their arguments.

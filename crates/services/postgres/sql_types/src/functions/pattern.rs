@@ -369,7 +369,7 @@ fn replace(
     let start = offset(text, start)?;
     let matcher = flagged(arguments, flags)?;
     let replacement = replacement(arguments[2].as_text());
-    let (mut result, mut copied) = (String::new(), 0);
+    let (mut result, mut copied) = (TextBuffer::default(), 0);
     for (found, count) in matcher.all(text, start).zip(1..) {
         let found = found?;
         context.charge(looked_at(text, &found))?;
@@ -377,23 +377,22 @@ fn replace(
             continue;
         }
         let whole = found.whole();
-        result.push_str(&text[copied..whole.start]);
+        result.push(&text[copied..whole.start], context)?;
         context.charge(1 + arguments[2].as_text().len() / 1024)?;
         for part in &replacement {
-            match part {
-                Part::Text(text) => result.push_str(text),
-                Part::Group(number) => {
-                    result.push_str(found.text(*number, text).unwrap_or_default());
-                }
-            }
+            let part = match part {
+                Part::Text(text) => text,
+                Part::Group(number) => found.text(*number, text).unwrap_or_default(),
+            };
+            result.push(part, context)?;
         }
         copied = whole.end;
         if number != 0 {
             break;
         }
     }
-    result.push_str(&text[copied..]);
-    Ok(Datum::text(result))
+    result.push(&text[copied..], context)?;
+    Ok(result.finish())
 }
 
 /// A part of a replacement.

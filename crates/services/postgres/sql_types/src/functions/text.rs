@@ -20,12 +20,10 @@ pub static FUNCTIONS: &[Function] = &[
     function("character_length", &[TEXT], INT4, |_, a, _| Ok(int(a[0].as_text().chars().count()))),
     function("octet_length", &[TEXT], INT4, |_, a, _| Ok(int(a[0].as_text().len()))),
     function("bit_length", &[TEXT], INT4, |_, a, _| Ok(int(a[0].as_text().len() * 8))),
-    function("concat", &[ANY], TEXT, |c, a, s| Ok(joined(c, "", a, &s.arguments)))
-        .variadic()
-        .lenient(),
+    function("concat", &[ANY], TEXT, |c, a, s| joined(c, "", a, &s.arguments)).variadic().lenient(),
     function("concat_ws", &[TEXT, ANY], TEXT, |c, a, s| match &a[0] {
         Datum::Null => Ok(Datum::Null),
-        separator => Ok(joined(c, separator.as_text(), &a[1..], &s.arguments[1..])),
+        separator => joined(c, separator.as_text(), &a[1..], &s.arguments[1..]),
     })
     .variadic()
     .lenient(),
@@ -208,15 +206,18 @@ fn capitalised(text: &str) -> String {
 }
 
 fn joined(
-    context: &CallContext<'_>,
+    context: &mut CallContext<'_>,
     separator: &str,
     values: &[Datum],
     types: &[DataType],
-) -> Datum {
-    let forms = context.forms;
+) -> Result<Datum> {
+    let (forms, mut result) = (context.forms, TextBuffer::default());
     let known = values.iter().zip(types).filter(|(value, _)| !value.is_null());
-    let texts: Vec<String> = known.map(|(value, kind)| to_text(value, *kind, &forms)).collect();
-    Datum::text(texts.join(separator))
+    for (place, (value, kind)) in known.enumerate() {
+        result.push(if place == 0 { "" } else { separator }, context)?;
+        result.push(&to_text(value, *kind, &forms), context)?;
+    }
+    Ok(result.finish())
 }
 
 /// Positions count from 1, and may begin before the text.

@@ -293,8 +293,7 @@ impl Parser<'_> {
 
     fn value(&mut self, depth: usize) -> Result<Json, Error> {
         if depth > limits::JSON_DEPTH {
-            return Err(Error::new(state::TOO_COMPLEX, "stack depth limit exceeded")
-                .hint("JSON documents may be nested 256 levels deep."));
+            return Err(super::depth::too_deep());
         }
         check_memory()?;
         self.skip_blanks();
