@@ -35,6 +35,7 @@ use self::call_stack::CallStack;
 use self::code::Program;
 use self::embedded::Planned;
 use self::frame::Frame;
+use crate::access::Principal;
 use crate::access::{Principal, Privileges};
 use crate::activity::{Activity, StatementCost};
 use crate::bind::Fields;
@@ -169,8 +170,12 @@ impl Context {
     /// The same for sessions of any node.
     pub(crate) fn concealed(&self, mut sessions: Vec<Activity>) -> Vec<Activity> {
         self.outside.conceal(&mut sessions, self.reach(READS_STATISTICS));
+        let role = self.set_role();
         for session in &mut sessions {
-            if !self.authors_see(&session.user) {
+            let is_foreign = role.as_ref().is_some_and(|role| !role.inherits(&session.user));
+            if (is_foreign && session.process_id != self.process_id)
+                || !self.authors_see(&session.user)
+            {
                 session.hide();
             }
         }
@@ -180,7 +185,16 @@ impl Context {
     /// What statements have cost, if all of them may know it.
     pub(crate) fn statement_costs(&self) -> Vec<StatementCost> {
         let reach = self.reach(READS_STATISTICS);
-        if self.authors_see("") { self.outside.statements(reach) } else { Vec::new() }
+        let is_allowed = self.set_role().is_none() && self.authors_see("");
+        if is_allowed { self.outside.statements(reach) } else { Vec::new() }
+    }
+
+    /// The current role, unless it is the login or may read all statistics. Tenants that share a
+    /// login must not see each other through the login's permissions.
+    fn set_role(&self) -> Option<Principal> {
+        let name = self.settings.current_user();
+        let role = (name != self.user).then(|| self.roles.known.principal(name));
+        role.filter(|role| !role.reads_all_statistics())
     }
 
     fn authors_see(&self, user: &str) -> bool {
