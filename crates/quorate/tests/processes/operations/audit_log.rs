@@ -64,8 +64,21 @@ impl Node {
         Terminal::at(&self.at("etcd"))
     }
 
+    /// A thread of the node writes them, so the file may lag behind an answer.
     fn events(&self) -> Vec<Value> {
-        let log = std::fs::read_to_string(self.scratch.0.join("audit")).expect("a text");
+        let mut events = self.written_events();
+        loop {
+            std::thread::sleep(Duration::from_millis(500));
+            let before = std::mem::replace(&mut events, self.written_events());
+            if before.len() == events.len() {
+                return events;
+            }
+        }
+    }
+
+    fn written_events(&self) -> Vec<Value> {
+        let log = std::fs::read_to_string(self.scratch.0.join("audit")).unwrap_or_default();
+        let log = log.rsplit_once('\n').unwrap_or_default().0;
         assert!(!log.contains(SECRET), "{log}");
         let events = log.lines().map(|line| serde_json::from_str::<Value>(line).expect(line));
         let is_whole = |event: &Value| {
@@ -79,10 +92,17 @@ impl Node {
     #[track_caller]
     fn has(&self, expected: &str) {
         let fields = ["protocol", "user", "outcome", "action"];
-        let events = self.events();
-        let lines = events.iter().map(|event| fields.map(|name| text(event, name)).join("|"));
-        let lines: Vec<String> = lines.collect();
-        assert!(lines.iter().any(|line| line == expected), "no {expected} in {lines:#?}");
+        let began = Instant::now();
+        loop {
+            let events = self.written_events();
+            let lines = events.iter().map(|event| fields.map(|name| text(event, name)).join("|"));
+            let lines: Vec<String> = lines.collect();
+            if lines.iter().any(|line| line == expected) {
+                return;
+            }
+            assert!(began.elapsed() < TIMEOUT, "no {expected} in {lines:#?}");
+            std::thread::sleep(Duration::from_millis(10));
+        }
     }
 
     /// Sends the bytes, and returns all that comes back until the node closes the connection.
@@ -260,4 +280,58 @@ fn changes_have_events(node: &Node) {
         node.has(expected);
     }
     assert!(!node.events().iter().any(|event| text(event, "action").contains("undone")));
+}
+
+#[test]
+fn sighup_has_a_node_open_a_rotated_file_again() {
+    let node = Node::start("audit-rotation");
+    node.http("admin", "POST /scrub", "");
+    node.has("admin||ok|POST /scrub");
+    let file = node.scratch.0.join("audit");
+    std::fs::rename(&file, node.scratch.0.join("audit.1")).expect("renamed");
+    node.process.signal("-HUP");
+    let began = Instant::now();
+    while !file.exists() {
+        assert!(began.elapsed() < TIMEOUT, "the old file stays in use");
+        node.http("admin", "POST /scrub", "");
+    }
+    node.has("admin||ok|POST /scrub");
+}
+
+#[test]
+fn events_of_sql_name_all_who_get_access() {
+    let node = Node::start("audit-access");
+    let staff = Vec::from_iter((0..300).map(|number| format!("analyst_{number:03}")));
+    let roles: String = staff.iter().map(|name| format!("create role {name};")).collect();
+    for statement in [
+        &roles,
+        "create role admins; create table pay (id int primary key)",
+        &format!("grant admins to {}", staff.join(", ")),
+        "create role \"x; GRANT admins TO y\"",
+        "create function hides() returns bool language sql as 'select false'",
+        "create policy own on pay as restrictive to admins using (hides())",
+        "alter function hides() security definer",
+        "drop function hides cascade",
+        "create view seen with (security_invoker) as table pay",
+        "alter view seen reset (security_invoker)",
+        "create changefeed feed for table pay into 'exported'",
+        "create database books owner admins",
+    ] {
+        ask_postgres(&node.at("postgres"), statement);
+    }
+    for action in [
+        "CREATE ROLE \"x; GRANT admins TO y\"",
+        "CREATE POLICY own ON public.pay AS RESTRICTIVE TO admins",
+        "FUNCTION public.hides SECURITY DEFINER OWNER postgres",
+        "DROP POLICY own ON public.pay",
+        "VIEW public.seen SECURITY DEFINER OWNER postgres",
+        "CHANGEFEED feed FOR TABLE public.pay INTO exported",
+        "CREATE DATABASE books OWNER admins",
+    ] {
+        node.has(&format!("postgres|postgres|ok|{action} in database postgres"));
+    }
+    let events = node.events();
+    let actions = events.iter().map(|event| text(event, "action"));
+    let grant: String = actions.filter(|action| !action.starts_with("CREATE ROLE")).collect();
+    assert!(staff.iter().all(|name| grant.contains(name)), "{grant}");
 }

@@ -179,8 +179,8 @@ pub const SHAPE_BYTES: usize = 4096;
 pub const DESTRUCTIVE_OPERATIONS: usize = 100;
 /// The same for statements in the audit log. A dump has one or two for each object.
 pub const ADMINISTRATIVE_OPERATIONS: usize = 50_000;
-/// A longer list of names in such a statement is cut.
-pub const AUDITED_LIST_BYTES: usize = 400;
+/// A longer description of such a statement takes several events. The audit log cuts at 2 KiB.
+pub const AUDITED_EVENT_BYTES: usize = 1800;
 
 /// Of all roles, memberships and grants on databases, as they are stored: about 10,000 roles.
 pub const ROLES_BYTES: usize = 1 << 20;

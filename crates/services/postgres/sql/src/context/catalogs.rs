@@ -135,6 +135,7 @@ impl Context {
         catalog::save(self.transaction()?, &before, &mut after)?;
         self.transaction.changes_shared_catalog |= self.writes_root();
         self.note_drops(&before, &after);
+        crate::ddl::access::note_access_changes(self, &before, &after);
         self.known_catalog = Arc::new(after);
         crate::ddl::follow_type_changes(self, &before)?;
         Ok(result)

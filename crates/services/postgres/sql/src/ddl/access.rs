@@ -2,6 +2,7 @@
 //!
 //! Not here: what a role may do (`crate::access`).
 
+mod access_changes;
 mod audit;
 mod authorize;
 mod default_privileges;
@@ -16,6 +17,7 @@ use sql_syntax::definition::{AccessChange, AccessStatement, ObjectRef, RoleChang
 use sql_syntax::tree::Name;
 use sql_types::error::{Error, state};
 
+pub(crate) use self::access_changes::note_access_changes;
 pub(super) use self::audit::note_for_audit;
 pub(crate) use self::authorize::{authorize, authorize_lock, require_drop};
 pub(super) use self::new_objects::is_protected_from;

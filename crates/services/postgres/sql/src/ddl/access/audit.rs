@@ -1,8 +1,9 @@
 //! Describes the statements that change roles, privileges, policies, owners and databases. The
 //! host writes them to the audit log once their transaction is committed.
 //!
-//! Descriptions are made from the syntax tree, so they also cover statements of functions. They
-//! have names, and no password, value of a setting or expression.
+//! Descriptions are made from the syntax tree, so they also cover statements of functions. What
+//! other statements can change by the way, such as a policy, comes from the catalog instead
+//! (`access_changes`). Both have quoted names, and no password, value of a setting or expression.
 
 use sql_syntax::definition::{
     AccessChange, AccessStatement, DatabaseChange, Definition, Grant, Granted, GrantedKind,
@@ -10,19 +11,34 @@ use sql_syntax::definition::{
     SettingChange, TableChange,
 };
 use sql_syntax::tree::Name;
+use sql_types::identifier::quoted;
 
 use crate::context::Context;
-use crate::limits::{ADMINISTRATIVE_OPERATIONS, AUDITED_LIST_BYTES};
+use crate::limits::{ADMINISTRATIVE_OPERATIONS, AUDITED_EVENT_BYTES};
 
 /// Must be called for each statement that has succeeded.
 pub(crate) fn note_for_audit(context: &mut Context, definition: &Definition) {
-    let Some(statement) = describe(definition) else { return };
-    let operation = format!("{statement} in database {}", context.database);
-    let noted = &mut context.transaction.administrative;
-    match noted.len() {
-        0..ADMINISTRATIVE_OPERATIONS => noted.push(operation),
-        ADMINISTRATIVE_OPERATIONS => noted.push(format!("{operation}, and possibly more")),
-        _ => {}
+    if let Some(statement) = describe(definition) {
+        note(context, &statement);
+    }
+}
+
+/// A long list of names takes several events.
+pub(super) fn note(context: &mut Context, mut rest: &str) {
+    let mut start = "";
+    while !rest.is_empty() {
+        let room = &rest[..rest.floor_char_boundary(AUDITED_EVENT_BYTES)];
+        let after_name = room.rfind(", ").filter(|_| room.len() < rest.len());
+        let (part, next) = rest.split_at(after_name.map_or(room.len(), |at| at + 2));
+        let end = if next.is_empty() { "" } else { "…" };
+        let operation = format!("{start}{part}{end} in database {}", quoted(&context.database));
+        let noted = &mut context.transaction.administrative;
+        match noted.len() {
+            0..ADMINISTRATIVE_OPERATIONS => noted.push(operation),
+            ADMINISTRATIVE_OPERATIONS => noted.push(format!("{operation}, and possibly more")),
+            _ => {}
+        }
+        (start, rest) = ("… ", next);
     }
 }
 
@@ -42,13 +58,13 @@ fn of_access(AccessStatement { tag, change }: &AccessStatement) -> Option<String
     let rest = match change {
         AccessChange::Role(RoleChange::Comment { .. }) => return None,
         AccessChange::Role(RoleChange::Create { name, options }) => {
-            format!("{name}{}", of_options(options))
+            format!("{}{}", quoted(name), of_options(options))
         }
         AccessChange::Role(RoleChange::Alter { role: name, options }) => {
             format!("{}{}", role(name), of_options(options))
         }
         AccessChange::Role(RoleChange::Rename { role: name, to }) => {
-            format!("{} RENAME TO {to}", role(name))
+            format!("{} RENAME TO {}", role(name), quoted(to))
         }
         AccessChange::Role(RoleChange::Drop { roles: names, .. })
         | AccessChange::DropOwned { roles: names, .. } => roles(names),
@@ -62,7 +78,8 @@ fn of_access(AccessStatement { tag, change }: &AccessStatement) -> Option<String
         }
         AccessChange::Policy { name, table, change } => match **change {
             PolicyChange::Comment(_) => return None,
-            _ => format!("{name} ON {}", dotted(table)),
+            _ if tag.starts_with("ALTER") => format!("{} ON {}", quoted(name), dotted(table)),
+            _ => return None,
         },
     };
     Some(format!("{tag} {rest}"))
@@ -104,15 +121,15 @@ fn of_grant(grant: &Grant) -> String {
     let (verb, to) = verbs(grant.revokes);
     let privileges = list(grant.privileges.iter().map(|it| match it.columns.is_empty() {
         true => it.name.to_uppercase(),
-        false => format!("{} ({})", it.name.to_uppercase(), it.columns.join(", ")),
+        false => format!("{} ({})", it.name.to_uppercase(), names(&it.columns)),
     }));
     let privileges = if privileges.is_empty() { "ALL" } else { &privileges };
     let objects = match &grant.objects {
         Granted::Named(objects) => list(objects.iter().map(object)),
-        Granted::AllIn { schemas } => format!("all in schema {}", list(schemas.iter().cloned())),
+        Granted::AllIn { schemas } => format!("all in schema {}", names(schemas)),
         Granted::Future { schemas, .. } if schemas.is_empty() => "future ones".to_owned(),
         Granted::Future { schemas, .. } => {
-            format!("future ones in schema {}", list(schemas.iter().cloned()))
+            format!("future ones in schema {}", names(schemas))
         }
         Granted::Other => "others".to_owned(),
     };
@@ -133,23 +150,28 @@ fn of_database(change: &DatabaseChange) -> Option<String> {
     Some(match change {
         DatabaseChange::Drop { .. } => return None,
         DatabaseChange::Create { name, options } | DatabaseChange::Alter { name, options } => {
-            let mut text = name.clone();
-            text.extend(options.template.as_ref().map(|source| format!(" TEMPLATE {source}")));
+            let mut text = quoted(name);
+            text.extend(options.owner.as_ref().map(|owner| format!(" OWNER {}", quoted(owner))));
+            text.extend(
+                options.template.as_ref().map(|source| format!(" TEMPLATE {}", quoted(source))),
+            );
             text.extend(options.is_template.map(|is_on| format!(" IS_TEMPLATE {is_on}")));
             text
         }
-        DatabaseChange::Rename { name, to } => format!("{name} RENAME TO {to}"),
+        DatabaseChange::Rename { name, to } => format!("{} RENAME TO {}", quoted(name), quoted(to)),
         DatabaseChange::Set { role: name, database, change } => {
             let whose = match (name, database) {
-                (Some(name), Some(database)) => format!("{} IN DATABASE {database}", role(name)),
-                (Some(name), None) => role(name).to_owned(),
-                (None, database) => database.as_deref().unwrap_or("ALL").to_owned(),
+                (Some(name), Some(database)) => {
+                    format!("{} IN DATABASE {}", role(name), quoted(database))
+                }
+                (Some(name), None) => role(name),
+                (None, database) => database.as_deref().map_or("ALL".to_owned(), quoted),
             };
             match change {
                 SettingChange::Set { name, .. } | SettingChange::FromCurrent(name) => {
-                    format!("{whose} SET {name:.200}")
+                    format!("{whose} SET {}", setting(name))
                 }
-                SettingChange::Reset(name) => format!("{whose} RESET {name:.200}"),
+                SettingChange::Reset(name) => format!("{whose} RESET {}", setting(name)),
                 SettingChange::ResetAll => format!("{whose} RESET ALL"),
             }
         }
@@ -171,17 +193,26 @@ fn verbs(revokes: bool) -> (&'static str, &'static str) {
     if revokes { ("REVOKE", "FROM") } else { ("GRANT", "TO") }
 }
 
-fn role(name: &RoleName) -> &str {
+fn role(name: &RoleName) -> String {
     match name {
-        RoleName::Named(name) => name,
-        RoleName::Public => "PUBLIC",
-        RoleName::CurrentUser => "CURRENT_USER",
-        RoleName::SessionUser => "SESSION_USER",
+        RoleName::Named(name) => quoted(name),
+        RoleName::Public => "PUBLIC".to_owned(),
+        RoleName::CurrentUser => "CURRENT_USER".to_owned(),
+        RoleName::SessionUser => "SESSION_USER".to_owned(),
     }
 }
 
 fn roles(names: &[RoleName]) -> String {
-    list(names.iter().map(|name| role(name).to_owned()))
+    list(names.iter().map(role))
+}
+
+fn names(names: &[String]) -> String {
+    list(names.iter().map(|name| quoted(name)))
+}
+
+fn setting(name: &str) -> String {
+    let is_plain = name.chars().all(|letter| letter.is_alphanumeric() || "._".contains(letter));
+    if is_plain { format!("{name:.200}") } else { quoted(&format!("{name:.200}")) }
 }
 
 fn object(named: &ObjectRef) -> String {
@@ -190,18 +221,14 @@ fn object(named: &ObjectRef) -> String {
             dotted(name)
         }
         ObjectRef::Routine(_, signature) => dotted(&signature.name),
-        ObjectRef::Schema(name) | ObjectRef::Database(name) => name.clone(),
+        ObjectRef::Schema(name) | ObjectRef::Database(name) => quoted(name),
     }
 }
 
 fn dotted(name: &Name) -> String {
-    name.parts().join(".")
+    Vec::from_iter(name.parts().iter().map(|part| quoted(part))).join(".")
 }
 
 fn list(items: impl Iterator<Item = String>) -> String {
-    let text = Vec::from_iter(items).join(", ");
-    match text.len() > AUDITED_LIST_BYTES {
-        true => format!("{}…", &text[..text.floor_char_boundary(AUDITED_LIST_BYTES)]),
-        false => text,
-    }
+    Vec::from_iter(items).join(", ")
 }
