@@ -35,7 +35,6 @@ use self::call_stack::CallStack;
 use self::code::Program;
 use self::embedded::Planned;
 use self::frame::Frame;
-use crate::access::Principal;
 use crate::access::{Principal, Privileges};
 use crate::activity::{Activity, StatementCost};
 use crate::bind::Fields;

@@ -46,6 +46,20 @@ fn a_user_from_sql_logs_in_until_it_is_dropped() {
 }
 
 #[test]
+fn tenants_of_one_login_do_not_see_each_other() {
+    let server = Server::start();
+    guard(&server, &[]);
+    let mut root = open(&server, "root");
+    run(&mut root, "create user pool password 'pool'; create role acme; grant acme to pool");
+    let (mut one, mut other) = (open(&server, "pool"), open(&server, "pool"));
+    run(&mut one, "select 'a secret'");
+    let look = "select count(*) from pg_stat_activity where query like 'select ''a sec%'";
+    assert_eq!(other.query(look)[0], "1");
+    run(&mut other, "set role acme");
+    assert_eq!(other.query(look)[0], "0");
+}
+
+#[test]
 fn a_superuser_of_sql_cannot_take_over_a_user_with_cluster_roles() {
     let server = Server::start();
     guard(&server, &[("bob", "topic:orders")]);

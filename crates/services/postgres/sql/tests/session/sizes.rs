@@ -273,3 +273,28 @@ fn only_union_all_combines_any_number_of_queries() {
     assert_eq!(client.query(&sum, ""), "sum\n600.5\n");
     assert!(client.query(&chain("except"), "").contains("54001"));
 }
+
+#[test]
+fn a_computed_value_has_the_limits_of_a_parsed_one() {
+    let mut client = MemoryHost::default().connect();
+    let nested = |step: &str| {
+        format!(
+            "with recursive r(n, j) as (select 1, '{{\"k\": 1}}'::jsonb
+                union all select n + 1, {step} from r where n < 300) select max(n) from r"
+        )
+    };
+    for (statement, code) in [
+        (nested("jsonb_set(j, array_fill('k'::text, array[1 << (n - 1)]), j)"), "54001"),
+        (nested("jsonb_build_array(j)"), "54001"),
+        (nested("to_jsonb(row(j))"), "54001"),
+        (nested("(select jsonb_agg(x) from (select j) s(x))"), "54001"),
+        (r"select regexp_replace(repeat('a', 3000000), '.+', repeat('\&', 3000))".into(), "54000"),
+        (
+            "select concat_ws(repeat('a', 3000000), variadic array_fill(1, '{3000}'))".into(),
+            "54000",
+        ),
+    ] {
+        let answer = client.query(&statement, "");
+        assert!(answer.contains(code), "{statement}: {answer:.200}");
+    }
+}

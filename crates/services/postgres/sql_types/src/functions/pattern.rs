@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::error::{Error, state};
+use crate::functions::text_buffer::TextBuffer;
 use crate::functions::{CallContext, Function, function, refuse};
 use crate::matcher::{Found, Matcher, Options, matcher, matcher_with, refused};
 use crate::value::data_type::oid::*;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::error::{Error, state};
+use crate::functions::text_buffer::TextBuffer;
 use crate::functions::{CallContext, Function, function, refuse};
 use crate::matcher::{Found, matcher};
 use crate::value::cast::{Strictness, cast};
