@@ -214,6 +214,7 @@ groups:
           summary: "{{ $labels.instance }} has parked Raft groups after a panic: run quorate status"
           runbook: docs/operate/troubleshooting.md
 
+      # The node goes on serving, so nothing else shows that audit events are missing.
       - alert: QuorateLogLosesLines
         expr: increase(quorate_log_lines_lost_total[10m]) > 0
         labels:

@@ -320,7 +320,7 @@ fn events_of_sql_name_all_who_get_access() {
         ask_postgres(&node.at("postgres"), statement);
     }
     for action in [
-        "CREATE ROLE \"x; GRANT admins TO y\"",
+        "CREATE ROLE \"x; GRANT admins TO y\" NOLOGIN",
         "CREATE POLICY own ON public.pay AS RESTRICTIVE TO admins",
         "FUNCTION public.hides SECURITY DEFINER OWNER postgres",
         "DROP POLICY own ON public.pay",
