@@ -84,8 +84,11 @@ def follow(run: FunctionRun, model: FunctionRun) -> Difference | None:
 
 def delay_of(run: FunctionRun, step: Step, found: str, expected: str) -> Delay:
     others = [event.step for event in run.events if event.step.session != step.session]
+    own = [event.step for event in run.events if event.step.session == step.session]
     code_of = run.functions.code_of
-    return Delay(found, expected, code_of(step), " ".join(map(code_of, others)))
+    # A commit completes what the earlier steps have begun.
+    code = " ".join(map(code_of, own)) if step.sql == "commit" else code_of(step)
+    return Delay(found, expected, code, " ".join(map(code_of, others)))
 
 
 def can_overlap(event: Event, following: Event) -> bool:
