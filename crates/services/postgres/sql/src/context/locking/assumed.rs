@@ -71,7 +71,8 @@ impl LockManager {
     }
 
     pub(super) fn forget_assumed_rows(&mut self) {
-        self.statement.assumed.take();
+        self.statement.assumed.places.clear();
+        self.statement.assumed.wanted.clear();
         self.statement.assumed.deferred.clear();
         self.statement.sets.forget_gathered();
     }

@@ -216,7 +216,10 @@ impl LockManager {
             0 => {
                 self.tables.end_grants();
                 self.held.nested.clear();
-                std::mem::take(&mut self.held.by_name).into_keys().collect()
+                match self.held.is_empty() {
+                    true => Vec::new(),
+                    false => std::mem::take(&mut self.held.by_name).into_keys().collect(),
+                }
             }
             _ => self.held.remove_nested(depth),
         };

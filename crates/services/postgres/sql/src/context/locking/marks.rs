@@ -32,6 +32,7 @@ use sql_rows::{Commit, LockMark, Read, Span, Timestamp, Write};
 use sql_transactions::{LockName, RowSet, Transaction, is_advisory};
 
 use super::{Claim, LockManager, Locker, TableMode};
+use crate::lazy::LazySet;
 use crate::locks::{GrantTime, Strength};
 use crate::plan::RowLock;
 
@@ -49,7 +50,7 @@ const ADVISORY_STORAGE: u32 = FIXED_STORAGES;
 #[derive(Default)]
 pub(super) struct LockMarks {
     /// The locks that FOR SHARE and FOR KEY SHARE have taken. Some may be free again.
-    shared: BTreeSet<Bytes>,
+    shared: LazySet<Bytes>,
     shared_bytes: usize,
     /// Locks whose [`GrantTime`] is that of the next snapshot.
     pub(super) undated: Vec<Bytes>,

@@ -7,7 +7,7 @@
 //! Invariant: no run ends well with gathered rows, unless the transaction has reached a limit.
 //! The commit checks each row in any case.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
@@ -54,7 +54,7 @@ pub(super) struct RowSets {
 #[derive(Default)]
 pub(super) struct StatementSets {
     /// By storage and mode.
-    gathered: BTreeMap<([u8; 4], RowLock), Gathered>,
+    gathered: LazyMap<([u8; 4], RowLock), Gathered>,
     /// Sets that it has to take next, also in another run.
     wanted: VecDeque<(Bytes, RowLock)>,
     single_locks_before: usize,
@@ -68,6 +68,7 @@ pub(super) struct StatementSets {
     locks_at_restart: usize,
 }
 
+#[derive(Clone)]
 struct Gathered {
     first: Bytes,
     last: Bytes,
@@ -142,9 +143,7 @@ impl StatementSets {
     }
 
     pub(super) fn forget_gathered(&mut self) {
-        if !self.gathered.is_empty() {
-            self.gathered.clear();
-        }
+        self.gathered.clear();
     }
 }
 
@@ -324,7 +323,7 @@ impl Locker<'_> {
         }
         self.stop_guess()?;
         let mut taken = Vec::new();
-        for ((storage, mode), rows) in std::mem::take(&mut self.statement.sets.gathered) {
+        for ((storage, mode), rows) in std::mem::take(&mut *self.statement.sets.gathered) {
             if mode != RowLock::KeyShare {
                 self.refuse_if_reader()?;
             }
