@@ -63,6 +63,19 @@ pub fn count_entry(bytes: usize) {
     Counter::LoggedBytes.add(bytes as u64);
 }
 
+impl Costs {
+    /// All that the calling thread has counted.
+    #[must_use]
+    pub fn of_thread() -> Costs {
+        Costs(Counter::ALL.map(Counter::get))
+    }
+
+    /// Counts for the calling thread what another one has done for it.
+    pub fn adopt(self) {
+        Counter::ALL.into_iter().zip(self.0).for_each(|(counter, amount)| counter.add(amount));
+    }
+}
+
 /// How often one piece of work allocates.
 pub fn allocations_of(work: impl FnOnce()) -> u64 {
     let before = Counter::Allocations.get();

@@ -3,6 +3,7 @@
 use crate::lone_member::ROWS;
 use bytes::Bytes;
 use clocks::Monotonic;
+use costs::Costs;
 use lock_step::{LockStep, Owner, Stop};
 use sql::{
     Answer, Error, Format, Interrupter, Login, Request, Session, StatementThread, Step,
@@ -41,7 +42,7 @@ struct LastTag {
     waiting: Option<LockStep<Wait, Answer, EndedTurn>>,
 }
 
-type EndedTurn = (Box<Session>, Turn, Box<LastTag>);
+type EndedTurn = (Box<Session>, Turn, Box<LastTag>, Costs);
 
 struct SteppedThread(Arc<Owner<Wait, Answer>>);
 
@@ -58,7 +59,8 @@ impl LastTag {
                 self.waiting = Some(thread);
                 Apart::Waits(wait)
             }
-            Stop::Ended((session, turn, own)) => {
+            Stop::Ended((session, turn, own, costs)) => {
+                costs.adopt();
                 *self = *own;
                 Apart::Ended(session, Some(turn))
             }
@@ -214,7 +216,7 @@ impl Client for LastTag {
             session.begin_turn_apart(Arc::new(SteppedThread(owner)), length.work_limit());
             let turn = own.take_turn(&mut session, now);
             session.end_turn();
-            (session, turn, own)
+            (session, turn, own, Costs::of_thread())
         })))
     }
 
