@@ -126,7 +126,7 @@ impl NodeHandle {
         Some(ArchiveReport {
             age_seconds: health.age.as_secs(),
             last_cut: health.last_cut.map(|cut| cut.number),
-            problems: health.problems,
+            problems: health.problems.iter().map(|problem| without_addresses(problem)).collect(),
         })
     }
 
@@ -142,5 +142,21 @@ impl NodeHandle {
         let mut damaged = MetricFamily::gauge(text, "quorate_archive_damaged", help);
         health.iter().for_each(|health| damaged.sample(&[], f64::from(health.is_damaged())));
         super::standby::render_metrics(None, text);
+    }
+}
+
+/// A report needs no login, and a URL may even hold a password.
+fn without_addresses(problem: &str) -> String {
+    let words =
+        problem.split(' ').map(|word| if word.contains("://") { "<address>" } else { word });
+    Vec::from_iter(words).join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_reported_problem_has_no_url() {
+        let problem = "PUT https://me:secret@store.example/bucket/cut failed: refused";
+        assert_eq!(super::without_addresses(problem), "PUT <address> failed: refused");
     }
 }
