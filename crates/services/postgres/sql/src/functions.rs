@@ -45,7 +45,7 @@ use sql_types::functions::{
 };
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{
-    DataType, array_of, builtin, category, display_name, element_of, oid,
+    DataType, array_of, builtin, category, display_name, element_of, oid, relation_of_rows,
 };
 use sql_types::value::datum::Datum;
 use sql_types::value::depth::check_depth;
@@ -358,6 +358,8 @@ fn signature(function: &Function, types: &[DataType]) -> Signature {
         oid::ANYARRAY => DataType::plain(array_of(element).unwrap_or(oid::ANYARRAY)),
         oid::ANYRANGE => DataType::plain(range()),
         oid::ANYMULTIRANGE => DataType::plain(multirange_of(range()).unwrap_or(oid::NUMMULTIRANGE)),
+        // A row that is NULL has only its type to tell its fields.
+        oid::RECORD if function.name == "hstore" && relation_of_rows(given.oid).is_some() => given,
         wanted if wanted == given.oid => given,
         wanted => DataType::plain(wanted),
     };

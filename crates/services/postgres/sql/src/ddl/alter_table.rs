@@ -4,6 +4,7 @@ mod applicable;
 pub(super) mod identity;
 pub(super) mod partition_rules;
 mod passes;
+mod retyped_calls;
 pub(super) mod retyped_keys;
 pub(super) mod widening;
 
@@ -538,6 +539,7 @@ pub(super) fn alter_column(
             create_table::refuse_unstorable(context, &relation.columns[position].name, kind)?;
             let before = relation.clone();
             set_type(context, table, position, kind, using.as_ref())?;
+            retyped_calls::resolve(context, &mut table.relation)?;
             identity::follow_type(catalog, &table.relation, position);
             // The rules of a new domain have to be proved for all rows.
             let (old, new) = (before.columns[position].declared_type(), kind.in_domain(domain));

@@ -106,6 +106,11 @@ create function is_small(bigint) returns bool language sql immutable as 'select 
 create table sizes (n int check (is_small(n)));
 alter table sizes alter n type bigint;
 insert into sizes values (500);
+create table widths (n int, is_narrow bool generated always as (is_small(1)) stored);
+create unique index on widths (is_small(n)) where not is_small(n * 2);
+alter table widths alter n type bigint;
+insert into widths values (500), (5000) returning *;
+drop function is_small(bigint);
 
 -- What only an expression names is kept too.
 create type of_check as enum ('new');

@@ -42,6 +42,7 @@ create type mixed as (a int, b text);
 select (1, 2)::numbers < (1, 'x')::mixed;
 
 -- A function's signature can borrow the type of a column.
+set client_min_messages = warning;
 create function price_of(items.id%type, out found public.items.price%type) language sql as 'select 1.5';
 select pg_get_function_identity_arguments('price_of'::regproc);
 create function price_of(items.nothing%type) returns int language sql as 'select 1';

@@ -192,7 +192,8 @@ fn a_statement_takes_few_blocks_of_a_sequence() {
     works(&mut client, "create sequence s; create table t (x bigint)");
     let before = host.clock();
     works(&mut client, "insert into t select max(nextval('s')) from generate_series(1, 65000)");
-    assert!(host.clock() - before <= 19, "{}", host.clock() - before);
+    // Blocks double up to `SEQUENCE_BLOCK`, and each is one commit.
+    assert!(host.clock() - before <= 22, "{}", host.clock() - before);
     run(&mut client, "select x, nextval('s') from t", "x|nextval\n65000|65001");
 }
 

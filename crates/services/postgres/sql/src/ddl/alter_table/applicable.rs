@@ -1,7 +1,7 @@
 //! The actions of ALTER TABLE that a view or a computed column cannot take.
 
 use sql_syntax::definition::{ColumnChange, TableChange};
-use sql_types::error::state;
+use sql_types::error::{Error, state};
 
 use crate::catalog::Relation;
 use crate::names::folded;
@@ -11,7 +11,9 @@ pub(super) fn check(relation: &Relation, change: &TableChange) -> Result<()> {
     if let Some(action) = of_stored_rows(change).filter(|_| relation.is_view()) {
         let name = &relation.name;
         let message = format!("ALTER action {action} cannot be performed on relation \"{name}\"");
-        return refuse(state::WRONG_OBJECT_TYPE, message);
+        let kind = relation.securable().noun;
+        let detail = format!("This operation is not supported for {kind}s.");
+        return Err(Error::new(state::WRONG_OBJECT_TYPE, message).detail(detail).into());
     }
     let TableChange::AlterColumn { name, change } = change else { return Ok(()) };
     let Some(position) = relation.column_named(&folded(name)) else { return Ok(()) };
