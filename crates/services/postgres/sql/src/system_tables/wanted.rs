@@ -85,14 +85,16 @@ impl Wanted {
     /// Tells cheaply whether stored SQL may name a wanted object.
     pub(super) fn may_be_named(&self, catalog: &Catalog) -> impl Fn(&str) -> bool + use<> {
         let numbers = self.values.iter().filter_map(|oid| u32::try_from(oid.as_int()?).ok());
-        let name = |oid| {
-            let of_type = || catalog.securable_of_type(oid).map(|found| found.name);
+        // A number does not tell what kind of object it stands for.
+        let names = numbers.flat_map(|oid| {
+            let own = catalog.securable(oid).map(|found| found.name);
+            let of_index = catalog.relation_name(oid).map(|(_, name)| name);
+            let of_type = catalog.securable_of_type(oid).map(|found| found.name);
             // The number of a key follows that of its index.
-            let of_key = || Some(catalog.relation_or_indexed(oid.checked_sub(1)?)?.name.as_str());
-            let own = catalog.relation_name(oid).map(|(_, name)| name);
-            own.or_else(of_type).or_else(of_key).map(str::to_owned)
-        };
-        let names = numbers.filter_map(name);
+            let of_key = oid.checked_sub(1).and_then(|index| catalog.relation_or_indexed(index));
+            let all = [own, of_index, of_type, of_key.map(|table| table.name.as_str())];
+            all.into_iter().flatten().map(str::to_owned)
+        });
         let (is_all, names) = (self.is_all(), names.collect::<Vec<_>>());
         move |text| is_all || names.iter().any(|name| may_hold_name(text, name))
     }

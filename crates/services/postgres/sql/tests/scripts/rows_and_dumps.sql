@@ -25,3 +25,9 @@ create function doubled(lists) returns int language sql return $1.id * 2;
 select l.doubled from lists l;
 select id from lists group by id order by lists.count;
 select l.store from lists l;
+
+-- pg_depend finds the users of a function, whether its number is even or odd.
+create function one() returns int language sql return 1;
+create function two() returns int language sql return 2;
+create view sum as select one() + two();
+select (select count(*) from pg_depend where refobjid = 'one'::regproc) as one, (select count(*) from pg_depend where refobjid = 'two'::regproc) as two;
