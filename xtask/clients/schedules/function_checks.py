@@ -109,7 +109,12 @@ def find_planted_bug(
     postgres: FunctionServer, tested: FunctionServer, arguments: list[str]
 ) -> None:
     for name, schedule in schedules(arguments):
-        difference = compare(postgres, tested, schedule).difference
+        try:
+            difference = compare(postgres, tested, schedule).difference
+        except TimeoutError as error:
+            # A statement that restarts for a lock may never end.
+            print(f"{name} finds it: {error}")
+            return
         if difference and not difference.known:
             print(f"{name} finds it: {difference.text}")
             return

@@ -84,6 +84,12 @@ KNOWN = [
         "amhandler|oprrest|oprjoin|prosupport|lan(plcallfoid|inline|validator)|rng.*|typanalyze",
         got="^[-0]$",
     ),
+    Known(
+        "PostgreSQL 15.20 notes a version with some columns.",
+        "pg_attribute",
+        "attoptions",
+        wanted="^{pg_attver=[0-9]+}$",
+    ),
     Known("Operator classes have no support functions.", "pg_amproc", "missing"),
     Known(
         "A built-in aggregate is computed as a whole, without support functions or a state type.",
