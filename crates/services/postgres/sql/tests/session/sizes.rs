@@ -287,6 +287,7 @@ fn a_computed_value_has_the_limits_of_a_parsed_one() {
         (nested("jsonb_set(j, array_fill('k'::text, array[1 << (n - 1)]), j)"), "54001"),
         (nested("jsonb_build_array(j)"), "54001"),
         (nested("to_jsonb(row(j))"), "54001"),
+        ("select array_to_string(array_fill(1, '{3000}'), repeat('a', 3000000))".into(), "54000"),
         (nested("(select jsonb_agg(x) from (select j) s(x))"), "54001"),
         (r"select regexp_replace(repeat('a', 3000000), '.+', repeat('\&', 3000))".into(), "54000"),
         (

@@ -110,12 +110,10 @@ pub static FUNCTIONS: &[Function] = &[
     .lenient(),
     function("string_to_array", &[TEXT, TEXT, TEXT], 1009, |c, a, _| split(c, &a[0], &a[1], &a[2]))
         .lenient(),
-    function("array_to_string", &[ANYARRAY, TEXT], TEXT, |c, a, _| {
-        Ok(unsplit(c, &a[0], &a[1], None))
-    }),
+    function("array_to_string", &[ANYARRAY, TEXT], TEXT, |c, a, _| unsplit(c, &a[0], &a[1], None)),
     function("array_to_string", &[ANYARRAY, TEXT, TEXT], TEXT, |c, a, _| match &a[1] {
         Datum::Null => Ok(Datum::Null),
-        separator => Ok(unsplit(c, &a[0], separator, Some(&a[2]).filter(|one| !one.is_null()))),
+        separator => unsplit(c, &a[0], separator, Some(&a[2]).filter(|one| !one.is_null())),
     })
     .lenient(),
     function("ascii", &[TEXT], INT4, |_, a, _| {
@@ -335,19 +333,22 @@ pub(super) fn split(
 }
 
 fn unsplit(
-    context: &CallContext<'_>,
+    context: &mut CallContext<'_>,
     array: &Datum,
     separator: &Datum,
     null: Option<&Datum>,
-) -> Datum {
-    let Datum::Array(array) = array else { return Datum::Null };
-    let forms = context.forms;
+) -> Result<Datum> {
+    let Datum::Array(array) = array else { return Ok(Datum::Null) };
+    let (forms, mut result) = (context.forms, TextBuffer::default());
     let text = |value: &Datum| match (value, null) {
         (Datum::Null, null) => null.map(|null| null.as_text().to_owned()),
         (value, _) => Some(to_text(value, DataType::plain(array.element), &forms)),
     };
-    let texts: Vec<String> = array.values.iter().filter_map(text).collect();
-    Datum::text(texts.join(separator.as_text()))
+    for (place, text) in array.values.iter().filter_map(text).enumerate() {
+        result.push(if place == 0 { "" } else { separator.as_text() }, context)?;
+        result.push(&text, context)?;
+    }
+    Ok(result.finish())
 }
 
 /// Reads `\0061`, `\+000061`, `\u0061` and `\U00000061` as the letter `a`.
