@@ -6,6 +6,7 @@ use sql_syntax::definition::{CreateView, StorageParameter};
 use sql_syntax::tree::Ident;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::element_of;
+use sql_types::value::text_form::read_bool;
 
 use super::any_target;
 use crate::access::Privileges;
@@ -156,7 +157,7 @@ fn view_options(parameters: &[StorageParameter]) -> Result<Vec<String>> {
     let checked = |parameter: &StorageParameter| {
         let (name, value) = (parameter.name.as_str(), parameter.value.to_lowercase());
         let message = match name {
-            "security_barrier" | "security_invoker" => match boolean(&value) {
+            "security_barrier" | "security_invoker" => match read_bool(&value) {
                 Some(is_on) => {
                     let is_usual = ["true", "on", "false", "off"].contains(&value.as_str());
                     let value = if is_usual { value } else { is_on.to_string() };
@@ -171,11 +172,4 @@ fn view_options(parameters: &[StorageParameter]) -> Result<Vec<String>> {
         refuse(state::INVALID_PARAMETER_VALUE, message)
     };
     parameters.iter().map(checked).collect()
-}
-
-fn boolean(value: &str) -> Option<bool> {
-    let begins = |word: &str| !value.is_empty() && word.starts_with(value);
-    let is_on = begins("true") || begins("yes") || ["on", "1"].contains(&value);
-    let is_off = begins("false") || begins("no") || ["of", "off", "0"].contains(&value);
-    (is_on || is_off).then_some(is_on)
 }

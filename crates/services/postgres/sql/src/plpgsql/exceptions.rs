@@ -3,7 +3,7 @@
 use sql_types::error::{Error, SqlState, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::Datum;
-use sql_types::value::text_form::to_text;
+use sql_types::value::text_form::{read_bool, to_text};
 
 use super::code::{Condition, Level, Raise, Sql, Target};
 use super::frame::{Frame, convert};
@@ -126,8 +126,7 @@ impl Frame {
         context: &mut Context,
     ) -> Result<()> {
         let setting = context.settings.get("plpgsql.check_asserts");
-        let is_off = setting.is_some_and(|value| ["off", "false", "no", "0"].contains(&value));
-        if is_off || self.is_true(condition, context)? {
+        if setting.and_then(read_bool) == Some(false) || self.is_true(condition, context)? {
             return Ok(());
         }
         let message = match message {

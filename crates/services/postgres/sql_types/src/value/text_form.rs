@@ -178,7 +178,8 @@ pub fn cut(text: &str, bytes: usize) -> &str {
     &text[..end]
 }
 
-fn read_bool(text: &str) -> Option<bool> {
+/// Accepts each spelling that PostgreSQL does, such as `on`, `Yes` or `tru`.
+pub fn read_bool(text: &str) -> Option<bool> {
     let text = text.trim().to_ascii_lowercase();
     let is = |word: &str, least: usize| text.len() >= least && word.starts_with(&text);
     if is("true", 1) || is("yes", 1) || is("on", 2) || text == "1" {
