@@ -64,19 +64,9 @@ impl Node {
         Terminal::at(&self.at("etcd"))
     }
 
-    /// A thread of the node writes them, so the file may lag behind an answer.
+    /// The file may lag behind an answer. It has all events before one that [`Node::has`] has
+    /// found, and all once the process has ended.
     fn events(&self) -> Vec<Value> {
-        let mut events = self.written_events();
-        loop {
-            std::thread::sleep(Duration::from_millis(500));
-            let before = std::mem::replace(&mut events, self.written_events());
-            if before.len() == events.len() {
-                return events;
-            }
-        }
-    }
-
-    fn written_events(&self) -> Vec<Value> {
         let log = std::fs::read_to_string(self.scratch.0.join("audit")).unwrap_or_default();
         let log = log.rsplit_once('\n').unwrap_or_default().0;
         assert!(!log.contains(SECRET), "{log}");
@@ -94,7 +84,7 @@ impl Node {
         let fields = ["protocol", "user", "outcome", "action"];
         let began = Instant::now();
         loop {
-            let events = self.written_events();
+            let events = self.events();
             let lines = events.iter().map(|event| fields.map(|name| text(event, name)).join("|"));
             let lines: Vec<String> = lines.collect();
             if lines.iter().any(|line| line == expected) {
@@ -258,9 +248,6 @@ fn changes_have_events(node: &Node) {
     }
     ask_postgres(&node.at("postgres"), "select pg_cancel_backend(pg_backend_pid())");
     node.exchange("redis", "client kill type normal skipme no\r\n");
-    for action in ["pg_cancel_backend ", "CLIENT KILL id="] {
-        assert!(node.events().iter().any(|event| text(event, "action").starts_with(action)));
-    }
     node.http("admin", "POST /scrub", "");
     anybody.done("auth enable");
     for expected in [
@@ -278,6 +265,9 @@ fn changes_have_events(node: &Node) {
         "etcd||ok|Auth/AuthEnable",
     ] {
         node.has(expected);
+    }
+    for action in ["pg_cancel_backend ", "CLIENT KILL id="] {
+        assert!(node.events().iter().any(|event| text(event, "action").starts_with(action)));
     }
     assert!(!node.events().iter().any(|event| text(event, "action").contains("undone")));
 }
