@@ -325,3 +325,15 @@ fn a_statement_that_starts_over_finds_names_and_cursors_as_they_were() {
     assert_eq!(second.query("select n from t", ""), "n\n11\n");
     assert_eq!(second.query("fetch numbers", ""), "generate_series\n2\n");
 }
+
+#[test]
+fn a_context_quotes_only_the_beginning_of_a_long_statement() {
+    let statement = format!("select 1 / 0, '{}'", "é".repeat(20_000));
+    let block = format!(
+        "do $$ declare told text; begin execute $q${statement}$q$;
+         exception when others then get stacked diagnostics told = pg_exception_context;
+         raise exception 'quoted: %', octet_length(told) between 16000 and 17000; end $$"
+    );
+    let answer = MemoryHost::default().connect().query(&block, "");
+    assert!(answer.contains("quoted: t"), "{answer:.300}");
+}
