@@ -144,6 +144,11 @@ impl Binder<'_> {
         if matches!(kind, oid::ANYENUM | oid::ANYNONARRAY) {
             return Err(Error::unsupported(format!("The type {}", name.name.last())).into());
         }
+        // The search path has only schemas that the role may use. Stored text was checked once.
+        if name.name.0.len() > 1 && kind >= oid::FIRST_USER && !self.is_kept && self.views == 0 {
+            let schema = self.catalog()?.securable_of_type(kind).and_then(|found| found.schema);
+            schema.map_or(Ok(()), |it| self.context.require_on_schema(Privileges::USAGE, it))?;
+        }
         self.note_type(name, kind);
         let found = self.type_of_oid(kind);
         if found.domain().is_some() {

@@ -109,6 +109,9 @@ impl Binder<'_> {
             _ => kind,
         };
         let mut settled = (**routine).clone();
+        if routine.result.oid == oid::ANYELEMENT && routine.aggregation.is_none() {
+            settled.domain = shared_domain(routine, given);
+        }
         settled.result = settle(settled.result);
         let settle_one = |one: &mut Parameter| one.data_type = settle(one.data_type);
         settled.parameters.iter_mut().for_each(settle_one);
@@ -116,4 +119,15 @@ impl Binder<'_> {
         settled.settled_for = element;
         Ok(Arc::new(settled))
     }
+}
+
+/// The domain that all arguments for `anyelement` have, if they have the same one.
+fn shared_domain(routine: &Routine, given: &[Option<DataType>]) -> Option<u32> {
+    let open = routine.inputs().zip(given).filter(|(input, _)| is_open(input.data_type.oid));
+    let known = open.filter_map(|(input, given)| Some((input.data_type.oid, (*given)?)));
+    let mut domains = known
+        .filter(|(_, given)| given.oid != oid::UNKNOWN)
+        .map(|(kind, given)| given.domain().filter(|_| kind == oid::ANYELEMENT));
+    let first = domains.next()??;
+    domains.all(|other| other == Some(first)).then_some(first)
 }

@@ -52,6 +52,10 @@ fn run(firing: Firing<'_>, context: &mut Context) -> Result<Datum> {
     context.charge(10)?;
     let routine = firing.routine;
     depend_on(routine, context)?;
+    // No write checks the row of a view.
+    if firing.table.is_view() {
+        super::domains::check_fields(&firing.new, context)?;
+    }
     context.within(routine, false, |context| {
         let program = context.program_over(routine, type_of_rows(&firing, context))?;
         let mut frame = Frame::new(program);
