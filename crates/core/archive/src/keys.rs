@@ -2,6 +2,7 @@
 
 use crate::Error;
 use data_encoding::HEXLOWER_PERMISSIVE;
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 use std::fmt;
 
@@ -21,6 +22,14 @@ impl Key {
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &secret), b"archive key id");
         let id = u64::from_be_bytes(*tag.as_ref().first_chunk().expect("SHA-256 has 32 bytes"));
         Key { id: id.max(NO_KEY + 1), secret: Some(secret) }
+    }
+
+    /// For [`Keys::hide`]. `None` for the key `none`.
+    fn for_notes(self) -> Option<LessSafeKey> {
+        let derived =
+            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.secret?), b"archive note");
+        let key = UnboundKey::new(&CHACHA20_POLY1305, derived.as_ref());
+        Some(LessSafeKey::new(key.expect("SHA-256 has 32 bytes")))
     }
 }
 
@@ -64,6 +73,38 @@ impl Keys {
         }
     }
 
+    /// Encrypts a short note, so that anyone may pass it on to a holder of the key. `nonce` has to
+    /// be random. The key `none` only encodes it.
+    #[must_use]
+    pub fn hide(&self, note: &str, nonce: [u8; NONCE_LEN]) -> String {
+        let (key, mut bytes) = (self.writing(), note.as_bytes().to_vec());
+        if let Some(key) = key.for_notes() {
+            key.seal_in_place_append_tag(
+                Nonce::assume_unique_for_key(nonce),
+                Aad::empty(),
+                &mut bytes,
+            )
+            .expect("a note is short");
+        }
+        HEXLOWER_PERMISSIVE.encode(&[&key.id.to_be_bytes()[..], &nonce, &bytes].concat())
+    }
+
+    /// The note that [`Keys::hide`] was given. `None` without its key, or if it was changed.
+    #[must_use]
+    pub fn reveal(&self, hidden: &str) -> Option<String> {
+        let mut bytes = HEXLOWER_PERMISSIVE.decode(hidden.as_bytes()).ok()?;
+        let (id, rest) = bytes.split_first_chunk_mut()?;
+        let (nonce, note) = rest.split_first_chunk_mut()?;
+        let note = match u64::from_be_bytes(*id) {
+            NO_KEY => note,
+            id => {
+                let nonce = Nonce::assume_unique_for_key(*nonce);
+                self.find(id)?.for_notes()?.open_in_place(nonce, Aad::empty(), note).ok()?
+            }
+        };
+        String::from_utf8(note.to_vec()).ok()
+    }
+
     pub(crate) fn writing(&self) -> Key {
         self.0[0]
     }
@@ -97,6 +138,16 @@ mod tests {
         let text = format!("\u{feff}{new}\n  {old}none # from before").replace('\n', "\r\n");
         let ids = [Key::of([1; 32]).id, Key::of([0xab; 32]).id, NO_KEY];
         assert_eq!(Keys::parse(&text).unwrap().ids(), ids);
+    }
+
+    #[test]
+    fn only_a_holder_of_the_key_reads_a_hidden_note() {
+        let [own, other] = [1, 2].map(|byte| Keys::parse(&Keys::file_with([byte; 32])).unwrap());
+        let hidden = own.hide("s3://backups/shop", [7; NONCE_LEN]);
+        assert!(!hidden.contains(&HEXLOWER_PERMISSIVE.encode(b"backups")));
+        assert_eq!(own.reveal(&hidden).as_deref(), Some("s3://backups/shop"));
+        assert_eq!([other.reveal(&hidden), Keys::none().reveal(&hidden)], [None, None]);
+        assert_eq!(own.reveal(&hidden[..hidden.len() - 2]), None);
     }
 
     #[test]

@@ -146,7 +146,7 @@ impl NodeHandle {
 }
 
 /// A report needs no login, and a URL may even hold a password.
-fn without_addresses(problem: &str) -> String {
+pub(super) fn without_addresses(problem: &str) -> String {
     let words =
         problem.split(' ').map(|word| if word.contains("://") { "<address>" } else { word });
     Vec::from_iter(words).join(" ")

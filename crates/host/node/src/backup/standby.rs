@@ -153,6 +153,7 @@ impl Follower<'_> {
         loop {
             let archive = Archive::new(Arc::clone(&self.store), keys.clone(), cluster);
             let mut standby = self.node.standby(&archive)?;
+            self.status.hide_address(&keys, random_bytes().map_err(plain)?);
             self.status.on_opened(&standby, cluster);
             if let Some((last, takeover)) = self.follow(&mut standby, &mut keys).await {
                 let all = self.node.config.cluster.clone();

@@ -1,11 +1,12 @@
 //! The admin port of a standby: its report, its metrics and health checks. No request changes
 //! anything. It has a thread of its own, since replay blocks the other.
 
+use crate::backup::archiving::without_addresses;
 use crate::clients::tls::CertificateRotation;
 use crate::metrics::admin::accept;
 use crate::peers::tls_client;
 use crate::{MetricFamily, NodeConfig, monotonic_now, wall_now};
-use archive::{CutName, Standby, Step};
+use archive::{CutName, Keys, Standby, Step};
 use archive_store::Location;
 use axum::Router;
 use axum::extract::State;
@@ -29,8 +30,12 @@ pub struct StandbyReport {
     pub nodes: Vec<String>,
     pub state: StandbyState,
     /// The location of the followed archive, and the URL of its store if the settings give one.
+    /// The report needs no login, so these are empty until [`StandbyReport::reveal`].
     pub standby_of: String,
     pub endpoint: Option<String>,
+    /// Both, encrypted with the archive's key. 0.7.0 reports them in clear instead.
+    #[serde(default)]
+    pub hidden_address: String,
     /// The ids of the standby and of the followed cluster, hexadecimal. Empty until that is found.
     pub standby: String,
     pub cluster: String,
@@ -48,6 +53,14 @@ pub struct StandbyReport {
 }
 
 impl StandbyReport {
+    /// Fills in the archive's address, if these keys can read it.
+    pub fn reveal(&mut self, keys: &Keys) {
+        let address = keys.reveal(&self.hidden_address);
+        if let Some(address) = address.and_then(|json| serde_json::from_str(&json).ok()) {
+            (self.standby_of, self.endpoint) = address;
+        }
+    }
+
     /// A failover would lose the writes of this many seconds, if there were any.
     #[must_use]
     pub fn cut_age(&self) -> Option<f64> {
@@ -80,6 +93,8 @@ pub(super) struct Status(Arc<Mutex<Known>>);
 
 struct Known {
     report: StandbyReport,
+    /// The archive's location, and its store's URL.
+    address: (String, Option<String>),
     names: BTreeMap<NodeId, String>,
     caught_up: Monotonic,
     /// When the node has reached its cut, or has started with it.
@@ -107,17 +122,17 @@ impl Status {
             Location::Bucket { endpoint, .. } => endpoint.clone(),
             Location::Directory(_) => None,
         };
-        let (name, standby_of) = (config.name.clone(), location.to_string());
+        let (name, address) = (config.name.clone(), (location.to_string(), endpoint));
         let members = &config.cluster.members;
         let own = members.iter().find(|member| member.name == name && members.len() > 1);
         let peer_tls = peer_tls.zip(own.map(|own| own.address.clone()));
         let nodes: Vec<_> = members.iter().map(|member| member.name.clone()).collect();
         let names = config.cluster.ids.iter().copied().zip(nodes.clone()).collect();
-        let report =
-            StandbyReport { name, nodes, standby_of, endpoint, ..StandbyReport::default() };
+        let report = StandbyReport { name, nodes, ..StandbyReport::default() };
         let now = monotonic_now();
         Status(Arc::new(Mutex::new(Known {
             report,
+            address,
             names,
             caught_up: now,
             cut_since: now,
@@ -140,6 +155,13 @@ impl Status {
         }
         let serve = move || runtime.block_on(std::future::pending::<()>());
         std::thread::Builder::new().name("admin".to_owned()).spawn(serve).map(drop)
+    }
+
+    /// From now on, holders of these keys can read the archive's address in the report.
+    pub(super) fn hide_address(&self, keys: &Keys, nonce: [u8; 12]) {
+        let mut known = self.known();
+        let address = serde_json::to_string(&known.address).expect("strings are JSON");
+        known.report.hidden_address = keys.hide(&address, nonce);
     }
 
     pub(super) fn on_opened(&self, standby: &Standby<'_>, cluster: u64) {
@@ -200,7 +222,12 @@ impl Status {
             let unchanged = now.since(known.cut_since).as_secs_f64();
             let cut_age_seconds = known.report.cut_age().map(|age| age.max(unchanged));
             let lag_seconds = now.since(known.caught_up).as_secs_f64();
-            let report = StandbyReport { lag_seconds, cut_age_seconds, ..known.report.clone() };
+            let hidden = |problem: &String| {
+                without_addresses(&problem.replace(&known.address.0, "the archive"))
+            };
+            let problem = known.report.problem.as_ref().map(hidden);
+            let report =
+                StandbyReport { lag_seconds, cut_age_seconds, problem, ..known.report.clone() };
             (report, known.peer_tls.clone())
         };
         if let Some((tls, address)) = peer_tls.filter(|_| report.problem.is_none()) {

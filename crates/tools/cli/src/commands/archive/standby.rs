@@ -27,7 +27,11 @@ pub(in crate::commands) fn run(StandbyTask::Status(nodes): StandbyTask) -> Resul
 }
 
 async fn status(nodes: &StandbyNodes) -> bool {
-    let (reports, mut problems) = ask_all(nodes).await;
+    let (mut reports, mut problems) = ask_all(nodes).await;
+    // The status is of use without the key too.
+    if let Ok(keys) = archive_source::file_keys(None) {
+        reports.iter_mut().for_each(|report| report.reveal(&keys));
+    }
     problems.extend(disagreement(&reports).into_iter().chain(reports.iter().filter_map(objection)));
     problems.extend(staleness(&reports));
     let takeover = takeover(&reports);
@@ -36,10 +40,9 @@ async fn status(nodes: &StandbyNodes) -> bool {
         return problems.is_empty();
     }
     if let Some(first) = reports.iter().find(|report| !report.cluster.is_empty()) {
-        say(format!(
-            "standby  {} of cluster {} in {}",
-            first.standby, first.cluster, first.standby_of
-        ));
+        let place = if first.standby_of.is_empty() { "" } else { " in " };
+        let StandbyReport { standby, cluster, standby_of, .. } = first;
+        say(format!("standby  {standby} of cluster {cluster}{place}{standby_of}"));
     }
     if let Some(age) = reports.iter().filter_map(StandbyReport::cut_age).reduce(f64::min) {
         say(format!("data     {age:.1} s old: a failover now loses any later write"));
@@ -198,6 +201,11 @@ async fn choose(options: &PromoteOptions) -> Result<(Archive, u64), Failure> {
     let (report, standby, cluster) =
         known.ok_or_else(|| refused(objection.unwrap_or_else(|| failures.join("; "))))?;
     failures.iter().for_each(|failure| eprintln!("quorate: {failure}"));
+    let mut report = report.clone();
+    report.reveal(&archive_source::file_keys(options.access.archive_key.clone())?);
+    if report.standby_of.is_empty() && options.location.is_none() {
+        return Err(refused("the standby uses another key; give its file as --archive-key".into()));
+    }
     let mut choice = ArchiveChoice { cluster: Some(cluster), access: options.access.clone() };
     choice.access.archive_endpoint = choice.access.archive_endpoint.or(report.endpoint.clone());
     let location = options.location.as_ref().unwrap_or(&report.standby_of);
