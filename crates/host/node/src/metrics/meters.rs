@@ -262,7 +262,13 @@ impl Meters {
     pub fn render(&self, gauges: &[Gauge]) -> String {
         let mut text = String::with_capacity(16 << 10);
         for Gauge { name, help, value } in gauges {
-            MetricFamily::gauge(&mut text, name, help).sample(&[], value);
+            // Some values that are read at each scrape only grow, such as the CPU time.
+            let new = if name.ends_with("_seconds_total") {
+                MetricFamily::counter
+            } else {
+                MetricFamily::gauge
+            };
+            new(&mut text, name, help).sample(&[], value);
         }
         for (name, help, counter) in self.counters() {
             MetricFamily::counter(&mut text, name, help).sample(&[], counter.get());
