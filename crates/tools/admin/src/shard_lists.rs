@@ -73,6 +73,10 @@ pub async fn drain(
     endpoints: &[String],
     member: &str,
 ) -> Result<usize, String> {
+    let (_, members) = first_answering(access, endpoints, TIMEOUT).await?;
+    if named(&members, member).is_ok() && members.len() == 1 {
+        return Err(format!("{member} is the only node, so no other one can take its work"));
+    }
     let (mut client, id) = begin(access, endpoints, member, false).await?;
     let begun = Instant::now();
     loop {
