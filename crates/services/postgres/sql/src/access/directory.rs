@@ -3,7 +3,7 @@
 //! It is one shared row, so changes of roles are transactional, and a session rereads it only when
 //! some shared row has changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -23,6 +23,13 @@ pub(crate) struct Directory {
     pub(crate) databases: BTreeMap<u32, DatabaseAccess>,
     /// How many roles were ever created.
     pub(crate) created: u32,
+    /// CREATEROLE has the meaning of PostgreSQL 16 and later: its holder manages only the roles
+    /// whose admin option it has. From feature level 8.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) needs_admin_option: bool,
+    /// It was stored with that choice. Otherwise a first role or grant makes the choice.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_chosen: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +45,10 @@ pub(crate) struct Role {
     /// For some of these memberships. From feature level 7.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) terms: BTreeMap<String, MembershipTerms>,
+    /// The roles that it has created. It has their admin option, but none of their privileges.
+    /// From feature level 8.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) administers: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) comment: Option<String>,
 }
@@ -97,6 +108,14 @@ impl Role {
     /// Whether its membership in a role allows SET ROLE.
     pub(crate) fn may_set(&self, role: &str) -> bool {
         !self.terms.get(role).is_some_and(|terms| terms.forbids_set)
+    }
+
+    /// Follows a role that is renamed to `to`, or dropped.
+    pub(crate) fn follow_role(&mut self, role: &str, to: Option<&str>) {
+        self.move_membership(role, to);
+        if self.administers.remove(role) {
+            self.administers.extend(to.map(str::to_owned));
+        }
     }
 
     /// Gives its membership in a role to the role `to`, or ends it.

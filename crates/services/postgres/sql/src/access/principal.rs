@@ -146,6 +146,7 @@ impl Roles {
                 attributes: Attributes { login, ..Attributes::default() },
                 member_of: member_of.map(|role| (role.to_owned(), false)).collect(),
                 terms: BTreeMap::new(),
+                administers: BTreeSet::new(),
                 comment: None,
             }
         })
@@ -249,9 +250,19 @@ impl Principal {
 
     /// Whether it has the admin option of a role.
     pub(crate) fn is_admin_of(&self, role: &str, roles: &Roles) -> bool {
+        self.was_made_admin_of(role, roles)
+            || self.reaches(roles, |it| it.administers.contains(role))
+    }
+
+    /// Whether it has the admin option otherwise than as the role's creator.
+    pub(crate) fn was_made_admin_of(&self, role: &str, roles: &Roles) -> bool {
+        self.attributes.superuser || self.reaches(roles, |it| it.member_of.get(role) == Some(&true))
+    }
+
+    /// Whether it passes a test, or any role of which it is a member does.
+    pub(crate) fn reaches(&self, roles: &Roles, test: impl Fn(&Role) -> bool) -> bool {
         let reached = roles.reached(&self.name, |_, _| true);
-        let mut own = reached.iter().filter_map(|name| roles.directory.roles.get(name));
-        self.attributes.superuser || own.any(|one| one.member_of.get(role) == Some(&true))
+        reached.iter().filter_map(|name| roles.directory.roles.get(name)).any(test)
     }
 
     pub(crate) fn owns(&self, access: &Access) -> bool {

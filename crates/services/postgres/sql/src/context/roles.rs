@@ -18,6 +18,10 @@ use crate::catalog::{ConstraintKind, Relation};
 use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::partitions::ancestors;
+use crate::settings::PostgresVersion::V17;
+
+/// The feature level from which CREATEROLE can need the admin option.
+const ADMIN_OPTION_LEVEL: u32 = 8;
 
 /// What a session knows about roles.
 pub(crate) struct SessionRoles {
@@ -120,15 +124,30 @@ impl Context {
         let roles = self.roles()?;
         self.get(&Directory::key(), Check::AtCommit)?;
         let mut directory = Directory::clone(&roles.directory);
+        let needs_admin_option = self.needs_admin_option()?;
         change(&mut directory);
         // Changes of accounts need a commit to follow.
         if directory == *roles.directory && roles.pending == self.transaction.account_changes {
             return Ok(());
         }
+        if !directory.has_chosen && needs_admin_option {
+            (directory.needs_admin_option, directory.has_chosen) = (true, true);
+        }
         directory.save(self.transaction()?)?;
         self.transaction.catalog_is_changed = true;
         self.transaction.changes_shared_catalog = true;
         self.reload_roles(true)
+    }
+
+    /// See [`Directory::needs_admin_option`]. A cluster without roles follows its version.
+    pub(crate) fn needs_admin_option(&mut self) -> Result<bool> {
+        let directory = &self.roles()?.directory;
+        Ok(match **directory == Directory::default() {
+            true => {
+                self.version() >= V17 && self.transaction()?.feature_level() >= ADMIN_OPTION_LEVEL
+            }
+            false => directory.needs_admin_option,
+        })
     }
 
     /// [`Context::change_directory`] must follow.

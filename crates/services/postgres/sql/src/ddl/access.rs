@@ -24,6 +24,7 @@ pub(super) use self::new_objects::is_protected_from;
 pub(crate) use self::new_objects::settle;
 pub(super) use self::owners::set_table_owner;
 pub(super) use self::policies::switch_row_security;
+pub(crate) use self::roles::choose_createrole_rule;
 pub(super) use self::roles::require_to_configure;
 use super::{find_table, routines};
 use crate::access::{PUBLIC_ROLE, Privileges, Roles, missing_role};

@@ -45,6 +45,12 @@ pub(super) static INQUIRIES: &[[Function; 2]] = &[
 ];
 
 pub(super) static FUNCTIONS: &[Function] = &[
+    function("quorate.createrole_version", &[], INT4, |c, _, _| {
+        Ok(Datum::Int(if c.needs_admin_option()? { 17 } else { 15 }))
+    })
+    .stable(),
+    function("quorate.set_createrole_version", &[INT4], VOID, |c, a, _| set_createrole(c, a))
+        .volatile(),
     function("current_user", &[], NAME, |c, _, _| Ok(Datum::text(&c.principal()?.name))).stable(),
     function("session_user", &[], NAME, |c, _, _| {
         c.principal().map(|_| Datum::text(&*c.settings.session_user))
@@ -256,6 +262,14 @@ fn on_database(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
     })
 }
 
+fn set_createrole(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
+    let Some(version @ (15 | 17)) = arguments[0].as_int() else {
+        return refuse(state::INVALID_PARAMETER_VALUE, "the version must be 15 or 17");
+    };
+    crate::ddl::access::choose_createrole_rule(context, version == 17)?;
+    Ok(Datum::text(""))
+}
+
 fn on_role(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
     let (member, arguments) = subject(context, arguments, 2)?;
     let (role, roles) = (role_name(context, &arguments[0])?, context.roles()?);
@@ -266,6 +280,7 @@ fn on_role(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
             "member" => {
                 member.is_member_of(&role)
                     || roles.reached(&member.name, |_, _| true).contains(&role)
+                    || member.reaches(&roles, |one| one.administers.contains(&role))
             }
             "set" => member.is_member_of(&role),
             "usage" => member.inherits(&role),

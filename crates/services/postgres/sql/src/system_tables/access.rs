@@ -194,15 +194,17 @@ fn role_rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Res
 fn memberships(roles: &Roles, table: &mut Table) {
     for member in roles.directory.roles.keys().map(String::as_str).chain(["pg_monitor"]) {
         let stored = roles.role(member);
-        for (role, is_admin) in &stored.member_of {
+        let granted = stored.member_of.iter().map(|(role, is_admin)| (role, *is_admin, true));
+        let created = stored.administers.iter().map(|role| (role, true, false));
+        for (role, is_admin, is_granted) in granted.chain(created) {
             table.add_known(&[
                 ("oid", int(FIRST_MEMBERSHIP + table.rows.len())),
                 ("roleid", number(roles.oid(role))),
                 ("member", number(roles.oid(member))),
                 ("grantor", number(roles.oid(roles.bootstrap()))),
-                ("admin_option", Datum::Bool(*is_admin)),
-                ("inherit_option", Datum::Bool(stored.inherits_from(role))),
-                ("set_option", Datum::Bool(stored.may_set(role))),
+                ("admin_option", Datum::Bool(is_admin)),
+                ("inherit_option", Datum::Bool(is_granted && stored.inherits_from(role))),
+                ("set_option", Datum::Bool(is_granted && stored.may_set(role))),
             ]);
         }
     }

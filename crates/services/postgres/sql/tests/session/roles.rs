@@ -267,3 +267,59 @@ fn a_policy_follows_the_tenant_that_a_function_sets_or_resets() {
     );
     assert_eq!(client.query("select seen('b'), seen(null)", ""), "seen|seen\nb|NULL\n");
 }
+
+fn host_of_17() -> MemoryHost {
+    let mut host = MemoryHost::default();
+    host.version = sql::PostgresVersion::V17;
+    host.set_feature_level(8);
+    host
+}
+
+const TAKEOVERS: [&str; 8] = [
+    "grant ann to eve",
+    "grant pg_read_all_data to eve",
+    "alter user ann password 'taken'",
+    "alter user ann set search_path = evil",
+    "comment on role ann is 'taken'",
+    "create role made in role ann",
+    "create role maker createdb",
+    "alter user ann rename to gone; drop user gone",
+];
+
+#[test]
+fn createrole_of_17_manages_only_the_roles_that_it_has_created() {
+    let mut host = host_of_17();
+    run(&mut host.connect(), "create user ann; create user eve createrole");
+    let mut eve = host.connect_as("eve");
+    TAKEOVERS.iter().for_each(|statement| fails(&eve.query(statement, ""), "42501"));
+    run(&mut eve, "create user app; alter user app password 'own'; alter user app rename to own");
+    fails(&eve.query("set role own", ""), "42501");
+    run(&mut eve, "grant own to eve; set role own; reset role; grant own to ann");
+    let options = "select admin_option a, set_option s from pg_auth_members
+                   where member = 'eve'::regrole order by 1";
+    assert_eq!(eve.query(options, ""), "a|s\nf|t\nt|f\n");
+    run(&mut eve, "revoke own from eve; drop user own");
+    // The admin option does not pass to another role of that name.
+    run(&mut host.connect(), "create user own");
+    fails(&eve.query("drop user own", ""), "42501");
+    run(&mut eve, "set createrole_self_grant = 'set, inherit'; create role team; set role team");
+}
+
+#[test]
+fn an_upgraded_cluster_keeps_its_createrole_until_a_superuser_switches() {
+    let mut host = host_of_17();
+    host.set_feature_level(7);
+    let mut admin = host.connect();
+    run(&mut admin, "create user ann; create user eve createrole");
+    fails(&admin.query("select quorate.set_createrole_version(17)", ""), "0A000");
+    host.raise_feature_level(8);
+    run(&mut admin, "create role later");
+    let mut eve = host.connect_as("eve");
+    assert_eq!(eve.query("select quorate.createrole_version() v", ""), "v\n15\n");
+    run(&mut eve, &format!("begin; {}; rollback", TAKEOVERS.join("; ")));
+    run(&mut admin, "select quorate.set_createrole_version(17)");
+    TAKEOVERS.iter().for_each(|statement| fails(&eve.query(statement, ""), "42501"));
+    fails(&eve.query("select quorate.set_createrole_version(15)", ""), "42501");
+    run(&mut admin, "select quorate.set_createrole_version(15)");
+    run(&mut eve, "grant ann to eve");
+}

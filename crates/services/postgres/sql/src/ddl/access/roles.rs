@@ -2,6 +2,9 @@
 //!
 //! A role that can log in is a user of the cluster. Invariant: no SQL role, not even a superuser,
 //! takes over a user that has roles of the cluster, since that could open other services.
+//!
+//! Under the rule of PostgreSQL 15, CREATEROLE manages all roles but superusers. Under that of 17,
+//! it manages those whose admin option it has, and gets that option for the roles that it creates.
 
 use sql_syntax::definition::{
     Membership, MembershipOptions, RoleChange, RoleName, RoleOptions, Secret,
@@ -10,13 +13,13 @@ use sql_types::error::{Error, SqlState, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::text_form::input;
 
-use super::{existing_role, known_roles, name_of, role_uses};
+use super::{audit, existing_role, known_roles, name_of, role_uses};
 use crate::access::{
     AccountChange, Attributes, DATABASE_OWNER, MembershipTerms, Password, Principal, Role, Roles,
     missing_role,
 };
 use crate::context::Context;
-use crate::ddl::{has_level_7, require_level_7, skipping};
+use crate::ddl::{has_level_7, require_level_7, require_level_8, skipping};
 use crate::outcome::{Result, refuse};
 
 pub(super) const INVALID_GRANT: SqlState = SqlState("0LP01");
@@ -37,7 +40,7 @@ pub(super) fn run(context: &mut Context, change: &RoleChange) -> Result<()> {
             let Some(name) = known_roles(context, std::slice::from_ref(role))?.pop() else {
                 return Ok(());
             };
-            require_to_alter(context, &name, manages_roles)?;
+            require_to_alter(context, &name, |_| false)?;
             change_role(context, &name, |role| role.comment.clone_from(comment))
         }
         RoleChange::Membership(membership) => change_membership(context, membership),
@@ -59,16 +62,63 @@ fn require(context: &mut Context, test: impl Fn(&Principal) -> bool, message: &s
     }
 }
 
+/// Requires a role that manages this one, or one for which `is_exempt` holds.
 fn require_to_alter(
     context: &mut Context,
     name: &str,
-    test: impl Fn(&Principal) -> bool,
+    is_exempt: impl Fn(&Principal) -> bool,
 ) -> Result<()> {
     refuse_reserved(name)?;
-    match context.roles()?.principal(name).attributes.superuser {
-        true => require(context, is_superuser, "must be superuser to alter superusers"),
-        false => require(context, test, "permission denied"),
+    let roles = context.roles()?;
+    if roles.principal(name).attributes.superuser {
+        return require(context, is_superuser, "must be superuser to alter superusers");
     }
+    if !context.needs_admin_option()? {
+        return require(context, |one| manages_roles(one) || is_exempt(one), "permission denied");
+    }
+    let manages = |one: &Principal| manages_roles(one) && one.is_admin_of(name, &roles);
+    if context.holds_for_all(|one| manages(one) || is_exempt(one))? {
+        return Ok(());
+    }
+    let detail = format!(
+        "Only roles with the CREATEROLE attribute and the ADMIN option on role \"{name}\" may \
+         alter this role."
+    );
+    let error = Error::new(state::INSUFFICIENT_PRIVILEGE, "permission denied to alter role");
+    Err(error.detail(detail).into())
+}
+
+/// Under the rule of PostgreSQL 17, only a role that has such an attribute may change it.
+fn require_attributes(context: &mut Context, changed: [bool; 3], action: &str) -> Result<()> {
+    let attributes: [(&str, fn(&Principal) -> bool); 3] = [
+        ("CREATEDB", |one| one.attributes.create_database),
+        ("REPLICATION", |one| one.attributes.replication),
+        ("BYPASSRLS", |one| one.attributes.bypass_row_security),
+    ];
+    for ((name, has), _) in attributes.into_iter().zip(changed).filter(|(_, changed)| *changed) {
+        if !context.holds_for_all(|one| is_superuser(one) || has(one))? {
+            let message = format!("permission denied to {action} role");
+            let detail = format!("Only roles with the {name} attribute may set that attribute.");
+            return Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message).detail(detail).into());
+        }
+    }
+    Ok(())
+}
+
+/// Chooses the rule for CREATEROLE, for the whole cluster.
+pub(crate) fn choose_createrole_rule(
+    context: &mut Context,
+    needs_admin_option: bool,
+) -> Result<()> {
+    context.refuse_if_read_only("quorate.set_createrole_version()")?;
+    require(context, is_superuser, "must be superuser to choose the rule for CREATEROLE")?;
+    require_level_8(context, "choosing the rule for CREATEROLE")?;
+    context.change_directory(|directory| {
+        (directory.needs_admin_option, directory.has_chosen) = (needs_admin_option, true);
+    })?;
+    let version = if needs_admin_option { 17 } else { 15 };
+    audit::note(context, &format!("CREATEROLE FOLLOWS VERSION {version}"));
+    Ok(())
 }
 
 /// For ALTER ROLE … SET. `None` stands for all roles.
@@ -83,7 +133,7 @@ pub(in crate::ddl) fn require_to_configure(
         return require(context, is_superuser, "must be superuser to alter settings globally");
     };
     existing_role(context, &RoleName::Named(name.to_owned()))?;
-    require_to_alter(context, name, |one| manages_roles(one) || one.name == name)
+    require_to_alter(context, name, |one| one.name == name)
 }
 
 /// See the module's invariant. The login counts here, whatever role it has set.
@@ -156,16 +206,22 @@ fn change_role(context: &mut Context, name: &str, change: impl FnOnce(&mut Role)
 }
 
 fn create(context: &mut Context, name: &str, options: &RoleOptions) -> Result<()> {
-    for (option, message) in [
+    let needs_admin_option = context.needs_admin_option()?;
+    let for_superusers = [
         (options.superuser, "must be superuser to create superusers"),
         (options.replication, "must be superuser to create replication users"),
         (options.bypass_row_security, "must be superuser to create bypassrls users"),
-    ] {
-        if option == Some(true) {
+    ];
+    for (option, message) in &for_superusers[..if needs_admin_option { 1 } else { 3 }] {
+        if *option == Some(true) {
             require(context, is_superuser, message)?;
         }
     }
     require(context, manages_roles, "permission denied to create role")?;
+    if needs_admin_option {
+        let given = [options.create_database, options.replication, options.bypass_row_security];
+        require_attributes(context, given.map(|option| option == Some(true)), "create")?;
+    }
     require_free(context, name)?;
     let role = context.roles()?.role(name);
     context.change_directory(|directory| {
@@ -173,21 +229,40 @@ fn create(context: &mut Context, name: &str, options: &RoleOptions) -> Result<()
         let (oid, attributes) = (FIRST_OID + directory.created, Attributes::default());
         directory.roles.insert(name.to_owned(), Role { oid, is_created: true, attributes, ..role });
     })?;
+    if needs_admin_option && !is_superuser(&*context.principal()?) {
+        reward_creator(context, name)?;
+    }
     apply(context, name, options)
+}
+
+/// Gives the current role the admin option of a new one, and what `createrole_self_grant` asks for.
+fn reward_creator(context: &mut Context, name: &str) -> Result<()> {
+    let creator = context.principal()?.name.clone();
+    change_role(context, &creator, |role| _ = role.administers.insert(name.to_owned()))?;
+    let wanted = context.settings.get("createrole_self_grant").unwrap_or_default().to_lowercase();
+    let [inherit, set] = ["inherit", "set"].map(|option| Some(wanted.contains(option)));
+    if [inherit, set] == [Some(false); 2] {
+        return Ok(());
+    }
+    add_member(context, name, &creator, MembershipOptions { admin: None, inherit, set })
 }
 
 fn alter(context: &mut Context, role: &RoleName, options: &RoleOptions) -> Result<()> {
     let name = existing_role(context, role)?;
-    let replicates = context.roles()?.role(&name).attributes.replication;
-    if replicates
-        || options.superuser.or(options.replication).or(options.bypass_row_security).is_some()
-    {
+    let needs_admin_option = context.needs_admin_option()?;
+    let is_guarded = context.roles()?.role(&name).attributes.replication
+        || options.replication.or(options.bypass_row_security).is_some();
+    if options.superuser.is_some() || is_guarded && !needs_admin_option {
         let message = "must be superuser to change superuser, replication or bypassrls roles";
         require(context, is_superuser, message)?;
     }
     let only_password = RoleOptions { password: options.password.clone(), ..Default::default() };
     let is_own_password = |one: &Principal| one.name == name && *options == only_password;
-    require_to_alter(context, &name, |one| manages_roles(one) || is_own_password(one))?;
+    require_to_alter(context, &name, is_own_password)?;
+    if needs_admin_option {
+        let given = [options.create_database, options.replication, options.bypass_row_security];
+        require_attributes(context, given.map(|option| option.is_some()), "alter")?;
+    }
     if !context.holds_for_all(is_superuser)? {
         require_account(context, &name)?;
     }
@@ -238,7 +313,7 @@ fn apply(context: &mut Context, name: &str, options: &RoleOptions) -> Result<()>
 fn rename(context: &mut Context, role: &RoleName, to: &str) -> Result<()> {
     let name = existing_role(context, role)?;
     refuse_in_use(context, &name, "renamed")?;
-    require_to_alter(context, &name, manages_roles)?;
+    require_to_alter(context, &name, |_| false)?;
     require_free(context, to)?;
     if let Some(account) = context.roles()?.account(&name) {
         if account.has_cluster_roles {
@@ -250,7 +325,7 @@ fn rename(context: &mut Context, role: &RoleName, to: &str) -> Result<()> {
     context.change_directory(|directory| {
         let renamed = directory.roles.remove(&name).map(|role| (to.to_owned(), role));
         directory.roles.extend(renamed);
-        directory.roles.values_mut().for_each(|role| role.move_membership(&name, Some(to)));
+        directory.roles.values_mut().for_each(|role| role.follow_role(&name, Some(to)));
         directory.databases.values_mut().for_each(|one| one.access.replace_role(&name, to));
     })
 }
@@ -263,7 +338,7 @@ fn drop(context: &mut Context, role: &RoleName, if_exists: bool) -> Result<()> {
     }
     existing_role(context, role)?;
     refuse_in_use(context, &name, "dropped")?;
-    require_to_alter(context, &name, manages_roles)?;
+    require_to_alter(context, &name, |_| false)?;
     require_account(context, &name)?;
     let uses = role_uses::find(context, &name)?;
     if !uses.is_empty() {
@@ -277,7 +352,7 @@ fn drop(context: &mut Context, role: &RoleName, if_exists: bool) -> Result<()> {
     }
     context.change_directory(|directory| {
         directory.roles.remove(&name);
-        directory.roles.values_mut().for_each(|role| role.move_membership(&name, None));
+        directory.roles.values_mut().for_each(|role| role.follow_role(&name, None));
     })
 }
 
@@ -286,9 +361,11 @@ fn change_membership(context: &mut Context, membership: &Membership) -> Result<(
     for role in known_roles(context, &membership.roles)? {
         let roles = context.roles()?;
         let is_plain = !roles.principal(&role).attributes.superuser;
+        let manages_all = !context.needs_admin_option()?;
         let may = |one: &Principal| {
             is_superuser(one)
-                || (is_plain && (manages_roles(one) || one.is_admin_of(&role, &roles)))
+                || (is_plain
+                    && (manages_all && manages_roles(one) || one.is_admin_of(&role, &roles)))
         };
         if !context.holds_for_all(may)? {
             let message = match is_plain {
@@ -297,7 +374,7 @@ fn change_membership(context: &mut Context, membership: &Membership) -> Result<(
             };
             return refuse(state::INSUFFICIENT_PRIVILEGE, message);
         }
-        if !context.holds_for_all(|one| one.is_admin_of(&role, &roles))? {
+        if !context.holds_for_all(|one| one.was_made_admin_of(&role, &roles))? {
             require_account(context, &role)?;
         }
         for member in &members {
@@ -341,7 +418,18 @@ fn remove_member(
     options: MembershipOptions,
 ) -> Result<()> {
     refuse_reserved(member)?;
-    if !context.roles()?.role(member).member_of.contains_key(role) {
+    let before = context.roles()?.role(member);
+    // In PostgreSQL, a superuser counts as the grantor of a creator's admin option.
+    let ends_creation = before.administers.contains(role)
+        && options.inherit.or(options.set).is_none()
+        && context.holds_for_all(is_superuser)?;
+    if ends_creation {
+        change_role(context, member, |member| _ = member.administers.remove(role))?;
+    }
+    if !before.member_of.contains_key(role) {
+        if ends_creation {
+            return Ok(());
+        }
         let message = format!("role \"{member}\" is not a member of role \"{role}\"");
         context.notice("WARNING", Error::new(state::WARNING, message));
         return Ok(());
