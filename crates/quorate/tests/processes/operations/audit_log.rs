@@ -300,6 +300,7 @@ fn events_of_sql_name_all_who_get_access() {
         "create role \"x; GRANT admins TO y\"",
         "create function hides() returns bool language sql as 'select false'",
         "create policy own on pay as restrictive to admins using (hides())",
+        "create or replace function hides() returns bool language sql as 'select true'",
         "alter function hides() security definer",
         "drop function hides cascade",
         "create view seen with (security_invoker) as table pay",
@@ -312,6 +313,7 @@ fn events_of_sql_name_all_who_get_access() {
     for action in [
         "CREATE ROLE \"x; GRANT admins TO y\" NOLOGIN",
         "CREATE POLICY own ON public.pay AS RESTRICTIVE TO admins",
+        "FUNCTION public.hides SECURITY INVOKER",
         "FUNCTION public.hides SECURITY DEFINER OWNER postgres",
         "DROP POLICY own ON public.pay",
         "VIEW public.seen SECURITY DEFINER OWNER postgres",

@@ -35,7 +35,9 @@ pub(crate) fn note_access_changes(context: &mut Context, before: &Catalog, after
         let Some(new) = change.new else { continue };
         // New code runs with the owner's privileges too.
         let lent = |routine: &Routine| routine.security_definer.then(|| routine.body.clone());
-        if change.old.and_then(|old| lent(old)) != lent(new) {
+        // A policy or a trigger may call a function that is replaced.
+        let is_replaced = change.old.is_some_and(|old| old.body != new.body);
+        if is_replaced || change.old.and_then(|old| lent(old)) != lent(new) {
             let (name, owner) = (name_of(new.schema, &new.name), new.access.owner());
             events.push(format!("FUNCTION {name} {}", security(new.security_definer, owner)));
         }
