@@ -9,7 +9,7 @@ mod counting_allocator;
 mod machine;
 mod thread_cache;
 
-pub use account::{Account, Pool, Share, Shortage};
+pub use account::{Account, Credit, Pool, Share, Shortage};
 pub use counting_allocator::{CountingAllocator, adopt, is_short, uncounted};
 pub use machine::{available_bytes, buffer_bytes};
 pub use thread_cache::ThreadCache;

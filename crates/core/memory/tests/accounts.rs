@@ -28,12 +28,15 @@ fn what_was_taken_in_turns_counts_until_it_is_freed() {
         assert_eq!(account.check(5 * MIB), Err(Shortage::Own(10 * MIB)));
         drop(first);
         assert_eq!(account.check(5 * MIB), Ok(()));
+        assert!(account.pool().taken() >= 5 * MIB);
         account.end_turn();
         account
     });
     let mut account = elsewhere.expect("a thread").join().expect("it did not panic");
     drop(strange);
-    assert!(pool.taken() >= 5 * MIB);
+    assert_eq!(pool.taken(), 0, "what a turn has not kept goes back at its end");
+    account.settle(2 * MIB);
+    assert_eq!(pool.taken(), 2 * MIB);
     account.settle(0);
     assert_eq!(pool.taken(), 0);
 }
