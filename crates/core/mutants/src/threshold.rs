@@ -152,6 +152,8 @@ thresholds! {
     MergedRuns,
     /// Bytes that an operator of a query keeps in memory (`work_mem`).
     WorkMemory,
+    /// Statements that a node keeps parsed and planned.
+    CachedStatements,
     /// Rows in one transaction of a concurrent index build, or of a changefeed's copy.
     IndexedRows,
     /// Existing rows that a statement changes before it reserves their spans.

@@ -57,7 +57,10 @@ fn tiny_values(threshold: Threshold) -> RangeInclusive<usize> {
         | Threshold::NamedKeys
         | Threshold::RowsPerTurn
         | Threshold::JoinedParts => 1..=3,
-        Threshold::ScanChunk | Threshold::ReservedRows | Threshold::SequenceLookahead => 1..=8,
+        Threshold::ScanChunk
+        | Threshold::ReservedRows
+        | Threshold::SequenceLookahead
+        | Threshold::CachedStatements => 1..=8,
         Threshold::StagedKeys | Threshold::FoldedKeys | Threshold::MergedRuns => 2..=4,
         Threshold::DeletedElements | Threshold::SweptRecords | Threshold::ShiftedElements => 1..=4,
         Threshold::SpanElements | Threshold::NodeParts => 4..=8,

@@ -19,7 +19,10 @@ use node::{
     Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question,
     Reporting, RequestBudget, SecureStream, Serving,
 };
-use sql::{PostgresVersion, Session, SharedCatalogs, StatementCosts, Statistics, state};
+use sql::{
+    MemoryQueue, PostgresVersion, Session, SharedCatalogs, StatementCache, StatementCosts,
+    Statistics, state,
+};
 use sql_tasks::{FeedCopier, SharedLocks};
 use std::collections::BTreeSet;
 use std::io;
@@ -60,6 +63,8 @@ pub(crate) struct Shared {
     /// Held while this node repairs the tables.
     pub(crate) repairing: tokio::sync::Mutex<()>,
     written: OnceLock<Arc<Pool>>,
+    statement_cache: OnceLock<Arc<StatementCache>>,
+    memory_queue: Arc<MemoryQueue>,
     /// Indexes that the log has named as unused, with their databases.
     pub(crate) unused_indexes: Mutex<BTreeSet<(String, String)>>,
     /// In microseconds since 1970.
@@ -72,7 +77,9 @@ impl Shared {
         let memory = Arc::clone(node.memory());
         let most = memory.most() / SESSION_PART;
         let written = Share::new(self.written(&memory));
-        session.set_memory(Account::new(memory, most), written);
+        let cache = self.statement_cache.get_or_init(|| StatementCache::new(memory.clone()).into());
+        session.set_statement_cache(Arc::clone(cache));
+        session.set_memory(Account::new(memory, most), written, Arc::clone(&self.memory_queue));
         session.set_scratch(Arc::new(NodeScratch(node.clone())));
     }
 
@@ -143,6 +150,8 @@ impl PostgresFace {
             accounts: AccountWriter::new(),
             repairing: tokio::sync::Mutex::default(),
             written: OnceLock::new(),
+            statement_cache: OnceLock::new(),
+            memory_queue: Arc::default(),
             started_at: now_micros(),
         };
         PostgresFace { shared: Arc::new(shared) }

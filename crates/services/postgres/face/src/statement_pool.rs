@@ -7,7 +7,7 @@
 //! Invariant: a statement that waits for a lock or sleeps has a place for waiting instead, so it
 //! never keeps the lock's holder from running. Each thread has a place of some kind, or is idle.
 
-use crate::fair_queue::{FairQueue, Place};
+use crate::fair_queue::FairQueue;
 use rustix::process::setpriority_process;
 use sql_tasks::Length;
 use std::cell::Cell;
@@ -39,6 +39,9 @@ pub(crate) struct StatementPool {
     long: Arc<FairQueue>,
     /// As many places again, for long statements that have read at another member.
     pub(crate) remote: Arc<FairQueue>,
+    /// As many again, for those that go on with reserved memory. Statements that wait for that
+    /// memory keep their places, and may have all of the others.
+    pub(crate) reserved: Arc<FairQueue>,
     pub(crate) waiting: Arc<FairQueue>,
     /// The last one has worked last.
     idle: Arc<Mutex<Vec<IdleThread>>>,
@@ -62,14 +65,15 @@ impl StatementPool {
             short: queue(SHORT_THREADS),
             long: queue(threads),
             remote: queue(threads),
+            reserved: queue(threads),
             waiting: queue(WAITING_PER_THREAD * threads),
             idle: Arc::default(),
         }
     }
 
-    /// Returns once a place is free for the user.
-    pub(crate) async fn place(&self, user: &Arc<str>, length: Length) -> Place {
-        if length == Length::Long { &self.long } else { &self.short }.wait(user).await
+    /// Where statements of this length wait for a place.
+    pub(crate) fn queue(&self, length: Length) -> &Arc<FairQueue> {
+        if length == Length::Long { &self.long } else { &self.short }
     }
 
     /// Runs the job of a statement that has a place.

@@ -30,7 +30,7 @@ mod system_columns;
 mod variables;
 mod writes;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use sql_syntax::session::SessionStatement;
 use sql_syntax::tree::{self as ast, Span};
@@ -122,6 +122,8 @@ pub(crate) struct Binder<'a> {
     kept: std::collections::BTreeMap<usize, usize>,
     next_result: usize,
     uses_catalog: bool,
+    /// See [`Plan::is_private`].
+    is_private: bool,
     has_effects: bool,
     /// What all tables return, for `ctid` and `xmin`.
     system_columns: SystemColumns,
@@ -191,9 +193,17 @@ fn plan_by(binder: Binder<'_>, command: &Command) -> Result<Plan> {
             *kind = DataType::TEXT;
         });
     }
-    let (uses_catalog, calls_programs) = (binder.uses_catalog, binder.calls_programs);
-    let (parameters, resolved, kept) = (binder.parameters, Arc::default(), KeptPlan::default());
-    Ok(Plan { parameters, columns, uses_catalog, resolved, calls_programs, kind, kept })
+    Ok(Plan {
+        parameters: binder.parameters,
+        columns,
+        uses_catalog: binder.uses_catalog,
+        resolved: Arc::default(),
+        calls_programs: binder.calls_programs,
+        is_private: binder.is_private,
+        kind: Box::new(kind),
+        kept: KeptPlan::default(),
+        description: OnceLock::new(),
+    })
 }
 
 /// Binds the query of a COPY or of `create table as`, which may name `ctid` and `xmin`.
@@ -287,6 +297,7 @@ impl<'a> Binder<'a> {
             kept: std::collections::BTreeMap::new(),
             next_result: 0,
             uses_catalog: false,
+            is_private: false,
             has_effects: false,
             system_columns: SystemColumns::Omitted,
             wanted_system_columns: SystemColumns::Omitted,

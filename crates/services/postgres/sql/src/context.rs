@@ -11,6 +11,7 @@ mod dependencies;
 mod destructive;
 pub(crate) mod effects;
 mod gathering;
+mod grants;
 mod inner_statements;
 mod locking;
 mod login;
@@ -48,6 +49,7 @@ use sql_types::work::Work;
 pub(crate) use self::autonomous::AutonomousTransaction;
 pub use self::clock::Clock;
 pub(crate) use self::clock::UNIX_EPOCH_MICROS;
+pub(crate) use self::grants::Grant;
 pub(crate) use self::inner_statements::StatementKind;
 use self::locking::LockManager;
 pub(crate) use self::locking::{
@@ -72,6 +74,7 @@ use crate::catalog::temporary::{self, TemporaryRows};
 use crate::catalog::{self, Catalog, KnownRoot, Relation, Routine, TEMPORARY_SCHEMA};
 use crate::changefeeds::KnownFeeds;
 use crate::context::effects::notifications::Notifications;
+use crate::execute::UsedPlans;
 use crate::lazy::LazySet;
 use crate::locks::{Locks, Owner};
 use crate::outcome::{Result, refuse};
@@ -81,6 +84,7 @@ use crate::sequences::Sequences;
 use crate::session::named_statements::NamedStatements;
 use crate::session::portal::Portal;
 use crate::session::program_changes::ProgramChange;
+use crate::session::statement_cache::StatementCache;
 use crate::settings::{Isolation, PostgresVersion, Settings};
 use crate::statistics::Tally;
 use crate::step::Notice;
@@ -117,6 +121,8 @@ pub(crate) struct Context {
     pub(crate) placeholders: LazySet<String>,
     pub(crate) sequences: Sequences,
     pub(crate) statements: NamedStatements,
+    pub(crate) statement_cache: Arc<StatementCache>,
+    pub(crate) used_plans: UsedPlans,
     /// All but the one that runs.
     pub(crate) portals: BTreeMap<String, Box<Portal>>,
     /// Since the host's history has begun. No rollback moves the cursor back.
@@ -183,6 +189,8 @@ impl Context {
             placeholders: LazySet::default(),
             sequences: Sequences::default(),
             statements: NamedStatements::default(),
+            statement_cache: Arc::default(),
+            used_plans: UsedPlans::default(),
             portals: BTreeMap::new(),
             has_moved_held_cursor: false,
             program_changes: Vec::new(),
@@ -465,6 +473,11 @@ impl Context {
     /// Whether the transaction has its first snapshot already.
     pub(crate) fn has_snapshot(&self) -> bool {
         self.transaction.rows.is_some()
+    }
+
+    /// `None` without a snapshot.
+    pub(crate) fn known_feature_level(&self) -> Option<u32> {
+        self.transaction.rows.as_ref().map(Transaction::feature_level)
     }
 
     /// Whether the next read has to ask for a snapshot.

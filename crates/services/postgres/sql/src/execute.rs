@@ -52,6 +52,7 @@ use crate::outcome::{Result, refuse};
 use crate::plan::{
     CommonTable, CommonTablePlan, Expr, Node, OutputColumn, Plan, PlanKind, SortKey,
 };
+pub(crate) use crate::planner::UsedPlans;
 use crate::planner::has_effects;
 
 pub(crate) use arbiters::no_arbiter;
@@ -262,7 +263,7 @@ fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<B
             sort::open(input, keys, *presorted, demand, context)?
         }
         Node::Distinct { input, on } => {
-            distinct::open(open_for(input, loose, context)?, on.clone())
+            distinct::open(open_for(input, loose, context)?, on.clone(), context)
         }
         Node::Limit { input, offset, count, ties } => {
             open_limit(input, [offset, count], ties, context)?

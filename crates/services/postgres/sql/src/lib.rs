@@ -32,8 +32,8 @@
 //! `select name from users where id = 7` passes these files:
 //!
 //! 1. `session.rs` takes the request. `session/shapes.rs` replaces the 7 by a parameter, and finds
-//!    the statement again if the session has run one of this shape. Otherwise `parser.rs` reads it.
-//! 2. `session/portal.rs` opens a transaction and asks `prepared.rs` for a plan. A plan is kept
+//!    the statement again if the node has run one of this shape. Otherwise `parser.rs` reads it.
+//! 2. `session/portal.rs` opens a transaction and asks `plan_cache.rs` for a plan. A plan is kept
 //!    until the catalog (`catalog.rs`) or the search path changes.
 //! 3. `bind.rs` makes one. `bind/from.rs` finds the table, `bind/expression.rs` gives each
 //!    expression a type, and `bind/select.rs` builds the nodes (`plan/node.rs`).
@@ -91,10 +91,11 @@ pub use context::effects::notifications::RENAME_CHANNEL;
 pub use locks::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 pub use outcome::spill_error;
 pub use outside::{Outside, Reach, StoredStart, WorkflowStart};
+pub use session::statement_cache::StatementCache;
 pub use session::{Login, Session};
 pub use settings::{PostgresVersion, Server, Timeout};
 pub use sql_types::error::{Error, ErrorFields, SqlState, state};
-pub use sql_types::work::{Interrupt, Interrupter};
+pub use sql_types::work::{Interrupt, Interrupter, MEMORY_PAUSE_MILLIS, MemoryQueue};
 pub use statistics::{
     OtherNodes, Report, SampledPlan, StatementCosts, Statistics, StatisticsRequest,
 };

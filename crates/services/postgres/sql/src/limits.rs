@@ -66,7 +66,7 @@ pub const CONTENDED_RESTARTS: u32 = 2;
 /// How long a statement waits for a lock before it looks again.
 pub const LOCK_WAIT_MILLIS: u64 = 1000;
 
-/// Plans that a session keeps for statements that come again.
+/// Statements for which a session remembers where their plans are.
 pub const CACHED_PLANS: usize = 500;
 
 /// Statements that a session keeps under names.
@@ -86,7 +86,12 @@ pub const CURSOR_SNAPSHOT_MICROS: i64 = 10_000_000;
 /// Views that a statement reads, each as often as it is named.
 pub const VIEWS: usize = 10_000;
 
-/// Memory for statements of which a session keeps the plans.
+/// Memory for the syntax trees and plans that the sessions of a node share, at most …
+pub const STATEMENT_CACHE_BYTES: usize = 256 << 20;
+/// … and the longest text of such a statement.
+pub const CACHED_TEXT_BYTES: usize = 256 << 10;
+
+/// Memory for the programs that a session keeps compiled.
 pub const CACHED_BYTES: usize = 32 << 20;
 
 /// Queries within queries.

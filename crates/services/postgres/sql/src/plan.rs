@@ -13,7 +13,8 @@ mod traversal;
 mod window_reach;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Arc, OnceLock};
 
 use sql_types::value::data_type::DataType;
 
@@ -66,10 +67,34 @@ pub(crate) struct Plan {
     pub(crate) resolved: Arc<[u32]>,
     /// Functions of users write, perhaps to tables that are being read.
     pub(crate) calls_programs: bool,
+    /// It has constants that the binder would compute differently later, such as `'now'::date`.
+    pub(crate) is_private: bool,
     /// As it is bound.
-    pub(crate) kind: PlanKind,
+    pub(crate) kind: Box<PlanKind>,
     /// What the planner has made of it for earlier runs.
     pub(crate) kept: KeptPlan,
+    pub(crate) description: OnceLock<Arc<Description>>,
+}
+
+/// What a client that has prepared a statement relies on. It is much smaller than the plan.
+#[derive(Debug)]
+pub(crate) struct Description {
+    pub(crate) parameters: Vec<DataType>,
+    /// Their types, and a hash of their names. `None` if the statement returns no rows.
+    pub(crate) columns: Option<(Box<[DataType]>, u64)>,
+}
+
+impl Plan {
+    pub(crate) fn description(&self) -> &Arc<Description> {
+        self.description.get_or_init(|| {
+            let columns = self.columns.as_ref().map(|columns| {
+                let mut names = DefaultHasher::new();
+                columns.iter().for_each(|column| column.name.hash(&mut names));
+                (columns.iter().map(|column| column.data_type).collect(), names.finish())
+            });
+            Arc::new(Description { parameters: self.parameters.clone(), columns })
+        })
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -65,7 +65,7 @@ use self::common_tables::KnownTable;
 pub(crate) use self::costs::{GET_COST, SEEK_COST};
 use self::costs::{Goal, ROW_WORK, UNKNOWN_ROWS, selectivity_of_all, sort_cost};
 use self::fixed_conditions::{Assumption, is_gate};
-pub(crate) use self::kept_plan::{ChosenPlan, KeptPlan};
+pub(crate) use self::kept_plan::{ChosenPlan, KeptPlan, UsedPlans};
 use self::probes::Statistics;
 pub(crate) use self::probes::unless_refused;
 use self::rewrites::{conjunction, conjuncts_of, passing};

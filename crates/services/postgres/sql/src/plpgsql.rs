@@ -106,11 +106,16 @@ impl Programs {
             && self.memory < limits::CACHED_BYTES;
         if !is_current {
             self.catalog = Arc::downgrade(catalog);
-            self.environments.clear();
-            self.compiled.clear();
-            self.plans.clear();
-            self.memory = 0;
+            self.forget_compiled();
         }
+    }
+
+    /// Frees the programs and plans that it keeps for later calls.
+    pub(crate) fn forget_compiled(&mut self) {
+        self.environments.clear();
+        self.compiled.clear();
+        self.plans.clear();
+        self.memory = 0;
     }
 
     /// The session goes on here, on whatever thread.

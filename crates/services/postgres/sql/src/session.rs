@@ -12,19 +12,22 @@ mod extended;
 mod formats;
 mod guesses;
 pub(crate) mod named_statements;
+mod own_thread;
+pub(crate) mod plan_cache;
 pub(crate) mod portal;
 pub(crate) mod prepared;
 mod procedure_run;
 pub(crate) mod program_changes;
 mod shapes;
+mod shared_plans;
+pub(crate) mod statement_cache;
 mod statistics;
 mod transaction_block;
 
 pub(crate) use commands::{answer, inner_plan, prepared_plan, run_named, run_shared};
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -33,11 +36,14 @@ use sql_rows::Timestamp;
 use sql_transactions::spill::Scratch;
 use sql_transactions::{Progress, RowSnapshot};
 use sql_types::error::Error;
-use sql_types::work::Interrupter;
+use sql_types::work::{Interrupter, MemoryQueue};
 
 use self::exported_snapshot::ImportedSnapshot;
+use self::own_thread::OwnThread;
+use self::plan_cache::PlanCache;
 use self::portal::Portal;
-use self::prepared::{PlanCache, Prepared};
+use self::prepared::Prepared;
+use self::statement_cache::StatementCache;
 use self::statistics::RequestCounts;
 use self::transaction_block::Block;
 use crate::catalog::SharedCatalogs;
@@ -49,11 +55,9 @@ use crate::limits;
 use crate::locks::Locks;
 use crate::outcome::{Fail, Result};
 use crate::outside::Outside;
-use crate::parser;
 use crate::settings::{Server, Settings, Timeout};
 use crate::step::{
-    Answer, CommitKind, Need, Outcome, Request, StatementThread, Step, TransactionStatus, Wait,
-    WaitTerms,
+    Answer, CommitKind, Need, Outcome, Request, StatementThread, Step, TransactionStatus, WaitTerms,
 };
 
 /// Who a session belongs to. The host has checked it.
@@ -74,7 +78,7 @@ enum Task {
     /// Statements that are not parsed yet.
     Text(String),
     Query {
-        statements: VecDeque<Arc<Prepared>>,
+        statements: VecDeque<Prepared>,
         portal: Option<Box<Portal>>,
     },
     Extended {
@@ -98,10 +102,8 @@ pub struct Session {
     /// The open transaction, whether BEGIN or a statement has opened it.
     block: Option<Block>,
     plans: PlanCache,
-    /// Statements by shape; `None` for one that needs its literals.
-    shapes: BTreeMap<String, Option<Arc<Prepared>>>,
-    /// What they take, about.
-    cached_bytes: usize,
+    /// The hashes of shapes whose statements need their literals.
+    unshaped: LazySet<u64>,
     task: Option<Task>,
     /// The request of the extended protocol that has ended last.
     answered: Option<Request>,
@@ -150,8 +152,7 @@ impl Session {
             request_counts: RequestCounts::default(),
             block: None,
             plans: PlanCache::default(),
-            shapes: BTreeMap::new(),
-            cached_bytes: 0,
+            unshaped: LazySet::default(),
             task: None,
             answered: None,
             autonomous: None,
@@ -221,9 +222,20 @@ impl Session {
     }
 
     /// Counts the memory that the session takes, from its next turn on. `written` is for what its
-    /// open transaction has written.
-    pub fn set_memory(&mut self, account: Account, written: Share) {
-        self.context.work.set_memory(account, written);
+    /// open transaction has written. All sessions of the account's pool wait in the same queue.
+    pub fn set_memory(&mut self, account: Account, written: Share, queue: Arc<MemoryQueue>) {
+        self.context.work.set_memory(account, written, queue);
+    }
+
+    /// Shares syntax trees and plans with the other sessions of the node.
+    pub fn set_statement_cache(&mut self, cache: Arc<StatementCache>) {
+        self.context.statement_cache = cache;
+    }
+
+    /// Whether its request has reserved memory. Others may wait for that while they keep their
+    /// threads, so the host must not let this one wait for those threads.
+    pub fn has_reserved_memory(&self) -> bool {
+        self.context.work.has_reservation()
     }
 
     /// From now on the session works on this thread. If others wait for the thread, it gives way
@@ -238,26 +250,29 @@ impl Session {
     pub fn begin_turn_apart(&mut self, thread: Arc<dyn StatementThread>, short: Option<usize>) {
         self.context.work.begin_turn(short);
         self.context.waits.set_thread(Some(thread.clone()));
-        let is_long = AtomicBool::new(false);
-        self.context.work.give_way_in_place(Box::new(move || {
-            if !is_long.swap(true, Ordering::Relaxed) {
-                thread.wait(Wait::for_need(Need::Thread));
-            }
-        }));
+        let thread = OwnThread::new(thread, self.context.statement_cache.clone());
+        self.context.work.give_way_in_place(Box::new(thread));
     }
 
     /// The session leaves the thread. Without a transaction, it keeps little.
     pub fn end_turn(&mut self) {
-        self.context.work.end_turn();
-        self.context.waits.set_thread(None);
+        let context = &mut self.context;
+        context.work.end_turn();
+        context.waits.set_thread(None);
         self.offered_snapshot = None;
-        if self.task.is_none() && self.block.is_none() {
-            let named = self.context.statements.memory();
-            let programs = self.context.programs.memory();
-            let temporary = self.context.temporary_rows.bytes();
-            let held: usize = self.context.portals.values_mut().map(|portal| portal.memory()).sum();
-            self.context.work.settle(named + self.cached_bytes + programs + temporary + held);
+        if self.task.is_some() {
+            return;
         }
+        if self.block.is_none() {
+            if !context.work.may_cache(context.programs.memory()) {
+                context.programs.forget_compiled();
+            }
+            let named = context.statements.memory() + self.plans.memory();
+            let held: usize = context.portals.values_mut().map(|portal| portal.memory()).sum();
+            let temporary = context.temporary_rows.bytes();
+            context.work.settle(named + context.programs.memory() + temporary + held);
+        }
+        context.work.end_request();
     }
 
     /// Names and values that a client is told when it has connected.
@@ -281,7 +296,7 @@ impl Session {
             }
             Request::Batch(parts) => match parts.first()? {
                 Request::Parse { text, .. } => Some(Arc::from(&text[..])),
-                _ => self.bound_by_batch(request).map(|statement| statement.text.clone()),
+                _ => self.named_by_batch(request).map(|statement| statement.text().clone()),
             },
             Request::Execute { portal, .. } => {
                 self.context.portals.get(portal).map(|portal| portal.statement.text.clone())
@@ -293,6 +308,7 @@ impl Session {
     /// The next request is the first one that the host would repeat after a conflict.
     pub fn begin_history(&mut self) {
         self.context.statements.begin_history();
+        self.context.used_plans.clear();
         self.context.has_moved_held_cursor = false;
     }
 
@@ -404,20 +420,8 @@ impl Session {
         self.answered.take()
     }
 
-    fn parse_text(&mut self, text: &str) -> Result<Vec<Command>> {
-        if text.len() > limits::SHORT_TEXT_BYTES {
-            self.context.work.give_way()?;
-            self.context.work.reserve(parser::memory_for(text))?;
-        }
-        let statements = match self.context.settings.get("standard_conforming_strings") {
-            Some("off") => parser::parse(&parser::with_escapes(text))?,
-            _ => parser::parse(text)?,
-        };
-        Ok(statements.into_iter().map(Command::from).collect())
-    }
-
     fn parsed_query(&mut self, parsed: Vec<Command>, text: Arc<str>) -> Task {
-        let prepare = |parsed| Arc::new(Prepared::new(parsed, Vec::new(), text.clone()));
+        let prepare = |parsed| Prepared::new(parsed, Vec::new(), text.clone());
         let statements: VecDeque<_> = parsed.into_iter().map(prepare).collect();
         self.is_one_of_several = statements.len() > 1;
         if statements.is_empty() {
@@ -573,7 +577,7 @@ impl Session {
                 Ok(*done == parts.len())
             }
             Task::Text(text) => {
-                let parsed = self.parse_text(text)?;
+                let parsed = self.context.parse(text, self.context.syntax())?;
                 *task = self.parsed_query(parsed, std::mem::take(text).into());
                 Ok(false)
             }

@@ -203,6 +203,17 @@ impl Settings {
         all.into_values().collect()
     }
 
+    /// The changed settings that the binder may read, as one text. It leaves out only those that
+    /// differ between the sessions of an application, and that statements read as they run.
+    pub(crate) fn for_binding(&self) -> String {
+        let is_unread = |name: &str| {
+            let is_custom = name.contains('.') && !BY_NAME.contains_key(name);
+            is_custom || TIMEOUTS.contains(&name) || ["application_name", "port"].contains(&name)
+        };
+        let read = self.changed.iter().filter(|(name, _)| !is_unread(name));
+        read.flat_map(|(name, value)| [name, "\0", value, "\0"]).collect()
+    }
+
     /// Whether nothing was set since one became the copy of the other.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.changed, &other.changed)
@@ -395,6 +406,10 @@ pub(crate) fn without_effect(name: &str, value: &str) -> Option<Error> {
 fn refuse_unbuilt(known: &Known, value: &str) -> Result<(), Error> {
     let is_fixed =
         ["array_nulls", "transform_null_equals", "timezone_abbreviations"].contains(&known.name);
+    let is_option = |part: &str| ["", "set", "inherit"].contains(&&*part.trim().to_lowercase());
+    if known.name == "createrole_self_grant" && !value.split(',').all(is_option) {
+        return Err(invalid(known.name, value));
+    }
     match is_fixed && !value.eq_ignore_ascii_case(known.default) {
         true => Err(Error::unsupported(format!("The value \"{value}\" of {}", known.name))),
         false => Ok(()),

@@ -3,15 +3,20 @@
 //! Whatever a client can make long uses fuel. Once that is used up, the statement sees whether
 //! somebody stops it, and whether its memory is too large. On a thread that serves other clients
 //! too, it then gives way: it unwinds, and begins again on a thread of its own. On a thread for
-//! short statements it gives way in place.
+//! short statements it gives way in place. There it also waits for memory (`memory_queue`).
+
+mod memory_queue;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use memory::{Account, Pool, Share, Shortage};
+use memory::{Account, Credit, Pool, Share};
 
+pub use self::memory_queue::{MemoryQueue, PoolLevel};
+use self::memory_queue::{Reservation, Stall, minimum_bytes};
 use crate::error::{Error, state};
 use crate::limits::SHORT_TURN;
+use crate::value::built::copied_bytes;
 use crate::value::datum::Datum;
 use crate::value::json::Json;
 use crate::value::jsonb::Jsonb;
@@ -24,6 +29,15 @@ const LARGE_UNITS: usize = 1 << 10;
 const ALLOCATION_BYTES: usize = 32;
 /// What a stored document takes for each byte of its text, if its tree is built later.
 const TREE_TIMES: usize = 6;
+/// What a session may hold while its statement has no reservation.
+const UNRESERVED_BYTES: usize = 1 << 20;
+
+/// How long a statement that waits for memory pauses between two looks at the pool.
+pub const MEMORY_PAUSE_MILLIS: u64 = 20;
+/// If the others do not work for a second, the first statement in the queue gets its reservation.
+const RESERVATION_STALL_PAUSES: u32 = 50;
+/// After ten seconds, one that needs more memory takes what is left, or fails.
+const GROWTH_STALL_PAUSES: u32 = 500;
 
 /// Why work ends before it is done.
 #[derive(Debug)]
@@ -41,6 +55,9 @@ impl From<Error> for Stop {
 }
 
 pub type Result<T, E = Stop> = std::result::Result<T, E>;
+
+/// Charges for work, as [`Work::charge`] does.
+pub type Meter<'a> = &'a mut dyn FnMut(usize) -> Result<()>;
 
 /// Why a host stops a running statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,6 +112,15 @@ impl Interrupter {
     }
 }
 
+/// A thread that runs one session, and may block.
+pub trait WorkThread: Send + Sync {
+    /// Makes the thread one for long statements. It may be called again.
+    fn become_long(&self);
+
+    /// Frees what caches can spare, and blocks for [`MEMORY_PAUSE_MILLIS`].
+    fn pause_for_memory(&self) -> Result<(), Error>;
+}
+
 pub struct Work {
     fuel: usize,
     /// The fuel when it was last filled.
@@ -105,12 +131,13 @@ pub struct Work {
     shares_thread: bool,
     /// Whether the running statement has used up its fuel once.
     pub is_long: bool,
-    /// Makes the thread one for long statements. It may be called again.
-    becomes_long: Option<Box<dyn Fn() + Send + Sync>>,
+    /// `None` on a front end.
+    thread: Option<Box<dyn WorkThread>>,
     interrupter: Interrupter,
     account: Account,
-    /// The most that the session may take, however much is free.
-    memory_limit: usize,
+    queue: Arc<MemoryQueue>,
+    /// That of the running request.
+    reservation: Option<Reservation>,
     /// For what the open transaction has written.
     written: Share,
 }
@@ -124,10 +151,11 @@ impl Default for Work {
             charged: 0,
             shares_thread: false,
             is_long: false,
-            becomes_long: None,
+            thread: None,
             interrupter: Interrupter::default(),
             account: Account::new(pool.clone(), usize::MAX),
-            memory_limit: usize::MAX,
+            queue: Arc::default(),
+            reservation: None,
             written: Share::new(pool),
         }
     }
@@ -138,15 +166,33 @@ impl Work {
         self.interrupter.clone()
     }
 
-    pub fn set_memory(&mut self, mut account: Account, written: Share) {
-        if let Err(Shortage::Own(most)) = account.check(usize::MAX) {
-            self.memory_limit = most;
-        }
-        (self.account, self.written) = (account, written);
+    pub fn set_memory(&mut self, account: Account, written: Share, queue: Arc<MemoryQueue>) {
+        (self.account, self.written, self.queue) = (account, written, queue);
     }
 
+    /// The most that the session may take, however much is free.
     pub fn memory_limit(&self) -> usize {
-        self.memory_limit
+        self.account.most()
+    }
+
+    /// What the session holds by now, in bytes.
+    pub fn held(&self) -> usize {
+        self.account.held()
+    }
+
+    /// What a statement can count on once it has called [`Work::reserve_minimum`], in bytes.
+    pub fn minimum_bytes(&self) -> usize {
+        minimum_bytes(self.account.pool())
+    }
+
+    pub fn has_reservation(&self) -> bool {
+        self.reservation.is_some()
+    }
+
+    /// Whether an idle session may keep so many bytes that it could compute again.
+    pub fn may_cache(&self, bytes: usize) -> bool {
+        let pool = self.account.pool();
+        bytes == 0 || bytes <= pool.allowance() || pool.taken() <= PoolLevel::Optional.bytes(pool)
     }
 
     /// The open transaction has written so much.
@@ -159,18 +205,27 @@ impl Work {
 
     pub fn begin_turn(&mut self, gives_way_after: Option<usize>) {
         self.fill(gives_way_after.unwrap_or(SHORT_TURN));
-        (self.shares_thread, self.becomes_long) = (gives_way_after.is_some(), None);
+        (self.shares_thread, self.thread) = (gives_way_after.is_some(), None);
+        self.note_progress();
         self.account.begin_turn();
     }
 
-    /// In this turn, the statement calls this instead of unwinding for a thread of its own.
-    pub fn give_way_in_place(&mut self, becomes_long: Box<dyn Fn() + Send + Sync>) {
-        self.becomes_long = Some(becomes_long);
+    /// In this turn, the statement blocks this thread instead of unwinding for one of its own.
+    pub fn give_way_in_place(&mut self, thread: Box<dyn WorkThread>) {
+        self.thread = Some(thread);
     }
 
     pub fn end_turn(&mut self) {
-        self.becomes_long = None;
+        self.thread = None;
         self.account.end_turn();
+    }
+
+    /// Gives the reservation back. What the session still holds counts in the pool from now on.
+    pub fn end_request(&mut self) {
+        if self.reservation.is_some() {
+            self.account.set_credit(Credit::Prepaid(0));
+            self.reservation = None;
+        }
     }
 
     /// The client has sent so much for the statement.
@@ -222,22 +277,58 @@ impl Work {
     fn look_around(&mut self) -> Result<()> {
         self.is_long = true;
         self.check_interrupt()?;
-        self.reserve(0)?;
         self.give_way()?;
+        self.reserve(0)?;
+        self.note_progress();
         self.fill(SHORT_TURN);
         Ok(())
+    }
+
+    fn note_progress(&self) {
+        self.reservation.iter().for_each(Reservation::note_progress);
     }
 
     /// Gives way before something that is known to take long.
     pub fn give_way(&self) -> Result<()> {
         if self.shares_thread {
-            self.becomes_long.as_ref().ok_or(Stop::GiveWay)?();
+            self.thread.as_ref().ok_or(Stop::GiveWay)?.become_long();
         }
         Ok(())
     }
 
-    /// Must come before whatever takes much memory at once.
+    /// Must come before an operator keeps more than a few rows. It gives way if it has to wait.
+    pub fn reserve_minimum(&mut self) -> Result<()> {
+        if self.reservation.is_none() {
+            let at_once = self.queue.join().redeem(self.account.pool());
+            match at_once {
+                Some(reservation) => self.keep(reservation),
+                None => self.give_way().and_then(|()| Ok(self.await_reservation()?))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether an operator may take so much more, instead of spilling.
+    pub fn may_grow(&mut self, bytes: usize) -> bool {
+        // The rest of the session's memory is for spilling, and for what cannot spill.
+        self.held().saturating_add(bytes) <= self.memory_limit() / 4 * 3
+            && self.fits(bytes, PoolLevel::Optional)
+            && self.account.check(bytes).is_ok()
+    }
+
+    /// Must come before whatever takes much memory at once. On a thread of its own, the statement
+    /// waits while others use the memory. It never unwinds.
     pub fn reserve(&mut self, bytes: usize) -> Result<(), Error> {
+        let wanted = self.held().saturating_add(bytes);
+        if self.thread.is_some() && (UNRESERVED_BYTES..=self.memory_limit()).contains(&wanted) {
+            self.await_reservation()?;
+            self.await_room(bytes)?;
+        }
+        self.reserve_at_once(bytes)
+    }
+
+    /// The same for a statement that nothing may interrupt any more.
+    pub fn reserve_at_once(&mut self, bytes: usize) -> Result<(), Error> {
         self.account.check(bytes).map_err(|shortage| {
             let message = format!("the statement needs too much memory: {shortage}");
             Error::new(state::OUT_OF_MEMORY, message)
@@ -246,13 +337,75 @@ impl Work {
 
     /// Must come before something writes the values of a row that takes so many times their size.
     pub fn reserve_for(&mut self, row: &[Datum], times: usize) -> Result<(), Error> {
-        let units: usize = row.iter().map(units).sum();
-        if units < LARGE_UNITS { Ok(()) } else { self.reserve(times * units * BYTES_PER_UNIT) }
+        large_bytes(row).map_or(Ok(()), |bytes| self.reserve(times * bytes))
+    }
+
+    fn fits(&self, bytes: usize, level: PoolLevel) -> bool {
+        self.account.pool_with(bytes).is_none_or(|taken| taken <= level.bytes(self.account.pool()))
+    }
+
+    fn await_reservation(&mut self) -> Result<(), Error> {
+        if self.reservation.is_some() {
+            return Ok(());
+        }
+        let (ticket, mut stall, pool) = (self.queue.join(), Stall::default(), self.account.pool());
+        let reservation = loop {
+            if let Some(reservation) = ticket.redeem(pool) {
+                break reservation;
+            }
+            let is_stalled = stall.pauses(&self.queue) >= RESERVATION_STALL_PAUSES;
+            if is_stalled && ticket.is_first() || !self.pause_for_memory()? {
+                break ticket.insist(pool);
+            }
+        };
+        self.keep(reservation);
+        Ok(())
+    }
+
+    fn keep(&mut self, reservation: Reservation) {
+        self.account.set_credit(Credit::Prepaid(reservation.bytes(self.account.pool())));
+        self.reservation = Some(reservation);
+    }
+
+    fn await_room(&mut self, bytes: usize) -> Result<(), Error> {
+        let mut stall = Stall::default();
+        while !self.fits(bytes, PoolLevel::Required) {
+            if self.reservation.as_mut().is_some_and(|own| own.take_overdraft(self.account.pool()))
+            {
+                self.account.set_credit(Credit::Overdraft);
+            } else if stall.pauses(&self.queue) >= GROWTH_STALL_PAUSES
+                || !self.pause_for_memory()?
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns false if the statement has no thread that may block.
+    fn pause_for_memory(&self) -> Result<bool, Error> {
+        let Some(thread) = &self.thread else { return Ok(false) };
+        if self.shares_thread {
+            thread.become_long();
+        }
+        thread.pause_for_memory()?;
+        self.check_interrupt().map(|()| true)
     }
 
     pub fn check_interrupt(&self) -> Result<(), Error> {
         self.interrupter.check()
     }
+}
+
+/// The size of a row, if that has to be reserved before the row is copied.
+pub fn large_bytes(row: &[Datum]) -> Option<usize> {
+    let of_one = |value: &Datum| match value {
+        Datum::Array(_) | Datum::Record(_) => {
+            copied_bytes(value).max(units(value) * BYTES_PER_UNIT)
+        }
+        value => units(value) * BYTES_PER_UNIT,
+    };
+    Some(row.iter().map(of_one).sum()).filter(|bytes| *bytes >= LARGE_UNITS * BYTES_PER_UNIT)
 }
 
 /// For each part of a value that can take much more memory than its text.
@@ -300,7 +453,7 @@ pub fn footprint(row: &[Datum]) -> usize {
     ALLOCATION_BYTES + size_of_val(row) + row.iter().map(heap).sum::<usize>()
 }
 
-fn json_footprint(json: &Json) -> usize {
+pub(crate) fn json_footprint(json: &Json) -> usize {
     let member =
         |(key, value): &(String, Json)| ALLOCATION_BYTES + key.len() + json_footprint(value);
     size_of::<Json>()

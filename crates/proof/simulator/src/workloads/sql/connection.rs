@@ -10,8 +10,8 @@ use clocks::Monotonic;
 use determinism::Chance;
 use lock_step::{LockStep, Owner, Stop};
 use sql::{
-    Error, Interrupt, Interrupter, Login, Request, Session, SharedCatalogs, StatementThread, Step,
-    TransactionStatus, Wait, state,
+    Error, Interrupt, Interrupter, Login, Request, Session, SharedCatalogs, StatementCache,
+    StatementThread, Step, TransactionStatus, Wait, state,
 };
 use sql_tasks::{
     Answered, Apart, Client, FeedCopier, Length, Right, SessionList, SessionRunner, SharedLocks,
@@ -36,6 +36,7 @@ pub(crate) struct Member {
     locks: Arc<SharedLocks>,
     sessions: Arc<Sessions>,
     catalogs: Arc<SharedCatalogs>,
+    statements: Arc<StatementCache>,
     /// The connection of each client that has been here, with its plans and its old catalog.
     idle: Mutex<BTreeMap<usize, Connection>>,
 }
@@ -94,8 +95,15 @@ pub(super) fn begin_member(world: &mut World, slot: Slot) {
     process.tasks.answer_calls(id, move |host, content| called.on_call(host, content));
     let host = process.tasks.host();
     let mut tasks = table_tasks::leader_tasks(&host, &tables, sql::families, spread);
-    let member =
-        Member { host, tables, locks, sessions, catalogs: Arc::default(), idle: Mutex::default() };
+    let member = Member {
+        host,
+        tables,
+        locks,
+        sessions,
+        catalogs: Arc::default(),
+        statements: Arc::default(),
+        idle: Mutex::default(),
+    };
     if has_feeds {
         let copier = FeedCopier {
             host: Arc::clone(&member.host),
@@ -152,6 +160,7 @@ impl Member {
         let mut session = Box::new(Session::new(&login, &[], runner.session_locks())?);
         session.set_outside(Arc::new(FreeTopics));
         session.set_catalogs(Arc::clone(&self.catalogs));
+        session.set_statement_cache(Arc::clone(&self.statements));
         lock(&self.sessions.0).push((number, session.interrupter()));
         let mut output =
             Output { host: Arc::clone(&host), answer: Answer::default(), waiting: None };

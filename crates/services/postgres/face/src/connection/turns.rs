@@ -5,7 +5,7 @@
 //! left, also while it waits for a thread.
 
 use super::{Connection, Ended};
-use crate::fair_queue::Place;
+use crate::fair_queue::{FairQueue, Place};
 use crate::limits::LEFT_CLIENT;
 use crate::message_reader::MessageReader;
 use crate::turn_apart::TurnApart;
@@ -13,19 +13,20 @@ use clocks::Monotonic;
 use node::SecureStream;
 use sql::{Answer, Interrupt, Interrupter, Session};
 use sql_tasks::{Apart, Length, passed};
+use std::sync::Arc;
 use tokio::time::{Instant, sleep_until};
 
 impl Connection {
     /// Waits for a thread. `None` if the statement was interrupted: it needs no thread to end.
     async fn place(
         &mut self,
-        length: Length,
+        queue: Arc<FairQueue>,
         interrupter: &Interrupter,
         ends_at: Option<Monotonic>,
     ) -> Option<Place> {
         tokio::select! {
             biased;
-            place = self.shared.pool.place(&self.counted_as, length) => return Some(place),
+            place = queue.wait(&self.counted_as) => return Some(place),
             () = self.registration.cancelled.notified() => return None,
             () = passed(&*self.host, ends_at), if !self.was_stopped => {
                 interrupter.interrupt(Interrupt::TimedOut);
@@ -47,7 +48,10 @@ impl Connection {
         ends_at: Option<Monotonic>,
         now: i64,
     ) -> Result<Apart, Ended> {
-        let Some(place) = self.place(length, &session.interrupter(), ends_at).await else {
+        let pool = &self.shared.pool;
+        let queue = if session.has_reserved_memory() { &pool.reserved } else { pool.queue(length) };
+        let Some(place) = self.place(Arc::clone(queue), &session.interrupter(), ends_at).await
+        else {
             return Ok(Apart::Ended(session, None));
         };
         let out = std::mem::take(&mut self.out);
@@ -65,7 +69,9 @@ impl Connection {
         let mut turn = self.waiting_turn.take().expect("a statement waits");
         if turn.runs_as != Some(length)
             && !turn.interrupter.is_ending()
-            && let Some(place) = self.place(length, &turn.interrupter, ends_at).await
+            && let Some(place) = self
+                .place(Arc::clone(self.shared.pool.queue(length)), &turn.interrupter, ends_at)
+                .await
         {
             turn.take_place(place, length);
         }

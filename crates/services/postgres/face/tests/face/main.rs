@@ -5,6 +5,7 @@ mod batches;
 mod client;
 mod logins;
 mod long_sessions;
+mod memory_pressure;
 mod messages;
 mod neighbours;
 mod notifications;

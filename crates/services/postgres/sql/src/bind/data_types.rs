@@ -211,6 +211,8 @@ impl Binder<'_> {
         how: Strictness,
     ) -> Result<Expr> {
         self.note_literal(text, to);
+        self.is_private |=
+            element_of(to.oid).unwrap_or(to.oid) == oid::TID || may_name_time(text, to);
         if to.oid == oid::TID
             && !self.is_kept
             && let Some(key) = self.context.key_of_tuple_id(text)?
@@ -325,4 +327,16 @@ impl Binder<'_> {
             values.into_iter().map(|value| self.coerce(value, common, Strictness::Implicit));
         Ok((values.collect::<Result<_>>()?, common))
     }
+}
+
+/// Whether a literal may stand for a time that is relative to the moment at which it is read.
+fn may_name_time(text: &str, to: DataType) -> bool {
+    let is_relative = |word: &str| {
+        ["now", "today", "tomorrow", "yesterday"].iter().any(|one| word.eq_ignore_ascii_case(one))
+    };
+    // A time with a zone and without a date takes today's offset.
+    element_of(to.oid).unwrap_or(to.oid) == oid::TIMETZ
+        || !is_textual(to.oid)
+            && to.oid != oid::JSONB
+            && text.split(|letter: char| !letter.is_ascii_alphabetic()).any(is_relative)
 }

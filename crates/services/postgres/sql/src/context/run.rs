@@ -6,6 +6,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
 
+use super::grants::GrantLog;
 use crate::bind::Variables;
 use crate::execute::{Lists, Lookups, Members, Meter, RowSpool};
 use crate::lazy::LazyMap;
@@ -17,7 +18,7 @@ use crate::session::prepared::Prepared;
 pub(crate) struct Run {
     pub(crate) parameters: Arc<[Datum]>,
     /// The statement, if it has no plan. A query within it uses its parameters.
-    pub(crate) command: Option<Arc<Prepared>>,
+    pub(crate) command: Option<Prepared>,
     /// What such a query can name instead, if the statement is one of a program.
     pub(crate) variables: Option<Arc<Variables>>,
     /// Rows of the queries around this one, the innermost last.
@@ -36,6 +37,7 @@ pub(crate) struct Run {
     pub(crate) system_rows: LazyMap<u32, Option<Arc<[Row]>>>,
     pub(crate) lists: Lists,
     pub(crate) lookups: Lookups,
+    pub(crate) grants: GrantLog,
     pub(crate) meter: Meter,
     /// Parts of the statement write: no part sees that.
     pub(crate) sees_earlier: bool,

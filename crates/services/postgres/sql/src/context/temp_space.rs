@@ -1,21 +1,11 @@
 //! Where a statement puts what exceeds its memory.
 
-use mutants::Threshold;
 use sql_transactions::spill::{Purpose, TempSpace};
 
 use super::Context;
 use crate::outcome::Result;
 
-/// So many operators with full memory fit into a session.
-const OPERATORS_PER_SESSION: usize = 4;
-
 impl Context {
-    /// Bytes that an operator of a query keeps in memory: `work_mem`, if the session has room.
-    pub(crate) fn work_memory(&self) -> usize {
-        let most = self.work.memory_limit() / OPERATORS_PER_SESSION;
-        Threshold::WorkMemory.of(self.settings.work_memory.min(most))
-    }
-
     /// For a statement that is about to spill. It first leaves a thread that others wait for.
     pub(crate) fn temp_space(&self) -> Result<TempSpace> {
         self.work.give_way()?;

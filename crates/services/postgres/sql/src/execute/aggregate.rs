@@ -1,14 +1,13 @@
 //! Grouping and aggregates. The groups lie in a map until the input ends, or until its order shows
 //! that they are complete.
 //!
-//! Beyond `work_mem`, the map takes no further groups. Their rows are sorted by group, and added up
+//! Beyond its grant, the map takes no further groups. Their rows are sorted by group, and added up
 //! one group at a time. So are all further rows if an aggregate keeps its arguments. No accumulator
 //! is written to a file, and each one sees its rows in the input's order.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mutants::Threshold;
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::work::footprint;
@@ -17,7 +16,7 @@ use super::aggregate_state::{State, can_grow, is_sorted};
 use super::evaluate::with_values;
 use super::sorter::{Keep, RowOrder, Sorted, Sorter};
 use super::{Cursor, Demand, RowQueue, RowSpool, open_for};
-use crate::context::Context;
+use crate::context::{Context, Grant};
 use crate::outcome::{Result, refuse};
 use crate::plan::{AggregateCall, Expr, Node};
 
@@ -77,7 +76,7 @@ impl Grouping {
         let Node::Aggregate { groups, sets, calls, presorted, .. } = &*self.node else {
             unreachable!("it aggregates")
         };
-        let mut found = Groups::new(groups, sets, calls);
+        let mut found = Groups::new(groups, sets, calls, Grant::up_to(context.work_memory()));
         let mut key = Row::new();
         while let Some(row) = &mut self.ahead {
             context.charge(1)?;
@@ -124,6 +123,7 @@ struct Groups<'a> {
     maps: Vec<BTreeMap<Row, Vec<State>>>,
     /// What the maps take.
     bytes: usize,
+    grant: Grant,
     /// Rows that the full maps have not taken, each behind the number of its set and its key.
     later: Option<Sorter>,
     /// The last row began a group. The next one probably does too, and is searched only once.
@@ -131,7 +131,12 @@ struct Groups<'a> {
 }
 
 impl<'a> Groups<'a> {
-    fn new(groups: &'a [Expr], sets: &'a [Vec<usize>], calls: &'a [AggregateCall]) -> Self {
+    fn new(
+        groups: &'a [Expr],
+        sets: &'a [Vec<usize>],
+        calls: &'a [AggregateCall],
+        grant: Grant,
+    ) -> Self {
         let sorts = calls.iter().filter(|call| is_sorted(call)).count();
         let grows = calls.iter().any(can_grow);
         let map = |set: &Vec<usize>| {
@@ -140,7 +145,8 @@ impl<'a> Groups<'a> {
             BTreeMap::from_iter(set.is_empty().then(only))
         };
         let maps = sets.iter().map(map).collect();
-        Self { groups, sets, calls, sorts, grows, maps, bytes: 0, later: None, was_new: false }
+        let (later, was_new) = (None, false);
+        Self { groups, sets, calls, sorts, grows, maps, bytes: 0, grant, later, was_new }
     }
 
     fn add(
@@ -175,7 +181,7 @@ impl<'a> Groups<'a> {
         self.bytes -= memory(states);
         add(states, calls, row, context)?;
         self.bytes += memory(states);
-        if Threshold::WorkMemory.crossed_if(self.bytes > context.work_memory()) {
+        if self.grant.is_exceeded(self.bytes, context)? {
             let order = RowOrder::ascending(0..1 + self.groups.len());
             self.later = Some(Sorter::new(order, Keep::All, context.work_memory() / 2));
         }

@@ -49,7 +49,7 @@ pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result
             }
             false => merged(vec![first, open_for(right, demand, context)?], order),
         };
-        return Ok(if all { both } else { distinct::open(both, None) });
+        return Ok(if all { both } else { distinct::open(both, None, context) });
     }
     let (left, right) = (open_node(left, context)?, open_node(right, context)?);
     let (mut sorted, mut wanted) = (together(left, right, context)?, InputOrder::sorter(context));

@@ -1,17 +1,16 @@
 //! DISTINCT: the first row for each key, in the input's order.
 //!
-//! Rows pass as they come while their keys fit into `work_mem`. Later rows with new keys are sorted
+//! Rows pass as they come while their keys fit into memory. Later rows with new keys are sorted
 //! by key to drop the repeated ones, and then back into their order.
 
 use std::collections::BTreeSet;
 
-use mutants::Threshold;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::work::footprint;
 
 use super::sorter::{Keep, RowOrder, Sorted, Sorter};
 use super::{Cursor, evaluate_all};
-use crate::context::Context;
+use crate::context::{Context, Grant};
 use crate::outcome::Result;
 use crate::plan::Expr;
 
@@ -22,11 +21,17 @@ struct Distinct {
     seen: BTreeSet<Row>,
     /// What `seen` takes.
     bytes: usize,
+    grant: Grant,
     rest: Option<InputOrder>,
 }
 
-pub(super) fn open(input: Box<dyn Cursor>, on: Option<Vec<Expr>>) -> Box<dyn Cursor> {
-    Box::new(Distinct { input, on, seen: BTreeSet::new(), bytes: 0, rest: None })
+pub(super) fn open(
+    input: Box<dyn Cursor>,
+    on: Option<Vec<Expr>>,
+    context: &Context,
+) -> Box<dyn Cursor> {
+    let grant = Grant::up_to(context.work_memory());
+    Box::new(Distinct { input, on, seen: BTreeSet::new(), bytes: 0, grant, rest: None })
 }
 
 impl Distinct {
@@ -66,9 +71,7 @@ impl Distinct {
 
 impl Cursor for Distinct {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        if self.rest.is_none()
-            && Threshold::WorkMemory.crossed_if(self.bytes > context.work_memory())
-        {
+        if self.rest.is_none() && self.grant.is_exceeded(self.bytes, context)? {
             self.rest = Some(self.sort_rest(context)?);
         }
         if let Some(rest) = &mut self.rest {

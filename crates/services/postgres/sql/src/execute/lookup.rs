@@ -3,17 +3,16 @@
 //! It asks an index until that has cost as much as reading all rows. Then it reads them into a map.
 //! So it costs at most about twice the better method, whatever the planner has estimated.
 //! It stays with the index if the map fails on a row that no search may ask for. It also stays
-//! with an index whose searches are cheap if the map exceeds `work_mem`.
+//! with an index whose searches are cheap if the map does not fit into its memory.
 //!
-//! Invariant: the moment of the switch follows from the plan and the snapshot alone. A query that
-//! begins again after a wait therefore gives its rows in the same order.
+//! Invariant: the moment of the switch follows from the plan, the snapshot and the run's grants. A
+//! query that begins again after a wait therefore gives its rows in the same order.
 
 mod memo;
 
 use std::sync::Arc;
 
 use sql_transactions::Savepoint;
-use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 
 use self::memo::Memos;
@@ -37,18 +36,12 @@ const DATA_ERRORS: &str = "22";
 pub(crate) struct Lookups {
     shared: LazyMap<usize, Progress>,
     memos: Memos,
-    /// A map did not fit into the session's memory.
-    was_refused: bool,
 }
 
 impl Lookups {
     pub(super) fn begin_again(&mut self) {
         self.shared.clear();
         self.memos.clear();
-    }
-
-    pub(super) fn was_refused(&self) -> bool {
-        self.was_refused
     }
 }
 
@@ -196,20 +189,13 @@ impl Finder {
         if progress.map.is_some() || has_index && (progress.spent < lookup.budget || is_ruled_out) {
             return Ok(progress.map.clone());
         }
-        let alternative = match (has_index, is_cheap) {
-            (false, _) => Alternative::None,
-            (true, false) => Alternative::CostlyIndex,
-            (true, true) => Alternative::CheapIndex,
-        };
+        let alternative =
+            if has_index && is_cheap { Alternative::CheapIndex } else { Alternative::None };
         let map = match RowMap::of(input, &lookup.keys, alternative, context) {
             Ok(Some(map)) => Some(Arc::new(map)),
             Ok(None) => {
                 self.progress(context).is_large = true;
                 return Ok(None);
-            }
-            Err(Fail::Error(error)) if has_index && error.code == state::OUT_OF_MEMORY => {
-                context.statement.run.lookups.was_refused = true;
-                None
             }
             Err(Fail::Error(error)) if has_index && error.code.0.starts_with(DATA_ERRORS) => None,
             Err(fail) => return Err(fail),

@@ -13,7 +13,7 @@ use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::{decode_exact_first, encode_exact};
 use sql_types::work::footprint;
 
-use crate::context::Context;
+use crate::context::{Context, Grant};
 use crate::outcome::Result;
 
 const PAGE_BYTES: usize = 4 << 10;
@@ -26,8 +26,9 @@ const LENGTH_BYTES: usize = 4;
 pub(super) enum PagedRows {
     InMemory {
         rows: Vec<Row>,
-        /// What further rows may take.
-        room: usize,
+        /// What they take.
+        bytes: usize,
+        grant: Grant,
     },
     InFile(Box<PageFile>),
 }
@@ -52,20 +53,20 @@ struct Page {
 }
 
 impl PagedRows {
-    /// Beyond `budget` bytes, all rows move to a file.
+    /// Beyond a grant of up to `budget` bytes, all rows move to a file.
     pub(super) fn new(budget: usize) -> Self {
-        Self::InMemory { rows: Vec::new(), room: budget }
+        Self::InMemory { rows: Vec::new(), bytes: 0, grant: Grant::up_to(budget) }
     }
 
     pub(super) fn push(&mut self, row: Row, context: &mut Context) -> Result<()> {
-        let (rows, room) = match self {
-            Self::InMemory { rows, room } => (rows, room),
+        context.work.reserve_for(&row, 2)?;
+        let (rows, bytes, grant) = match self {
+            Self::InMemory { rows, bytes, grant } => (rows, bytes, grant),
             Self::InFile(file) => return file.push(&row),
         };
-        let bytes = footprint(&row);
+        *bytes += footprint(&row);
         rows.push(row);
-        if !Threshold::WorkMemory.crossed_if(bytes > *room) {
-            *room -= bytes;
+        if !grant.is_exceeded(*bytes, context)? {
             return Ok(());
         }
         let file = BlockFile::create(&context.temp_space()?)?;

@@ -17,7 +17,7 @@ use sql_types::value::datum::Row;
 use super::{Cursor, RowQueue, open};
 use crate::context::{Context, QuerySnapshot, Run, SecretPlace};
 use crate::functions::{self, Body};
-use crate::outcome::{Fail, Result, refuse};
+use crate::outcome::{Fail, Result};
 use crate::plan::{Expr, Node};
 use crate::planner::unless_refused;
 
@@ -173,14 +173,10 @@ impl Restartable {
         context.statement.run.meter.begin_again();
         context.tally.forget_reads();
         context.statement.run.lookups.begin_again();
+        context.statement.run.grants.begin_again();
         let mut cursor = open(&self.root, context)?;
         for _ in 0..self.taken {
             cursor.next(context)?;
-        }
-        if self.taken > 0 && context.statement.run.lookups.was_refused() {
-            // Rows of a map and of an index come in different orders.
-            let message = "the statement needs too much memory to go on after a wait";
-            return refuse(state::OUT_OF_MEMORY, message);
         }
         Ok(cursor)
     }

@@ -1,4 +1,4 @@
-//! Row map: all rows of an input, found by their keys. Beyond `work_mem` they are sorted in a file.
+//! Row map: all rows of an input, found by their keys. Beyond its grant, it sorts them in a file.
 //!
 //! Invariant: rows with equal keys are found in the input's order. Not here: when a map is built
 //! (`lookup`).
@@ -8,7 +8,6 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mutants::Threshold;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::work::footprint;
 
@@ -16,12 +15,9 @@ use super::evaluate::with_values;
 use super::sorted_rows::SortedRows;
 use super::sorter::{Keep, RowOrder, Sorted, Sorter};
 use super::{Cursor, evaluate_all, open};
-use crate::context::Context;
+use crate::context::{Context, Grant};
 use crate::outcome::Result;
 use crate::plan::{Expr, Node};
-
-/// A map that an index can replace asks for memory after so many rows.
-const ROWS_PER_CHECK: usize = 1024;
 
 pub(super) enum RowMap {
     InMemory(Chains),
@@ -57,14 +53,12 @@ enum Key {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Alternative {
     None,
-    /// It is better than a map that leaves less memory free than it takes.
-    CostlyIndex,
-    /// It is also better than a map in a file.
+    /// It is better than a map in a file.
     CheapIndex,
 }
 
 impl RowMap {
-    /// `None` if the rows exceed `work_mem` and there is a cheap index.
+    /// `None` if the rows exceed their grant and there is a cheap index.
     pub(super) fn of(
         input: &Arc<Node>,
         keys: &[Expr],
@@ -72,6 +66,7 @@ impl RowMap {
         context: &mut Context,
     ) -> Result<Option<Self>> {
         let (mut chains, mut bytes) = (Chains::default(), 0);
+        let mut grant = Grant::up_to(context.work_memory());
         let mut input = open(input, context)?;
         let mut row = Row::new();
         while input.next_into(&mut row, context)? {
@@ -79,15 +74,11 @@ impl RowMap {
             let key = with_values(keys, &row, context, |key, _| Ok(Key::of(key)))?;
             bytes += SparseRow::footprint(&row) + footprint(key.values());
             chains.push(key, SparseRow::take(&mut row));
-            if Threshold::WorkMemory.crossed_if(bytes > context.work_memory()) {
+            if grant.is_exceeded(bytes, context)? {
                 return match alternative {
                     Alternative::CheapIndex => Ok(None),
-                    _ => Self::spilled(chains, input, keys, context).map(Some),
+                    Alternative::None => Self::spilled(chains, input, keys, context).map(Some),
                 };
-            }
-            if alternative != Alternative::None && chains.rows.len().is_multiple_of(ROWS_PER_CHECK)
-            {
-                context.work.reserve(bytes)?;
             }
         }
         Ok(Some(Self::InMemory(chains)))

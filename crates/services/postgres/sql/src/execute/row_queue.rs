@@ -40,7 +40,7 @@ impl Slice {
 
 impl RowQueue {
     /// See [`RowSpool::push`].
-    pub(crate) fn push(&mut self, row: Row, context: &Context) -> Result<()> {
+    pub(crate) fn push(&mut self, row: Row, context: &mut Context) -> Result<()> {
         if !self.is_empty() {
             return self.last.get_or_insert_default().push(row, context);
         }

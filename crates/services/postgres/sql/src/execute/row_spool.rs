@@ -1,6 +1,6 @@
 //! Row spool: a list of rows whose beginning is in memory, and the rest in a temporary file.
 //!
-//! Invariant: a row is read as it was added, and where it lies follows from the rows alone.
+//! Invariant: a row is read as it was added.
 
 use std::borrow::Borrow;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use sql_types::value::row_encoding::{decode_exact, encode_exact};
 use sql_types::work::footprint;
 
 use super::{Cursor, RowQueue};
-use crate::context::Context;
+use crate::context::{Context, Grant};
 use crate::outcome::Result;
 
 /// What a spool keeps in memory unless `work_mem` applies.
@@ -20,8 +20,9 @@ const SPOOLED_BYTES: usize = 4 << 20;
 
 pub(crate) struct RowSpool {
     first: Vec<Row>,
-    /// What `first` may still take.
-    room: usize,
+    /// What the rows take that were pushed to `first`.
+    bytes: usize,
+    grant: Grant,
     threshold: Threshold,
     rest: Option<Spool>,
 }
@@ -39,24 +40,26 @@ impl RowSpool {
     }
 
     fn new(threshold: Threshold, bytes: usize) -> Self {
-        Self { first: Vec::new(), room: threshold.of(bytes), threshold, rest: None }
+        let grant = Grant::up_to(threshold.of(bytes));
+        Self { first: Vec::new(), bytes: 0, grant, threshold, rest: None }
     }
 
-    /// After an error, the row is not added. The first row for the file may fail with
+    /// After an error, the row is not added. A row beyond the first few may fail with
     /// `Need::Thread`.
-    pub(crate) fn push(&mut self, row: Row, context: &Context) -> Result<()> {
+    pub(crate) fn push(&mut self, row: Row, context: &mut Context) -> Result<()> {
         let rest = match &mut self.rest {
             Some(rest) => rest,
             none => {
-                let bytes = footprint(&row);
-                if !self.threshold.crossed_if(bytes > self.room) {
-                    self.room -= bytes;
+                let bytes = self.bytes + footprint(&row);
+                if !self.threshold.crossed_if(!self.grant.covers(bytes, context)?) {
+                    self.bytes = bytes;
                     self.first.push(row);
                     return Ok(());
                 }
                 none.insert(Spool::new(context.temp_space()?))
             }
         };
+        context.work.reserve_for(&row, 2)?;
         Ok(rest.push(|out| encode_exact(&row, out))?)
     }
 

@@ -279,7 +279,7 @@ impl TableScan {
                     Direction::Ascending => Span { start: Span::key(&last).end, ..span },
                     Direction::Descending => Span { end: last, ..span },
                 });
-                self.chunk = next_chunk(self.chunk, &found);
+                self.chunk = next_chunk(self.chunk, &found, context);
             }
             self.ready = Fetched::Chunk(found);
             return Ok(true);
@@ -414,7 +414,7 @@ pub(super) fn has_more_entries(
             }
             let Some(last) = found.last_key().filter(|_| found.len() == limit) else { break };
             rest.start = Span::key(&last).end;
-            chunk = next_chunk(chunk, &found);
+            chunk = next_chunk(chunk, &found, context);
         }
     }
     Ok(false)
@@ -428,9 +428,10 @@ fn first_chunk(demand: Demand) -> usize {
 }
 
 /// How many rows to read after these: fewer if they are large.
-fn next_chunk(chunk: usize, found: &PackedRows) -> usize {
+fn next_chunk(chunk: usize, found: &PackedRows, context: &Context) -> usize {
+    let bytes = CHUNK_BYTES.min(context.operator_floor());
     let each = 1 + found.bytes() / found.len().max(1);
-    (chunk * 4).min(LARGEST_CHUNK).min((CHUNK_BYTES / each).max(1))
+    (chunk * 4).min(LARGEST_CHUNK).min((bytes / each).max(1))
 }
 
 /// The key of a row that an index entry names.

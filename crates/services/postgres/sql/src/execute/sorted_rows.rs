@@ -5,14 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use mutants::Threshold;
 use sql_types::value::datum::{Datum, Row};
 use sql_types::work::footprint;
 
 use super::Cursor;
 use super::paged_rows::{PagedRows, bisect};
 use super::sorter::Sorter;
-use crate::context::Context;
+use crate::context::{Context, Grant};
 use crate::outcome::Result;
 
 pub(super) struct SortedRows {
@@ -66,13 +65,15 @@ impl SortedRows {
     }
 }
 
-/// A set of rows of one width that answers each insertion at once. Beyond `work_mem` it is a
+/// A set of rows of one width that answers each insertion at once. Beyond its grant it is a
 /// log-structured merge tree, in which an insertion searches each run.
 #[derive(Default)]
 pub(super) struct RowSet {
     recent: BTreeSet<Row>,
     /// What `recent` takes.
     bytes: usize,
+    /// `None` while `recent` is empty.
+    grant: Option<Grant>,
     /// Each has at least twice the rows of the next one.
     runs: Vec<SortedRows>,
 }
@@ -90,7 +91,8 @@ impl RowSet {
             return Ok(false);
         }
         self.bytes += bytes;
-        if Threshold::WorkMemory.crossed_if(self.bytes > context.work_memory()) {
+        let grant = self.grant.get_or_insert_with(|| Grant::up_to(context.work_memory()));
+        if grant.is_exceeded(self.bytes, context)? {
             self.write_run(width, context)?;
         }
         Ok(true)
@@ -100,7 +102,7 @@ impl RowSet {
         let mut rows = PagedRows::new(0);
         context.charge(self.recent.len())?;
         std::mem::take(&mut self.recent).into_iter().try_for_each(|row| rows.push(row, context))?;
-        self.bytes = 0;
+        (self.bytes, self.grant) = (0, None);
         while let Some(older) = self.runs.pop_if(|older| older.rows.len() < 2 * rows.len()) {
             rows = merged([&older.rows, &rows], context)?;
         }

@@ -1,10 +1,12 @@
-//! External merge sort: rows beyond a budget go to sorted runs in temporary files.
+//! External merge sort: rows beyond a grant go to sorted runs in temporary files.
 //!
-//! Runs of one level are merged as soon as there are enough, so each row is written once for each
-//! level, and few files are open. Invariant: equal rows leave in the order in which they came. The
-//! result is therefore the same with any budget. Not here: the Sort node (`sort`).
+//! Runs of one level share a file, and are merged as soon as there are enough. So each row is
+//! written once for each level, and few files are open. Invariant: equal rows leave in the order in
+//! which they came. The result is therefore the same with any grant. Not here: the Sort node
+//! (`sort`).
 
 use std::cmp::Ordering;
+use std::iter::Take;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -17,12 +19,12 @@ use sql_types::work::footprint;
 
 use super::Cursor;
 use super::sort::{charge_for, order_of_values};
-use crate::context::Context;
+use crate::context::{Context, Grant};
 use crate::outcome::Result;
 
 /// Rows that a sort collects at least before it drops some.
 const ROWS_BEFORE_DROPPING: usize = 256;
-/// Runs that are merged at once. Within these bounds, their blocks fit into the budget.
+/// Runs that are merged at once. Within these bounds, their blocks fit into the grant.
 const MERGED_RUNS_MIN: usize = 3;
 const MERGED_RUNS_MAX: usize = 64;
 /// Blocks that a run takes in memory while it is read. A long row makes a block as long.
@@ -80,25 +82,27 @@ pub(super) enum Keep {
 pub(super) struct Sorter {
     order: RowOrder,
     keep: Keep,
-    budget: usize,
+    grant: Grant,
     rows: Vec<Row>,
     /// What `rows` take.
     bytes: usize,
+    /// The grant that it had when it was full last.
+    room: usize,
     /// Of its longest row.
     row_bytes_max: usize,
     /// At so many rows, it drops those that it need not keep.
     drops_at: usize,
     /// For top-N: the last row that is wanted, as far as is known.
     last: Option<Row>,
-    /// The oldest first. Their levels never rise.
-    runs: Vec<Run>,
+    /// By how often their rows were merged, so the last one has the oldest rows.
+    levels: Vec<Level>,
     phase: Option<SortingPhase>,
 }
 
-struct Run {
+struct Level {
     rows: Spool,
-    /// How often its rows were merged.
-    level: usize,
+    /// The positions of each run's rows, the oldest run first.
+    runs: Vec<Range<usize>>,
 }
 
 impl Sorter {
@@ -112,13 +116,14 @@ impl Sorter {
         Self {
             order,
             keep,
-            budget,
+            grant: Grant::up_to(budget),
             rows: Vec::new(),
             bytes: 0,
+            room: 0,
             row_bytes_max: 0,
             drops_at,
             last: None,
-            runs: Vec::new(),
+            levels: Vec::new(),
             phase: None,
         }
     }
@@ -135,29 +140,35 @@ impl Sorter {
         let bytes = footprint(&row);
         (self.bytes, self.row_bytes_max) = (self.bytes + bytes, self.row_bytes_max.max(bytes));
         self.rows.push(row);
-        let is_full = Threshold::WorkMemory.crossed_if(self.bytes > self.budget);
+        let is_full = self.grant.is_exceeded(self.bytes, context)?;
         if is_full || self.rows.len() >= self.drops_at {
             self.sort(context)?;
             self.drops_at = self.drops_at.max(2 * self.rows.len());
         }
-        if is_full && self.bytes > self.budget / 2 {
+        if is_full && self.bytes > self.grant.bytes() / 2 {
+            self.room = self.grant.bytes();
             self.write_run(context)?;
+            self.grant.give_back();
         }
         Ok(())
     }
 
     pub(super) fn finish(mut self, context: &mut Context) -> Result<Sorted> {
         self.sort(context)?;
-        if self.runs.is_empty() {
+        if self.levels.is_empty() {
             return Ok(Sorted::InMemory(self.rows.into_iter()));
         }
         // The operators above get the memory.
         self.write_run(context)?;
-        let most = self.merged_runs();
-        while self.runs.len() > most {
-            self.merge_last((self.runs.len() - most + 1).min(most), context)?;
+        // The last merge writes no run, and so has room for more.
+        let most = self.merged_runs() * 3 / 2;
+        for level in 0.. {
+            if self.levels.iter().map(|level| level.runs.len()).sum::<usize>() <= most {
+                break;
+            }
+            self.merge_level(level, context)?;
         }
-        Ok(Sorted::Merged(Merge::new(self.runs, self.order, self.keep)?))
+        Ok(Sorted::Merged(Merge::new(self.levels, self.order, self.keep)?))
     }
 
     /// Sorts the rows in memory, and drops those that it need not keep.
@@ -181,50 +192,77 @@ impl Sorter {
 
     /// Moves the sorted rows to a file.
     fn write_run(&mut self, context: &mut Context) -> Result<()> {
-        let (mut run, mut written) = (Spool::new(context.temp_space()?), 0);
+        self.add_level(0, context)?;
         if self.phase.is_none() {
             self.phase = SortingPhase::begin(&context.temp_space.progress);
         }
         self.phase.iter().for_each(|phase| phase.0.add_rows(self.rows.len()));
-        for row in self.rows.drain(..) {
+        let (level, mut written) = (&mut self.levels[0], 0);
+        let start = level.rows.len();
+        for row in std::mem::take(&mut self.rows) {
             context.charge(1)?;
-            run.push(|out| {
+            context.work.reserve_for(&row, 2)?;
+            level.rows.push(|out| {
                 let before = out.len();
                 encode_exact(&row, out);
                 written += out.len() - before;
             })?;
         }
+        level.runs.push(start..level.rows.len());
         context.statement.run.meter.note_spilled(written);
         self.bytes = 0;
-        self.runs.push(Run { rows: run, level: 0 });
-        let most = self.merged_runs();
+        let (most, mut level) = (self.merged_runs(), 0);
         // One run more than a merge takes: the last merge may do without this one.
-        while let Some(first) = self.runs.len().checked_sub(most + 1)
-            && self.runs[first].level == self.runs[first + most].level
-        {
-            self.merge_last(most + 1, context)?;
+        while self.levels[level].runs.len() > most {
+            self.merge_level(level, context)?;
+            level += 1;
         }
         Ok(())
     }
 
     fn merged_runs(&self) -> usize {
         let run_bytes = BLOCKS_PER_RUN * BLOCK_BYTES.max(self.row_bytes_max);
-        let fitting = (self.budget / run_bytes).clamp(MERGED_RUNS_MIN, MERGED_RUNS_MAX);
+        let fitting = (self.room / run_bytes).clamp(MERGED_RUNS_MIN, MERGED_RUNS_MAX);
         Threshold::MergedRuns.of(fitting).max(2)
     }
 
-    fn merge_last(&mut self, count: usize, context: &mut Context) -> Result<()> {
-        Threshold::MergedRuns.crossed_if(true);
-        let runs = self.runs.split_off(self.runs.len() - count);
-        let mut run = Run { rows: Spool::new(context.temp_space()?), level: runs[0].level + 1 };
-        let mut merge = Merge::new(runs, self.order.clone(), self.keep)?;
-        while let Some(row) = merge.next(context)? {
-            run.rows.push(|out| encode_exact(&row, out))?;
+    fn add_level(&mut self, level: usize, context: &Context) -> Result<()> {
+        if self.levels.len() == level {
+            self.levels.push(Level::new(context)?);
         }
-        self.runs.push(run);
+        Ok(())
+    }
+
+    /// Makes one run of the next level out of all runs of this one.
+    fn merge_level(&mut self, level: usize, context: &mut Context) -> Result<()> {
+        self.add_level(level + 1, context)?;
+        if !Threshold::MergedRuns.crossed_if(!self.levels[level].runs.is_empty()) {
+            return Ok(());
+        }
+        let runs = std::mem::replace(&mut self.levels[level], Level::new(context)?);
+        let mut merge = Merge::new(vec![runs], self.order.clone(), self.keep)?;
+        let next = &mut self.levels[level + 1];
+        let start = next.rows.len();
+        while let Some(row) = merge.next(context)? {
+            next.rows.push(|out| encode_exact(&row, out))?;
+        }
+        next.runs.push(start..next.rows.len());
         Ok(())
     }
 }
+
+impl Level {
+    fn new(context: &Context) -> Result<Self> {
+        Ok(Self { rows: Spool::new(context.temp_space()?), runs: Vec::new() })
+    }
+
+    fn into_readers(self) -> impl Iterator<Item = RunReader> {
+        let rows = Arc::new(self.rows);
+        self.runs.into_iter().map(move |run| Records::new(rows.clone(), run.start).take(run.len()))
+    }
+}
+
+type RunReader = Take<Records<Arc<Spool>>>;
 
 /// Shows the session as sorting while it lives.
 struct SortingPhase(Arc<Progress>);
@@ -272,14 +310,14 @@ pub(super) struct Merge {
     order: RowOrder,
     /// Counts down for top-N.
     keep: Keep,
-    runs: Vec<Records<Spool>>,
+    runs: Vec<RunReader>,
     /// The next row of each run, with the run's number. The first in the order lies last.
     heads: Vec<(Row, usize)>,
 }
 
 impl Merge {
-    fn new(runs: Vec<Run>, order: RowOrder, keep: Keep) -> Result<Self> {
-        let runs = runs.into_iter().map(|run| Records::new(run.rows, 0)).collect();
+    fn new(levels: Vec<Level>, order: RowOrder, keep: Keep) -> Result<Self> {
+        let runs = levels.into_iter().rev().flat_map(Level::into_readers).collect();
         let mut merge = Self { order, keep, runs, heads: Vec::new() };
         (0..merge.runs.len()).try_for_each(|run| merge.read_head(run))?;
         Ok(merge)

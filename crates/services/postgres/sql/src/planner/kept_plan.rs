@@ -6,8 +6,9 @@
 //!   it, and the next values may be rare.
 //! - A plan that has left out a branch of a condition serves only runs that rule it out too.
 //! - A transaction that the host repeats keeps its plans, so that its rows come in the same order.
+//!   Other sessions may replace the kept plan meanwhile, so it remembers those that it has used.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::Planner;
@@ -23,6 +24,8 @@ use crate::settings::PlanChoice;
 const TOLERANCE: f64 = 10.0;
 /// The cost from which a plan is dear.
 const DEAR_COST: f64 = 5000.0;
+/// Statements of one transaction whose plans it remembers.
+const USED_PLANS_MAX: usize = 64;
 
 #[derive(Debug)]
 pub(crate) struct ChosenPlan {
@@ -76,9 +79,24 @@ impl ChosenPlan {
     }
 }
 
-/// The plan of a statement's last run.
-#[derive(Debug, Default)]
-pub(crate) struct KeptPlan(Mutex<Option<Arc<ChosenPlan>>>);
+/// The plan of a statement's last run, in any session.
+#[derive(Debug)]
+pub(crate) struct KeptPlan {
+    /// No other one of the process has it.
+    id: u64,
+    chosen: Mutex<Option<Arc<ChosenPlan>>>,
+}
+
+/// The plans that a transaction has run, by the id of their [`KeptPlan`].
+#[derive(Default)]
+pub(crate) struct UsedPlans(Vec<(u64, Arc<ChosenPlan>)>);
+
+impl Default for KeptPlan {
+    fn default() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self { id: NEXT.fetch_add(1, Ordering::Relaxed), chosen: Mutex::default() }
+    }
+}
 
 impl KeptPlan {
     /// The plan for the run that begins, whose parameters the context has.
@@ -87,16 +105,38 @@ impl KeptPlan {
         bound: &PlanKind,
         context: &mut Context,
     ) -> Result<Arc<ChosenPlan>> {
-        let slot = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = slot().clone();
-        if let Some(known) = known
-            && known.serves(context)?
-        {
-            known.inlined.iter().try_for_each(|inlined| inlined.enter(context))?;
-            return Ok(known);
-        }
-        let chosen = Arc::new(ChosenPlan::new(bound, context)?);
-        *slot() = Some(chosen.clone());
+        let slot = || self.chosen.lock().unwrap_or_else(PoisonError::into_inner);
+        let used = context.locks.is_retrying().then(|| context.used_plans.get(self.id)).flatten();
+        let chosen = match used.or_else(|| slot().clone()) {
+            Some(known) if known.serves(context)? => {
+                known.inlined.iter().try_for_each(|inlined| inlined.enter(context))?;
+                known
+            }
+            _ => {
+                let chosen = Arc::new(ChosenPlan::new(bound, context)?);
+                *slot() = Some(chosen.clone());
+                chosen
+            }
+        };
+        context.used_plans.note(self.id, &chosen);
         Ok(chosen)
+    }
+}
+
+impl UsedPlans {
+    pub(crate) fn clear(&mut self) {
+        self.0.clear();
+    }
+
+    fn get(&self, id: u64) -> Option<Arc<ChosenPlan>> {
+        self.0.iter().find(|(known, _)| *known == id).map(|(_, plan)| plan.clone())
+    }
+
+    fn note(&mut self, id: u64, plan: &Arc<ChosenPlan>) {
+        match self.0.iter().position(|(known, _)| *known == id) {
+            Some(place) => self.0[place].1 = plan.clone(),
+            None if self.0.len() < USED_PLANS_MAX => self.0.push((id, plan.clone())),
+            None => {}
+        }
     }
 }

@@ -65,7 +65,7 @@ pub(super) struct Slot {
 /// SQL that stands in a program: a statement, or an expression after a SELECT that is not written.
 #[derive(Debug)]
 pub(super) struct Sql {
-    pub(super) prepared: Arc<Prepared>,
+    pub(super) prepared: Prepared,
     /// The expression, if that is all.
     pub(super) value: Option<Box<Expr>>,
     pub(super) quote: Quote,

@@ -583,7 +583,7 @@ impl Compiler<'_> {
 
     fn embedded(&mut self, command: Command, quote: Quote) -> Sql {
         let prepared = Prepared::new(command, Vec::new(), self.text.clone());
-        Sql { prepared: Arc::new(prepared), value: None, quote, names: self.visible_names() }
+        Sql { prepared, value: None, quote, names: self.visible_names() }
     }
 
     /// A variable, a field or an element that gets a value.

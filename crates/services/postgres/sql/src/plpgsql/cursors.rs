@@ -37,7 +37,7 @@ pub(crate) struct OpenCursor {
 /// What `pg_cursors` shows of a cursor or portal.
 #[derive(Clone)]
 pub(crate) struct Declaration {
-    pub(crate) statement: Arc<Prepared>,
+    pub(crate) statement: Prepared,
     /// The text of `statement` is the whole body of a program.
     pub(crate) is_embedded: bool,
     pub(crate) is_holdable: bool,

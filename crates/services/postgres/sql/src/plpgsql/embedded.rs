@@ -21,7 +21,8 @@ use crate::functions::Body;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser;
 use crate::plan::{Expr, OutputColumn, Plan, PlanKind};
-use crate::session::prepared::{PlanCache, Prepared};
+use crate::session::plan_cache::PlanCache;
+use crate::session::prepared::Prepared;
 use crate::session::{run_named, run_shared};
 
 /// Rows that a loop or cursor reads when it is opened. A query with fewer needs no snapshot.
@@ -84,7 +85,7 @@ pub(super) struct Answer {
     /// In the place of `rows` and `rest`, if a statement that is read on demand has run to its end.
     pub(super) spooled: RowQueue,
     /// The statement of an EXECUTE.
-    pub(super) dynamic: Option<Arc<Prepared>>,
+    pub(super) dynamic: Option<Prepared>,
 }
 
 impl Frame {
@@ -142,7 +143,7 @@ impl Frame {
     /// The variables that a CALL passes as INOUT parameters.
     pub(super) fn outputs_of_call(&self, sql: &Sql, context: &mut Context) -> Result<Destination> {
         let plan = self.plan_of(sql, context)?;
-        let PlanKind::Call(Expr::Program(call)) = &plan.kind else {
+        let PlanKind::Call(Expr::Program(call)) = &*plan.kind else {
             return refuse(state::SYNTAX_ERROR, "query has no destination for result data");
         };
         let target = |output: &Parameter| {
@@ -291,7 +292,7 @@ impl Frame {
         let quote = Quote { kind: Quote::STATEMENT, text: text.clone() };
         let mut answer = Answer::default();
         for parsed in parser::parse(&text)? {
-            let statement = Arc::new(Prepared::new(parsed.into(), Vec::new(), text.clone()));
+            let statement = Prepared::new(parsed.into(), Vec::new(), text.clone());
             let command = &statement.command;
             answer = context.inner_statement(StatementKind::of(command), |context| {
                 let (parameters, variables) = (parameters.clone(), variables.clone());
@@ -373,7 +374,7 @@ fn run_quoted(
 }
 
 fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Result<Answer> {
-    let command = match &plan.kind {
+    let command = match &*plan.kind {
         PlanKind::Insert(_) => Some("INSERT"),
         PlanKind::Update(_) => Some("UPDATE"),
         PlanKind::Delete(_) => Some("DELETE"),
@@ -447,7 +448,7 @@ fn run_command(
     context: &mut Context,
 ) -> Result<Answer> {
     context.nested(run, |context| {
-        let Prepared { command, text, .. } = statement;
+        let (command, text) = (&statement.command, &statement.text);
         let named = match command {
             Command::Session(inner) => run_named(inner, text, &mut PlanCache::default(), context)?,
             _ => None,

@@ -48,7 +48,7 @@ pub(crate) fn query_of(
     }
     let variables = Frame::new(program.clone()).variables(sql);
     let plan = plan_within(context, &sql.prepared.command, variables, last_id)?;
-    let PlanKind::Query { mut root, has_effects: false } = plan.kind else { return Ok(None) };
+    let PlanKind::Query { mut root, has_effects: false } = *plan.kind else { return Ok(None) };
     let value = |slot| call.arguments.get(program.arguments.iter().position(|one| *one == slot)?);
     let catalog = context.catalog()?;
     let fits = |columns: Arc<[OutputColumn]>| {

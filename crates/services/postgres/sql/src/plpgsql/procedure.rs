@@ -65,7 +65,7 @@ impl Procedure {
 
     /// Computes the arguments of a CALL. `None` if the procedure may not end transactions.
     pub(crate) fn of_call(plan: &Plan, run: Run, context: &mut Context) -> Result<Option<Self>> {
-        let PlanKind::Call(whole @ Expr::Program(call)) = &plan.kind else { return Ok(None) };
+        let PlanKind::Call(whole @ Expr::Program(call)) = &*plan.kind else { return Ok(None) };
         let routine = &call.routine;
         let has_own_session = routine.security_definer || !routine.settings.is_empty();
         if routine.language != Language::PlPgSql || has_own_session || whole.has_subquery() {

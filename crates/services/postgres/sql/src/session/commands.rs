@@ -32,7 +32,7 @@ use crate::{changefeeds, ddl};
 
 impl Session {
     /// Runs a statement up to its first row, or to its end.
-    pub(super) fn execute(&mut self, statement: &Arc<Prepared>) -> Result<Running> {
+    pub(super) fn execute(&mut self, statement: &Prepared) -> Result<Running> {
         self.context.query_text = statement.text.clone();
         if statement.command.is_planned() {
             let plan = self.plan(statement)?;
@@ -66,7 +66,7 @@ impl Session {
     }
 
     /// The plan for the catalog as it is now.
-    pub(crate) fn plan(&mut self, statement: &Arc<Prepared>) -> Result<Arc<Plan>> {
+    pub(crate) fn plan(&mut self, statement: &Prepared) -> Result<Arc<Plan>> {
         self.plans.plan(statement, &mut self.context)
     }
 
@@ -305,7 +305,7 @@ impl Session {
             SessionStatement::Show(Some(name)) => Some(text_columns(&[&shown_name(name)])),
             SessionStatement::Explain(_) => Some(text_columns(&["QUERY PLAN"])),
             SessionStatement::Execute { name, .. } => {
-                let statement = self.statement(&name.value)?;
+                let statement = self.context.statement_named(&name.value)?;
                 match statement.command.is_planned() {
                     true => self.plan(&statement)?.columns.clone(),
                     false => None,

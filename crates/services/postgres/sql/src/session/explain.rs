@@ -21,7 +21,8 @@ use crate::execute::{Cursor, Measure, Rows, Running, start_as};
 use crate::outcome::Result;
 use crate::plan::{Plan, PlanKind};
 use crate::planner::plan_measured;
-use crate::session::prepared::{PlanCache, Prepared};
+use crate::session::plan_cache::PlanCache;
+use crate::session::prepared::Prepared;
 use crate::session::{answer, inner_plan, prepared_plan};
 
 /// `text` is what the statement stands in.

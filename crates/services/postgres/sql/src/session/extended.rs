@@ -10,13 +10,13 @@ use sql_types::value::datum::Datum;
 use sql_types::value::{binary_form, text_form};
 
 use super::formats::Formats;
+use super::named_statements::NamedStatement;
 use super::portal::Portal;
 use super::{Session, Task, missing};
-use crate::command::Command;
 use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plan::Plan;
-use crate::session::prepared::{Prepared, check_columns};
+use crate::session::prepared::Prepared;
 use crate::settings::Isolation;
 use crate::step::{Format, Request, Step, TransactionStatus};
 
@@ -30,14 +30,19 @@ impl Session {
             && self.context.transaction.isolation != Isolation::ReadCommitted;
         !keeps_snapshot
             && self.transaction_status() != TransactionStatus::Failed
-            && !statement.is_long()
-            && self.plans.needs_snapshot(statement)
+            && !self.plans.is_long(&statement)
+            && self.plans.needs_snapshot(&statement)
     }
 
     /// The statement of a batch that begins with its Bind.
-    pub(super) fn bound_by_batch(&self, request: &Request) -> Option<&Arc<Prepared>> {
+    pub(super) fn named_by_batch(&self, request: &Request) -> Option<&NamedStatement> {
         let [Request::Bind { statement, .. }, _, ..] = request.parts() else { return None };
-        Some(&self.context.statements.by_name().get(statement)?.prepared)
+        self.context.statements.by_name().get(statement)
+    }
+
+    /// Its tree, unless that was evicted.
+    pub(super) fn bound_by_batch(&self, request: &Request) -> Option<Prepared> {
+        self.named_by_batch(request)?.prepared().ok()
     }
 
     /// A snapshot of at least what was committed when the request had arrived. Only a statement
@@ -68,9 +73,9 @@ impl Session {
             }
             Request::Bind { portal, statement, .. } => self.bind(portal, statement, request),
             Request::DescribeStatement { statement } => {
-                let (name, statement) = (statement, self.statement(statement)?);
+                let statement = self.context.statement_named(statement)?;
                 let plan = self.described_plan(&statement)?;
-                let parameters = &self.context.named_statement(name)?.parameters;
+                let parameters = statement.told_parameters();
                 let types = parameters.iter().map(|data_type| data_type.declared_oid()).collect();
                 self.steps.push_back(Step::Parameters(types));
                 self.describe(&statement, &Formats::default(), plan.as_deref())
@@ -115,26 +120,17 @@ impl Session {
         }
     }
 
-    pub(crate) fn statement(&self, name: &str) -> Result<Arc<Prepared>> {
-        self.context.named_statement(name).map(|named| named.prepared.clone())
-    }
-
     fn parse(&mut self, name: &str, text: &str, declared: &[u32]) -> Result<bool> {
         if name.is_empty() {
             self.context.statements.close(name);
         }
-        let mut parsed = self.parse_text(text)?;
-        if parsed.len() > 1 {
-            let message = "cannot insert multiple commands into a prepared statement";
-            return refuse(state::SYNTAX_ERROR, message);
-        }
-        let parsed = parsed.pop().unwrap_or(Command::Empty);
         let known =
             |&declared: &u32| DataType::plain(if declared == 0 { oid::UNKNOWN } else { declared });
         let types = declared.iter().map(known).collect();
-        let prepared = Arc::new(Prepared::new(parsed, types, Arc::from(text)));
+        let prepared = self.context.prepare(text, types, self.context.syntax())?;
+        self.plans.forget(&prepared);
         // Finds errors and the types of the parameters, as PostgreSQL does now.
-        let part = prepared.parameterized_part().map(Arc::new);
+        let part = prepared.parameterized_part();
         let plan = self.described_plan(part.as_ref().unwrap_or(&prepared))?;
         self.context.keep_statement(name, prepared, plan.as_deref(), false)?;
         self.steps.push_back(Step::Parsed);
@@ -142,7 +138,7 @@ impl Session {
     }
 
     /// The plan that tells parameters and columns. A failed transaction describes nothing new.
-    fn described_plan(&mut self, statement: &Arc<Prepared>) -> Result<Option<Arc<Plan>>> {
+    fn described_plan(&mut self, statement: &Prepared) -> Result<Option<Arc<Plan>>> {
         if let Some(known) = self.plans.get(statement, &self.context.known_catalog) {
             return Ok(Some(known));
         }
@@ -191,15 +187,12 @@ impl Session {
         if self.context.portals.len() >= limits::PORTALS {
             return refuse(state::PROGRAM_LIMIT, "the session has too many open portals");
         }
-        self.context.statements.note_use(statement);
-        let (named, statement) = (statement, self.statement(statement)?);
-        let plan = self.described_plan(&statement)?;
-        let named = self.context.named_statement(named)?;
-        // The plan may be another one by now. The client sends what it was told.
-        let (told, types) = (named.columns.clone(), &named.parameters);
-        if let Some(plan) = &plan {
-            check_columns(told.as_ref(), plan.columns.as_ref())?;
+        let statement = self.context.use_statement(statement)?;
+        if let Some(plan) = self.described_plan(&statement)? {
+            statement.check_columns(&plan)?;
         }
+        // The plan may be another one by now. The client sends what it was told.
+        let types = statement.told_parameters();
         if types.len() != parameters.len() {
             let message = format!(
                 "bind message supplies {} parameters, but prepared statement \"\" requires {}",
@@ -219,7 +212,7 @@ impl Session {
             *value = self.read_parameter(given, types[position], format)?;
         }
         let mut portal = Portal::new(statement, values, Formats::of(result_formats));
-        (portal.told, portal.since) = (told, self.context.now);
+        portal.since = self.context.now;
         self.context.portals.insert(name.to_owned(), Box::new(portal));
         self.steps.push_back(Step::Bound);
         Ok(true)

@@ -4,28 +4,71 @@
 //! named Parse messages. Invariant: it may only if each name then means the same statement again.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use sql_types::value::data_type::DataType;
 
-use crate::plan::OutputColumn;
-use crate::session::prepared::Prepared;
+use super::prepared::{Parsed, Prepared};
+use super::statement_cache::Source;
+use crate::parser;
+use crate::plan::Description;
+
+/// What a name and its entry take, in bytes.
+const ENTRY_BYTES: usize = 160;
 
 /// A statement that the client has given a name.
 #[derive(Clone, Debug)]
 pub(crate) struct NamedStatement {
-    pub(crate) prepared: Arc<Prepared>,
+    tree: Tree,
+    /// What its parameters and columns were when it was prepared. `None` without a plan.
+    told: Option<Arc<Description>>,
     /// What it takes, about.
-    pub(crate) memory: usize,
+    memory: usize,
     /// By PREPARE, and not by a message of its own.
     pub(crate) from_sql: bool,
     /// Microseconds since 2000-01-01 UTC.
     pub(crate) since: i64,
-    /// What its parameters and columns were when it was prepared; empty without a plan.
-    pub(crate) parameters: Vec<DataType>,
-    pub(crate) columns: Option<Arc<[OutputColumn]>>,
     /// The number of the last history that has run it.
-    pub(crate) used_in: Option<u64>,
+    used_in: Option<u64>,
+}
+
+#[derive(Clone, Debug)]
+enum Tree {
+    /// The node's cache has it, or can make it again.
+    Cached(Arc<Source>, Weak<Parsed>),
+    Own(Arc<Parsed>),
+}
+
+impl NamedStatement {
+    pub(super) fn new(Prepared { parsed, told }: Prepared, from_sql: bool, since: i64) -> Self {
+        let (tree, bytes) = match &parsed.cached {
+            Some(cached) => (Tree::Cached(cached.source.clone(), Arc::downgrade(&parsed)), 0),
+            None => (Tree::Own(parsed.clone()), parser::memory_for(&parsed.text)),
+        };
+        Self { tree, told, memory: ENTRY_BYTES + bytes, from_sql, since, used_in: None }
+    }
+
+    pub(crate) fn text(&self) -> &Arc<str> {
+        match &self.tree {
+            Tree::Cached(source, _) => &source.text,
+            Tree::Own(parsed) => &parsed.text,
+        }
+    }
+
+    /// The types that the client was told.
+    pub(crate) fn parameters(&self) -> &[DataType] {
+        self.told.as_ref().map_or(&[], |told| &told.parameters)
+    }
+
+    /// The statement, or its source if the cache has evicted it.
+    pub(super) fn prepared(&self) -> Result<Prepared, &Arc<Source>> {
+        let parsed = match &self.tree {
+            Tree::Cached(source, parsed) => parsed.upgrade().ok_or(source)?,
+            Tree::Own(parsed) => parsed.clone(),
+        };
+        parsed.cached.iter().for_each(|cached| cached.note_use());
+        Ok(Prepared { parsed, told: self.told.clone() })
+    }
 }
 
 /// The named statements of a session. Object mappers keep hundreds, and each request asks what they
@@ -80,13 +123,24 @@ impl NamedStatements {
         (self.memory, self.history.is_unrepeatable) = (0, true);
     }
 
-    /// Call it before a statement is bound or executed by its name.
-    pub(crate) fn note_use(&mut self, name: &str) {
-        match self.by_name.get_mut(name) {
-            Some(statement) => statement.used_in = Some(self.history.number),
+    /// For a statement that is about to be bound or executed by its name.
+    pub(super) fn note_use(&mut self, name: &str) -> Option<&NamedStatement> {
+        let Some(statement) = self.by_name.get_mut(name) else {
             // The name may exist when the history is repeated.
-            None => self.history.is_unrepeatable = true,
+            self.history.is_unrepeatable = true;
+            return None;
+        };
+        statement.used_in = Some(self.history.number);
+        Some(statement)
+    }
+
+    /// Gives an evicted statement the tree that was parsed for it again.
+    pub(super) fn renew(&mut self, name: &str, parsed: Arc<Parsed>) -> Prepared {
+        let statement = self.by_name.get_mut(name).expect("its source was just read");
+        if let Tree::Cached(_, tree) = &mut statement.tree {
+            *tree = Arc::downgrade(&parsed);
         }
+        Prepared { parsed, told: statement.told.clone() }
     }
 
     pub(crate) fn begin_history(&mut self) {

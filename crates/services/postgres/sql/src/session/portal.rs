@@ -8,7 +8,7 @@ use sql_types::error::{Error, state};
 use sql_types::limits::TEXT_BYTES;
 use sql_types::value::datum::Datum;
 use sql_types::value::{binary_form, text_form};
-use sql_types::work::check_written;
+use sql_types::work::{check_written, large_bytes};
 
 use super::formats::Formats;
 use super::procedure_run::ProcedureRun;
@@ -22,17 +22,15 @@ use crate::limits;
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::OutputColumn;
 use crate::plpgsql::cursors::{Declaration, OpenCursor};
-use crate::session::prepared::{Prepared, check_columns};
+use crate::session::prepared::Prepared;
 use crate::step::{DataRow, Format, Need, Step};
 
 pub(crate) struct Portal {
-    pub(super) statement: Arc<Prepared>,
+    pub(super) statement: Prepared,
     pub(super) parameters: Arc<[Datum]>,
     /// Literals that the parameters come from.
     pub(super) shaped: Option<Shaped>,
     pub(super) formats: Formats,
-    /// The columns that the client knows from a description.
-    pub(super) told: Option<Arc<[OutputColumn]>>,
     /// The simple protocol describes the columns without being asked.
     plain: bool,
     begun: bool,
@@ -63,17 +61,12 @@ pub(crate) struct Portal {
 }
 
 impl Portal {
-    pub(super) fn new(
-        statement: Arc<Prepared>,
-        parameters: Arc<[Datum]>,
-        formats: Formats,
-    ) -> Self {
+    pub(super) fn new(statement: Prepared, parameters: Arc<[Datum]>, formats: Formats) -> Self {
         Self {
             statement,
             parameters,
             shaped: None,
             formats,
-            told: None,
             plain: false,
             begun: false,
             committed: false,
@@ -92,7 +85,7 @@ impl Portal {
         }
     }
 
-    pub(super) fn plain(statement: Arc<Prepared>, shaped: Option<Shaped>) -> Self {
+    pub(super) fn plain(statement: Prepared, shaped: Option<Shaped>) -> Self {
         Self { plain: true, shaped, ..Self::new(statement, Arc::default(), Formats::default()) }
     }
 
@@ -214,7 +207,7 @@ impl Session {
     ) -> Result<bool> {
         self.shown = portal.statement.shown();
         self.request_counts.begin(portal);
-        if portal.statement.is_long() {
+        if self.plans.is_long(&portal.statement) {
             self.context.work.give_way()?;
         }
         let result = self.go_on(portal, row_limit, ends_transaction);
@@ -224,7 +217,7 @@ impl Session {
             self.adopt_settings()?;
         }
         if !matches!(result, Ok(false)) {
-            portal.statement.set_long(self.context.work.is_long);
+            self.plans.set_long(&portal.statement, self.context.work.is_long);
             let failed = self.context.statement.run.meter.plan();
             self.request_counts.note_plan(portal.run.meter.plan().or(failed));
         }
@@ -384,10 +377,10 @@ impl Session {
         {
             portal.formats = Formats::All(Format::Binary);
         }
-        if portal.told.is_some() {
+        if portal.statement.has_told_columns() {
             // The table may have changed at another node meanwhile.
             let plan = self.plan(&portal.statement)?;
-            check_columns(portal.told.as_ref(), plan.columns.as_ref())?;
+            portal.statement.check_columns(&plan)?;
         } else if self.plans.needs_snapshot(&portal.statement) {
             // An attempt without a snapshot would be in vain.
             self.context.catalog()?;
@@ -539,7 +532,11 @@ impl Session {
                 self.steps.push_back(Step::Complete(tag));
                 return Ok(true);
             };
-            self.context.work.reserve_for(&row, limits::OUTPUT_TIMES)?;
+            match large_bytes(&row).map(|bytes| limits::OUTPUT_TIMES * bytes) {
+                Some(bytes) if portal.committed => self.context.work.reserve_at_once(bytes)?,
+                Some(bytes) => self.context.work.reserve(bytes)?,
+                None => {}
+            }
             portal.sent += 1;
             let row = self.encode(&row, columns, portal)?;
             bytes += row.bytes();

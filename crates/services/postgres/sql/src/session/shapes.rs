@@ -1,5 +1,6 @@
 //! Shapes: statements that differ only in their literals share one plan.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use sql_types::error::Error;
@@ -33,42 +34,39 @@ fn declared(literal: &Literal) -> DataType {
     })
 }
 
+fn hash(key: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(key)
+}
+
 impl Session {
     /// A portal for a query that has a shape.
     pub(super) fn shaped_portal(&mut self, text: String) -> Result<Portal, String> {
-        if self.context.settings.get("standard_conforming_strings") == Some("off") {
+        let syntax = self.context.syntax();
+        let Some(shape) = parser::shape(&text).filter(|_| !syntax.has_escapes) else {
+            return Err(text);
+        };
+        if !self.unshaped.is_empty() && self.unshaped.contains(&hash(&shape.key)) {
             return Err(text);
         }
-        let Some(shape) = parser::shape(&text) else { return Err(text) };
-        let statement = match self.shapes.get(&shape.key) {
-            Some(known) => known.clone(),
-            None => {
-                let text = Arc::from(shape.statement());
-                let parsed = parser::parse(shape.statement()).ok();
-                // Several statements have no shape.
-                let parsed = parsed.filter(|all| all.len() == 1).and_then(|mut all| all.pop());
-                let types = shape.literals.iter().map(declared).collect();
-                let statement =
-                    parsed.map(|parsed| Arc::new(Prepared::new(parsed.into(), types, text)));
-                self.cached_bytes += parser::memory_for(&shape.key);
-                if self.shapes.len() >= limits::CACHED_PLANS
-                    || self.cached_bytes > limits::CACHED_BYTES
-                {
-                    self.shapes.clear();
-                    self.plans.clear();
-                    self.cached_bytes = 0;
-                }
-                self.shapes.insert(shape.key.clone(), statement.clone());
-                statement
-            }
-        };
-        match statement {
-            Some(statement) => {
+        let types = shape.literals.iter().map(declared).collect();
+        match self.context.prepare(shape.statement(), types, syntax) {
+            Ok(statement) => {
                 let shaped = Shaped { key: shape.key, literals: shape.literals, text };
                 Ok(Portal::plain(statement, Some(shaped)))
             }
-            None => Err(text),
+            // Several statements have no shape.
+            Err(_) => {
+                self.give_up_shape(&shape.key);
+                Err(text)
+            }
         }
+    }
+
+    fn give_up_shape(&mut self, key: &str) {
+        if self.unshaped.len() >= limits::CACHED_PLANS {
+            self.unshaped.clear();
+        }
+        self.unshaped.insert(hash(key));
     }
 
     /// Gives the statement its literals as parameters. One that cannot be planned this way is
@@ -83,7 +81,7 @@ impl Session {
         let values = match types {
             Ok(types) => self.literal_values(&shaped.literals, &types),
             Err(Fail::Error(error)) => {
-                self.shapes.insert(shaped.key.clone(), None);
+                self.give_up_shape(&shaped.key);
                 Err(*error)
             }
             Err(pause) => return Err(pause),
@@ -94,7 +92,7 @@ impl Session {
                 let parsed = parser::parse(&shaped.text)?.pop();
                 let parsed = parsed.map_or(Command::Empty, Command::from);
                 let text = Arc::from(shaped.text.as_str());
-                portal.statement = Arc::new(Prepared::new(parsed, Vec::new(), text));
+                portal.statement = Prepared::new(parsed, Vec::new(), text);
                 portal.shaped = None;
             }
         }

@@ -16,7 +16,7 @@ use crate::step::{Outcome, Step};
 /// What the last request has done.
 #[derive(Default)]
 pub(super) struct RequestCounts {
-    statement: Option<Arc<Prepared>>,
+    statement: Option<Prepared>,
     /// Its portal was begun by an earlier request.
     continues: bool,
     plan: Option<Arc<ChosenPlan>>,
@@ -100,7 +100,7 @@ impl Session {
     /// A batch that is stopped before its Execute, such as by a timeout, is a failed call too.
     pub(super) fn count_failed_batch(&mut self) {
         let bound = self.answered.as_ref().and_then(|request| self.bound_by_batch(request));
-        if let Some(statement) = bound.cloned() {
+        if let Some(statement) = bound {
             self.shown = statement.shown();
             self.request_counts.statement.get_or_insert(statement);
         }

@@ -305,6 +305,7 @@ impl Session {
         self.end_transaction();
         if let Some(block) = self.block.take() {
             self.count_commit();
+            self.context.used_plans.clear();
             self.replace_settings(block.lasting_settings);
         }
     }

@@ -42,6 +42,9 @@ pub enum Need {
     Activity,
     /// Wait for so long.
     Sleep { micros: u64 },
+    /// Wait for [`MEMORY_PAUSE_MILLIS`](crate::MEMORY_PAUSE_MILLIS), while other statements free
+    /// memory. The statement keeps its thread's place, so that few of them wait half begun.
+    Memory,
     /// Go on on a thread for long statements.
     Thread,
     /// Go on on a thread that may wait. The statement is short so far.

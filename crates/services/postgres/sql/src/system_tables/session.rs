@@ -122,10 +122,10 @@ fn cursors(context: &Context, table: &mut Table) {
 fn prepared_statements(context: &Context, table: &mut Table) {
     // The unnamed statement of the protocol is not listed.
     for (name, named) in context.statements.by_name().iter().filter(|(name, _)| !name.is_empty()) {
-        let types = named.parameters.iter().map(|kind| Datum::Int(i64::from(kind.oid)));
+        let types = named.parameters().iter().map(|kind| Datum::Int(i64::from(kind.oid)));
         table.add(&[
             ("name", Datum::text(name)),
-            ("statement", Datum::text(named.prepared.text.trim_end())),
+            ("statement", Datum::text(named.text().trim_end())),
             ("prepare_time", Datum::Int(named.since)),
             ("parameter_types", Datum::array(oid::REGTYPE, types.collect())),
             ("from_sql", Datum::Bool(named.from_sql)),

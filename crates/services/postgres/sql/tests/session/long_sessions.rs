@@ -3,6 +3,7 @@
 mod catalogs;
 mod in_place;
 mod procedures;
+mod shared_plans;
 mod snapshots;
 mod waits;
 

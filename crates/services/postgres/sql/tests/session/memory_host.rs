@@ -389,6 +389,10 @@ impl MemoryHost {
         }
     }
 
+    pub(crate) fn cached_bytes(&self) -> usize {
+        self.locks.statements.bytes()
+    }
+
     /// Sets the feature level of the cluster.
     pub(crate) fn set_feature_level(&self, level: u32) {
         self.locks.store.lock().unwrap().feature_level = Some(level);
@@ -475,6 +479,7 @@ impl MemoryHost {
         session.set_server(sql::Server { version: self.version, has_tls: false }, None);
         session.set_outside(Arc::new(OneTopic));
         session.set_catalogs(self.locks.catalogs.clone());
+        session.set_statement_cache(self.locks.statements.clone());
         let mut turns = Turns::default();
         turns.interrupter = session.interrupter();
         let mut client = Client {
@@ -582,7 +587,7 @@ impl Client {
     pub(crate) fn limit_memory(&mut self, most: usize) {
         let pool = Arc::new(memory::Pool::new(usize::MAX));
         let account = memory::Account::new(pool.clone(), most);
-        self.session.set_memory(account, memory::Share::new(pool));
+        self.session.set_memory(account, memory::Share::new(pool), Arc::default());
     }
 
     /// Runs the statements of a refused transaction again, as a host does. Returns the last answer.

@@ -5,7 +5,7 @@ use super::SessionRunner;
 use super::commits::Sender;
 use crate::client::{Client, Length, Right};
 use crate::table_answers::{self, NoSnapshot};
-use sql::{Answer, Error, Need, Session, ShardMove, SqlState, Wait};
+use sql::{Answer, Error, MEMORY_PAUSE_MILLIS, Need, Session, ShardMove, SqlState, Wait};
 use sql_transactions::RowSnapshot;
 use std::sync::{Arc, PoisonError};
 
@@ -63,7 +63,8 @@ impl SessionRunner {
         Ok(())
     }
 
-    /// For a statement that blocks its thread. It keeps its place there only for a short call.
+    /// For a statement that blocks its thread. It keeps its place there only for a short call, and
+    /// while it waits for memory.
     pub(super) async fn supply_in_place<C: Client>(
         &mut self,
         client: &mut C,
@@ -71,7 +72,11 @@ impl SessionRunner {
     ) -> Result<Answer, C::Ended> {
         let is_call = matches!(
             wait.need,
-            Need::Snapshot | Need::AutonomousSnapshot | Need::Sequences(_) | Need::WaitingThread
+            Need::Snapshot
+                | Need::AutonomousSnapshot
+                | Need::Sequences(_)
+                | Need::WaitingThread
+                | Need::Memory
         );
         if !is_call && !client.yield_place() && wait.may_be_long() {
             let error = Error::new(TOO_BUSY, "too many functions wait at this node");
@@ -115,6 +120,7 @@ impl SessionRunner {
             Need::Settle => return Ok(Box::pin(self.settle()).await),
             Need::LocalLock(lock) => self.wait_for(client, &lock).await,
             Need::Sleep { micros } => self.sleep(client, micros).await,
+            Need::Memory => self.sleep(client, MEMORY_PAUSE_MILLIS * 1000).await,
             Need::Thread => self.running.thread = Some(Length::Long),
             Need::WaitingThread => _ = self.running.thread.get_or_insert(Length::Short),
             Need::Reserve(rows) => {

@@ -16,8 +16,9 @@ use crate::outcome::{Result, refuse};
 use crate::plpgsql::cursors::OpenCursor;
 use crate::session::formats::Formats;
 use crate::session::missing;
+use crate::session::plan_cache::PlanCache;
 use crate::session::portal::{Portal, no_rows};
-use crate::session::prepared::{PlanCache, Prepared};
+use crate::session::prepared::Prepared;
 use crate::session::program_changes::ProgramChange;
 
 pub(super) fn declare(
@@ -34,7 +35,7 @@ pub(super) fn declare(
         return refuse(state::PROGRAM_LIMIT, "the session has too many open portals");
     }
     let (query, types) = (declare.query.clone(), context.statement.run.parameter_types());
-    let statement = Arc::new(Prepared::new(Command::Query(query), types, text.clone()));
+    let statement = Prepared::new(Command::Query(query), types, text.clone());
     let plan = inner_plan(&statement, plans, context)?;
     context.statement.run.require_parameters(&plan)?;
     let mut portal = Portal::new(statement, Arc::default(), Formats::default());

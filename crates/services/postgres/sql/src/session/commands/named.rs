@@ -16,13 +16,16 @@ use crate::execute::evaluate::evaluate;
 use crate::execute::{self, Running};
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
-use crate::plan::Plan;
+use crate::plan::{Description, Plan};
+use crate::planner::unless_refused;
 use crate::session::explain;
 use crate::session::missing;
 use crate::session::named_statements::NamedStatement;
-use crate::session::prepared::{PlanCache, Prepared, check_columns};
+use crate::session::plan_cache::PlanCache;
+use crate::session::prepared::Prepared;
 use crate::session::program_changes::ProgramChange;
-use crate::{bind, limits, parser};
+use crate::session::statement_cache::Syntax;
+use crate::{bind, limits};
 
 /// `None` for other statements. `text` is what the statement stands in.
 pub(crate) fn run_named(
@@ -100,7 +103,17 @@ fn prepare(
     let name = folded(name);
     let types = types.iter().map(|data_type| bind::data_type(context, data_type));
     let types = types.collect::<Result<Vec<DataType>>>()?;
-    let prepared = Arc::new(Prepared::new(statement.clone().into(), types, text.clone()));
+    // Only a text that has nothing but this PREPARE can be parsed again for it.
+    let cached = match context.programs.is_running() || text.len() > limits::SHORT_TEXT_BYTES {
+        true => None,
+        false => {
+            let syntax = Syntax { is_prepare: true, ..context.syntax() };
+            unless_refused(context.prepare(text, types.clone(), syntax))?
+        }
+    };
+    let prepared =
+        cached.unwrap_or_else(|| Prepared::new(statement.clone().into(), types, text.clone()));
+    plans.forget(&prepared);
     let plan = match prepared.command.is_planned() {
         true => Some(plans.plan_to_describe(&prepared, context)?),
         false => None,
@@ -131,15 +144,13 @@ pub(crate) fn prepared_plan(
     parameters: &[Expr],
     plans: &mut PlanCache,
     context: &mut Context,
-) -> Result<(Arc<Prepared>, Option<Arc<Plan>>)> {
-    context.statements.note_use(name);
-    let named = context.named_statement(name)?;
-    let (statement, told) = (named.prepared.clone(), named.columns.clone());
+) -> Result<(Prepared, Option<Arc<Plan>>)> {
+    let statement = context.use_statement(name)?;
     if !statement.command.is_planned() {
         return Ok((statement, None));
     }
     let plan = plans.plan(&statement, context)?;
-    check_columns(told.as_ref(), plan.columns.as_ref())?;
+    statement.check_columns(&plan)?;
     let (wanted, given) = (plan.parameters.len(), parameters.len());
     if wanted != given {
         let message = format!("wrong number of parameters for prepared statement \"{name}\"");
@@ -178,11 +189,29 @@ impl Context {
         found.ok_or_else(|| missing(state::INVALID_STATEMENT_NAME, "prepared statement", name))
     }
 
+    /// A named statement, which is parsed again if the node has evicted it.
+    pub(in crate::session) fn statement_named(&mut self, name: &str) -> Result<Prepared> {
+        let source = match self.named_statement(name)?.prepared() {
+            Ok(prepared) => return Ok(prepared),
+            Err(source) => source.clone(),
+        };
+        let parsed = self.parse_again(&source)?;
+        Ok(self.statements.renew(name, parsed))
+    }
+
+    /// The same for one that is about to be bound or executed.
+    pub(in crate::session) fn use_statement(&mut self, name: &str) -> Result<Prepared> {
+        match self.statements.note_use(name).and_then(|named| named.prepared().ok()) {
+            Some(prepared) => Ok(prepared),
+            None => self.statement_named(name),
+        }
+    }
+
     /// Names a statement. Only the unnamed one may be replaced.
     pub(in crate::session) fn keep_statement(
         &mut self,
         name: &str,
-        prepared: Arc<Prepared>,
+        mut prepared: Prepared,
         plan: Option<&Plan>,
         from_sql: bool,
     ) -> Result<()> {
@@ -195,7 +224,7 @@ impl Context {
             return refuse(state::PROGRAM_LIMIT, "the session has too many prepared statements");
         }
         if prepared.text.len() > limits::SHORT_STATEMENT_BYTES {
-            let texts = statements.values().map(|known| known.prepared.text.len());
+            let texts = statements.values().map(|known| known.text().len());
             let long = texts.filter(|bytes| *bytes > limits::SHORT_STATEMENT_BYTES).sum::<usize>();
             if long > 0 && long + prepared.text.len() > limits::PREPARED_BYTES {
                 let message = format!(
@@ -205,22 +234,13 @@ impl Context {
                 return refuse(state::PROGRAM_LIMIT, message);
             }
         }
-        if let Some(plan) = plan {
-            prepared.settle_parameters(&plan.parameters);
-        }
         // The session holds what it has prepared before.
         self.work.reserve(0)?;
-        let own_plan = plan.filter(|_| prepared.command.is_planned());
-        let named = NamedStatement {
-            memory: parser::memory_for(&prepared.text),
-            prepared,
-            from_sql,
-            since: self.now,
-            parameters: plan.map(|plan| plan.parameters.clone()).unwrap_or_default(),
-            columns: own_plan.and_then(|plan| plan.columns.clone()),
-            used_in: None,
-        };
-        self.statements.insert(name, named);
+        prepared.told = plan.map(|plan| match prepared.command.is_planned() {
+            true => plan.description().clone(),
+            false => Arc::new(Description { parameters: plan.parameters.clone(), columns: None }),
+        });
+        self.statements.insert(name, NamedStatement::new(prepared, from_sql, self.now));
         Ok(())
     }
 }

@@ -28,6 +28,7 @@ pub(super) struct SharedLocks {
     pub(super) is_delegate: bool,
     pub(super) holders: Mutex<RecentHolders>,
     pub(super) catalogs: Arc<sql::SharedCatalogs>,
+    pub(super) statements: Arc<sql::StatementCache>,
 }
 
 impl MemoryHost {
