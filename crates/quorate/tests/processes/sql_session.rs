@@ -2,6 +2,7 @@
 
 use std::io::{Error, ErrorKind, Read, Result, Write};
 use std::net::TcpStream;
+use std::time::Duration;
 
 use crate::running::TIMEOUT;
 
@@ -30,6 +31,11 @@ impl SqlSession {
         let answer = session.answer()?;
         answer.map_err(|code| Error::new(ErrorKind::ConnectionRefused, code))?;
         Ok(session)
+    }
+
+    /// From now on, a later answer counts as a broken connection.
+    pub(crate) fn wait_at_most(&self, time: Duration) -> Result<()> {
+        self.stream.set_read_timeout(Some(time))
     }
 
     /// What a client sends on a new connection to cancel this session's statement.

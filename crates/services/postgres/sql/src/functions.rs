@@ -43,12 +43,12 @@ use sql_types::functions::{
     array, bits, bytes, format, json, json_change, json_path, json_record, math, network,
     normalization, numeric, operator, padded, part, pattern, range, set, text, trigonometry,
 };
+use sql_types::value::built::check_built;
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{
     DataType, array_of, builtin, category, display_name, element_of, oid, relation_of_rows,
 };
 use sql_types::value::datum::Datum;
-use sql_types::value::depth::check_depth;
 use sql_types::value::range::{bound_type, multirange_of, range_of, range_over};
 use sql_types::{geometry, ltree, vector};
 
@@ -96,7 +96,7 @@ impl Body {
             Self::OfValues(body) => body(&mut context.for_call(), arguments, signature)?,
             Self::OfSession(body) => body(context, arguments, signature)?,
         };
-        check_depth(&value)?;
+        check_built(&value, &context.work)?;
         Ok(value)
     }
 }

@@ -6,6 +6,7 @@
 pub mod aggregate;
 pub mod array;
 pub mod bits;
+mod buffer;
 pub mod bytes;
 pub mod extensions;
 pub mod format;
@@ -28,7 +29,6 @@ mod regression;
 pub mod series;
 pub mod set;
 pub mod text;
-mod text_buffer;
 pub mod time;
 pub mod trigonometry;
 
@@ -53,6 +53,11 @@ impl CallContext<'_> {
     /// Must be called for each step of which a client can ask for many.
     pub fn charge(&mut self, units: usize) -> Result<()> {
         self.work.charge(units)
+    }
+
+    /// The same for code that knows no context.
+    pub fn meter(&mut self) -> impl FnMut(usize) -> Result<()> {
+        |units| self.work.charge(units)
     }
 }
 

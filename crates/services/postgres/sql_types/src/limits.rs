@@ -12,6 +12,10 @@ pub const REGEX_BYTES: usize = 1 << 20;
 /// Named classes of a regular expression that is larger than that, and so is compiled in parts.
 pub const REGEX_CLASSES: usize = 100;
 
+/// Bytes of a regular expression, and named classes that it may have at all.
+pub const REGEX_PATTERN_BYTES: usize = 256 << 10;
+pub const REGEX_CLASSES_READ: usize = 2000;
+
 /// Groups within each other in a regular expression.
 pub const REGEX_DEPTH: usize = 100;
 

@@ -1,9 +1,12 @@
 //! Matcher: regular expressions as PostgreSQL reads them, with its choice among matches.
 //!
-//! Most run in linear time (`regex`). Those that look around or refer back need to try again and
-//! again (`fancy_regex`), and give up after many steps.
+//! Most run in linear time (`automata`). Those that look around or refer back need to try again and
+//! again (`backtracking`), and give up after many steps. Every search charges for its work.
 
+mod automata;
+mod backtracking;
 mod cases;
+mod pike_vm;
 mod required_text;
 mod rust_dialect;
 mod translation;
@@ -12,14 +15,14 @@ use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
 
-use regex_automata::nfa::thompson::{self, pikevm};
-use regex_automata::{Anchored, Input, MatchKind};
-
+use self::automata::Automata;
+use self::backtracking::Backtracking;
 pub use self::required_text::{Required, required_text};
 use self::translation::{Bounds, Translation, translate};
 use crate::error::{Error, state};
 use crate::limits;
 use crate::value::datum::Datum;
+use crate::work::{Meter, Result};
 
 pub struct Matcher {
     engine: Engine,
@@ -29,10 +32,8 @@ pub struct Matcher {
 }
 
 enum Engine {
-    Plain(regex::Regex),
-    /// The first finds where a match begins, the second its longest or shortest form.
-    Choosing(regex::Regex, Box<pikevm::PikeVM>, Length),
-    Recalling(Box<fancy_regex::Regex>),
+    Automata(Box<Automata>),
+    Backtracking(Backtracking),
 }
 
 /// Where a match and its groups are.
@@ -166,6 +167,9 @@ pub fn beginning_of_matches(pattern: &str) -> String {
 
 impl Matcher {
     fn new(pattern: &str, options: Options) -> Result<Self, Error> {
+        if pattern.len() > limits::REGEX_PATTERN_BYTES {
+            return Err(refused("regular expression is too complex"));
+        }
         let Some(unrolled) = translate(pattern, options, Bounds::Unrolled) else {
             let matcher = Self::compile(rust_dialect::translate(pattern, options))?;
             return Ok(Self { is_rust_dialect: true, ..matcher });
@@ -181,70 +185,47 @@ impl Matcher {
     }
 
     fn compile(translation: Translation) -> Result<Self, Error> {
-        let Translation { pattern, groups, length, backtracks, .. } = translation;
-        let with = |engine, groups| Ok(Self { engine, groups, is_rust_dialect: false });
-        if backtracks {
-            let built = fancy_regex::RegexBuilder::new(&pattern)
-                .delegate_size_limit(limits::REGEX_BYTES)
-                .backtrack_limit(limits::REGEX_STEPS)
-                .build();
-            let regex = built.map_err(|error| refused(&error.to_string()))?;
-            let groups = regex.captures_len().max(groups + 1);
-            return with(Engine::Recalling(Box::new(regex)), groups);
+        // Each one takes kilobytes before the library notices that the pattern is too large.
+        if translation.pattern.matches(r"\p").count().max(translation.classes)
+            > limits::REGEX_CLASSES_READ
+        {
+            return Err(refused("regular expression is too complex"));
         }
-        let regex = regex::RegexBuilder::new(&pattern)
-            .size_limit(limits::REGEX_BYTES)
-            .build()
-            .map_err(|error| refused(&error.to_string()))?;
-        let groups = regex.captures_len().max(groups + 1);
-        let Some(length) = length else { return with(Engine::Plain(regex), groups) };
-        let chooser = pikevm::PikeVM::builder()
-            .thompson(thompson::Config::new().nfa_size_limit(Some(limits::REGEX_BYTES)))
-            .configure(pikevm::Config::new().match_kind(MatchKind::All))
-            .build(&pattern)
-            .map_err(|error| refused(&error.to_string()))?;
-        with(Engine::Choosing(regex, Box::new(chooser), length), groups)
+        let engine = match translation.backtracks {
+            true => Engine::Backtracking(Backtracking::new(&translation)?),
+            false => {
+                Engine::Automata(Automata::new(&translation.pattern, translation.length)?.into())
+            }
+        };
+        let groups = match &engine {
+            Engine::Automata(automata) => automata.groups(),
+            Engine::Backtracking(backtracking) => backtracking.groups(),
+        };
+        Ok(Self { engine, groups: groups.max(translation.groups + 1), is_rust_dialect: false })
     }
 
     pub(crate) fn is_rust_dialect(&self) -> bool {
         self.is_rust_dialect
     }
 
-    pub fn is_match(&self, text: &str) -> Result<bool, Error> {
+    pub fn is_match(&self, text: &str, meter: Meter<'_>) -> Result<bool> {
         match &self.engine {
-            Engine::Plain(regex) | Engine::Choosing(regex, ..) => Ok(regex.is_match(text)),
-            Engine::Recalling(regex) => regex.is_match(text).map_err(|_| too_complex()),
+            Engine::Automata(automata) => automata.is_match(text, meter),
+            Engine::Backtracking(backtracking) => backtracking.is_match(text, meter),
         }
     }
 
     /// The first match that begins there or later.
-    pub fn find_at(&self, text: &str, start: usize) -> Result<Option<Found>, Error> {
-        match &self.engine {
-            Engine::Plain(regex) => {
-                let mut places = regex.capture_locations();
-                let found = regex.captures_read_at(&mut places, text, start);
-                let group = |number| places.get(number).map(|(start, end)| start..end);
-                Ok(found.map(|_| Found((0..self.groups).map(group).collect())))
-            }
-            Engine::Choosing(regex, chooser, length) => {
-                let Some(first) = regex.find_at(text, start) else { return Ok(None) };
-                let mut places = chooser.create_captures();
-                let input = Input::new(text).range(first.start()..).anchored(Anchored::Yes);
-                let input = input.earliest(*length == Length::Shortest);
-                chooser.search(&mut chooser.create_cache(), &input, &mut places);
-                let group = |number| places.get_group(number).map(|span| span.start..span.end);
-                Ok(places.is_match().then(|| Found((0..self.groups).map(group).collect())))
-            }
-            Engine::Recalling(regex) => {
-                let found = regex.captures_from_pos(text, start).map_err(|_| too_complex())?;
-                let group = |found: &fancy_regex::Captures<'_, str>, number| {
-                    found.get(number).map(|part| part.range())
-                };
-                Ok(found.map(|found| {
-                    Found((0..self.groups).map(|number| group(&found, number)).collect())
-                }))
-            }
-        }
+    pub fn find_at(&self, text: &str, start: usize, meter: Meter<'_>) -> Result<Option<Found>> {
+        meter(self.groups)?;
+        let groups = match &self.engine {
+            Engine::Automata(automata) => automata.find_at(text, start, meter)?,
+            Engine::Backtracking(backtracking) => backtracking.find_at(text, start, meter)?,
+        };
+        Ok(groups.map(|mut groups| {
+            groups.resize(self.groups, None);
+            Found(groups)
+        }))
     }
 
     /// All matches from there on, none of which overlap.
@@ -263,32 +244,30 @@ pub struct Matches<'a> {
     next: Option<usize>,
 }
 
-impl Iterator for Matches<'_> {
-    type Item = Result<Found, Error>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let found = match self.matcher.find_at(self.text, self.next.take()?) {
-            Ok(found) => found?,
-            Err(error) => return Some(Err(error)),
-        };
+impl Matches<'_> {
+    pub fn next_match(&mut self, meter: Meter<'_>) -> Result<Option<Found>> {
+        let Some(start) = self.next.take() else { return Ok(None) };
+        let Some(found) = self.matcher.find_at(self.text, start, meter)? else { return Ok(None) };
         let whole = found.whole();
         let following = self.text[whole.end..].chars().next().map(char::len_utf8);
         self.next = match whole.is_empty() {
             true => following.map(|length| whole.end + length),
             false => Some(whole.end),
         };
-        Some(Ok(found))
+        Ok(Some(found))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::work::Stop;
 
     fn found(pattern: &str, text: &str) -> Vec<String> {
         let matcher = matcher(pattern, false).expect("the pattern is right");
-        let all = matcher.all(text, 0).map(|found| text[found.unwrap().whole()].to_owned());
-        all.collect()
+        let mut all = matcher.all(text, 0);
+        let all = std::iter::from_fn(|| all.next_match(&mut |_| Ok(())).unwrap());
+        all.map(|found| text[found.whole()].to_owned()).collect()
     }
 
     #[test]
@@ -341,7 +320,22 @@ mod tests {
     fn patterns_may_look_around_and_refer_back() {
         assert_eq!(found(r"(ab)\1", "xabab"), ["abab"]);
         assert_eq!(found("foo(?!x)", "foox foobar"), ["foo"]);
-        let slow = matcher(r"(a*)*\1b", false).unwrap().is_match(&"a".repeat(64));
-        assert!(slow.is_err_and(|error| error.code == state::TOO_COMPLEX));
+        let slow = matcher(r"(a*)*\1b", false).unwrap().is_match(&"a".repeat(64), &mut |_| Ok(()));
+        assert!(matches!(slow, Err(Stop::Error(error)) if error.code == state::TOO_COMPLEX));
+    }
+
+    #[test]
+    fn every_engine_ends_a_long_search_when_its_meter_says_so() {
+        let groups = format!("^(({}c)*)$", "(a)|(b)|".repeat(100));
+        let text = "é".to_owned() + &"ab".repeat(3_000_000);
+        for pattern in [&groups[1..], "(a|b)*a(a|b){20}c", r"\y(a|b)*c", "(?=[ab]*c)."] {
+            let mut charged = 0;
+            let mut meter = |units| {
+                charged += units;
+                if charged > 10_000 { Err(Stop::GiveWay) } else { Ok(()) }
+            };
+            let found = matcher(pattern, false).unwrap().find_at(&text, 0, &mut meter);
+            assert!(matches!(found, Err(Stop::GiveWay)), "{pattern}");
+        }
     }
 }

@@ -3,6 +3,7 @@
 pub mod array_text;
 pub mod binary_form;
 pub mod bits;
+pub mod built;
 pub mod cast;
 pub mod composite;
 pub mod data_type;
@@ -11,7 +12,6 @@ pub mod date_style;
 pub mod date_text;
 pub mod date_time;
 pub mod datum;
-pub mod depth;
 pub mod derivation;
 pub mod domain;
 pub mod folded;

@@ -2,9 +2,9 @@
 //!
 //! With DISTINCT or ORDER BY, the arguments wait in a sort that can spill until all are there.
 
+use sql_types::value::built::check_built;
 use sql_types::value::data_type::category;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::depth::check_depth;
 use sql_types::work::{footprint, units};
 
 use super::evaluate::with_values;
@@ -154,7 +154,8 @@ impl State {
         if let Some(waiting) = self.waiting.take() {
             let mut sorted = waiting.finish(context)?;
             if let Some(argument) = call.aggregate.picked_argument() {
-                return self.pick(sorted, call.order.len(), argument, context);
+                let picked = self.pick(sorted, call.order.len(), argument, context)?;
+                return Ok(check_built(&picked, &context.work).map(|()| picked)?);
             }
             while let Some(keyed) = sorted.next(context)? {
                 self.accumulate(call, &keyed[call.order.len()..], context)?;
@@ -166,7 +167,7 @@ impl State {
             return evaluate(finish, &[state], context);
         }
         let value = self.accumulator.finish(&mut context.for_call())?;
-        check_depth(&value)?;
+        check_built(&value, &context.work)?;
         Ok(value)
     }
 
@@ -186,8 +187,8 @@ impl State {
             }
         }
         self.accumulator.pick(&fraction, values.len(), |place| {
-            context.charge(1)?;
-            Ok(values.get(place)?[0].clone())
+            let value = values.get(place)?[0].clone();
+            context.charge(1 + units(&value)).map(|()| value)
         })
     }
 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use sql_types::error::state;
+use sql_types::value::built::check_built;
 use sql_types::value::cast::cast;
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::{Datum, Record, Row};
@@ -192,7 +193,8 @@ fn evaluate_more(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Da
         }
         Expr::Array { element, values } => {
             context.charge(values.len() / 16)?;
-            return array(*element, evaluate_all(values, row, context)?);
+            let array = array(*element, evaluate_all(values, row, context)?)?;
+            check_built(&array, &context.work).map(|()| array)?
         }
         Expr::Record { fields, values } => {
             let values = evaluate_all(values, row, context)?;
@@ -200,7 +202,8 @@ fn evaluate_more(expr: &Expr, row: &[Datum], context: &mut Context) -> Result<Da
             if record.text_bytes_max() > limits::RECORD_TEXT_BYTES {
                 return refuse(state::PROGRAM_LIMIT, "a record is nested too deeply or too large");
             }
-            Datum::Record(Arc::new(record))
+            let record = Datum::Record(Arc::new(record));
+            check_built(&record, &context.work).map(|()| record)?
         }
         Expr::Field(record, position) => match evaluate(record, row, context)? {
             Datum::Record(record) => record.values.get(*position).cloned().unwrap_or_default(),
@@ -430,6 +433,7 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
             context.work.reserve(rows.len() * size_of::<Datum>())?;
             let values = rows.rows_from(0).map(first_value);
             let array = array(*element, values.collect::<Result<_>>()?)?;
+            check_built(&array, &context.work)?;
             if !subquery.correlated {
                 context.statement.run.arrays.insert(subquery.id, array.clone());
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use sql_types::functions::part::unshared;
 use sql_types::value::array_text::check_bounds;
+use sql_types::value::built::check_added;
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 use sql_types::work::units;
@@ -71,6 +72,7 @@ impl Frame {
         let added = convert(added, from, self.program.slots[slot].data_type, context)?;
         let known = &mut Arc::make_mut(&mut self.values)[slot];
         if let (Datum::Array(array), Datum::Array(added)) = (known, added) {
+            added.values.iter().try_for_each(|value| check_added(array, value, &context.work))?;
             let array = unshared(array, &mut context.for_call())?;
             let length = i32::try_from(array.values.len() + added.values.len()).unwrap_or(i32::MAX);
             check_bounds(&[(length, array.dimensions[0].1)])?;

@@ -7,7 +7,8 @@ use crate::value::datum::Datum;
 use crate::value::text_form::to_text;
 use crate::work::Result;
 
-use super::text::{ask_for, quoted};
+use super::buffer::TextBuffer;
+use super::text::quoted;
 
 pub static FUNCTIONS: &[Function] = &[
     function("format", &[TEXT, ANY], TEXT, format_text).variadic().lenient(),
@@ -108,13 +109,13 @@ fn format_text(
         return Ok(Datum::Null);
     }
     // The argument that was taken last.
-    let (mut result, mut last) = (String::new(), 0);
+    let (mut result, mut last) = (TextBuffer::default(), 0);
     let mut template = Template { rest: arguments[0].as_text() };
     while let Some((before, rest)) = template.rest.split_once('%') {
-        result.push_str(before);
+        result.push(before, context)?;
         template.rest = rest;
         if template.take('%') {
-            result.push('%');
+            result.push("%", context)?;
             continue;
         }
         let place = template.place()?;
@@ -145,13 +146,12 @@ fn format_text(
             _ => text,
         };
         let width = usize::try_from(columns.unsigned_abs()).unwrap_or(usize::MAX);
-        ask_for(result.len().saturating_add(width), context)?;
-        let blanks = " ".repeat(width.saturating_sub(shown.chars().count()));
-        match place.to_left || columns < 0 {
-            true => result.extend([&*shown, &blanks]),
-            false => result.extend([&*blanks, &shown]),
-        }
+        let (blanks, is_left) =
+            (width.saturating_sub(shown.chars().count()), place.to_left || columns < 0);
+        result.repeat(" ", if is_left { 0 } else { blanks }, context)?;
+        result.push(&shown, context)?;
+        result.repeat(" ", if is_left { blanks } else { 0 }, context)?;
     }
-    result.push_str(template.rest);
-    Ok(Datum::text(result))
+    result.push(template.rest, context)?;
+    Ok(result.finish())
 }

@@ -148,8 +148,8 @@ pub static FUNCTIONS: &[Function] = &[
         super::array::prepend(c, a[0].clone(), &a[1], s)
     })
     .lenient(),
-    function("~", &[TEXT, TEXT], BOOL, |_, a, _| matches(a, false)),
-    function("~*", &[TEXT, TEXT], BOOL, |_, a, _| matches(a, true)),
+    function("~", &[TEXT, TEXT], BOOL, |c, a, _| matches(c, a, false)),
+    function("~*", &[TEXT, TEXT], BOOL, |c, a, _| matches(c, a, true)),
     function("~~", &[TEXT, TEXT], BOOL, |c, a, _| {
         Ok(Datum::Bool(like(c, a[0].as_text(), a[1].as_text(), false)?))
     }),
@@ -176,7 +176,7 @@ pub static FUNCTIONS: &[Function] = &[
     function("~>=~", &[CITEXT, CITEXT], BOOL, |_, a, _| Ok(Datum::Bool(a[0] >= a[1]))),
     function("~>~", &[CITEXT, CITEXT], BOOL, |_, a, _| Ok(Datum::Bool(a[0] > a[1]))),
     function("like_escape", &[TEXT, TEXT], TEXT, |_, a, _| like_escape(a)),
-    function("similar_to", &[TEXT, TEXT], BOOL, |_, a, _| is_similar(a)),
+    function("similar_to", &[TEXT, TEXT], BOOL, |c, a, _| is_similar(c, a)),
     function("any_matches", &[TEXT, TEXT, ANYARRAY], BOOL, |c, a, _| quantified(c, a, true)),
     function("all_match", &[TEXT, TEXT, ANYARRAY], BOOL, |c, a, _| quantified(c, a, false)),
     function("has_no_null", &[RECORD], BOOL, |_, a, _| match &a[0] {
@@ -303,7 +303,11 @@ fn bits(arguments: &[Datum], compute: fn(i64, i64) -> i64) -> Result<Datum> {
     Ok(Datum::Int(compute(arguments[0].as_int().unwrap_or(0), arguments[1].as_int().unwrap_or(0))))
 }
 
-pub(super) fn matches(arguments: &[Datum], ignore_case: bool) -> Result<Datum> {
+pub(super) fn matches(
+    context: &mut CallContext<'_>,
+    arguments: &[Datum],
+    ignore_case: bool,
+) -> Result<Datum> {
     let (text, pattern) = (arguments[0].as_text(), arguments[1].as_text());
     // Clients look for a plain name as `^(name)$`, which needs no automaton.
     let plain = |text: &str| text.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
@@ -313,12 +317,12 @@ pub(super) fn matches(arguments: &[Datum], ignore_case: bool) -> Result<Datum> {
     {
         return Ok(Datum::Bool(text == name));
     }
-    Ok(Datum::Bool(matcher(pattern, ignore_case)?.is_match(text)?))
+    Ok(Datum::Bool(matcher(pattern, ignore_case)?.is_match(text, &mut context.meter())?))
 }
 
-pub(super) fn is_similar(arguments: &[Datum]) -> Result<Datum> {
+pub(super) fn is_similar(context: &mut CallContext<'_>, arguments: &[Datum]) -> Result<Datum> {
     let matcher = super::pattern::similar_matcher(arguments[1].as_text())?;
-    Ok(Datum::Bool(matcher.is_match(arguments[0].as_text())?))
+    Ok(Datum::Bool(matcher.is_match(arguments[0].as_text(), &mut context.meter())?))
 }
 
 /// `%` stands for any text, `_` for any character, and a backslash takes the next one as it is.
@@ -448,8 +452,8 @@ pub(super) fn quantified(
         let found = match name {
             "~~" | "LIKE" => like(context, text, pattern_text, false)?,
             "~~*" | "ILIKE" => like(context, text, pattern_text, true)?,
-            "~" => matcher(pattern_text, false)?.is_match(text)?,
-            "~*" => matcher(pattern_text, true)?.is_match(text)?,
+            "~" => matcher(pattern_text, false)?.is_match(text, &mut context.meter())?,
+            "~*" => matcher(pattern_text, true)?.is_match(text, &mut context.meter())?,
             other => return Err(Error::unsupported(format!("{other} ANY or ALL")).into()),
         };
         if (found != negated) == any {

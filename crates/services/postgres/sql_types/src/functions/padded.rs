@@ -11,8 +11,12 @@ use crate::work::Result;
 use super::operator::{is_similar, like, matches, quantified};
 
 pub static FUNCTIONS: &[Function] = &[
-    function("~", &[BPCHAR, TEXT], BOOL, |c, a, s| matches(&padded(c, a, s)?, false)),
-    function("~*", &[BPCHAR, TEXT], BOOL, |c, a, s| matches(&padded(c, a, s)?, true)),
+    function("~", &[BPCHAR, TEXT], BOOL, |c, a, s| {
+        padded(c, a, s).and_then(|a| matches(c, &a, false))
+    }),
+    function("~*", &[BPCHAR, TEXT], BOOL, |c, a, s| {
+        padded(c, a, s).and_then(|a| matches(c, &a, true))
+    }),
     function("~~", &[BPCHAR, TEXT], BOOL, |c, a, s| {
         let a = padded(c, a, s)?;
         Ok(Datum::Bool(like(c, a[0].as_text(), a[1].as_text(), false)?))
@@ -21,7 +25,9 @@ pub static FUNCTIONS: &[Function] = &[
         let a = padded(c, a, s)?;
         Ok(Datum::Bool(like(c, a[0].as_text(), a[1].as_text(), true)?))
     }),
-    function("similar_to", &[BPCHAR, TEXT], BOOL, |c, a, s| is_similar(&padded(c, a, s)?)),
+    function("similar_to", &[BPCHAR, TEXT], BOOL, |c, a, s| {
+        padded(c, a, s).and_then(|a| is_similar(c, &a))
+    }),
     function("any_matches", &[TEXT, BPCHAR, ANYARRAY], BOOL, |c, a, s| {
         let a = padded(c, a, s)?;
         quantified(c, &a, true)

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::error::{Error, state};
 use crate::functions::{CallContext, Function, function, refuse};
 use crate::value::array_text::check_bounds;
+use crate::value::built::check_added;
 use crate::value::data_type::{element_of, oid::*};
 use crate::value::datum::{Array, Datum, Record};
 use crate::work::Result;
@@ -178,6 +179,7 @@ pub fn set_element(
         let message = "array subscript in assignment must not be null";
         return refuse(state::NULL_NOT_ALLOWED, message);
     };
+    check_added(shared, &value, context.work)?;
     let Array { dimensions, values, .. } = unshared(shared, context)?;
     if let ([place], [] | [_]) = (&places[..], &dimensions[..]) {
         let lower = dimensions.first().map_or(*place, |one| one.1.into());

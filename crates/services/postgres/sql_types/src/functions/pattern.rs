@@ -4,9 +4,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::error::{Error, state};
-use crate::functions::text_buffer::TextBuffer;
+use crate::functions::buffer::{ListBuffer, TextBuffer};
 use crate::functions::{CallContext, Function, function, refuse};
-use crate::matcher::{Found, Matcher, Options, matcher, matcher_with, refused};
+use crate::matcher::{Found, Matcher, Matches, Options, matcher, matcher_with, refused};
 use crate::value::data_type::oid::*;
 use crate::value::datum::{Array, Datum};
 use crate::work::Result;
@@ -28,8 +28,10 @@ pub static FUNCTIONS: &[Function] = &[
     function("regexp_replace", &[TEXT, TEXT, TEXT, INT4, INT4, TEXT], TEXT, |c, a, _| {
         replace(c, a, int(a, 3, 1), int(a, 4, 1), a[5].as_text())
     }),
-    function("regexp_match", &[TEXT, TEXT], TEXTS, |_, a, _| first_match(a, "")),
-    function("regexp_match", &[TEXT, TEXT, TEXT], TEXTS, |_, a, _| first_match(a, a[2].as_text())),
+    function("regexp_match", &[TEXT, TEXT], TEXTS, |c, a, _| first_match(c, a, "")),
+    function("regexp_match", &[TEXT, TEXT, TEXT], TEXTS, |c, a, _| {
+        first_match(c, a, a[2].as_text())
+    }),
     function("regexp_matches", &[TEXT, TEXT], TEXTS, |c, a, _| matches(c, a, "")).set(),
     function("regexp_matches", &[TEXT, TEXT, TEXT], TEXTS, |c, a, _| matches(c, a, a[2].as_text()))
         .set(),
@@ -42,11 +44,13 @@ pub static FUNCTIONS: &[Function] = &[
         split(c, a, for_one("regexp_split_to_table", &a[2])?)
     })
     .set(),
-    function("regexp_like", &[TEXT, TEXT], BOOL, |_, a, _| {
-        Ok(Datum::Bool(flagged(a, "")?.is_match(a[0].as_text())?))
+    function("regexp_like", &[TEXT, TEXT], BOOL, |c, a, _| {
+        Ok(Datum::Bool(flagged(a, "")?.is_match(a[0].as_text(), &mut c.meter())?))
     }),
-    function("regexp_like", &[TEXT, TEXT, TEXT], BOOL, |_, a, _| {
-        Ok(Datum::Bool(flagged(a, for_one("regexp_like", &a[2])?)?.is_match(a[0].as_text())?))
+    function("regexp_like", &[TEXT, TEXT, TEXT], BOOL, |c, a, _| {
+        Ok(Datum::Bool(
+            flagged(a, for_one("regexp_like", &a[2])?)?.is_match(a[0].as_text(), &mut c.meter())?,
+        ))
     }),
     function("regexp_count", &[TEXT, TEXT], INT4, |c, a, _| count(c, a, "")),
     function("regexp_count", &[TEXT, TEXT, INT4], INT4, |c, a, _| count(c, a, "")),
@@ -72,9 +76,9 @@ pub static FUNCTIONS: &[Function] = &[
     function("regexp_instr", &[TEXT, TEXT, INT4, INT4, INT4, TEXT, INT4], INT4, |c, a, _| {
         position(c, a, for_one("regexp_instr", &a[5])?)
     }),
-    function("regexp_match", &[CITEXT, CITEXT], TEXTS, |_, a, _| first_match(a, &folding(a, 2))),
-    function("regexp_match", &[CITEXT, CITEXT, TEXT], TEXTS, |_, a, _| {
-        first_match(a, &folding(a, 2))
+    function("regexp_match", &[CITEXT, CITEXT], TEXTS, |c, a, _| first_match(c, a, &folding(a, 2))),
+    function("regexp_match", &[CITEXT, CITEXT, TEXT], TEXTS, |c, a, _| {
+        first_match(c, a, &folding(a, 2))
     }),
     function("regexp_matches", &[CITEXT, CITEXT], TEXTS, |c, a, _| matches(c, a, &folding(a, 2)))
         .set(),
@@ -196,7 +200,12 @@ pub fn similar_matcher(pattern: &str) -> Result<Rc<Matcher>> {
 }
 
 /// `SUBSTRING(text SIMILAR pattern ESCAPE escape)`: the part between two escaped quotes.
-pub(super) fn similar_part(text: &str, pattern: &str, escape: &str) -> Result<Datum> {
+pub(super) fn similar_part(
+    context: &mut CallContext<'_>,
+    text: &str,
+    pattern: &str,
+    escape: &str,
+) -> Result<Datum> {
     let mut letters = escape.chars();
     let (escape, None) = (letters.next(), letters.next()) else {
         return Err(Error::new(state::INVALID_ESCAPE, "invalid escape string")
@@ -227,7 +236,7 @@ pub(super) fn similar_part(text: &str, pattern: &str, escape: &str) -> Result<Da
             return refuse(state::INVALID_ESCAPE_USE, message);
         }
     };
-    let found = matcher(&expression, false)?.find_at(text, 0)?;
+    let found = matcher(&expression, false)?.find_at(text, 0, &mut context.meter())?;
     Ok(found.map_or(Datum::Null, |found| found.group(1, text)))
 }
 
@@ -243,20 +252,15 @@ fn offset(text: &str, start: i64) -> Result<usize> {
 }
 
 /// All groups, or the whole match if there are none.
-fn groups(found: &Found, text: &str) -> Datum {
-    let values = match found.groups() {
-        1 => vec![found.group(0, text)],
-        count => (1..count).map(|number| found.group(number, text)).collect(),
-    };
-    Datum::Array(Arc::new(Array::list(TEXT, 1, values)))
+fn groups(found: &Found, text: &str, context: &mut CallContext<'_>) -> Result<Datum> {
+    let mut values = ListBuffer::default();
+    for number in usize::from(found.groups() > 1)..found.groups() {
+        values.push(found.group(number, text), context)?;
+    }
+    Ok(Datum::Array(Arc::new(Array::list(TEXT, 1, values.finish()))))
 }
 
-/// What it costs to find one match among many: each may have looked at the whole rest.
-fn looked_at(text: &str, found: &Found) -> usize {
-    (text.len() - found.whole().start) / 1024
-}
-
-fn first_match(arguments: &[Datum], flags: &str) -> Result<Datum> {
+fn first_match(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Result<Datum> {
     if flags.contains('g') {
         let message = "regexp_match() does not support the \"global\" option";
         return Err(Error::new(state::INVALID_PARAMETER_VALUE, message)
@@ -264,48 +268,50 @@ fn first_match(arguments: &[Datum], flags: &str) -> Result<Datum> {
             .into());
     }
     let text = arguments[0].as_text();
-    let found = flagged(arguments, flags)?.find_at(text, 0)?;
-    Ok(found.map_or(Datum::Null, |found| groups(&found, text)))
+    let found = flagged(arguments, flags)?.find_at(text, 0, &mut context.meter())?;
+    found.map_or(Ok(Datum::Null), |found| groups(&found, text, context))
 }
 
 fn matches(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Result<Datum> {
-    let limit = if flags.contains('g') { usize::MAX } else { 1 };
     let (matcher, text) = (flagged(arguments, flags)?, arguments[0].as_text());
-    let mut rows = Vec::new();
-    for found in matcher.all(text, 0).take(limit) {
-        let found = found?;
-        context.charge(found.groups() + looked_at(text, &found))?;
-        rows.push(groups(&found, text));
+    let (mut all, mut rows) = (matcher.all(text, 0), ListBuffer::default());
+    while let Some(found) = next(&mut all, context)? {
+        rows.push(groups(&found, text, context)?, context)?;
+        if !flags.contains('g') {
+            break;
+        }
     }
-    Ok(Datum::array(TEXTS, rows))
+    Ok(Datum::array(TEXTS, rows.finish()))
+}
+
+fn next(all: &mut Matches<'_>, context: &mut CallContext<'_>) -> Result<Option<Found>> {
+    all.next_match(&mut context.meter())
 }
 
 fn split(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Result<Datum> {
-    let text = arguments[0].as_text();
-    let (mut parts, mut start) = (Vec::new(), 0);
-    for found in flagged(arguments, flags)?.all(text, 0) {
-        let found = found?;
-        context.charge(1 + looked_at(text, &found))?;
+    let (matcher, text) = (flagged(arguments, flags)?, arguments[0].as_text());
+    let (mut all, mut parts, mut start) = (matcher.all(text, 0), ListBuffer::default(), 0);
+    while let Some(found) = next(&mut all, context)? {
         let found = found.whole();
         // An empty match separates characters, but not at the ends or right behind another match.
         if found.end > start && found.start < text.len() {
-            parts.push(Datum::text(&text[start..found.start]));
+            parts.push(Datum::text(&text[start..found.start]), context)?;
             start = found.end;
         }
     }
-    parts.push(Datum::text(&text[start..]));
-    Ok(Datum::array(TEXT, parts))
+    parts.push(Datum::text(&text[start..]), context)?;
+    Ok(Datum::array(TEXT, parts.finish()))
 }
 
 fn count(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Result<Datum> {
     let text = arguments[0].as_text();
     let start = offset(text, int(arguments, 2, 1))?;
-    let mut found = 0_usize;
-    for each in flagged(arguments, flags)?.all(text, start) {
-        context.charge(1 + looked_at(text, &each?))?;
+    let matcher = flagged(arguments, flags)?;
+    let (mut all, mut found) = (matcher.all(text, start), 0);
+    while next(&mut all, context)?.is_some() {
         found += 1;
     }
-    Ok(Datum::Int(i64::try_from(found).unwrap_or(i64::MAX)))
+    Ok(Datum::Int(found))
 }
 
 /// The match whose number the fourth argument is, from the third one on.
@@ -316,14 +322,14 @@ fn nth(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Resul
         let message = format!("invalid value for parameter \"n\": {wanted}");
         return refuse(state::INVALID_PARAMETER_VALUE, message);
     };
-    for (found, number) in flagged(arguments, flags)?.all(text, start).zip(1..) {
-        let found = found?;
-        if number == wanted {
-            return Ok(Some(found));
+    let matcher = flagged(arguments, flags)?;
+    let mut all = matcher.all(text, start);
+    for _ in 1..wanted {
+        if next(&mut all, context)?.is_none() {
+            return Ok(None);
         }
-        context.charge(1 + looked_at(text, &found))?;
     }
-    Ok(None)
+    next(&mut all, context)
 }
 
 fn part(context: &mut CallContext<'_>, arguments: &[Datum], flags: &str) -> Result<Datum> {
@@ -371,9 +377,9 @@ fn replace(
     let matcher = flagged(arguments, flags)?;
     let replacement = replacement(arguments[2].as_text());
     let (mut result, mut copied) = (TextBuffer::default(), 0);
-    for (found, count) in matcher.all(text, start).zip(1..) {
-        let found = found?;
-        context.charge(looked_at(text, &found))?;
+    let (mut all, mut count) = (matcher.all(text, start), 0);
+    while let Some(found) = next(&mut all, context)? {
+        count += 1;
         if number != 0 && count != number {
             continue;
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::error::{Error, state};
-use crate::functions::text_buffer::TextBuffer;
+use crate::functions::buffer::{ListBuffer, TextBuffer};
 use crate::functions::{CallContext, Function, function, refuse};
 use crate::matcher::{Found, matcher};
 use crate::value::cast::{Strictness, cast};
@@ -32,13 +32,13 @@ pub static FUNCTIONS: &[Function] = &[
     function("substring", &[TEXT, INT4, INT4], TEXT, |_, a, _| substring(a)),
     function("substr", &[TEXT, INT4], TEXT, |_, a, _| substring(a)),
     function("substr", &[TEXT, INT4, INT4], TEXT, |_, a, _| substring(a)),
-    function("substring", &[TEXT, TEXT], TEXT, |_, a, _| {
-        let found = matcher(a[1].as_text(), false)?.find_at(a[0].as_text(), 0)?;
+    function("substring", &[TEXT, TEXT], TEXT, |c, a, _| {
+        let found = matcher(a[1].as_text(), false)?.find_at(a[0].as_text(), 0, &mut c.meter())?;
         let group = |found: Found| found.group(usize::from(found.groups() > 1), a[0].as_text());
         Ok(found.map_or(Datum::Null, group))
     }),
-    function("substring", &[TEXT, TEXT, TEXT], TEXT, |_, a, _| {
-        super::pattern::similar_part(a[0].as_text(), a[1].as_text(), a[2].as_text())
+    function("substring", &[TEXT, TEXT, TEXT], TEXT, |c, a, _| {
+        super::pattern::similar_part(c, a[0].as_text(), a[1].as_text(), a[2].as_text())
     }),
     function("overlay", &[TEXT, TEXT, INT4], TEXT, |_, a, _| overlay(a)),
     function("overlay", &[TEXT, TEXT, INT4, INT4], TEXT, |_, a, _| overlay(a)),
@@ -76,20 +76,10 @@ pub static FUNCTIONS: &[Function] = &[
     function("rpad", &[TEXT, INT4, TEXT], TEXT, |c, a, _| padded(c, a, a[2].as_text(), false)),
     function("repeat", &[TEXT, INT4], TEXT, |c, a, _| {
         let count = usize::try_from(a[1].as_int().unwrap_or(0)).unwrap_or(0);
-        ask_for(a[0].as_text().len().saturating_mul(count), c)?;
-        Ok(Datum::text(a[0].as_text().repeat(count)))
+        let mut result = TextBuffer::default();
+        result.repeat(a[0].as_text(), count, c).map(|()| result.finish())
     }),
-    function("replace", &[TEXT, TEXT, TEXT], TEXT, |c, a, _| match a[1].as_text() {
-        "" => Ok(a[0].clone()),
-        from => {
-            let [text, _, to] = [0, 1, 2].map(|at| a[at].as_text());
-            if to.len() > from.len() {
-                let added = text.matches(from).count().saturating_mul(to.len() - from.len());
-                ask_for(text.len().saturating_add(added), c)?;
-            }
-            Ok(Datum::text(text.replace(from, to)))
-        }
-    }),
+    function("replace", &[TEXT, TEXT, TEXT], TEXT, |c, a, _| replace(c, a)),
     function("translate", &[TEXT, TEXT, TEXT], TEXT, |_, a, _| {
         Ok(Datum::text(translated(a[0].as_text(), a[1].as_text(), a[2].as_text())))
     }),
@@ -166,9 +156,6 @@ pub static FUNCTIONS: &[Function] = &[
     }),
 ];
 
-/// Memory that a short element of an array takes.
-const PART_BYTES: usize = 48;
-
 /// As a cast writes it: true, not t.
 fn as_text(value: &Datum, from: DataType, context: &CallContext<'_>) -> Result<Datum> {
     let how = Strictness::Explicit;
@@ -183,12 +170,17 @@ fn int(value: usize) -> Datum {
     Datum::Int(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
-/// Must come before a function makes a value that is much longer than its arguments.
-pub(super) fn ask_for(bytes: usize, context: &mut CallContext<'_>) -> Result<()> {
-    if bytes > crate::limits::VALUE_BYTES {
-        return refuse(state::PROGRAM_LIMIT, "requested length too large");
+fn replace(context: &mut CallContext<'_>, arguments: &[Datum]) -> Result<Datum> {
+    let [text, from, to] = [0, 1, 2].map(|at| arguments[at].as_text());
+    if from.is_empty() {
+        return Ok(arguments[0].clone());
     }
-    Ok(context.work.reserve(bytes)?)
+    let mut result = TextBuffer::default();
+    for (number, part) in text.split(from).enumerate() {
+        result.push(if number > 0 { to } else { "" }, context)?;
+        result.push(part, context)?;
+    }
+    Ok(result.finish())
 }
 
 fn capitalised(text: &str) -> String {
@@ -271,13 +263,17 @@ fn padded(
 ) -> Result<Datum> {
     let text = arguments[0].as_text();
     let length = usize::try_from(arguments[1].as_int().unwrap_or(0)).unwrap_or(0);
-    ask_for(length, context)?;
     let count = text.chars().count();
     if count >= length {
         return Ok(Datum::text(text.chars().take(length).collect::<String>()));
     }
-    let filling: String = filling.chars().cycle().take(length - count).collect();
-    Ok(Datum::text(if left { filling + text } else { text.to_owned() + &filling }))
+    let (mut result, letters) = (TextBuffer::default(), filling.chars().count().max(1));
+    let (times, rest) = ((length - count) / letters, (length - count) % letters);
+    result.push(if left { "" } else { text }, context)?;
+    result.repeat(filling, times, context)?;
+    result.push(&filling.chars().take(rest).collect::<String>(), context)?;
+    result.push(if left { text } else { "" }, context)?;
+    Ok(result.finish())
 }
 
 pub(super) fn translated(text: &str, from: &str, to: &str) -> String {
@@ -313,23 +309,19 @@ pub(super) fn split(
     if text.is_null() {
         return Ok(Datum::Null);
     }
-    let parts = match separator {
-        Datum::Text(separator) => text.as_text().matches(&**separator).count(),
-        _ => text.as_text().len(),
-    };
-    context.work.reserve(parts.saturating_mul(PART_BYTES))?;
     let value = |part: &str| match null {
         Datum::Text(null) if **null == *part => Datum::Null,
         _ => Datum::text(part),
     };
-    let text = text.as_text();
-    let values = match separator {
-        _ if text.is_empty() => Vec::new(),
-        Datum::Null => text.chars().map(|letter| value(&letter.to_string())).collect(),
-        separator if separator.as_text().is_empty() => vec![value(text)],
-        separator => text.split(separator.as_text()).map(value).collect(),
-    };
-    Ok(Datum::array(TEXT, values))
+    let (text, mut values) = (text.as_text(), ListBuffer::default());
+    let mut push = |part: &str| values.push(value(part), context);
+    match separator {
+        _ if text.is_empty() => {}
+        Datum::Null => text.chars().try_for_each(|letter| push(letter.encode_utf8(&mut [0; 4])))?,
+        separator if separator.as_text().is_empty() => push(text)?,
+        separator => text.split(separator.as_text()).try_for_each(push)?,
+    }
+    Ok(Datum::array(TEXT, values.finish()))
 }
 
 fn unsplit(

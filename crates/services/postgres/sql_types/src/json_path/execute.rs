@@ -6,11 +6,13 @@
 use super::compare::{Item, Moment, holds};
 use super::{Method, Node, Operator, Path, Start, Step, template};
 use crate::error::{Error, SqlState, state};
-use crate::matcher::{Options, matcher_with};
+use crate::matcher::{Matcher, Options, matcher_with};
 use crate::value::json::Json;
 use crate::value::numeric::Numeric;
 use crate::value::time_zone::Zone;
+use crate::work::json_footprint;
 use crate::work::{Result, Stop};
+use std::rc::Rc;
 
 const MEMBER_NOT_FOUND: SqlState = SqlState("2203A");
 const ARRAY_NOT_FOUND: SqlState = SqlState("22039");
@@ -45,12 +47,8 @@ fn error<T>(code: SqlState, message: impl Into<String>) -> Outcome<T> {
     Err(Halt::Error(Error::new(code, message)))
 }
 
-/// Whether a text has what the pattern of `like_regex` describes.
-pub(super) fn matches_pattern(
-    pattern: &str,
-    flags: &str,
-    text: &str,
-) -> std::result::Result<bool, Error> {
+/// For the pattern of `like_regex`.
+pub(super) fn matcher_of(pattern: &str, flags: &str) -> Result<Rc<Matcher>, Error> {
     let options = Options {
         ignore_case: flags.contains('i'),
         stops_at_newline: !flags.contains('s'),
@@ -58,7 +56,7 @@ pub(super) fn matches_pattern(
         expanded: false,
         literal: flags.contains('q'),
     };
-    matcher_with(pattern, options)?.is_match(text)
+    matcher_with(pattern, options)
 }
 
 /// Everything that a path needs besides the document.
@@ -76,17 +74,17 @@ impl<'a> Call<'a> {
     /// All values that the path finds.
     pub fn all(self) -> Outcome<Vec<Json>> {
         let mut found = Vec::new();
-        let path = self.path;
-        Execution::new(self).node(&path.root, None, Some(&mut found))?;
-        Ok(found.into_iter().map(Item::into_json).collect())
+        let (path, mut execution) = (self.path, Execution::new(self));
+        execution.node(&path.root, None, Some(&mut found))?;
+        execution.copies_of(found)
     }
 
     /// All values that the path finds before there is an error, if any.
     pub fn all_until_error(self) -> Outcome<Vec<Json>> {
         let mut found = Vec::new();
-        let path = self.path;
-        match Execution::new(self).node(&path.root, None, Some(&mut found)) {
-            Ok(_) | Err(Halt::Error(_)) => Ok(found.into_iter().map(Item::into_json).collect()),
+        let (path, mut execution) = (self.path, Execution::new(self));
+        match execution.node(&path.root, None, Some(&mut found)) {
+            Ok(_) | Err(Halt::Error(_)) => execution.copies_of(found),
             Err(halt) => Err(halt),
         }
     }
@@ -150,6 +148,19 @@ impl<'a> Execution<'a> {
         self.follow(steps, value, found)
     }
 
+    /// A path may find a large part of the document any number of times.
+    fn copies_of(&mut self, found: Vec<Item<'a>>) -> Outcome<Vec<Json>> {
+        let copy = |item: Item<'a>| {
+            item.json().map_or(Ok(()), |json| self.charge_for(json))?;
+            Ok(item.into_json())
+        };
+        found.into_iter().map(copy).collect()
+    }
+
+    fn charge_for(&mut self, copied: &Json) -> Outcome<()> {
+        (self.call.charge)(json_footprint(copied) >> 10).map_err(Halt::Final)
+    }
+
     fn variable(&self, name: &str) -> Outcome<Item<'a>> {
         let Some(variables) = self.call.variables else { return Ok(Item::owned(Json::Null)) };
         match variables.get(name) {
@@ -166,6 +177,9 @@ impl<'a> Execution<'a> {
         match steps {
             [] => {
                 if let Some(found) = found {
+                    if let Item::Json(std::borrow::Cow::Owned(json)) = &value {
+                        self.charge_for(json)?;
+                    }
                     found.push(value);
                 }
                 Ok(true)
@@ -575,10 +589,7 @@ impl<'a> Execution<'a> {
                 known(self.node(inner, at, found))?.map(|is_any| is_any || !all.is_empty())
             }
             Start::LikeRegex { value, pattern, flags } => {
-                self.any_pair(value, None, at, &|_, item, _| match item.json() {
-                    Some(Json::String(text)) => matches_pattern(pattern, flags, text).map(Some),
-                    _ => Ok(None),
-                })?
+                self.any_like(value, &*matcher_of(pattern, flags)?, at)?
             }
             Start::Binary(Operator::StartsWith, left, right) => {
                 self.any_pair(left, Some((right, false)), at, &|_, whole, initial| match (
@@ -599,6 +610,28 @@ impl<'a> Execution<'a> {
             }
             _ => None,
         })
+    }
+
+    /// Whether any value is a string with a match. In strict mode, all are looked at.
+    fn any_like(
+        &mut self,
+        value: &Node,
+        matcher: &Matcher,
+        at: Option<&Item<'a>>,
+    ) -> Outcome<Option<bool>> {
+        let Some(items) = known(self.operand(value, at, true))? else { return Ok(None) };
+        let (mut is_found, mut is_unknown) = (false, false);
+        for item in &items {
+            (self.call.charge)(1).map_err(Halt::Final)?;
+            match item.json() {
+                Some(Json::String(text)) if !is_found => {
+                    is_found = matcher.is_match(text, self.call.charge).map_err(Halt::Final)?;
+                }
+                Some(Json::String(_)) => {}
+                _ => is_unknown = true,
+            }
+        }
+        Ok((!is_unknown || is_found && self.is_lax).then_some(is_found))
     }
 
     /// Whether a predicate holds for any pair of values. In strict mode, all are looked at.

@@ -166,7 +166,7 @@ impl Parser {
             }
         }
         // A pattern that cannot be read is refused now.
-        super::execute::matches_pattern(&pattern, &flags, "")?;
+        super::execute::matcher_of(&pattern, &flags)?;
         Ok(Start::LikeRegex { value: value.into(), pattern, flags }.into())
     }
 

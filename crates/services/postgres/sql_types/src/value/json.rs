@@ -293,7 +293,7 @@ impl Parser<'_> {
 
     fn value(&mut self, depth: usize) -> Result<Json, Error> {
         if depth > limits::JSON_DEPTH {
-            return Err(super::depth::too_deep());
+            return Err(super::built::too_deep());
         }
         check_memory()?;
         self.skip_blanks();

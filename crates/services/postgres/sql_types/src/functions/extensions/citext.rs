@@ -1,8 +1,10 @@
 //! Functions of citext: matching that leaves the case of letters out.
 
-use crate::functions::{Function, function};
+use crate::functions::buffer::TextBuffer;
+use crate::functions::{CallContext, Function, function};
 use crate::value::data_type::oid::*;
 use crate::value::datum::Datum;
+use crate::work::Result;
 
 use crate::functions::operator::{like, matches};
 use crate::functions::text::translated;
@@ -14,19 +16,23 @@ pub static FUNCTIONS: &[Function] = &[
     function("~~", &[CITEXT, TEXT], BOOL, |c, a, _| {
         Ok(Datum::Bool(like(c, a[0].as_text(), a[1].as_text(), true)?))
     }),
-    function("~", &[CITEXT, CITEXT], BOOL, |_, a, _| matches(a, true)),
-    function("~", &[CITEXT, TEXT], BOOL, |_, a, _| matches(a, true)),
+    function("~", &[CITEXT, CITEXT], BOOL, |c, a, _| matches(c, a, true)),
+    function("~", &[CITEXT, TEXT], BOOL, |c, a, _| matches(c, a, true)),
     function("strpos", &[CITEXT, CITEXT], INT4, |_, a, _| {
         let [whole, part] = [0, 1].map(|at| a[at].as_text().to_lowercase());
         let found = whole.find(&part).map_or(0, |at| whole[..at].chars().count() + 1);
         Ok(Datum::Int(i64::try_from(found).unwrap_or(i64::MAX)))
     }),
     function("replace", &[CITEXT, CITEXT, CITEXT], TEXT, |c, a, _| {
-        c.charge(1 + a[0].as_text().len() / 64)?;
-        Ok(Datum::text(replaced(a[0].as_text(), a[1].as_text(), a[2].as_text())))
+        let mut result = TextBuffer::default();
+        for (number, part) in split(a[0].as_text(), a[1].as_text(), c)?.into_iter().enumerate() {
+            result.push(if number > 0 { a[2].as_text() } else { "" }, c)?;
+            result.push(part, c)?;
+        }
+        Ok(result.finish())
     }),
-    function("split_part", &[CITEXT, CITEXT, INT4], TEXT, |_, a, _| {
-        let parts = split(a[0].as_text(), a[1].as_text());
+    function("split_part", &[CITEXT, CITEXT, INT4], TEXT, |c, a, _| {
+        let parts = split(a[0].as_text(), a[1].as_text(), c)?;
         let number = a[2].as_int().unwrap_or(1);
         let place = match number {
             1.. => usize::try_from(number - 1).ok(),
@@ -42,14 +48,15 @@ pub static FUNCTIONS: &[Function] = &[
 ];
 
 /// The parts of a text between others, whatever the case of their letters.
-fn split<'a>(text: &'a str, between: &str) -> Vec<&'a str> {
+fn split<'a>(text: &'a str, between: &str, context: &mut CallContext<'_>) -> Result<Vec<&'a str>> {
     let letters = between.chars().count();
     if letters == 0 {
-        return vec![text];
+        return Ok(vec![text]);
     }
     let small = between.to_lowercase();
     let (mut parts, mut start, mut at) = (Vec::new(), 0, 0);
     while at < text.len() {
+        context.charge(usize::from(at % 16 == 0) + letters / 64)?;
         let rest = &text[at..];
         let end = rest.char_indices().nth(letters).map_or(rest.len(), |(end, _)| end);
         if rest[..end].to_lowercase() == small {
@@ -61,9 +68,5 @@ fn split<'a>(text: &'a str, between: &str) -> Vec<&'a str> {
         }
     }
     parts.push(&text[start..]);
-    parts
-}
-
-fn replaced(text: &str, old: &str, new: &str) -> String {
-    if old.is_empty() { text.to_owned() } else { split(text, old).join(new) }
+    Ok(parts)
 }

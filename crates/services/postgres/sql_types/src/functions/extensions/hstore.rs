@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::error::state;
+use crate::functions::buffer::ListBuffer;
 use crate::functions::{CallContext, Function, Signature, function, refuse};
 use crate::value::data_type::DataType;
 use crate::value::data_type::oid::*;
@@ -30,11 +31,12 @@ pub static FUNCTIONS: &[Function] = &[
         .lenient(),
     function("->", &[HSTORE, TEXT], TEXT, |_, a, _| Ok(get(&a[0], a[1].as_text()))),
     function("fetchval", &[HSTORE, TEXT], TEXT, |_, a, _| Ok(get(&a[0], a[1].as_text()))),
-    function("->", &[HSTORE, 1009], 1009, |_, a, _| {
-        let keys = elements(&a[1]).iter();
-        let value =
-            |key: &Datum| if key.is_null() { Datum::Null } else { get(&a[0], key.as_text()) };
-        Ok(Datum::array(TEXT, keys.map(value).collect()))
+    function("->", &[HSTORE, 1009], 1009, |c, a, _| {
+        let mut values = ListBuffer::default();
+        for key in elements(&a[1]) {
+            values.push(if key.is_null() { Datum::Null } else { get(&a[0], key.as_text()) }, c)?;
+        }
+        Ok(Datum::array(TEXT, values.finish()))
     }),
     function("?", &[HSTORE, TEXT], BOOL, |_, a, _| Ok(Datum::Bool(has(&a[0], &a[1])))),
     function("exist", &[HSTORE, TEXT], BOOL, |_, a, _| Ok(Datum::Bool(has(&a[0], &a[1])))),
