@@ -272,7 +272,7 @@ impl Session {
             let temporary = context.temporary_rows.bytes();
             context.work.settle(named + context.programs.memory() + temporary + held);
         }
-        context.work.end_request();
+        context.work.end_reservation();
     }
 
     /// Names and values that a client is told when it has connected.

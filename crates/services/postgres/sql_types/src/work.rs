@@ -218,10 +218,14 @@ impl Work {
     pub fn end_turn(&mut self) {
         self.thread = None;
         self.account.end_turn();
+        // A slow client of a statement that needs little must not keep others waiting.
+        if self.reservation.is_some() && self.held() < UNRESERVED_BYTES {
+            self.end_reservation();
+        }
     }
 
     /// Gives the reservation back. What the session still holds counts in the pool from now on.
-    pub fn end_request(&mut self) {
+    pub fn end_reservation(&mut self) {
         if self.reservation.is_some() {
             self.account.set_credit(Credit::Prepaid(0));
             self.reservation = None;
@@ -296,7 +300,8 @@ impl Work {
         Ok(())
     }
 
-    /// Must come before an operator keeps more than a few rows. It gives way if it has to wait.
+    /// Must come before an operator grows beyond its floor, or spills. It gives way if it has to
+    /// wait.
     pub fn reserve_minimum(&mut self) -> Result<()> {
         if self.reservation.is_none() {
             let at_once = self.queue.join().redeem(self.account.pool());

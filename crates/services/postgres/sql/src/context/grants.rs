@@ -1,8 +1,8 @@
 //! Grants: how much memory an operator may fill before it spills.
 //!
-//! An operator begins with a little memory, and asks for more in steps, up to `work_mem`. The first
-//! step waits for the statement's reservation, which covers a floor for each of a few operators.
-//! Above the floor, a refusal makes the operator spill.
+//! An operator gets a floor in any case, and asks for more in steps, up to `work_mem`. A refusal
+//! makes it spill. The statement's reservation covers the floors of a few operators. It waits for
+//! that once it holds more than a little, and at the latest before its first step.
 //!
 //! Invariant: a query that begins again gets the same answers as before, so it spills at the same
 //! rows and returns its rows in the same order.
@@ -71,8 +71,10 @@ impl Grant {
 
     #[cold]
     fn grow(&mut self, bytes: usize, context: &mut Context) -> Result<()> {
-        context.work.reserve_minimum()?;
         self.granted = self.granted.max(self.most.min(context.operator_floor()));
+        if bytes > self.granted {
+            context.work.reserve_minimum()?;
+        }
         let wanted = self.most.min(bytes.saturating_add(STEP_BYTES));
         if self.granted < bytes.min(wanted) && context.grants_step() {
             self.granted = wanted;
