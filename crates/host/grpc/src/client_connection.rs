@@ -19,7 +19,7 @@ pub fn serve(
     builder: &Builder<TokioExecutor>,
     handler: Handler,
 ) -> Pending<()> {
-    let authority = LenientAuthority::new();
+    let authority = LenientAuthority::default();
     let stream = MeteredStream { stream, authority, handle: handle.clone() };
     let mut connection = HttpConnection::new(builder, Box::new(stream), handler);
     Box::pin(async move {
@@ -50,12 +50,9 @@ impl AsyncRead for MeteredStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let before = buffer.filled().len();
-        let polled = Pin::new(&mut self.stream).poll_read(context, buffer);
-        let read = buffer.filled().len() - before;
-        self.authority.repair(&mut buffer.filled_mut()[before..]);
-        self.handle.meters().client_received_bytes.add(read as u64);
-        polled
+        let MeteredStream { stream, authority, handle } = &mut *self;
+        let count = |bytes: usize| handle.meters().client_received_bytes.add(bytes as u64);
+        authority.poll_read(stream, context, buffer, count)
     }
 }
 

@@ -7,7 +7,9 @@
 mod client_connection;
 mod compression;
 mod connection_settings;
+mod header_filter;
 mod http_connection;
+mod huffman;
 mod lenient_authority;
 pub mod limits;
 

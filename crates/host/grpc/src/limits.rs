@@ -21,6 +21,12 @@ pub const SEND_BUFFER_BYTES: usize = 512 * 1024;
 /// Largest HTTP/2 frame. Large values need fewer frames than with the standard's 16 KiB.
 pub const HTTP2_FRAME_BYTES: u32 = 64 * 1024;
 
+/// A longer `:authority` is no host name, and is removed from its request.
+pub const AUTHORITY_BYTES_MAX: usize = 1024;
+
+/// What each buffer for a connection's headers keeps between requests.
+pub const IDLE_BUFFER_BYTES: usize = 512;
+
 /// How often an idle connection gets a keep-alive ping …
 pub const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(60);
 /// … and how long the client may take to answer it.

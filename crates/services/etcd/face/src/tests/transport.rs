@@ -119,6 +119,45 @@ fn garbage_and_half_open_connections_leave_others_alone() {
     });
 }
 
+/// Sends a Range to the JSON gateway over HTTP/2, with these HPACK fields after `:method` and
+/// `:scheme`. Returns whether its status is 200.
+fn is_served(socket: &mut TcpStream, stream: u8, fields: &[u8]) -> bool {
+    let (data, headers, reset) = (0, 1, 3);
+    let block = [b"\x83\x86", fields].concat();
+    for (kind, flags, payload) in [(headers, 4, &block[..]), (data, 1, br#"{"key": "aw=="}"#)] {
+        let header = [0, 0, payload.len() as u8, kind, flags, 0, 0, 0, stream];
+        socket.write_all(&[&header, payload].concat()).expect("it reads");
+    }
+    loop {
+        let mut header = [0; 9];
+        socket.read_exact(&mut header).expect("a frame");
+        let mut payload = vec![0; usize::from(u16::from_be_bytes([header[1], header[2]]))];
+        socket.read_exact(&mut payload).expect("a frame");
+        if header[8] == stream {
+            assert_ne!(header[3], reset, "stream {stream} is reset");
+            if header[3] == headers {
+                return payload[0] == 0x88;
+            }
+        }
+    }
+}
+
+#[test]
+fn any_authority_is_accepted_and_a_valid_one_is_still_judged() {
+    let core = FakeCore::start();
+    let mut socket = TcpStream::connect(core.address).expect("it listens");
+    socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+    let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+    socket.write_all(preface).expect("it reads");
+    // The path and a list of addresses enter the dynamic table, and are then named by their index.
+    assert!(is_served(&mut socket, 1, b"\x44\x0c/v3/kv/range\x41\x07a:1,b:2"));
+    assert!(is_served(&mut socket, 3, b"\xbf\xbe"));
+    assert!(is_served(&mut socket, 5, b"\xbf\x81"), "an empty authority");
+    assert!(!is_served(&mut socket, 7, b"\xbf\x7e\x0erebind.example"));
+    assert!(!is_served(&mut socket, 9, b"\xc0\xbe"));
+    assert!(is_served(&mut socket, 11, b"\xc0\xbf"));
+}
+
 #[test]
 fn many_calls_share_a_connection() {
     let core = FakeCore::start();
