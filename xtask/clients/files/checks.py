@@ -9,6 +9,7 @@ import urllib.request
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+from xml.etree import ElementTree
 
 import report
 from botocore.exceptions import ClientError
@@ -297,6 +298,80 @@ def what_is_not_built_is_refused() -> None:
     equal(read(s3, "lake", "framed"), b"abcde")
 
 
+def fields_without_a_promise_are_ignored_and_counted() -> None:
+    at = {**LAKE, "Key": "plain", "ExpectedBucketOwner": "123456789012"}
+    s3.put_object(**at, Body=b"abc", StorageClass="REDUCED_REDUNDANCY", BucketKeyEnabled=False)
+    as_java = {"x-amz-checksum-crc32": crc32(b""), "x-amz-te": "append-md5"}
+    equal(raw("GET", "/lake/plain?x-amz-own=1", as_java).send().body, b"abc")
+    anonymous = http.client.HTTPConnection(AT, timeout=60)
+    anonymous.request("GET", "/lake/plain?denied=1")
+    equal(anonymous.getresponse().status, 403)
+    counts = cluster.nodes[0].metrics("quorate_file_ignored_fields_total")
+    names = ["x-amz-storage-class", "x-amz-te", "x-amz-own", "denied"]
+    equal([sum(count for labels, count in counts.items() if f'"{name}"' in labels) for name in names],
+          [1, 1, 1, 0])
+    s3.delete_objects(**LAKE, Delete={"Objects": [{"Key": "plain", "VersionId": ""}]})
+    is_absent("plain")
+    tags = [{"Key": "team", "Value": "web"}]
+    s3.create_bucket(Bucket="tagged", CreateBucketConfiguration={"Tags": tags})
+    equal(s3.get_bucket_tagging(Bucket="tagged")["TagSet"], tags)
+
+
+def a_proxy_may_add_only_headers_without_an_effect() -> None:
+    equal(raw("GET", "/lake/framed").send(more="x-amz-cf-id: 1\r\n" * 2).body, b"abcde")
+    for signer in (s3, client(AT, KEY, signature_version="s3v4")):
+        def status(call: str, method: str, header: str, signer: Any = signer) -> int:
+            url = signer.generate_presigned_url(call, {**LAKE, "Key": "proxied"})
+            name, value = header.split(": ")
+            connection = http.client.HTTPConnection(AT, timeout=60)
+            connection.request(method, url.removeprefix(f"http://{AT}"), headers={name: value})
+            return connection.getresponse().status
+
+        equal([status("put_object", "PUT", header) for header in (
+            "x-amz-cf-id: 1", "x-amz-acl: public-read", "x-amz-copy-source: lake/framed",
+            "x-amz-tagging: a=b", "x-amz-grant-read: id=ann")], [200, 403, 403, 403, 403])
+        equal([status("get_object", "GET", header) for header in (
+            "x-amz-cf-id: 1", "x-amz-checksum-mode: ENABLED", "x-amz-tagging-directive: ACCESS")],
+            [200, 200, 403])
+
+
+def errors_have_the_fields_of_s3() -> None:
+    s3.put_object(**LAKE, Key="nothing", Body=b"")
+    for request, expected in (
+        (raw("GET", "/lake/nothing", {"range": "bytes=0-9"}),
+         {"Code": "InvalidRange", "RangeRequested": "bytes=0-9", "ActualObjectSize": "0"}),
+        (raw("GET", "/lake/a/b"), {"Code": "NoSuchKey", "Key": "a/b", "Resource": "/lake/a/b"}),
+        (raw("GET", "/none/a"), {"Code": "NoSuchBucket", "BucketName": "none"}),
+        (raw("PUT", "/lake/a", {"x-amz-copy-source": "lake/b"}), {"Code": "NoSuchKey", "Key": "b"}),
+        (raw("PUT", "/lake/a", {"x-amz-copy-source": "none/b"}), {"BucketName": "none"}),
+        (raw("DELETE", "/lake/a?uploadId=7"), {"Code": "NoSuchUpload", "UploadId": "7"}),
+        (raw("PUT", "/lake/nothing", {"if-none-match": "*"}), {"Condition": "If-None-Match"}),
+        (raw("GET", "/lake?max-keys=x"), {"ArgumentName": "max-keys", "ArgumentValue": "x"}),
+        (raw("PUT", "/lake/a", {"x-amz-checksum-crc32": crc32(b"a")}),
+         {"ExpectedDigest": crc32(b"a"), "CalculatedDigest": crc32(b"")}),
+        (RawRequest(AT, ("unknown", "key"), "GET", "/"), {"AWSAccessKeyId": "unknown"}),
+    ):
+        error = ElementTree.fromstring(request.send().body)
+        equal({name: error.findtext(name) for name in expected}, expected)
+    with (request := raw("PUT", "/lake/huge")).begin(6 << 30, "expect: 100-continue\r\n") as connection:
+        error = ElementTree.fromstring(request.answer(connection).body)
+    equal([error.findtext("ProposedSize"), error.findtext("MaxSizeAllowed")],
+          [str(6 << 30), str(5 << 30)])
+
+
+def a_plain_object_is_its_only_part_and_headers_have_the_case_of_s3() -> None:
+    s3.put_object(**LAKE, Key="spelled", Body=b"abc", Metadata={"Owner": "ann"}, CacheControl="a")
+    request = raw("GET", "/lake/spelled?partNumber=1")
+    with request.begin(0) as connection:
+        response = http.client.HTTPResponse(connection)
+        response.begin()
+    headers = dict(response.getheaders())
+    equal((response.status, headers["Content-Range"], headers["x-amz-meta-owner"]),
+          (206, "bytes 0-2/3", "ann"))
+    equal([name for name in headers if name.islower() != name.startswith("x-amz-")], [])
+    assert {"ETag", "Content-Length", "Last-Modified"} <= headers.keys(), headers
+
+
 def a_quota_refuses_what_does_not_fit() -> None:
     s3.create_bucket(Bucket="small")
     cluster.admin("buckets", "quota", "small", "10")
@@ -346,6 +421,10 @@ with FileCluster(BINARY, DIRECTORY, int(FIRST_PORT), 1, "--bcrypt-cost=4", DOMAI
         every_call_needs_its_right,
         a_grant_on_a_prefix_covers_only_its_files,
         what_is_not_built_is_refused,
+        fields_without_a_promise_are_ignored_and_counted,
+        a_proxy_may_add_only_headers_without_an_effect,
+        errors_have_the_fields_of_s3,
+        a_plain_object_is_its_only_part_and_headers_have_the_case_of_s3,
         a_quota_refuses_what_does_not_fit,
         files_and_keys_survive_a_kill,
         foreign_pages_stay_out_without_authentication,

@@ -3,6 +3,7 @@
 use crate::call::Call;
 use crate::download_service::MEMBER;
 use crate::incoming::Payload;
+use crate::limits::BUCKET_TAGS_MAX;
 use crate::login::{Permission, Scope};
 use crate::operations::Right;
 use crate::outgoing::Reply;
@@ -10,9 +11,9 @@ use crate::refusal::{Result, refuse};
 use crate::setting_service::set_bucket_acl;
 use crate::wire::head::escape;
 use crate::wire::xml::Element;
-use crate::wire::{acl, dates};
+use crate::wire::{acl, dates, tags};
 use hyper::StatusCode;
-use s3_files::{Bucket, Reader, exchange};
+use s3_files::{Bucket, BucketTags, Reader, Setting, Tag, exchange};
 
 pub(crate) async fn list(call: &Call<'_>) -> Result<Reply> {
     let (prefix, after) =
@@ -44,13 +45,7 @@ pub(crate) async fn create(call: &mut Call<'_>) -> Result<Reply> {
         let text = "the name of a bucket has 3 to 63 small letters, digits, dots and hyphens";
         return refuse("InvalidBucketName", text);
     }
-    let configured = Payload::of(call)?.parse(call, |body, _| match body {
-        [] => Ok(()),
-        // Any region is this cluster.
-        _ => Element::parse(body, "CreateBucketConfiguration")?
-            .takes_only(|name| name == "LocationConstraint"),
-    });
-    configured.await?;
+    let tags = Payload::of(call)?.parse(call, |body, _| configured_tags(body)).await?;
     call.check_again()?;
     let is_public = acl::is_public(&call.head);
     if is_public {
@@ -60,7 +55,23 @@ pub(crate) async fn create(call: &mut Call<'_>) -> Result<Reply> {
     if is_public {
         set_bucket_acl(call, true).await?;
     }
+    if !tags.is_empty() {
+        let setting = BucketTags { document: tags::document(&tags).into() };
+        call.decide(exchange::Call::Configure(setting.for_bucket(&call.head.bucket))).await?;
+    }
     Ok(Reply::empty().with("location", format!("/{}", call.head.bucket)))
+}
+
+fn configured_tags(body: &[u8]) -> Result<Vec<Tag>> {
+    if body.is_empty() {
+        return Ok(Vec::new());
+    }
+    let configuration = Element::parse(body, "CreateBucketConfiguration")?;
+    // Any region is this cluster.
+    configuration.takes_only(|name| name == "LocationConstraint" || name == "Tags")?;
+    let Some(list) = configuration.all("Tags").next() else { return Ok(Vec::new()) };
+    list.has_only(&[], &["Tag"])?;
+    tags::among_children(list, BUCKET_TAGS_MAX)
 }
 
 pub(crate) async fn head(call: &Call<'_>) -> Result<Reply> {

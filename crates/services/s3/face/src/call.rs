@@ -5,17 +5,18 @@ use crate::front_end::Connection;
 use crate::incoming::RequestBody;
 use crate::limits::{FILE_HEADER_BYTES_MAX, METADATA_BYTES_MAX};
 use crate::login::{Login, Permission};
-use crate::operations::{COPY_SOURCE, Right, check_version};
+use crate::operations::{COPY_SOURCE, Right};
 use crate::refusal::{Refusal, Result, refuse};
+use crate::request_fields::check_version;
 use crate::wire::dates;
 use crate::wire::head::{Head, decode, escape_path};
 use crate::wire::signature::ChunkSigner;
 use clocks::WallTime;
 use node::audit::Outcome;
-use s3_file_tasks::FileStore;
-use s3_files::exchange::{self, Answer, Path};
-use s3_files::limits::NAME_BYTES_MAX;
-use s3_files::{Bucket, Failure, Header, PublicRead, ReadCondition, Reader, WriteCondition};
+use s3_file_tasks::{FileStore, Writer};
+use s3_files::exchange::{self, Answer, Path, Purpose};
+use s3_files::limits::{CONTENT_BYTES_MAX, NAME_BYTES_MAX};
+use s3_files::{Bucket, Failure, File, Header, PublicRead, ReadCondition, Reader, WriteCondition};
 
 /// The headers that a file keeps, beside the user's metadata.
 pub(crate) const FILE_HEADERS: [&str; 6] = [
@@ -75,6 +76,16 @@ impl Call<'_> {
     pub(crate) async fn decide(&self, call: exchange::Call) -> Result<Answer> {
         self.check_again()?;
         Ok(self.store().decide(&self.head.bucket, call).await?)
+    }
+
+    /// Begins to write a file or a part of so many bytes.
+    pub(crate) async fn open(&self, purpose: Purpose, bytes: u64) -> Result<Writer> {
+        self.store().open(purpose, bytes).await.map_err(|error| match Refusal::from(error) {
+            refusal if refusal.code == "EntityTooLarge" => {
+                refusal.with("ProposedSize", bytes).with("MaxSizeAllowed", CONTENT_BYTES_MAX)
+            }
+            refusal => refusal,
+        })
     }
 
     pub(crate) fn report_destructive(&self, began: WallTime, what: &str) {
@@ -137,9 +148,16 @@ impl Call<'_> {
         let parts = path.strip_prefix('/').unwrap_or(&path).split_once('/');
         let (bucket, name) = parts.ok_or_else(|| Refusal::invalid(COPY_SOURCE, text))?;
         self.check(&Permission::on_file(bucket, name, Right::Read))?;
-        check_path(bucket, name)?;
         let source = Path { bucket: bucket.to_owned(), name: name.to_owned() };
+        check_path(bucket, name).map_err(|refusal| of_source(refusal, &source))?;
         Ok((source, self.read_condition("x-amz-copy-source-")))
+    }
+
+    /// Reads the source of a copy.
+    pub(crate) async fn read_source(&self, source: &Path) -> Result<File> {
+        let path = source.clone();
+        let file = self.read(move |names| names.file(&path)).await;
+        file.map_err(|refusal| of_source(refusal, source))
     }
 
     /// The headers that the new file is to have.
@@ -170,9 +188,28 @@ impl Call<'_> {
                 "an object may have {METADATA_BYTES_MAX} bytes of metadata, and \
                  {FILE_HEADER_BYTES_MAX} of headers"
             );
-            return refuse("MetadataTooLarge", text);
+            let (size, most) = match metadata > METADATA_BYTES_MAX {
+                true => (metadata, METADATA_BYTES_MAX),
+                false => (all, FILE_HEADER_BYTES_MAX),
+            };
+            let refusal = Refusal::new("MetadataTooLarge", text);
+            return Err(refusal.with("Size", size).with("MaxSizeAllowed", most));
         }
         Ok(headers)
+    }
+}
+
+/// Makes the error of a copy name its source, if that is what is missing. Only the text of the
+/// leader's refusal tells the source from the destination.
+pub(crate) fn of_source(refusal: Refusal, source: &Path) -> Refusal {
+    let is_missing = match refusal.code {
+        "NoSuchBucket" => s3_files::Refusal::no_bucket(&source.bucket).text == refusal.text,
+        "NoSuchKey" => s3_files::Refusal::no_file(&source.name).text == refusal.text,
+        _ => false,
+    };
+    match is_missing {
+        true => refusal.with("Key", &source.name).with("BucketName", &source.bucket),
+        false => refusal,
     }
 }
 
@@ -185,7 +222,9 @@ pub(crate) fn check_path(bucket: &str, name: &str) -> Result<()> {
         );
     }
     if name.len() > NAME_BYTES_MAX {
-        return refuse("KeyTooLongError", format!("a name has at most {NAME_BYTES_MAX} bytes"));
+        let text = format!("a name has at most {NAME_BYTES_MAX} bytes");
+        let refusal = Refusal::new("KeyTooLongError", text);
+        return Err(refusal.with("Size", name.len()).with("MaxSizeAllowed", NAME_BYTES_MAX));
     }
     Ok(())
 }

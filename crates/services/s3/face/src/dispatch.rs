@@ -2,6 +2,7 @@
 
 use crate::browsers::{self, CrossOrigin};
 use crate::call::{Call, Visit, check_path};
+use crate::error_document::Subject;
 use crate::form_service::{self, Form};
 use crate::front_end::Connection;
 use crate::incoming::RequestBody;
@@ -14,8 +15,8 @@ use crate::virtual_host::{Addressing, check_undeclared};
 use crate::wire::head::Head;
 use crate::wire::signature::{ChunkSigner, Claim};
 use crate::{
-    audit, bucket_service, download_service, health, listing_service, object_service,
-    setting_service, unset_settings, upload_service,
+    audit, bucket_service, download_service, health, listing_service, minio_admin, object_service,
+    request_fields, setting_service, unset_settings, upload_service,
 };
 use clocks::GroupId;
 use hyper::body::Incoming;
@@ -28,8 +29,10 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 /// What is known of a request even if it is refused.
+#[derive(Default)]
 struct Seen {
     name: &'static str,
+    subject: Subject,
     page: Option<CrossOrigin>,
     is_welcome: bool,
     /// Whether a denial has its audit event.
@@ -52,9 +55,9 @@ pub(crate) async fn answer(
     let (version, expects) = (parts.version, parts.headers.contains_key("expect"));
     let trace = node.begin_trace(|| TraceParent::of_headers(&parts.headers));
     let mut body = RequestBody::new(body, expects);
-    let mut seen = Seen { name: "other", page: None, is_welcome: false, is_audited: false };
+    let mut seen = Seen { name: "other", ..Seen::default() };
     let served = trace.follow(pin!(serve(&connection, parts, &mut body, &mut seen))).await;
-    let Seen { name, page, is_welcome, is_audited } = seen;
+    let Seen { name, subject, page, is_welcome, is_audited } = seen;
     if let Some(denial) = served.as_ref().err().filter(|it| !is_audited && audit::is_denial(it)) {
         connection.audit_denial(&Login::default(), name, denial);
     }
@@ -68,7 +71,9 @@ pub(crate) async fn answer(
             .failure(failure.map(str::to_owned))
     });
     let id = format!("{:016X}", connection.shared.requests.fetch_add(1, Ordering::Relaxed));
-    let mut reply = served.unwrap_or_else(|refusal| Reply::refusal(&refusal, &id));
+    let mut reply = served.unwrap_or_else(|refusal| {
+        Reply::refusal(&refusal, &subject, &id, &format!("{:x}", node.identity().node.0))
+    });
     if !body.settle().await && version < Version::HTTP_2 {
         reply = reply.with("connection", "close");
     }
@@ -88,12 +93,31 @@ async fn serve(
 ) -> Result<Reply> {
     let mut head = Head::of(parts)?;
     let addressing = connection.shared.hosts.resolve(&mut head)?;
+    seen.subject = Subject::of(&head);
     seen.is_welcome = browsers::is_welcome(connection, &head);
     browsers::admit(connection, &head, &addressing)?;
     if head.method == Method::OPTIONS {
         return browsers::preflight(connection, &head).await;
     }
     seen.page = CrossOrigin::of(&head);
+    let as_admin_call = minio_admin::refusal(&head);
+    if let Some(refusal) = as_admin_call.as_ref().filter(|_| minio_admin::is_client(&head)) {
+        return Err(refusal.clone());
+    }
+    let served = serve_call(connection, head, &addressing, body, seen).await;
+    served.map_err(|refusal| match (refusal.code, as_admin_call) {
+        ("NoSuchBucket" | "MethodNotAllowed", Some(as_admin_call)) => as_admin_call,
+        _ => refusal,
+    })
+}
+
+async fn serve_call(
+    connection: &Connection,
+    mut head: Head,
+    addressing: &Addressing,
+    body: &mut RequestBody,
+    seen: &mut Seen,
+) -> Result<Reply> {
     let mut claim = Claim::take(&mut head, wall_now().0 / 1000)?;
     if claim.is_none()
         && let Some(answer) = health::answer(connection, &head).await
@@ -105,11 +129,12 @@ async fn serve(
     if row.operation == Operation::PostObject {
         // A signature of the request itself does not cover the fields, so it counts for nothing.
         claim = Claim::of_form(&form.insert(Form::read(&mut head, body).await?).fields)?;
+        seen.subject = Subject::of(&head);
     }
     let permission = row.permission(&head);
     seen.is_audited = true;
     let Caller { login, signer, denial } =
-        identify(connection, &head, &addressing, claim.as_ref(), &permission).await?;
+        identify(connection, &head, addressing, claim.as_ref(), &permission).await?;
     let deny = |denial: Refusal| {
         if audit::is_denial(&denial) {
             connection.audit_denial(&login, &audit::action(row.name, &head), &denial);
@@ -121,18 +146,22 @@ async fn serve(
         (Some(denial), Some(read)) => Some(Visit { read, denial }),
         (Some(denial), None) => return Err(deny(denial)),
     };
-    if let Addressing::Undeclared(host) = &addressing {
+    if let Addressing::Undeclared(host) = addressing {
         // The refusal names a bucket that exists.
         let hidden = |refusal| visit.as_ref().map_or(refusal, |visit| visit.denial.clone());
         check_undeclared(connection, host, &head.bucket).await.map_err(hidden).map_err(deny)?;
     }
-    row.check(&head)?;
+    let ignored = request_fields::check(row, &head)?;
     if ![Operation::ListBuckets, Operation::CreateBucket].contains(&row.operation) {
         check_path(&head.bucket, &head.name)?;
     }
     check_service_budget(connection, row.operation, &head)?;
     let mut call = Call { connection, head, body, login, permission, signer, visit, form };
     let served = run_audited(row, &mut call).await;
+    // Otherwise any client could use up the metric's labels.
+    if !served.as_ref().is_err_and(audit::is_denial) {
+        connection.shared.meters.count_ignored(ignored);
+    }
     if served.as_ref().is_err_and(|refusal| refusal.code == "QuotaExceeded") {
         connection.node.count_budget_rejection(&format!("bucket:{}", call.head.bucket));
     }

@@ -75,10 +75,18 @@ fn selection(
             Ok((Some(part.offset..part.offset + part.bytes), part.checksum))
         }
         (Some(number), None, None) if number != 1 || file.parts > 0 => {
-            refuse("InvalidPart", format!("the object has no part {number}"))
+            Err(Refusal::new("InvalidPart", format!("the object has no part {number}"))
+                .with("PartNumberRequested", number)
+                .with("ActualPartCount", file.parts.max(1)))
         }
-        (None, _, Some(ends)) => Ok((Some(cut_range(ends, file.bytes)?), None)),
-        _ => Ok((None, file.checksum.clone())),
+        (Some(_), None, None) => Ok((Some(0..file.bytes), file.checksum.clone())),
+        (None, _, Some(ends)) => match cut_range(ends, file.bytes) {
+            cut if cut.is_empty() => {
+                Err(Refusal::unsatisfiable(range.unwrap_or_default(), file.bytes))
+            }
+            cut => Ok((Some(cut), None)),
+        },
+        (None, _, None) => Ok((None, file.checksum.clone())),
     }
 }
 
@@ -93,15 +101,11 @@ fn parse_range(text: &str) -> Option<RangeEnds> {
     Some((number(first)?, number(last)?)).filter(|ends| *ends != (None, None))
 }
 
-fn cut_range(ends: RangeEnds, bytes: u64) -> Result<Range<u64>> {
-    let range = match ends {
+fn cut_range(ends: RangeEnds, bytes: u64) -> Range<u64> {
+    match ends {
         (None, length) => bytes.saturating_sub(length.unwrap_or(0))..bytes,
         (Some(first), last) => first..last.map_or(bytes, |last| bytes.min(last.saturating_add(1))),
-    };
-    if range.is_empty() {
-        return refuse("InvalidRange", format!("the range has none of the object's {bytes} bytes"));
     }
-    Ok(range)
 }
 
 fn describe(call: &Call<'_>, file: &File) -> Result<Reply> {
@@ -115,9 +119,10 @@ fn describe(call: &Call<'_>, file: &File) -> Result<Reply> {
         reply = reply.optional(tags::HEADER, asks.then(|| tags::text(&file.tags)));
     }
     for (parameter, value) in &call.head.query {
-        let Some(name) = parameter.strip_prefix("response-") else { continue };
-        if !FILE_HEADERS.contains(&name) || HeaderValue::try_from(value).is_err() {
-            return Err(Refusal::invalid("a parameter", &format!("{parameter}={value}")));
+        let name = parameter.strip_prefix("response-");
+        let Some(name) = name.filter(|name| FILE_HEADERS.contains(name)) else { continue };
+        if HeaderValue::try_from(value).is_err() {
+            return Err(Refusal::invalid(parameter, value));
         }
         // Otherwise an unsigned link could show a public image as a page.
         if call.visit.is_some() && name != "content-disposition" {

@@ -1,13 +1,19 @@
-//! Metrics of files. Names of buckets are labels, and clients choose them; so only the largest
-//! buckets have their own, and the rest is summed up.
+//! Metrics of files. Clients choose the names of buckets, headers and parameters, which are labels.
+//! So only the largest buckets and the first fields have their own, and the rest is summed up.
 
 use crate::front_end::Shared;
-use crate::limits::{CENSUS_INTERVAL, METERED_BUCKETS, RECLAIMED_BYTES};
+use crate::limits::{
+    CENSUS_INTERVAL, METERED_BUCKETS, METERED_FIELDS, METERED_NAME_BYTES_MAX, RECLAIMED_BYTES,
+};
+use crate::request_fields::{FieldKind, Ignored};
 use node::{Counter, MetricFamily, NodeHandle};
 use s3_file_tasks::Blocks;
 use s3_files::{Bucket, Reader};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+const OTHERS: &str = "(others)";
 
 #[derive(Default)]
 pub(crate) struct FileMeters {
@@ -15,6 +21,7 @@ pub(crate) struct FileMeters {
     read_here: Counter,
     read_elsewhere: Counter,
     census: Mutex<Census>,
+    ignored: Mutex<BTreeMap<Ignored, u64>>,
 }
 
 /// What the last look has found.
@@ -30,6 +37,22 @@ impl FileMeters {
     pub(crate) fn count_read(&self, blocks: &Blocks) {
         let counter = if blocks.is_local { &self.read_here } else { &self.read_elsewhere };
         counter.add(blocks.bytes.iter().map(|block| block.len() as u64).sum());
+    }
+
+    pub(crate) fn count_ignored(&self, fields: Vec<Ignored>) {
+        let is_label = |name: &String| {
+            (1..=METERED_NAME_BYTES_MAX).contains(&name.len())
+                && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+        };
+        for (kind, name) in fields {
+            let mut counts = self.ignored.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut field = (kind, name.filter(is_label));
+            let named = counts.keys().filter(|(other, name)| *other == kind && name.is_some());
+            if !counts.contains_key(&field) && named.count() >= METERED_FIELDS {
+                field.1 = None;
+            }
+            *counts.entry(field).or_default() += 1;
+        }
     }
 
     pub(crate) fn census(&self) -> MutexGuard<'_, Census> {
@@ -64,8 +87,8 @@ pub(crate) fn render(meters: &FileMeters, text: &mut String) {
     let mut of_buckets = |name, help, pick: fn(&Bucket) -> Option<u64>, has_sum: bool| {
         let mut gauge = MetricFamily::gauge(text, name, help);
         let samples = named.iter().filter_map(|bucket| Some((&*bucket.name, pick(bucket)?)));
-        let rest = (has_sum && !others.is_empty())
-            .then(|| ("(others)", others.iter().filter_map(pick).sum()));
+        let rest =
+            (has_sum && !others.is_empty()).then(|| (OTHERS, others.iter().filter_map(pick).sum()));
         samples
             .chain(rest)
             .for_each(|(name, value)| gauge.sample(&[("bucket", name)], value as f64));
@@ -86,4 +109,42 @@ pub(crate) fn render(meters: &FileMeters, text: &mut String) {
     let mut read = MetricFamily::counter(text, name, "Bytes read for clients.");
     read.sample(&[("copy", "local")], meters.read_here.get());
     read.sample(&[("copy", "remote")], meters.read_elsewhere.get());
+    let name = "quorate_file_ignored_fields_total";
+    let mut ignored = MetricFamily::counter(text, name, "Ignored headers and parameters.");
+    let counts = meters.ignored.lock().unwrap_or_else(PoisonError::into_inner);
+    for (kind, label) in [(FieldKind::Header, "header"), (FieldKind::Parameter, "parameter")] {
+        for ((_, name), count) in counts.iter().filter(|((other, _), _)| *other == kind) {
+            name.iter().for_each(|name| ignored.sample(&[("kind", label), ("name", name)], count));
+        }
+        let others = counts.get(&(kind, None)).unwrap_or(&0);
+        ignored.sample(&[("kind", label), ("name", OTHERS)], others);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_plain_names_of_ignored_fields_become_labels() {
+        let meters = FileMeters::default();
+        let odd = ["a".repeat(METERED_NAME_BYTES_MAX + 1), "a b".to_owned()];
+        let names = odd.into_iter().chain((0..METERED_FIELDS + 3).map(|it| format!("p{it}")));
+        let parameters: Vec<_> = names.map(|name| (FieldKind::Parameter, Some(name))).collect();
+        meters.count_ignored(parameters.clone());
+        meters.count_ignored(parameters);
+        meters.count_ignored(vec![(FieldKind::Header, Some("x-amz-te".to_owned()))]);
+        let mut text = String::new();
+        render(&meters, &mut text);
+        let name = "quorate_file_ignored_fields_total";
+        let series: Vec<_> = text.lines().filter_map(|line| line.strip_prefix(name)).collect();
+        assert_eq!(series.len(), METERED_FIELDS + 3);
+        for expected in [
+            r#"{kind="header",name="x-amz-te"} 1"#,
+            r#"{kind="parameter",name="p0"} 2"#,
+            r#"{kind="parameter",name="(others)"} 10"#,
+        ] {
+            assert!(series.contains(&expected), "{expected} in {series:?}");
+        }
+    }
 }

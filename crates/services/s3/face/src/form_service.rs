@@ -80,7 +80,7 @@ pub(crate) async fn post(call: &mut Call<'_>) -> Result<Reply> {
     let lengths = form_policy::check(&form.fields, &call.head.bucket, node::wall_now().0 / 1000)?;
     // The bound is above the file's length only by what follows the file.
     if form.file_bytes_max.saturating_sub(FORM_FIELDS_BYTES_MAX) > *lengths.end() {
-        return Err(too_large(&lengths));
+        return Err(too_large(form.file_bytes_max, &lengths));
     }
     let (file, md5) = (NewFile::of(call)?, checksums::content_md5(&call.head)?);
     let checksum = checksums::in_headers(&call.head)?;
@@ -88,7 +88,7 @@ pub(crate) async fn post(call: &mut Call<'_>) -> Result<Reply> {
     let mut digester = Digester::with(checksum.as_ref().map(Checksum::algorithm).or(named));
     let most = form.file_bytes_max.min(*lengths.end());
     let _memory = call.connection.reserve_soon(most.saturating_mul(2).min(UPLOAD_BYTES)).await?;
-    let mut writer = call.store().open(file.purpose(), most).await?;
+    let mut writer = call.open(file.purpose(), most).await?;
     store(call, &mut form, &lengths, &mut digester, &mut writer).await?;
     let digests = digester.finish();
     digests.require(md5.as_deref(), checksum.iter())?;
@@ -122,7 +122,7 @@ async fn store(
             return Err(ends_early());
         }
         if received > *lengths.end() {
-            return Err(too_large(lengths));
+            return Err(too_large(received, lengths));
         }
         call.check_again()?;
         for piece in digester.feed(vec![bytes]).await? {
@@ -131,7 +131,8 @@ async fn store(
         }
         if is_last && received < *lengths.start() {
             let text = format!("the policy asks for at least {} bytes", lengths.start());
-            return refuse("EntityTooSmall", text);
+            let refusal = Refusal::new("EntityTooSmall", text).with("ProposedSize", received);
+            return Err(refusal.with("MinSizeAllowed", lengths.start()));
         }
         if is_last {
             return Ok(());
@@ -162,8 +163,10 @@ fn success(call: &Call<'_>, fields: &Fields, etag: &str) -> Result<Reply> {
     Ok(reply.with("location", location))
 }
 
-fn too_large(lengths: &RangeInclusive<u64>) -> Refusal {
+fn too_large(bytes: u64, lengths: &RangeInclusive<u64>) -> Refusal {
     Refusal::new("EntityTooLarge", format!("the policy allows at most {} bytes", lengths.end()))
+        .with("ProposedSize", bytes)
+        .with("MaxSizeAllowed", lengths.end())
 }
 
 fn ends_early() -> Refusal {

@@ -7,10 +7,11 @@ use crate::limits::{
     SOCKET_UNSENT_BYTES, STREAMS_MAX,
 };
 use crate::operations::OPERATIONS;
+use crate::outgoing::SPELLED_HEADERS;
 use crate::refusal::{Refusal, Result, refuse};
 use crate::virtual_host::VirtualHosts;
 use crate::{console, dispatch};
-use grpc::{Answer, BoxedBody, HttpConnection};
+use grpc::{Answer, BoxedBody, HeaderSpelling, HttpConnection};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use memory::{Pool, Share};
@@ -99,6 +100,7 @@ impl Face for S3Face {
             node.meters().protocols.add(&shared.calls);
             let (node, delivering) = node.with_mailbox();
             let delivering = tokio::spawn(delivering);
+            let spelling = Arc::new(HeaderSpelling::of(SPELLED_HEADERS).await);
             let (handle, store) = (node.clone(), shared.store(&node));
             let served = port.serve(&node, move |ClientConnection { stream, from, .. }| {
                 let (disconnect, has_tls) =
@@ -108,6 +110,7 @@ impl Face for S3Face {
                 converse(
                     Connection { node: handle, store, shared, from, has_tls, last_key, disconnect },
                     stream,
+                    spelling,
                 )
             });
             let served = served.await;
@@ -183,7 +186,7 @@ impl Connection {
     }
 }
 
-async fn converse(connection: Connection, stream: SecureStream) {
+async fn converse(connection: Connection, stream: SecureStream, spelling: Arc<HeaderSpelling>) {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -201,10 +204,12 @@ async fn converse(connection: Connection, stream: SecureStream) {
     let (called, begun) = (Arc::clone(&connection), Arc::clone(&calls));
     let handler = move |request| {
         begun.fetch_add(1, Ordering::Relaxed);
-        let connection = Connection::clone(&called);
+        let (connection, spelling) = (Connection::clone(&called), Arc::clone(&spelling));
         // A task of its own, so that a write whose client leaves still gives up its content.
         Answer::Spawned(tokio::spawn(async move {
-            dispatch::answer(connection, request).await.map(BoxedBody::new)
+            let mut response = dispatch::answer(connection, request).await.map(BoxedBody::new);
+            spelling.apply(&mut response);
+            response
         }))
     };
     let idle = async {

@@ -12,12 +12,14 @@ use crate::refusal::{Refusal, Result, refuse};
 use crate::wire::checksums;
 use crate::wire::chunked_body::ChunkedBody;
 use crate::wire::signature::from_hex;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http_body::Body;
 use hyper::body::Incoming;
 use md5::{Digest, Md5};
 use s3_file_tasks::Writer;
-use s3_files::checksum::{Algorithm, Checksum, Hasher};
+use s3_files::checksum::{Algorithm, Checksum, Hasher, hex};
 use std::future::poll_fn;
 use std::pin::Pin;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -82,15 +84,16 @@ impl Digests {
         md5: Option<&[u8]>,
         mut checksums: impl Iterator<Item = &'a Checksum>,
     ) -> Result<()> {
-        if md5.is_some_and(|md5| md5 != self.md5)
-            || checksums.any(|sum| Some(sum) != self.checksum.as_ref())
-        {
-            return refuse(
-                "BadDigest",
-                "the body does not have the checksum that was sent with it",
-            );
-        }
-        Ok(())
+        let (expected, calculated) = if let Some(md5) = md5.filter(|md5| *md5 != self.md5) {
+            (BASE64_STANDARD.encode(md5), BASE64_STANDARD.encode(&self.md5))
+        } else if let Some(sum) = checksums.find(|sum| Some(*sum) != self.checksum.as_ref()) {
+            (checksums::text(sum), self.checksum.as_ref().map(checksums::text).unwrap_or_default())
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::new("BadDigest", "the body does not have the checksum that was sent with it")
+            .with("ExpectedDigest", expected)
+            .with("CalculatedDigest", calculated))
     }
 }
 
@@ -270,8 +273,11 @@ impl Payload {
                 return refuse("MalformedTrailerError", "the trailer is not that of x-amz-trailer");
             }
         };
-        if self.digester.sha256.take().map(|hasher| hasher.finish().value.to_vec()) != self.sha256 {
-            return refuse("XAmzContentSHA256Mismatch", "the body has another SHA-256");
+        let sha256 = self.digester.sha256.take().map(|hasher| hasher.finish().value.to_vec());
+        if sha256 != self.sha256 {
+            return Err(Refusal::new("XAmzContentSHA256Mismatch", "the body has another SHA-256")
+                .with("ClientComputedContentSHA256", hex(&self.sha256.unwrap_or_default()))
+                .with("S3ComputedContentSHA256", hex(&sha256.unwrap_or_default())));
         }
         let digests = self.digester.finish();
         digests.require(self.md5.as_deref(), self.checksum.iter().chain(&trailer))?;
@@ -303,10 +309,9 @@ impl Payload {
         parse: impl FnOnce(&[u8], Digests) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         if self.bytes > XML_BYTES_MAX {
-            return refuse(
-                "MaxMessageLengthExceeded",
-                format!("a body has at most {XML_BYTES_MAX} bytes"),
-            );
+            let text = format!("a body has at most {XML_BYTES_MAX} bytes");
+            let refusal = Refusal::new("MaxMessageLengthExceeded", text);
+            return Err(refusal.with("MaxMessageLengthBytes", XML_BYTES_MAX));
         }
         // Only what has arrived counts, so an announcement takes nothing from other clients.
         let (mut text, mut memory) = (Vec::new(), Vec::new());

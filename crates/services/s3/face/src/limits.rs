@@ -120,6 +120,13 @@ pub(crate) const HEALTH_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const CENSUS_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const METERED_BUCKETS: usize = 100;
 
+/// Ignored headers, and ignored parameters, that the metrics count by name; and the longest name.
+pub(crate) const METERED_FIELDS: usize = 50;
+pub(crate) const METERED_NAME_BYTES_MAX: usize = 64;
+
+/// An error leaves out a longer field. Every object key fits.
+pub(crate) const ERROR_FIELD_BYTES_MAX: usize = 4 << 10;
+
 /// Once this member's chunks have shrunk by so much, the engine is asked to free the space.
 pub(crate) const RECLAIMED_BYTES: u64 = 256 << 20;
 

@@ -49,7 +49,7 @@ impl Login {
         let Some(claim) = claim.filter(|_| accounts.is_enabled()) else {
             return Ok((Login::default(), None));
         };
-        let key = accounts.access_key(&claim.key_id).ok_or_else(unknown_key)?;
+        let key = accounts.access_key(&claim.key_id).ok_or_else(|| unknown_key(&claim.key_id))?;
         let signer = claim.verify(&key.secret_text())?;
         Ok((Login { key_id: Some(claim.key_id.clone()) }, signer))
     }
@@ -71,8 +71,9 @@ impl Login {
         if !accounts.is_enabled() {
             return Ok(());
         }
-        let key = accounts.access_key(self.key_id.as_ref().ok_or_else(unsigned)?);
-        let caller = node.proved(&key.ok_or_else(unknown_key)?.user, accounts.revision());
+        let id = self.key_id.as_ref().ok_or_else(unsigned)?;
+        let key = accounts.access_key(id).ok_or_else(|| unknown_key(id))?;
+        let caller = node.proved(&key.user, accounts.revision());
         let whole = format!("bucket:{bucket}");
         let has = |resource: &str, kind| node.may_use(Some(&caller), resource, kind).is_ok();
         let may_use_part = |kind| match scope {
@@ -106,6 +107,6 @@ fn unsigned() -> Refusal {
     Refusal::new("AccessDenied", "this is not public: sign with a key of quorate access-key add")
 }
 
-fn unknown_key() -> Refusal {
-    Refusal::new("InvalidAccessKeyId", "there is no such access key")
+fn unknown_key(id: &str) -> Refusal {
+    Refusal::new("InvalidAccessKeyId", "there is no such access key").with("AWSAccessKeyId", id)
 }

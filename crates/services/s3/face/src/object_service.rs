@@ -1,12 +1,13 @@
 //! Calls that write, copy and delete whole files.
 
-use crate::call::Call;
+use crate::call::{Call, of_source};
 use crate::incoming::{Digester, Digests, Payload};
 use crate::limits::{COPY_BYTES, UPLOAD_BYTES};
 use crate::login::Permission;
-use crate::operations::{Right, check_version};
+use crate::operations::Right;
 use crate::outgoing::Reply;
 use crate::refusal::{Refusal, Result, refuse};
+use crate::request_fields::check_version;
 use crate::wire::xml::{Element, malformed};
 use crate::wire::{acl, checksums, dates, tags};
 use hyper::StatusCode;
@@ -49,7 +50,7 @@ pub(crate) async fn put(call: &mut Call<'_>) -> Result<Reply> {
     } else {
         let bytes = payload.bytes.saturating_mul(2).min(UPLOAD_BYTES);
         let _memory = call.connection.reserve_soon(bytes).await?;
-        let mut writer = call.store().open(file.purpose(), payload.bytes).await?;
+        let mut writer = call.open(file.purpose(), payload.bytes).await?;
         let digests = payload.store(call, &mut writer).await?;
         let content = Some(writer.content());
         writer.commit(file.commit(content, digests)).await?
@@ -65,8 +66,12 @@ pub(crate) async fn copy(call: &Call<'_>) -> Result<Reply> {
         Some("REPLACE") => true,
         Some(other) => return Err(Refusal::invalid("x-amz-metadata-directive", other)),
     };
-    let directive = call.head.header("x-amz-tagging-directive");
-    let replaces_tags = directive.is_some_and(|it| it.eq_ignore_ascii_case("REPLACE"));
+    let directive = call.head.header("x-amz-tagging-directive").unwrap_or_default();
+    let replaces_tags = match directive.to_ascii_uppercase().as_str() {
+        "" | "COPY" | "ACCESS" => false,
+        "REPLACE" => true,
+        _ => return Err(Refusal::invalid("x-amz-tagging-directive", directive)),
+    };
     let algorithm =
         call.head.header("x-amz-checksum-algorithm").map(checksums::named).transpose()?;
     let (path, condition, headers) = (call.path(), call.write_condition(), call.file_headers()?);
@@ -78,8 +83,7 @@ pub(crate) async fn copy(call: &Call<'_>) -> Result<Reply> {
     }
     let (mut checksum, mut summed) = (None, None);
     if let Some(algorithm) = algorithm {
-        let path = source.clone();
-        let file = call.read(move |names| names.file(&path)).await?;
+        let file = call.read_source(&source).await?;
         if !file.checksum.as_ref().is_some_and(|sum| sum.algorithm() == algorithm) {
             if file.bytes > CONTENT_BYTES_MAX {
                 return refuse("InvalidRequest", "a copy with another checksum has at most 5 GiB");
@@ -95,7 +99,7 @@ pub(crate) async fn copy(call: &Call<'_>) -> Result<Reply> {
         }
     }
     let copy = CopyFile {
-        source,
+        source: source.clone(),
         source_condition,
         path,
         condition,
@@ -107,7 +111,8 @@ pub(crate) async fn copy(call: &Call<'_>) -> Result<Reply> {
         tags: if replaces_tags { tags::in_header(&call.head)? } else { Vec::new() },
         is_public: acl::is_public(&call.head),
     };
-    let answer = call.decide(exchange::Call::Copy(copy)).await?;
+    let answer = call.decide(exchange::Call::Copy(copy)).await;
+    let answer = answer.map_err(|refusal| of_source(refusal, &source))?;
     let file = answer.file.unwrap_or_default();
     let reply = Reply::xml(call.connection, "CopyObjectResult", |xml| {
         xml.text("LastModified", dates::iso(file.date_ms)).etag(&file.etag);

@@ -1,4 +1,5 @@
-//! The table of all calls: how a request selects each, what it may carry, and the right it needs.
+//! The table of all calls: how a request selects each, what it takes, and the right it needs.
+//! Not here: the fields that a call does not take (`request_fields`).
 
 use crate::login::{Permission, Scope};
 use crate::refusal::{Refusal, Result, refuse};
@@ -30,12 +31,13 @@ macro_rules! operations {
 pub(crate) struct Row {
     pub(crate) operation: Operation,
     pub(crate) name: &'static str,
-    method: &'static str,
+    pub(crate) method: &'static str,
     level: Level,
     /// Parameters, [`COPY_SOURCE`] or [`UNSET`].
     selectors: &'static [&'static str],
     right: Right,
-    /// Its other parameters, and its `x-amz-` and `if-` headers. A final `*` matches the rest.
+    /// The other parameters, and the `x-amz-` and `if-` headers, that it obeys. A final `*` matches
+    /// the rest.
     takes: &'static [&'static [&'static str]],
 }
 
@@ -63,21 +65,11 @@ pub(crate) const COPY_SOURCE: &str = "x-amz-copy-source";
 /// Stands for the parameter of each of the `unset_settings`.
 const UNSET: &str = "UNSET SETTING";
 
-/// `x-id` repeats the call's name. S3 has one version, a user agent asks for nothing, and no
-/// request is billed.
-const ALWAYS: &[&str] = &[
-    "x-id",
-    "x-amz-date",
-    "x-amz-content-sha256",
-    "x-amz-user-agent",
-    "x-amz-api-version",
-    "x-amz-request-payer",
-];
 const BODY: &[&str] =
     &["x-amz-decoded-content-length", "x-amz-trailer", "x-amz-sdk-checksum-algorithm", SUM];
 /// Stands for the header of each algorithm.
 const SUM: &str = "x-amz-checksum-ALGORITHM";
-const NEW_FILE: &[&str] = &["x-amz-meta-*", "x-amz-acl", "x-amz-storage-class", "x-amz-tagging"];
+const NEW_FILE: &[&str] = &["x-amz-meta-*", "x-amz-acl", "x-amz-tagging"];
 const VERSION: &[&str] = &["versionId"];
 const ON_WRITE: &[&str] = &["if-match", "if-none-match"];
 const ON_READ: &[&str] =
@@ -85,9 +77,13 @@ const ON_READ: &[&str] =
 const DOWNLOAD: &[&str] = &[
     "if-range",
     "partNumber",
-    "response-*",
+    "response-cache-control",
+    "response-content-disposition",
+    "response-content-encoding",
+    "response-content-language",
+    "response-content-type",
+    "response-expires",
     "x-amz-checksum-mode",
-    "x-amz-te",
     "x-amz-tagging-directive",
 ];
 const SOURCE: &[&str] = &[
@@ -96,13 +92,9 @@ const SOURCE: &[&str] = &[
     "x-amz-copy-source-if-modified-since",
     "x-amz-copy-source-if-unmodified-since",
 ];
-const COPY: &[&str] = &[
-    "x-amz-metadata-directive",
-    "x-amz-tagging-directive",
-    "x-amz-object-annotation-directive",
-    "x-amz-checksum-algorithm",
-];
-const LIST: &[&str] = &["prefix", "delimiter", "encoding-type", "x-amz-optional-object-attributes"];
+const COPY: &[&str] =
+    &["x-amz-metadata-directive", "x-amz-tagging-directive", "x-amz-checksum-algorithm"];
+const LIST: &[&str] = &["prefix", "delimiter", "encoding-type"];
 
 operations! {
     ListBuckets: "GET" Service [], Login, [&["prefix", "max-buckets", "continuation-token"]];
@@ -112,13 +104,11 @@ operations! {
     PutBucketCors: "PUT" Bucket ["cors"], Write, [BODY];
     DeleteBucketCors: "DELETE" Bucket ["cors"], Write, [];
     GetBucketLifecycle: "GET" Bucket ["lifecycle"], Read, [];
-    PutBucketLifecycle: "PUT" Bucket ["lifecycle"], Write,
-        [BODY, &["x-amz-transition-default-minimum-object-size"]];
+    PutBucketLifecycle: "PUT" Bucket ["lifecycle"], Write, [BODY];
     DeleteBucketLifecycle: "DELETE" Bucket ["lifecycle"], Write, [];
     GetBucketPolicy: "GET" Bucket ["policy"], Read, [];
     GetBucketPolicyStatus: "GET" Bucket ["policyStatus"], Read, [];
-    PutBucketPolicy: "PUT" Bucket ["policy"], Both,
-        [BODY, &["x-amz-confirm-remove-self-bucket-access"]];
+    PutBucketPolicy: "PUT" Bucket ["policy"], Both, [BODY];
     DeleteBucketPolicy: "DELETE" Bucket ["policy"], Write, [];
     GetBucketTagging: "GET" Bucket ["tagging"], Read, [];
     PutBucketTagging: "PUT" Bucket ["tagging"], Write, [BODY];
@@ -127,13 +117,12 @@ operations! {
     PutPublicAccessBlock: "PUT" Bucket ["publicAccessBlock"], Both, [BODY];
     DeletePublicAccessBlock: "DELETE" Bucket ["publicAccessBlock"], Both, [];
     GetBucketSetting: "GET" Bucket [UNSET], Either, [&["id", "continuation-token"]];
-    PutBucketSetting: "PUT" Bucket [UNSET], Write, [BODY, &["x-amz-skip-destination-validation"]];
+    PutBucketSetting: "PUT" Bucket [UNSET], Write, [BODY];
     DeleteBucketSetting: "DELETE" Bucket [UNSET], Write, [&["id"]];
-    CreateBucket: "PUT" Bucket [], Write,
-        [BODY, &["x-amz-acl", "x-amz-bucket-object-lock-enabled", "x-amz-object-ownership"]];
+    CreateBucket: "PUT" Bucket [], Write, [BODY, &["x-amz-acl"]];
     HeadBucket: "HEAD" Bucket [], Either, [];
     DeleteBucket: "DELETE" Bucket [], Write, [];
-    DeleteObjects: "POST" Bucket ["delete"], Write, [BODY, &["x-amz-bypass-governance-retention"]];
+    DeleteObjects: "POST" Bucket ["delete"], Write, [BODY];
     PostObject: "POST" Bucket [], Write, [NEW_FILE, &[SUM, "x-amz-checksum-algorithm"]];
     GetBucketLocation: "GET" Bucket ["location"], Either, [];
     ListMultipartUploads: "GET" Bucket ["uploads"], Read,
@@ -149,7 +138,7 @@ operations! {
         [SOURCE, &["partNumber", "x-amz-copy-source-range"]];
     UploadPart: "PUT" Object ["uploadId"], Write, [BODY, &["partNumber"]];
     CompleteMultipartUpload: "POST" Object ["uploadId"], Write,
-        [ON_WRITE, &[SUM, "x-amz-checksum-type", "x-amz-mp-object-size"]];
+        [BODY, ON_WRITE, &["x-amz-checksum-type", "x-amz-mp-object-size"]];
     AbortMultipartUpload: "DELETE" Object ["uploadId"], Write, [];
     ListParts: "GET" Object ["uploadId"], Either, [&["max-parts", "part-number-marker"]];
     GetObjectAcl: "GET" Object ["acl"], Read, [VERSION];
@@ -165,43 +154,12 @@ operations! {
         [&["versionId", "x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker"]];
     GetObject: "GET" Object [], Read, [ON_READ, DOWNLOAD];
     HeadObject: "HEAD" Object [], Read, [ON_READ, DOWNLOAD];
-    DeleteObject: "DELETE" Object [], Write,
-        [&["if-match", "versionId", "x-amz-bypass-governance-retention"]];
+    DeleteObject: "DELETE" Object [], Write, [VERSION, &["if-match"]];
 }
 
 /// Parameters that select calls of S3 or MinIO which are not built.
-const OTHER_CALLS: [&str; 8] =
+pub(crate) const OTHER_CALLS: [&str; 8] =
     ["annotation", "append", "events", "lambdaArn", "renameObject", "restore", "select", "torrent"];
-
-/// Headers of which only some values ask for nothing that is missing here.
-const PLAIN_VALUES: [(&str, &[&str]); 8] = [
-    ("x-amz-acl", &["private", "public-read", "bucket-owner-read", "bucket-owner-full-control"]),
-    ("x-amz-storage-class", &["STANDARD"]),
-    ("x-amz-bucket-object-lock-enabled", &["false"]),
-    ("x-amz-object-ownership", &["BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter"]),
-    ("x-amz-tagging-directive", &["COPY", "REPLACE", "ACCESS"]),
-    ("x-amz-object-annotation-directive", &["COPY", "EXCLUDE"]),
-    // It would replace the whole file by a part.
-    ("content-range", &[]),
-    ("x-amz-checksum-mode", &["ENABLED"]),
-];
-
-/// MinIO's headers that give a call another meaning unless they are `false`.
-const MINIO_SWITCHES: [(Operation, &str); 8] = [
-    // Stores the files in an archive, and not the archive.
-    (Operation::PutObject, SNOWBALL),
-    (Operation::PostObject, SNOWBALL),
-    (Operation::CreateMultipartUpload, SNOWBALL),
-    // Reads within a zip file.
-    (Operation::GetObject, EXTRACT),
-    (Operation::HeadObject, EXTRACT),
-    (Operation::ListObjects, EXTRACT),
-    (Operation::ListObjectsV2, EXTRACT),
-    // Deletes all files with the prefix.
-    (Operation::DeleteObject, "x-minio-force-delete"),
-];
-const SNOWBALL: &str = "x-amz-meta-snowball-auto-extract";
-const EXTRACT: &str = "x-minio-extract";
 
 impl Row {
     /// Whether the call creates, deletes or configures a bucket, or sets who may read a file.
@@ -240,7 +198,7 @@ impl Row {
         let scope = match (self.level, self.operation, self.right) {
             (Object, ..) | (_, Operation::PostObject, _) => Scope::File(head.name.clone()),
             (_, Operation::DeleteObjects, _) | (_, _, Either) => Scope::AnyFiles,
-            (_, _, Read) if self.knows("prefix") => Scope::Prefix(prefix(head)),
+            (_, _, Read) if self.takes("prefix") => Scope::Prefix(prefix(head)),
             _ => Scope::Bucket,
         };
         Permission { bucket: head.bucket.clone(), scope, right: self.right }
@@ -258,54 +216,17 @@ impl Row {
         }
     }
 
-    /// Refuses what the call must not ignore. It runs before the call, since an unknown parameter
-    /// may select another one: `PUT ?retention` must not replace a file.
-    pub(crate) fn check(&self, head: &Head) -> Result<()> {
-        // No parameter stands for a header here: signatures have moved those.
-        let is_parameter = |name: &str| !name.starts_with("x-amz-") && !name.starts_with("if-");
-        let passes = |name: &str, value: &str| {
-            is_parameter(&name.to_ascii_lowercase())
-                && (self.knows(name) || self.ignores(name, value))
-        };
-        if let Some((name, value)) = head.query.iter().find(|(name, value)| !passes(name, value)) {
-            return Err(Refusal::unbuilt(&match value.as_str() {
-                "" => format!("the call {} ?{name}", head.method),
-                _ => format!("the parameter {name} in {}", self.name),
-            }));
-        }
-        let instructions = head.headers.keys().map(|name| name.as_str());
-        if let Some(name) =
-            instructions.filter(|name| !is_parameter(name)).find(|name| !self.knows(name))
-        {
-            return Err(Refusal::unbuilt(&format!("the header {name} in {}", self.name)));
-        }
-        for (name, plain) in PLAIN_VALUES {
-            let is_plain = |value: &&str| {
-                value.is_empty() || plain.iter().any(|one| one.eq_ignore_ascii_case(value))
-            };
-            if let Some(value) = head.header(name).filter(|value| !is_plain(value)) {
-                return Err(Refusal::unbuilt(&format!("{name}: {value}")));
-            }
-        }
-        for (_, name) in MINIO_SWITCHES.iter().filter(|(call, _)| *call == self.operation) {
-            if head.header(name).is_some_and(|value| !value.eq_ignore_ascii_case("false")) {
-                return Err(Refusal::unbuilt(&format!("the header {name} in {}", self.name)));
-            }
-        }
-        check_version(head.parameter("versionId"))
+    pub(crate) fn is_read(&self) -> bool {
+        ["GET", "HEAD"].contains(&self.method)
     }
 
-    /// Applications add their own parameters, such as `?v=3`. Outside downloads, one without a
-    /// value is taken for a call that S3 has gained, unless another call takes it.
-    fn ignores(&self, name: &str, value: &str) -> bool {
-        if [Operation::GetObject, Operation::HeadObject].contains(&self.operation) {
-            return !OTHER_CALLS.contains(&name);
-        }
-        !is_subresource(name) && (!value.is_empty() || OPERATIONS.iter().any(|row| row.knows(name)))
+    pub(crate) fn is_download(&self) -> bool {
+        [Operation::GetObject, Operation::HeadObject].contains(&self.operation)
     }
 
-    fn knows(&self, name: &str) -> bool {
-        let lists = [ALWAYS, self.selectors].into_iter().chain(self.takes.iter().copied());
+    /// Whether the call obeys this header or parameter.
+    pub(crate) fn takes(&self, name: &str) -> bool {
+        let lists = [self.selectors].into_iter().chain(self.takes.iter().copied());
         lists.flatten().any(|known| match known.strip_suffix('*') {
             Some(prefix) => name.starts_with(prefix),
             None if *known == UNSET => unset_settings::is_selector(name),
@@ -327,14 +248,6 @@ pub(crate) fn is_subresource(name: &str) -> bool {
         || ["partNumber", "versionId"].contains(&name)
 }
 
-/// Every file has the one version `null`.
-pub(crate) fn check_version(version: Option<&str>) -> Result<()> {
-    match version {
-        None | Some("null") => Ok(()),
-        Some(_) => Err(Refusal::unbuilt("versions")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -346,34 +259,11 @@ mod tests {
     }
 
     #[test]
-    fn a_parameter_is_ignored_only_if_it_cannot_mean_another_call() {
-        for (request, name) in [
-            ("GET /web/a.css?v=3&12345&location=berlin", Some("GetObject")),
-            ("PUT /web/a?x-user=7", Some("PutObject")),
-            ("GET /web?list-type=2&allow-unordered=true&marker=", Some("ListObjectsV2")),
-            ("GET /web?website", Some("GetBucketSetting")),
-            ("DELETE /web?website", Some("DeleteBucketSetting")),
-            ("GET /web/a?torrent", None),
-            ("GET /web?events=s3:ObjectCreated:*", None),
-            ("PUT /web/a?retention", None),
-            ("PUT /web/a?partNumber=1", None),
-            ("PUT /web/a?X-Amz-Acl=public-read", None),
-            ("PUT /web/a?newCall", None),
-            ("DELETE /web/a?acl=x", None),
-            ("DELETE /web?acl", None),
-        ] {
-            let head = head(request);
-            let row = Row::of(&head).and_then(|row| row.check(&head).map(|()| row.name));
-            assert_eq!(row.ok(), name, "{request}");
-        }
-    }
-
-    #[test]
     fn only_reads_can_be_public_and_only_listings_follow_a_prefix() {
         let head = head("GET /web?prefix=up/");
         for row in OPERATIONS {
             let is_public = row.public_read(&head).is_some();
-            assert!(!is_public || ["GET", "HEAD"].contains(&row.method), "{}", row.name);
+            assert!(!is_public || row.is_read(), "{}", row.name);
             let follows = matches!(row.permission(&head).scope, Scope::Prefix(_));
             assert!(!follows || row.name.starts_with("List"), "{}", row.name);
         }

@@ -4,6 +4,7 @@
 //! part for the whole. A large body counts as clients' memory until its last byte is sent, and a
 //! client that does not read it is disconnected.
 
+use crate::error_document::{self, Subject};
 use crate::front_end::{Connection, Memory};
 use crate::limits::{SILENCE, SMALL_REPLY_BYTES};
 use crate::refusal::{Refusal, Result};
@@ -23,6 +24,35 @@ use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 use tokio::time::timeout;
+
+/// The standard headers of replies, as S3 spells them. Version 1 of AWS's SDK for Java compares
+/// their case. Other names stay in lower case, because clients take the keys of metadata from them.
+pub(crate) const SPELLED_HEADERS: &[&str] = &[
+    "Accept-Ranges",
+    "Access-Control-Allow-Credentials",
+    "Access-Control-Allow-Headers",
+    "Access-Control-Allow-Methods",
+    "Access-Control-Allow-Origin",
+    "Access-Control-Expose-Headers",
+    "Access-Control-Max-Age",
+    "Cache-Control",
+    "Connection",
+    "Content-Disposition",
+    "Content-Encoding",
+    "Content-Language",
+    "Content-Length",
+    "Content-Range",
+    "Content-Security-Policy",
+    "Content-Type",
+    "Cross-Origin-Resource-Policy",
+    "Date",
+    "ETag",
+    "Expires",
+    "Last-Modified",
+    "Location",
+    "Vary",
+    "X-Content-Type-Options",
+];
 
 pub(crate) struct Reply(pub(crate) Response<ReplyBody>);
 
@@ -57,12 +87,13 @@ impl Reply {
         Ok(Reply::of(body).with("content-type", "application/xml"))
     }
 
-    pub(crate) fn refusal(refusal: &Refusal, request_id: &str) -> Reply {
-        let text = Xml::document("Error", |xml| {
-            xml.text("Code", refusal.code)
-                .text("Message", &refusal.text)
-                .text("RequestId", request_id);
-        });
+    pub(crate) fn refusal(
+        refusal: &Refusal,
+        subject: &Subject,
+        request_id: &str,
+        host_id: &str,
+    ) -> Reply {
+        let text = error_document::write(refusal, subject, request_id, host_id);
         let reply = Reply::of(ReplyBody::whole(text.into())).status(refusal.status());
         reply.with("content-type", "application/xml")
     }

@@ -4,11 +4,14 @@ use hyper::StatusCode;
 use replica::RequestError;
 use s3_file_tasks::Error;
 use s3_files::Code;
+use std::fmt::Display;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub(crate) code: &'static str,
     pub(crate) text: String,
+    /// S3's further elements for this code. `error_document` adds those that repeat the request.
+    pub(crate) fields: Vec<(&'static str, String)>,
 }
 
 pub(crate) type Result<T> = std::result::Result<T, Refusal>;
@@ -19,11 +22,25 @@ pub(crate) fn refuse<T>(code: &'static str, text: impl Into<String>) -> Result<T
 
 impl Refusal {
     pub(crate) fn new(code: &'static str, text: impl Into<String>) -> Refusal {
-        Refusal { code, text: text.into() }
+        Refusal { code, text: text.into(), fields: Vec::new() }
+    }
+
+    pub(crate) fn with(mut self, field: &'static str, value: impl Display) -> Refusal {
+        self.fields.push((field, value.to_string()));
+        self
     }
 
     pub(crate) fn invalid(what: &str, value: &str) -> Refusal {
         Refusal::new("InvalidArgument", format!("{what} cannot be \"{value:.100}\""))
+            .with("ArgumentName", what)
+            .with("ArgumentValue", value)
+    }
+
+    /// AWS's CRT client recognises an empty object by the size in this error.
+    pub(crate) fn unsatisfiable(range: &str, bytes: u64) -> Refusal {
+        Refusal::new("InvalidRange", format!("the range is not within the object's {bytes} bytes"))
+            .with("RangeRequested", range)
+            .with("ActualObjectSize", bytes)
     }
 
     pub(crate) fn unbuilt(what: &str) -> Refusal {

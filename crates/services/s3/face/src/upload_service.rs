@@ -64,7 +64,7 @@ pub(crate) async fn put_part(call: &mut Call<'_>) -> Result<Reply> {
 pub(crate) async fn copy_part(call: &Call<'_>) -> Result<Reply> {
     let (source, condition) = call.source()?;
     let to_read = Permission::on_file(&source.bucket, &source.name, Right::Read);
-    let file = call.read(move |names| names.file(&source)).await?;
+    let file = call.read_source(&source).await?;
     condition.require(&file)?;
     let range = call.head.header("x-amz-copy-source-range");
     let range = range.map_or(Ok(0..file.bytes), |text| source_range(text, file.bytes))?;
@@ -128,13 +128,15 @@ fn part_number(call: &Call<'_>) -> Result<u32> {
     let number = call.head.number("partNumber")?.filter(|number| (1..=PARTS_MAX).contains(number));
     number.ok_or_else(|| {
         Refusal::new("InvalidArgument", format!("partNumber must be 1 to {PARTS_MAX}"))
+            .with("ArgumentName", "partNumber")
+            .with("ArgumentValue", call.head.parameter("partNumber").unwrap_or_default())
     })
 }
 
 async fn open_part(call: &Call<'_>, bytes: u64) -> Result<Writer> {
     let (UploadPath { path, id }, part) = (upload_path(call)?, part_number(call)?);
     let purpose = Purpose { path, upload: Some(id), part, ..Purpose::default() };
-    Ok(call.store().open(purpose, bytes).await?)
+    call.open(purpose, bytes).await
 }
 
 async fn commit_part(call: &Call<'_>, writer: Writer, digests: Digests) -> Result<Part> {
@@ -152,7 +154,7 @@ fn source_range(text: &str, bytes: u64) -> Result<Range<u64>> {
     let ends = ends.and_then(|(first, last)| first.parse::<u64>().ok().zip(last.parse().ok()));
     match ends.filter(|(first, last)| first <= last) {
         Some((first, last)) if last < bytes => Ok(first..last + 1),
-        Some(_) => refuse("InvalidRange", format!("the source has only {bytes} bytes")),
+        Some(_) => Err(Refusal::unsatisfiable(text, bytes)),
         None => Err(Refusal::invalid("x-amz-copy-source-range", text)),
     }
 }

@@ -50,7 +50,8 @@ impl Refusal {
         Refusal::new(Code::NoSuchBucket, format!("there is no bucket {bucket}"))
     }
 
-    pub(crate) fn no_file(name: &str) -> Refusal {
+    #[must_use]
+    pub fn no_file(name: &str) -> Refusal {
         Refusal::new(Code::NoSuchKey, format!("there is no object {name:?}"))
     }
 

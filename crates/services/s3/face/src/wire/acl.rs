@@ -6,9 +6,12 @@ use crate::refusal::{Refusal, Result, refuse};
 
 pub(crate) const HEADER: &str = "x-amz-acl";
 
+/// `request_fields` rejects the others. All but `public-read` are private.
+pub(crate) const CANNED: [&str; 4] =
+    ["private", "public-read", "bucket-owner-read", "bucket-owner-full-control"];
+
 const ALL_USERS: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
 
-/// `operations` has refused the canned ACLs that are neither this nor private.
 pub(crate) fn is_public(head: &Head) -> bool {
     head.header(HEADER).is_some_and(|acl| acl.eq_ignore_ascii_case("public-read"))
 }

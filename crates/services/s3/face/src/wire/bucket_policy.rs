@@ -29,13 +29,15 @@ pub(crate) fn parse(body: &[u8], bucket: &str) -> Result<Policy> {
     }
     let mut policy = Policy { document: Bytes::copy_from_slice(body), ..Policy::default() };
     for (statement, number) in list(fields, "Statement")?.iter().zip(1..) {
-        add_statement(&mut policy, statement, bucket).map_err(|Refusal { code, text }| {
-            let name = match statement["Sid"].as_str().filter(|name| !name.is_empty()) {
-                Some(name) => format!("\"{name:.100}\""),
-                None => number.to_string(),
-            };
-            Refusal::new(code, format!("statement {name}: {text}"))
-        })?;
+        add_statement(&mut policy, statement, bucket).map_err(
+            |Refusal { code, text, .. }| {
+                let name = match statement["Sid"].as_str().filter(|name| !name.is_empty()) {
+                    Some(name) => format!("\"{name:.100}\""),
+                    None => number.to_string(),
+                };
+                Refusal::new(code, format!("statement {name}: {text}"))
+            },
+        )?;
     }
     Ok(policy)
 }
@@ -70,7 +72,11 @@ fn add_statement(policy: &mut Policy, statement: &Value, bucket: &str) -> Result
                 policy.prefix_patterns.extend(all.clone());
             }
             (_, Some(_)) => return Err(Refusal::unbuilt(&format!("a condition on {spelled}"))),
-            _ => return Err(Refusal::unbuilt(&format!("the action {spelled} in a policy"))),
+            _ => {
+                let mut refusal = Refusal::unbuilt(&format!("the action {spelled} in a policy"));
+                refusal.text += ": only reads can be public, as with mc anonymous set download";
+                return Err(refusal);
+            }
         }
         applies |= if action.starts_with("s3:getobject") { !files.is_empty() } else { has_bucket };
     }

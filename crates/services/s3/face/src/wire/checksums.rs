@@ -21,6 +21,12 @@ pub(crate) fn of_header_name(name: &str) -> Option<Algorithm> {
     named(name.strip_prefix("x-amz-checksum-")?).ok()
 }
 
+/// Whether a header carries a checksum, even of an algorithm that is not built.
+pub(crate) fn is_header_of_any(name: &str) -> bool {
+    let rest = name.strip_prefix("x-amz-checksum-");
+    rest.is_some_and(|rest| !["algorithm", "mode", "type"].contains(&rest))
+}
+
 pub(crate) fn named(name: &str) -> Result<Algorithm> {
     let found = Algorithm::ALL.into_iter().find(|one| one.name().eq_ignore_ascii_case(name));
     found.ok_or_else(|| Refusal::unbuilt(&format!("the checksum {name}")))
@@ -63,7 +69,8 @@ pub(crate) fn in_headers(head: &Head) -> Result<Option<Checksum>> {
 pub(crate) fn content_md5(head: &Head) -> Result<Option<Vec<u8>>> {
     let decode = |text: &str| {
         let md5 = BASE64_STANDARD.decode(text).ok().filter(|md5| md5.len() == 16);
-        md5.ok_or_else(|| Refusal::new("InvalidDigest", "Content-MD5 is no MD5 in Base64"))
+        let invalid = || Refusal::new("InvalidDigest", "Content-MD5 is no MD5 in Base64");
+        md5.ok_or_else(|| invalid().with("Content-MD5", text))
     };
     head.header("content-md5").map(decode).transpose()
 }

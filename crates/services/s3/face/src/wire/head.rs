@@ -3,6 +3,7 @@
 //! Paths are never normalised: `a//b` and `a/../b` are names like any other.
 
 use crate::refusal::{Refusal, Result, refuse};
+use crate::request_fields::has_effect;
 use hyper::header::{HOST, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Method, Uri};
@@ -14,10 +15,19 @@ use std::str::FromStr;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 const ESCAPED_IN_PATHS: &AsciiSet = &ESCAPED.remove(b'/');
 
-/// Headers that must not come twice, beside those of `x-amz-`: the signature and the service could
-/// each read another one.
-const SINGLE: [&str; 7] =
-    ["host", "authorization", "content-md5", "date", "if-match", "if-none-match", "range"];
+/// Headers that must not come twice, beside those of `x-amz-` that have an effect: the signature
+/// and the service could each read another one.
+const SINGLE: [&str; 9] = [
+    "host",
+    "authorization",
+    "content-md5",
+    "date",
+    "if-match",
+    "if-none-match",
+    "range",
+    "x-amz-date",
+    "x-amz-content-sha256",
+];
 
 pub(crate) struct Head {
     pub(crate) method: Method,
@@ -40,6 +50,7 @@ impl Head {
                 || name.starts_with("x-amz-")
                     && !name.starts_with("x-amz-meta-")
                     && name != "x-amz-object-attributes"
+                    && has_effect(&method, name)
         };
         let is_repeated = |name: &&HeaderName| headers.get_all(*name).iter().nth(1).is_some();
         if let Some(name) = headers.keys().filter(is_repeated).find(|name| is_single(name.as_str()))

@@ -10,6 +10,7 @@ use super::head::{Head, decode, escape, escape_path};
 use crate::limits::{PRESIGNED_SECONDS_MAX, SKEW_SECONDS};
 use crate::operations::is_subresource;
 use crate::refusal::{Refusal, Result, refuse};
+use crate::request_fields::has_effect;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use hyper::Method;
@@ -45,10 +46,11 @@ pub(crate) const FORM_FIELDS: [&str; 7] = [
 pub(crate) struct Claim {
     pub(crate) key_id: String,
     signature: Vec<u8>,
+    /// Never empty.
     texts: Vec<Vec<u8>>,
     /// Version 4: the date, and the scope of the key.
     scope: Option<(String, String)>,
-    /// An `x-amz-` header that the signature does not cover.
+    /// An `x-amz-` header that has an effect, and that the signature does not cover.
     unsigned: Option<String>,
 }
 
@@ -125,10 +127,19 @@ impl Claim {
             }
         };
         if !self.texts.iter().any(|text| hmac::verify(&key, text, &self.signature).is_ok()) {
-            return Err(mismatch("the request"));
+            let provided = match self.scope {
+                Some(_) => hex(&self.signature),
+                None => BASE64_STANDARD.encode(&self.signature),
+            };
+            return Err(mismatch("the request")
+                .with("AWSAccessKeyId", &self.key_id)
+                .with("StringToSign", String::from_utf8_lossy(&self.texts[0]))
+                .with("SignatureProvided", provided));
         }
         if let Some(header) = &self.unsigned {
-            return refuse("AccessDenied", format!("the header {header} is not signed"));
+            let refusal =
+                Refusal::new("AccessDenied", format!("the header {header} is not signed"));
+            return Err(refusal.with("HeadersNotSigned", header));
         }
         let previous = hex(&self.signature);
         let scope = self.scope.as_ref().map(|(date, scope)| format!("{date}\n{scope}"));
@@ -173,7 +184,10 @@ fn of_header(head: &Head, header: &str, now_seconds: u64) -> Result<Claim> {
     };
     if signed_at.abs_diff(now_seconds) > SKEW_SECONDS {
         let now = dates::iso(now_seconds * 1000);
-        return refuse("RequestTimeTooSkewed", format!("it is {now}, not {date}"));
+        return Err(Refusal::new("RequestTimeTooSkewed", format!("it is {now}, not {date}"))
+            .with("RequestTime", date)
+            .with("ServerTime", now)
+            .with("MaxAllowedSkewMilliseconds", SKEW_SECONDS * 1000));
     }
     let Some(payload) = head.header("x-amz-content-sha256") else {
         return refuse("InvalidRequest", "a signed request needs the header x-amz-content-sha256");
@@ -199,7 +213,11 @@ fn of_url(head: &Head, now_seconds: u64) -> Result<Claim> {
         );
     };
     if signed_at > now_seconds + SKEW_SECONDS || now_seconds >= signed_at + lifetime {
-        return refuse("AccessDenied", "the presigned URL has expired, or is not valid yet");
+        let text = "the presigned URL has expired, or is not valid yet";
+        return Err(Refusal::new("AccessDenied", text)
+            .with("X-Amz-Expires", lifetime)
+            .with("Expires", dates::iso((signed_at + lifetime) * 1000))
+            .with("ServerTime", dates::iso(now_seconds * 1000)));
     }
     let payload = head.header("x-amz-content-sha256").or(head.parameter("X-Amz-Content-Sha256"));
     let (credential, signed_headers, signature) = (credential?, signed_headers?, signature?);
@@ -238,8 +256,6 @@ fn claim(head: &Head, fields: &Fields<'_>) -> Result<Claim> {
         let request = [format!("{}\n{path}", head.method).as_bytes(), &rest].concat();
         format!("{ALGORITHM}\n{}\n{scope}\n{}", fields.date, sha256_hex(&request)).into_bytes()
     };
-    // The payload's hash is part of the text in any case.
-    let is_covered = |name: &str| distinct.contains(name) || name == "x-amz-content-sha256";
     Ok(Claim {
         key_id: key_id.to_owned(),
         signature: from_hex(fields.signature).unwrap_or_default(),
@@ -247,7 +263,7 @@ fn claim(head: &Head, fields: &Fields<'_>) -> Result<Claim> {
         scope: Some((fields.date.to_owned(), scope.to_owned())),
         unsigned: amazon_headers(head)
             .into_iter()
-            .find(|name| !is_covered(name))
+            .find(|name| !distinct.contains(name) && has_effect(&head.method, name))
             .map(str::to_owned),
     })
 }
@@ -257,17 +273,27 @@ fn of_older_url(head: &mut Head, now_seconds: u64) -> Result<Claim> {
         V2_PARAMETERS.map(|name| head.parameter(name).unwrap_or_default().to_owned());
     let allowed = now_seconds + 1..=now_seconds + PRESIGNED_SECONDS_MAX + SKEW_SECONDS;
     if !expires.parse::<u64>().is_ok_and(|expires| allowed.contains(&expires)) {
-        return refuse("AccessDenied", "the presigned URL has expired, or lasts over seven days");
+        let text = "the presigned URL has expired, or lasts over seven days";
+        let now = dates::iso(now_seconds * 1000);
+        return Err(Refusal::new("AccessDenied", text).with("ServerTime", now));
     }
     if head.name.is_empty() && head.method == Method::GET {
         // Version 2 does not sign a listing's prefix, so the URL would list the whole bucket.
         return refuse("AccessDenied", "a presigned listing needs a signature of version 4");
     }
+    // Version 2 does not list the headers that it signs. A proxy may have added these.
+    let mut added: BTreeSet<_> = amazon_headers(head).into_iter().map(str::to_owned).collect();
+    added.retain(|name| !has_effect(&head.method, name) && !head.query.contains_key(name));
     head.hoist(&V2_PARAMETERS)?;
     let [md5, kind] =
         ["content-md5", "content-type"].map(|name| head.header(name).unwrap_or_default());
-    let mut first = format!("{}\n{md5}\n{kind}\n{expires}\n", head.method).into_bytes();
-    amazon_headers(head).into_iter().for_each(|name| put_header(&mut first, head, name));
+    let start = |left_out: &BTreeSet<String>| {
+        let mut start = format!("{}\n{md5}\n{kind}\n{expires}\n", head.method).into_bytes();
+        let names = amazon_headers(head).into_iter().filter(|name| !left_out.contains(*name));
+        names.for_each(|name| put_header(&mut start, head, name));
+        start
+    };
+    let starts = BTreeSet::from([start(&BTreeSet::new()), start(&added)]);
     // Otherwise the holder of a URL could add `?acl` to it. No client signs `attributes`.
     let is_signed =
         |name: &str| is_subresource(name) && name != "attributes" || name.starts_with("response-");
@@ -281,7 +307,9 @@ fn of_older_url(head: &mut Head, now_seconds: u64) -> Result<Claim> {
     let bucket = if head.is_virtual_hosted { format!("/{}", head.bucket) } else { String::new() };
     let mut paths = vec![format!("{bucket}{}", head.uri.path())];
     paths.extend(head.name.is_empty().then(|| format!("/{}/", escape(&head.bucket))));
-    let texts = paths.iter().map(|path| [&first, path.as_bytes(), query.as_bytes()].concat());
+    let texts = paths.iter().flat_map(|path| {
+        starts.iter().map(|start| [start, path.as_bytes(), query.as_bytes()].concat())
+    });
     let signature = BASE64_STANDARD.decode(signature.replace(' ', "+")).unwrap_or_default();
     Ok(Claim { key_id, signature, texts: texts.collect(), scope: None, unsigned: None })
 }
