@@ -179,6 +179,9 @@ pub(super) const BATCH: &[Step] =
 pub(super) const FILES: &[Step] = &[
     ("build", build),
     ("clients", client_suites::files::clients),
+    ("sdks", client_suites::files::sdks),
+    ("minio-py", client_suites::files::minio_py),
+    ("mc", client_suites::files::mc),
     ("web-calls", client_suites::files::web_calls),
     ("browser", client_suites::files::browser),
     ("slow-downloads", client_suites::files::slow_downloads),

@@ -7,9 +7,9 @@ use std::process::Command;
 
 use super::documents::with_packages;
 use super::{python_environment, python_program, shared_modules, told};
-use crate::suites::Context;
-use crate::suites::shell::{ensure_installed, output};
+use crate::suites::shell::{ensure_installed, output, run_to_end};
 use crate::suites::tally::Tally;
+use crate::suites::{Context, java_programs};
 
 /// Each node takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "4100";
@@ -67,6 +67,36 @@ pub(crate) fn from_minio(context: &Context, tally: &mut Tally) {
     });
 }
 
+/// Public buckets and the admin commands of MinIO's client.
+pub(crate) fn mc(context: &Context, tally: &mut Tally) {
+    run(tally, "mc_commands.py", || {
+        let mut checks = program(context, "mc_commands.py", Clients::Boto3)?;
+        checks.env("FILES_PROGRAMS", programs(context)?);
+        Ok(checks)
+    });
+}
+
+/// The functional tests in the source package of MinIO's SDK for Python.
+pub(crate) fn minio_py(context: &Context, tally: &mut Tally) {
+    run(tally, "minio_tests.py", || program(context, "minio_tests.py", Clients::Minio));
+}
+
+/// AWS's SDKs and Iceberg's `S3FileIO` with their default settings.
+pub(crate) fn sdks(context: &Context, tally: &mut Tally) {
+    run(tally, "official_sdks.py", || {
+        ensure_installed("go", "golang-go")?;
+        let (go, mut build) = (context.target.join("ci/files-sdk-go"), Command::new("go"));
+        build.args(["build", "-o"]).arg(&go).arg(".");
+        run_to_end(build.current_dir(context.root.join("xtask/clients/files/sdks/go")))?;
+        let javascript = "xtask/clients/files/sdks/javascript";
+        let mut checks = program(context, "official_sdks.py", Clients::Boto3)?;
+        checks.arg(OFFSET).env("SDK_GO", go);
+        checks.env("SDK_JAVASCRIPT", with_packages(context, javascript, "files-sdk-javascript")?);
+        checks.env("SDK_CLASS_PATH", java_programs::class_path(context, "files/sdks")?);
+        Ok(checks)
+    });
+}
+
 /// 100,000 objects expire while their leader is killed. `EXPIRY_COUNT` scales that down.
 pub(crate) fn expiry(context: &Context, tally: &mut Tally) {
     run(tally, "expiry.py", || program(context, "expiry.py", Clients::Boto3));
@@ -85,6 +115,7 @@ pub(crate) fn clients(context: &Context, tally: &mut Tally) {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Clients {
     Boto3,
+    Minio,
     All,
 }
 
@@ -102,14 +133,12 @@ pub(crate) fn interpreter(
     clients: Clients,
 ) -> Result<(Command, PathBuf), String> {
     let sources = context.root.join("xtask/clients/files");
-    let python = match clients {
-        Clients::Boto3 => {
-            python_environment(context, "files-client", &sources.join("requirements.txt"))
-        }
-        Clients::All => {
-            python_environment(context, "files-clients", &sources.join("all_clients.txt"))
-        }
+    let (environment, requirements) = match clients {
+        Clients::Boto3 => ("files-client", "requirements.txt"),
+        Clients::Minio => ("files-minio", "minio_requirements.txt"),
+        Clients::All => ("files-clients", "all_clients.txt"),
     };
+    let python = python_environment(context, environment, &sources.join(requirements));
     let mut program = Command::new("timeout");
     program.arg(TIMEOUT_SECONDS).arg(python?).arg(sources.join(name));
     program.env("PYTHONPATH", shared_modules(context));
