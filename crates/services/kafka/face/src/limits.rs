@@ -69,7 +69,7 @@ pub(crate) const FETCH_WAIT_MAX: Duration = Duration::from_secs(300);
 
 /// Batches of one request travel to the log in commands of about this size.
 pub(crate) const APPEND_BYTES: usize = 1 << 20;
-/// Largest batch that a topic may allow (`max.message.bytes`).
+/// Largest batch, whatever a topic allows (`max.message.bytes`).
 pub(crate) const BATCH_BYTES_MAX: usize = replica::COMMAND_BYTES - (64 << 10);
 
 const _: () = assert!(SESSION_PARTITIONS_MAX <= SESSIONS_PARTITIONS_MAX);

@@ -137,13 +137,15 @@ impl Dispatch {
             failed.current_leader = LeaderAndEpoch { leader_id, leader_epoch };
             return Err(failed);
         }
-        if batch.len() > settings.max_message_bytes {
-            return Err(failed(index, ErrorCode::MessageTooLarge));
-        }
         let refuse = |error: ErrorCode, why: &str| {
             let error_message = Some(why.to_owned());
             ProducedPartition { error_message, ..failed(index, error) }
         };
+        if batch.len() > settings.max_message_bytes {
+            let (bytes, most) = (batch.len(), settings.max_message_bytes);
+            let why = format!("the batch has {bytes} bytes, and the limit is {most}");
+            return Err(refuse(ErrorCode::MessageTooLarge, &why));
+        }
         let header = topics::check_batch(&batch).map_err(|bad| match bad {
             topics::BadBatch::Invalid(why) => refuse(bad.into(), why),
             bad => failed(index, bad.into()),

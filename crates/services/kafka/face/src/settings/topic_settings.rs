@@ -68,7 +68,7 @@ pub(crate) const ALL: [Setting; 37] = [
     setting("local.retention.ms", "-2", Kind::Number(-2)),
     setting("max.compaction.lag.ms", FOREVER, Kind::Number(1)),
     setting("max.decompressed.message.bytes", "2147483639", Kind::Between(1, 2_147_483_639)),
-    setting("max.message.bytes", "1048588", Kind::Number(0)),
+    setting("max.message.bytes", "1048588", Kind::Between(0, i32::MAX as i64)),
     setting("message.timestamp.after.max.ms", "3600000", Kind::Number(0)),
     setting("message.timestamp.before.max.ms", FOREVER, Kind::Number(0)),
     setting("message.timestamp.type", "CreateTime", Kind::Choice(&["CreateTime", "LogAppendTime"])),
@@ -81,7 +81,7 @@ pub(crate) const ALL: [Setting; 37] = [
     setting("remote.log.copy.disable", "false", Kind::Flag),
     setting("remote.log.delete.on.disable", "false", Kind::Flag),
     setting("remote.storage.enable", "false", Kind::Choice(&["false"])),
-    setting("retention.bytes", "-1", Kind::Number(-1)),
+    setting("retention.bytes", "-1", Kind::Number(i64::MIN)),
     setting("retention.ms", "604800000", Kind::Number(-1)),
     setting("segment.bytes", "1073741824", Kind::Number(14)),
     setting("segment.index.bytes", "10485760", Kind::Number(4)),
@@ -143,14 +143,7 @@ impl Setting {
 pub(crate) fn check(name: &str, value: &str) -> Result<(), String> {
     let known = ALL.iter().find(|setting| setting.name == name);
     let Some(setting) = known else { return Err(format!("Unknown topic config name: {name}")) };
-    setting.check(value)?;
-    let bytes = value.trim().parse::<usize>().unwrap_or(0);
-    if name == "max.message.bytes" && bytes > BATCH_BYTES_MAX {
-        return Err(format!(
-            "Invalid value {value} for configuration {name}: at most {BATCH_BYTES_MAX}"
-        ));
-    }
-    Ok(())
+    setting.check(value)
 }
 
 /// Checks what settings of a topic mean together.
@@ -181,6 +174,7 @@ pub(crate) fn collide(one: &str, other: &str) -> bool {
 /// The settings that have an effect.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Settings {
+    /// The topic's limit, or that of the log if it is lower.
     pub(crate) max_message_bytes: usize,
     /// The leader's clock gives records their time.
     pub(crate) keeps_append_time: bool,
@@ -229,7 +223,8 @@ impl Settings {
         let has_policy =
             |policy| value("cleanup.policy").split(',').any(|one| one.trim() == policy);
         Settings {
-            max_message_bytes: usize::try_from(number("max.message.bytes")).unwrap_or(0),
+            max_message_bytes: number("max.message.bytes").clamp(0, BATCH_BYTES_MAX as i64)
+                as usize,
             keeps_append_time: value("message.timestamp.type") == "LogAppendTime",
             most_ahead_ms: number("message.timestamp.after.max.ms"),
             most_behind_ms: number("message.timestamp.before.max.ms"),
@@ -260,7 +255,9 @@ mod tests {
         assert!(check("cleanup.policy", "").is_ok());
         assert!(check("cleanup.policy", "keep").is_err());
         assert!(check("compression.lz4.level", "18").is_err());
-        assert!(check("max.message.bytes", "100000000").is_err());
+        assert!(check("max.message.bytes", "2147483647").is_ok());
+        assert!(check("max.message.bytes", "2147483648").is_err());
+        assert!(check("retention.bytes", "-2").is_ok());
         assert!(check("colour", "red").is_err());
         let lags = |least: &str, most: &str| {
             let own = [("min.compaction.lag.ms", least), ("max.compaction.lag.ms", most)];

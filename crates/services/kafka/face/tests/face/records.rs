@@ -468,3 +468,16 @@ fn an_error_code_in_any_answer_counts_as_a_failed_call() {
     assert_eq!(client.create("orders", 1), ResponseError::TopicAlreadyExists.code());
     assert_eq!(server.failed_calls(), ["CreateTopics 1", "Fetch 1"]);
 }
+
+#[test]
+fn a_generous_limit_is_accepted_and_only_a_batch_above_that_of_the_log_is_not() {
+    let server = Server::start();
+    let mut client = server.connect();
+    assert_eq!(client.create_with("events", 1, &[("max.message.bytes", "50000000")]), 0);
+    let mut write = |bytes| client.produce(produce("events", batch(ANYONE, &[&"x".repeat(bytes)])));
+    let refused = write((16 << 20) - (128 << 10));
+    assert_eq!(refused.error_code, ResponseError::MessageTooLarge.code());
+    assert!(refused.error_message.is_some_and(|why| why.ends_with("the limit is 16646144")));
+    let taken = write(2 << 20);
+    assert_eq!((taken.error_code, taken.base_offset), (0, 0));
+}
