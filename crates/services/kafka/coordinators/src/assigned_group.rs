@@ -9,10 +9,13 @@
 //! A change is written down before a member hears of it (`assigned_record`), so the members keep
 //! their partitions when the coordinator changes. If a record is missing, they join again. Offsets
 //! of the time before are fenced by the members' epochs, which only grow.
+//!
+//! Not here: members that use the classic protocol (`classic_member`).
 
 use crate::assigned_record;
+use crate::classic_member::Classic;
 use crate::consumer_group::MemberName;
-use crate::partition_assignor::{Assignor, Partitions, Share, Topics};
+use crate::partition_assignor::{Assignor, FindTopic, Partitions, Share, Topics};
 use crate::topic_pattern::TopicPattern;
 use bytes::Bytes;
 use clocks::Monotonic;
@@ -22,14 +25,14 @@ use std::time::Duration;
 
 /// How often members are to be heard of, and when they count as gone.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
-pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 /// How often topics are looked at for new partitions.
 const TOPICS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often topics are searched for new ones that match a member's pattern.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
 /// Most members of a group, and most partitions that it shares out.
-const MEMBERS_MAX: usize = 1000;
-const PARTITIONS_MAX: i64 = 100_000;
+pub(crate) const MEMBERS_MAX: usize = 1000;
+pub(crate) const PARTITIONS_MAX: i64 = 100_000;
 
 /// A member's heartbeat. `None` stands for what has not changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -76,10 +79,12 @@ pub enum AssignedError {
     /// Another static member of this name has taken over.
     FencedInstance,
     GroupFull,
+    /// The group is a classic one, and the coordinator cannot take it over for this reason.
+    NotConvertible(&'static str),
 }
 
 /// A member as an operator sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AssignedMember {
     pub id: String,
     pub instance: Option<String>,
@@ -103,6 +108,8 @@ pub struct AssignedDescription {
     pub is_stable: bool,
     pub assignor: Assignor,
     pub members: Vec<AssignedMember>,
+    /// The ids of those that use the classic protocol.
+    pub classic: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -120,6 +127,8 @@ pub(crate) struct Member {
     /// A static member that will come back.
     pub(crate) is_away: bool,
     pub(crate) expires: Monotonic,
+    /// If it uses the classic protocol.
+    pub(crate) classic: Option<Classic>,
 }
 
 #[derive(Debug, Default)]
@@ -138,7 +147,7 @@ pub(crate) struct Group {
 /// The groups of one coordinator.
 #[derive(Debug, Default)]
 pub struct AssignedGroups {
-    groups: BTreeMap<String, Group>,
+    pub(crate) groups: BTreeMap<String, Group>,
     /// Groups without members whose records may be there.
     deserted: BTreeSet<String>,
     /// Epochs of new groups begin here, above those that earlier coordinators gave.
@@ -211,7 +220,7 @@ impl AssignedGroups {
         if known.members.is_empty() {
             known.epoch = known.epoch.max(self.first_epoch);
         }
-        let heard = known.hear(beat, find, now);
+        let heard = known.hear(beat, None, find, now);
         self.forget_empty(group);
         heard
     }
@@ -261,15 +270,29 @@ impl AssignedGroups {
         self.groups.contains_key(group)
     }
 
-    fn forget_empty(&mut self, group: &str) {
-        if self.groups.get(group).is_some_and(|known| known.members.is_empty())
-            && let Some(known) = self.groups.remove(group)
-        {
-            self.first_epoch = self.first_epoch.max(known.epoch);
-            if known.is_kept {
-                self.deserted.insert(group.to_owned());
-            }
+    pub(crate) fn forget_empty(&mut self, group: &str) {
+        if self.groups.get(group).is_some_and(|known| known.members.is_empty()) {
+            self.remove(group);
         }
+    }
+
+    /// Takes over a group that was a classic one. It may have been amid a rebalance, so a new epoch
+    /// begins even if a static member only replaces another one.
+    pub(crate) fn upgrade(&mut self, name: &str, mut group: Group, find: FindTopic<'_>) {
+        group.epoch = group.epoch.max(self.first_epoch);
+        group.look_at_topics(&find);
+        group.begin_epoch();
+        self.groups.insert(name.to_owned(), group);
+    }
+
+    /// Gives a group up. Its record is to be deleted.
+    pub(crate) fn remove(&mut self, group: &str) -> Option<Group> {
+        let known = self.groups.remove(group)?;
+        self.first_epoch = self.first_epoch.max(known.epoch);
+        if known.is_kept {
+            self.deserted.insert(group.to_owned());
+        }
+        Some(known)
     }
 
     /// Whether a member may commit offsets. `None`: the group has no members of this kind.
@@ -323,6 +346,7 @@ impl AssignedGroups {
             is_stable: known.members.values().all(is_there),
             assignor: known.assignor(),
             members: known.members.values().map(|member| member.shown.clone()).collect(),
+            classic: known.classic_members().map(|(member, _)| member.shown.id.clone()).collect(),
         })
     }
 
@@ -331,10 +355,11 @@ impl AssignedGroups {
         self.groups.keys().map(String::as_str)
     }
 
-    /// Removes members that are silent, or do not give up their partitions.
+    /// Removes members that are silent, do not give up their partitions, or do not join when told.
     pub fn on_time(&mut self, now: Monotonic) {
         let is_over = |member: &Member| {
-            member.expires <= now || member.revoke_by.is_some_and(|until| until <= now)
+            let due = member.classic.as_ref().and_then(|classic| classic.due);
+            [Some(member.expires), member.revoke_by, due].into_iter().flatten().any(|at| at <= now)
         };
         for group in self.groups.values_mut() {
             let over = group.members.iter().filter(|(_, member)| is_over(member));
@@ -350,6 +375,29 @@ impl AssignedGroups {
 }
 
 impl Member {
+    pub(crate) fn new(shown: AssignedMember, classic: Option<Classic>, now: Monotonic) -> Member {
+        let mut member = Member {
+            previous_epoch: shown.epoch,
+            shown,
+            found: BTreeSet::new(),
+            searched: now,
+            assignor: None,
+            rebalance_timeout: SESSION_TIMEOUT,
+            revoking: Partitions::new(),
+            revoke_by: None,
+            is_away: false,
+            expires: now,
+            classic,
+        };
+        member.renew_session(now);
+        member
+    }
+
+    pub(crate) fn renew_session(&mut self, now: Monotonic) {
+        let own = self.classic.as_ref().map(|classic| classic.session_timeout);
+        self.expires = now.after(own.unwrap_or(SESSION_TIMEOUT));
+    }
+
     fn share(&self) -> Share<'_> {
         let AssignedMember { id, instance, topics, has, .. } = &self.shown;
         Share { name: instance.as_deref().unwrap_or(id), topics, has }
@@ -357,23 +405,31 @@ impl Member {
 }
 
 impl Group {
-    fn hear(
+    /// `classic` is given if the heartbeat stands for a classic member's request to join.
+    pub(crate) fn hear(
         &mut self,
         beat: Beat,
+        classic: Option<Classic>,
         find: impl Fn(&str) -> Option<(u128, i32)>,
         now: Monotonic,
     ) -> Result<Heard, AssignedError> {
         let (id, owned) = (beat.member.clone(), beat.owned.clone());
         let says_all = beat.epoch == 0
             || beat.rebalance_timeout.is_some() && beat.topics.is_some() && owned.is_some();
+        let known = self.members.get(&id);
+        if known.is_some_and(|known| known.classic.is_some() != classic.is_some()) {
+            return Err(AssignedError::UnknownMember);
+        }
+        let assignor = self.assignor();
         let mut is_new_epoch = if beat.epoch == 0 {
-            self.join(&beat, now)?
+            self.join(&beat, classic, now)?
         } else {
             self.check(&beat)?;
             false
         };
         let before = self.members[&id].shown.has.clone();
         is_new_epoch |= self.update(beat, now);
+        is_new_epoch |= self.assignor() != assignor;
         if is_new_epoch || self.seen.is_none_or(|seen| now.since(seen) >= TOPICS_INTERVAL) {
             self.seen = Some(now);
             is_new_epoch |= self.look_at_topics(&find);
@@ -398,68 +454,54 @@ impl Group {
     }
 
     /// Adds a member. Returns whether it is new.
-    fn join(&mut self, beat: &Beat, now: Monotonic) -> Result<bool, AssignedError> {
-        let same =
-            |member: &&Member| beat.instance.is_some() && member.shown.instance == beat.instance;
-        let namesake = self.members.values().find(same);
-        let namesake = namesake.map(|member| (member.shown.id.clone(), member.is_away));
-        match namesake {
-            Some((id, _)) if id == beat.member => {}
-            Some((_, false)) => return Err(AssignedError::UnreleasedInstance),
-            Some((id, true)) => {
-                // It has restarted, and goes on with its partitions.
-                let mut member = self.members.remove(&id).expect("it was found");
-                member.shown.id.clone_from(&beat.member);
-                let owners = self.owners.values_mut().filter(|owner| **owner == id);
-                owners.for_each(|owner| owner.clone_from(&beat.member));
-                self.members.insert(beat.member.clone(), member);
-                self.has_changed = true;
+    fn join(
+        &mut self,
+        beat: &Beat,
+        classic: Option<Classic>,
+        now: Monotonic,
+    ) -> Result<bool, AssignedError> {
+        let namesake = self.static_member(beat.instance.as_ref());
+        if let Some(namesake) = namesake.filter(|namesake| namesake.shown.id != beat.member) {
+            // Classic members do not say that they leave, and do not wait for a predecessor.
+            let is_free = namesake.is_away || namesake.classic.is_some() || classic.is_some();
+            if !is_free || self.members.contains_key(&beat.member) {
+                return Err(AssignedError::UnreleasedInstance);
             }
-            None => {}
+            self.rename(&namesake.shown.id.clone(), &beat.member);
         }
         if let Some(known) = self.members.get_mut(&beat.member) {
-            known.is_away = false;
+            known.assignor = known.assignor.filter(|_| classic.is_none());
+            (known.is_away, known.classic) = (false, classic);
             return Ok(false);
         }
         if self.members.len() >= MEMBERS_MAX {
             return Err(AssignedError::GroupFull);
         }
-        let shown = AssignedMember {
-            id: beat.member.clone(),
-            instance: beat.instance.clone(),
-            rack: None,
-            client_id: String::new(),
-            host: String::new(),
-            epoch: 0,
-            names: BTreeSet::new(),
-            pattern: None,
-            topics: BTreeSet::new(),
-            has: Partitions::new(),
-            target: Partitions::new(),
-        };
-        let member = Member {
-            shown,
-            previous_epoch: 0,
-            found: BTreeSet::new(),
-            searched: now,
-            assignor: None,
-            rebalance_timeout: SESSION_TIMEOUT,
-            revoking: Partitions::new(),
-            revoke_by: None,
-            is_away: false,
-            expires: now.after(SESSION_TIMEOUT),
-        };
-        self.members.insert(beat.member.clone(), member);
+        let (id, instance) = (beat.member.clone(), beat.instance.clone());
+        let shown = AssignedMember { id, instance, ..AssignedMember::default() };
+        self.members.insert(beat.member.clone(), Member::new(shown, classic, now));
         Ok(true)
+    }
+
+    pub(crate) fn static_member(&self, instance: Option<&String>) -> Option<&Member> {
+        let instance = instance?;
+        self.members.values().find(|member| member.shown.instance.as_ref() == Some(instance))
+    }
+
+    /// A static member has restarted, and goes on with its partitions.
+    fn rename(&mut self, old: &str, new: &str) {
+        let mut member = self.members.remove(old).expect("it was found");
+        new.clone_into(&mut member.shown.id);
+        let owners = self.owners.values_mut().filter(|owner| *owner == old);
+        owners.for_each(|owner| new.clone_into(owner));
+        self.members.insert(new.to_owned(), member);
+        self.has_changed = true;
     }
 
     /// Checks the epoch of a member that goes on. It may have missed the last answer.
     fn check(&self, beat: &Beat) -> Result<(), AssignedError> {
         let Some(member) = self.members.get(&beat.member) else {
-            let is_taken =
-                |member: &Member| beat.instance.is_some() && member.shown.instance == beat.instance;
-            let is_fenced = self.members.values().any(is_taken);
-            let error = if is_fenced {
+            let error = if self.static_member(beat.instance.as_ref()).is_some() {
                 AssignedError::FencedInstance
             } else {
                 AssignedError::UnknownMember
@@ -474,18 +516,11 @@ impl Group {
 
     /// Notes what the member says. Returns whether its subscription has changed.
     fn update(&mut self, beat: Beat, now: Monotonic) -> bool {
-        let assignor = self.assignor();
         let member = self.members.get_mut(&beat.member).expect("it is a member");
         if beat.assignor.is_some_and(|wanted| member.assignor.replace(wanted) != Some(wanted)) {
             self.has_changed = true;
         }
-        let is_shared_otherwise = self.assignor() != assignor;
-        self.update_subscription(beat, now) || is_shared_otherwise
-    }
-
-    fn update_subscription(&mut self, beat: Beat, now: Monotonic) -> bool {
-        let member = self.members.get_mut(&beat.member).expect("it is a member");
-        member.expires = now.after(SESSION_TIMEOUT);
+        member.renew_session(now);
         member.rebalance_timeout = beat.rebalance_timeout.unwrap_or(member.rebalance_timeout);
         let shown = &mut member.shown;
         (shown.client_id, shown.host) = (beat.client_id, beat.host);

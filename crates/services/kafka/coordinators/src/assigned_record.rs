@@ -1,7 +1,8 @@
 //! The record of a consumer group whose partitions the coordinator shares out. The next coordinator
 //! continues from it, so that the members keep their partitions.
 
-use crate::assigned_group::{AssignedMember, Group, Member, SESSION_TIMEOUT};
+use crate::assigned_group::{AssignedMember, Group, Member};
+use crate::classic_member::Classic;
 use crate::partition_assignor::{Assignor, Partitions};
 use crate::topic_pattern::TopicPattern;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -27,7 +28,9 @@ const HAS_PATTERN: u8 = 8;
 /// Only if a member of the group wants ranges: older releases read neither.
 const WANTS_RANGE: u8 = 16;
 const WANTS_UNIFORM: u8 = 32;
-const FLAGS: u8 = 63;
+/// From feature level 8 on.
+const IS_CLASSIC: u8 = 64;
+const FLAGS: u8 = 127;
 
 /// `None`: it is too large. Then the members of the group join the next coordinator again.
 pub(crate) fn encode(group: &Group) -> Option<Bytes> {
@@ -57,7 +60,8 @@ fn put_member(out: &mut BytesMut, member: &Member, assignor: Option<Assignor>) {
         | flag(shown.rack.is_some(), HAS_RACK)
         | flag(shown.pattern.is_some(), HAS_PATTERN)
         | flag(assignor == Some(Assignor::Range), WANTS_RANGE)
-        | flag(assignor == Some(Assignor::Uniform), WANTS_UNIFORM);
+        | flag(assignor == Some(Assignor::Uniform), WANTS_UNIFORM)
+        | flag(member.classic.is_some(), IS_CLASSIC);
     out.put_u8(flags);
     for text in [&shown.id, &shown.client_id, &shown.host] {
         put_bytes(out, text.as_bytes());
@@ -79,6 +83,12 @@ fn put_member(out: &mut BytesMut, member: &Member, assignor: Option<Assignor>) {
             out.put_u128(*topic);
             out.put_i32(*index);
         }
+    }
+    if let Some(classic) = &member.classic {
+        out.put_u64(classic.session_timeout.as_millis() as u64);
+        out.put_i16(classic.version);
+        put_count(out, classic.protocols.len());
+        classic.protocols.iter().for_each(|name| put_bytes(out, name.as_bytes()));
     }
 }
 
@@ -114,6 +124,7 @@ fn get_member(input: &mut Bytes, now: Monotonic) -> Result<Member, DecodeError> 
     let topics = names.union(&found).cloned().collect();
     let (has, target) = (get_partitions(input)?, get_partitions(input)?);
     let revoking = get_partitions(input)?;
+    let classic = (flags & IS_CLASSIC != 0).then(|| get_classic(input)).transpose()?;
     let pattern = pattern.transpose()?;
     let assignor = match flags & (WANTS_RANGE | WANTS_UNIFORM) {
         WANTS_RANGE => Some(Assignor::Range),
@@ -134,17 +145,22 @@ fn get_member(input: &mut Bytes, now: Monotonic) -> Result<Member, DecodeError> 
         target,
     };
     Ok(Member {
-        shown,
         previous_epoch,
         found,
-        searched: now,
         assignor,
         rebalance_timeout,
         revoke_by: (!revoking.is_empty()).then(|| now.after(rebalance_timeout)),
         revoking,
         is_away: flags & IS_AWAY != 0,
-        expires: now.after(SESSION_TIMEOUT),
+        ..Member::new(shown, classic, now)
     })
+}
+
+fn get_classic(input: &mut Bytes) -> Result<Classic, DecodeError> {
+    let session_timeout = Duration::from_millis(get_u64(input)?);
+    let version = i16::from_be_bytes([get_u8(input)?, get_u8(input)?]);
+    let protocols = (0..get_u32(input)?).map(|_| get_string(input)).collect::<Result<_, _>>()?;
+    Ok(Classic { session_timeout, version, protocols, due: None, has_synced: true })
 }
 
 fn get_i32(input: &mut Bytes) -> Result<i32, DecodeError> {

@@ -16,7 +16,7 @@ use std::time::Duration;
 /// share out the partitions again and again.
 const GATHERING: Duration = Duration::from_millis(500);
 /// Session timeouts that are taken, as in Kafka.
-const SESSION_TIMEOUTS: std::ops::RangeInclusive<Duration> =
+pub(crate) const SESSION_TIMEOUTS: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(1800);
 /// Most members of a group.
 pub(crate) const MEMBERS_MAX: usize = 10_000;
@@ -30,6 +30,8 @@ const NAMES_BYTES_MAX: usize = RECORD_BYTES_MAX / 3;
 pub enum GroupError {
     UnknownMember,
     IllegalGeneration,
+    /// The same for a member with `group.protocol=consumer`, which tries again with its new epoch.
+    StaleEpoch,
     /// The member has to join again.
     RebalanceInProgress,
     /// The members have no protocol in common.
@@ -72,6 +74,13 @@ pub struct Join {
     pub protocol_type: String,
     /// What the member supports, the best first, each with its data.
     pub protocols: Vec<(String, Bytes)>,
+}
+
+impl Join {
+    /// The member only learns its id, and then joins again.
+    pub(crate) fn needs_id(&self) -> bool {
+        self.member.id.is_empty() && self.comes_again && self.member.instance.is_none()
+    }
 }
 
 /// A member has joined a generation of the group.
@@ -145,7 +154,7 @@ impl Member {
     }
 
     /// False if the record that the group was loaded from had no room for the subscription.
-    fn has_subscription(&self) -> bool {
+    pub(crate) fn has_subscription(&self) -> bool {
         self.protocols.iter().any(|(_, data)| !data.is_empty())
     }
 
@@ -267,19 +276,8 @@ impl ConsumerGroup {
             None if !join.member.id.is_empty() && !is_promised => {
                 return Err(GroupError::UnknownMember);
             }
-            None if self.members.len() + self.promised.len() >= MEMBERS_MAX
-                || self.names_bytes >= NAMES_BYTES_MAX =>
-            {
-                return Err(GroupError::GroupFull);
-            }
-            None if join.member.id.is_empty()
-                && join.comes_again
-                && join.member.instance.is_none() =>
-            {
-                let id = join.fresh_id;
-                self.promised.insert(id.clone(), now.after(join.session_timeout));
-                return Err(GroupError::MemberIdRequired(id));
-            }
+            None if self.is_full() => return Err(GroupError::GroupFull),
+            None if join.needs_id() => return Err(self.promise(join, now)),
             None => {
                 let id = if is_promised { join.member.id.clone() } else { join.fresh_id.clone() };
                 self.protocol_type.clone_from(&join.protocol_type);
@@ -288,6 +286,31 @@ impl ConsumerGroup {
             }
         }
         Ok(())
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.members.len() + self.promised.len() >= MEMBERS_MAX
+            || self.names_bytes >= NAMES_BYTES_MAX
+    }
+
+    /// Has a new member come again under its id.
+    pub(crate) fn promise(&mut self, join: Join, now: Monotonic) -> GroupError {
+        self.promised.insert(join.fresh_id.clone(), now.after(join.session_timeout));
+        GroupError::MemberIdRequired(join.fresh_id)
+    }
+
+    /// Takes all members out, with the requests that wait. The promised ids stay.
+    pub(crate) fn take_members(&mut self) -> BTreeMap<String, Member> {
+        let members = std::mem::take(&mut self.members);
+        *self = ConsumerGroup {
+            generation: self.generation,
+            protocol_type: std::mem::take(&mut self.protocol_type),
+            promised: std::mem::take(&mut self.promised),
+            edition: self.edition,
+            ..ConsumerGroup::new()
+        };
+        self.weigh();
+        members
     }
 
     fn has_protocol_for(&self, join: &Join) -> bool {
@@ -460,7 +483,7 @@ impl ConsumerGroup {
     }
 
     /// Of those that all members support, the one that most of them like best.
-    fn choose_protocol(&self) -> String {
+    pub(crate) fn choose_protocol(&self) -> String {
         let is_common = |name: &str| {
             let has = |member: &Member| member.protocols.iter().any(|(known, _)| known == name);
             self.members.values().all(has)

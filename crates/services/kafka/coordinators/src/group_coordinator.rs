@@ -1,11 +1,23 @@
 //! The consumer groups whose records one replication group keeps, while its leader is here.
+//!
+//! A group is either a classic one (`consumer_group`), or the coordinator shares out its partitions
+//! (`assigned_group`). Each request goes to the kind that the group has, and `migration` converts.
+//!
+//! Each kind has its own record. Invariant: while the second kind's record exists, the classic one
+//! does not count. So writing the former upgrades a group, and deleting it downgrades the group.
 
-use crate::consumer_group::{ConsumerGroup, Description, GroupError, Join, Joined, MemberName};
-use crate::group_record;
+use crate::assigned_group::{AssignedError, AssignedGroups, Beat, Heard};
+use crate::consumer_group::{
+    ConsumerGroup, Description, GroupError, Join, Joined, Member, MemberName,
+};
+use crate::partition_assignor::FindTopic;
+use crate::topic_pattern::TopicPattern;
+use crate::{group_record, migration};
 use bytes::Bytes;
 use clocks::{Monotonic, Term};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
+use std::sync::Arc;
 use topics::{Command, Outcome};
 
 /// Memory that the members of all groups may take. Beyond it, no member joins.
@@ -30,13 +42,33 @@ pub enum Effect {
     Changed,
 }
 
+impl Effect {
+    /// Sends the member to look for its coordinator, and to ask again.
+    fn sent_away(self) -> Effect {
+        match self {
+            Effect::Joined(ticket, _) => Effect::Joined(ticket, Err(GroupError::NotCoordinator)),
+            Effect::Synced(ticket, _) => Effect::Synced(ticket, Err(GroupError::NotCoordinator)),
+            Effect::Changed => Effect::Changed,
+        }
+    }
+}
+
 /// A group as the next coordinator is to find it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupRecord {
     pub group: String,
-    generation: i32,
-    edition: u64,
-    pub record: Bytes,
+    unkept: Unkept,
+    /// The record of its other kind, if that has changed. `Some(None)`: it is deleted.
+    assigned: Option<Option<Bytes>>,
+}
+
+/// What waits for the next write of a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Unkept {
+    /// The newest classic record, with its generation and edition.
+    classic: Option<((i32, u64), Bytes)>,
+    /// For classic members of a group whose partitions are shared out here.
+    answers: Vec<Effect>,
 }
 
 impl GroupRecord {
@@ -46,27 +78,48 @@ impl GroupRecord {
         Bytes::from(format!("group/{group}"))
     }
 
-    /// Writes the record, if the coordinator still leads in this term.
+    /// The commands that write it, if the coordinator still leads in this term. Each must have
+    /// succeeded before the next one is sent.
     #[must_use]
-    pub fn command(&self, term: Term) -> Command {
-        let record = Some(self.record.clone());
-        Command::Keep { term, name: GroupRecord::name(&self.group), record }
+    pub fn commands(&self, term: Term) -> Vec<Command> {
+        let keep = |name, record| Command::Keep { term, name, record };
+        let classic = self.unkept.classic.clone();
+        let classic = classic.map(|(_, record)| keep(GroupRecord::name(&self.group), Some(record)));
+        let assigned = self.assigned.clone();
+        let assigned = assigned.map(|kept| keep(AssignedGroups::record_name(&self.group), kept));
+        let is_deleted = self.assigned == Some(None);
+        let in_order = if is_deleted { [classic, assigned] } else { [assigned, classic] };
+        in_order.into_iter().flatten().collect()
     }
 }
 
-/// Coordinates consumer groups. After every call, drain [`GroupCoordinator::poll`] and write what
-/// [`GroupCoordinator::next_record`] returns.
+/// Coordinates consumer groups. After every call, drain [`GroupCoordinator::poll`] and write the
+/// groups that [`GroupCoordinator::next_unkept`] names.
 #[derive(Debug, Default)]
 pub struct GroupCoordinator {
+    /// A group that is in `assigned` has no members here, only promised ids.
     groups: BTreeMap<String, ConsumerGroup>,
+    assigned: AssignedGroups,
     effects: VecDeque<Effect>,
-    /// What is to be written down: of each consumer group the newest record.
-    unkept: BTreeMap<String, GroupRecord>,
-    /// The group whose record was handed out last.
+    /// The groups that are to be written down.
+    unkept: BTreeMap<String, Unkept>,
+    /// The group that was named last.
     last_written: String,
 }
 
 impl GroupCoordinator {
+    /// Goes on with these groups. Classic ones are loaded when they are needed.
+    #[must_use]
+    pub fn new(assigned: AssignedGroups) -> GroupCoordinator {
+        GroupCoordinator { assigned, ..GroupCoordinator::default() }
+    }
+
+    /// The groups whose partitions are shared out here.
+    #[must_use]
+    pub fn assigned(&self) -> &AssignedGroups {
+        &self.assigned
+    }
+
     /// The next thing to do.
     pub fn poll(&mut self) -> Option<Effect> {
         self.effects.pop_front()
@@ -82,7 +135,16 @@ impl GroupCoordinator {
     /// cannot be read is as good as new: its members join again.
     pub fn load(&mut self, group: &str, record: Option<Bytes>, now: Monotonic) {
         let known = record.and_then(|record| group_record::decode(record, now).ok());
-        self.groups.insert(group.to_owned(), known.unwrap_or_else(ConsumerGroup::new));
+        let known = known.unwrap_or_else(ConsumerGroup::new);
+        let (has_members, has_leader) = (!known.members.is_empty(), !known.leader.is_empty());
+        self.groups.insert(group.to_owned(), known);
+        if has_members && self.assigned.has(group) {
+            // The last coordinator ended between the two writes of a conversion.
+            self.take_members(group, now);
+        } else if has_members && !has_leader {
+            // It was downgraded, and has not rebalanced since.
+            self.change(group, now, |group, out| group.begin_joining(now, out));
+        }
     }
 
     /// Runs a change of one group, and has the group written down if need be.
@@ -100,9 +162,8 @@ impl GroupCoordinator {
         if effects.len() < before {
             group.edition += 1;
             if let Some(record) = group_record::encode(group) {
-                let (generation, edition) = (group.generation, group.edition);
-                let record = GroupRecord { group: name.to_owned(), generation, edition, record };
-                self.unkept.insert(name.to_owned(), record);
+                let record = ((group.generation, group.edition), record);
+                self.unkept.entry(name.to_owned()).or_default().classic = Some(record);
             } else {
                 group.on_too_large(now, &mut effects);
             }
@@ -111,8 +172,105 @@ impl GroupCoordinator {
         result
     }
 
-    /// A member wants to join; it is answered when the others have joined, too.
-    pub fn join(&mut self, group: &str, join: Join, ticket: Ticket, now: Monotonic) {
+    /// Hears a member with `group.protocol=consumer`. The host writes the group down before it
+    /// answers.
+    ///
+    /// # Errors
+    /// What the member has to do instead of going on.
+    pub fn hear(
+        &mut self,
+        group: &str,
+        beat: Beat,
+        find: FindTopic<'_>,
+        now: Monotonic,
+    ) -> Result<Heard, AssignedError> {
+        let mut converted = BTreeMap::new();
+        if let Some(classic) = self.groups.get(group).filter(|known| !known.members.is_empty()) {
+            if beat.epoch != 0 || classic.members.contains_key(&beat.member) {
+                return Err(AssignedError::UnknownMember);
+            }
+            self.assigned.upgrade(group, migration::upgraded(classic, find, now)?, find);
+            converted = self.take_members(group, now);
+        }
+        let heard = self.assigned.hear(group, beat, find, now);
+        for (id, member) in converted {
+            let told = |ticket| Effect::Synced(ticket, Err(GroupError::RebalanceInProgress));
+            self.effects.extend(member.syncing.map(told));
+            if let Some(ticket) = member.joining {
+                self.join(group, migration::request_of(id, member), ticket, find, now);
+            }
+        }
+        self.downgrade_if_due(group, now);
+        heard
+    }
+
+    /// A member with `group.protocol=consumer` leaves. A static one may say that it comes back.
+    ///
+    /// # Errors
+    /// If it is none.
+    pub fn let_go(
+        &mut self,
+        group: &str,
+        member: &str,
+        comes_back: bool,
+        now: Monotonic,
+    ) -> Result<(), AssignedError> {
+        self.assigned.leave(group, member, comes_back)?;
+        self.downgrade_if_due(group, now);
+        Ok(())
+    }
+
+    /// See [`AssignedGroups::due_pattern`].
+    pub fn due_pattern(
+        &mut self,
+        group: &str,
+        member: &str,
+        now: Monotonic,
+    ) -> Option<Arc<TopicPattern>> {
+        self.assigned.due_pattern(group, member, now)
+    }
+
+    /// Empties the classic group, and its record.
+    fn take_members(&mut self, group: &str, now: Monotonic) -> BTreeMap<String, Member> {
+        self.change(group, now, |group, out| {
+            out.push_back(Effect::Changed);
+            group.take_members()
+        })
+    }
+
+    fn downgrade_if_due(&mut self, name: &str, now: Monotonic) {
+        let known = self.assigned.groups.get(name);
+        let Some(generation) = known.and_then(migration::downgrade_generation) else { return };
+        let assigned = self.assigned.remove(name).expect("it was found");
+        self.change(name, now, |group, out| {
+            migration::downgrade(&assigned, generation, group);
+            out.push_back(Effect::Changed);
+            group.begin_joining(now, out);
+        });
+    }
+
+    /// A member hears of its epoch and its partitions once they are written down.
+    fn answer_once_kept(&mut self, group: &str, answer: Effect) {
+        self.unkept.entry(group.to_owned()).or_default().answers.push(answer);
+    }
+
+    /// A classic member wants to join. In a classic group, it is answered when the others have
+    /// joined, too.
+    pub fn join(
+        &mut self,
+        group: &str,
+        join: Join,
+        ticket: Ticket,
+        find: FindTopic<'_>,
+        now: Monotonic,
+    ) {
+        if self.assigned.has(group) {
+            match self.join_assigned(group, join, find, now) {
+                Err(error) => self.effects.push_back(Effect::Joined(ticket, Err(error))),
+                joined => self.answer_once_kept(group, Effect::Joined(ticket, joined)),
+            }
+            return self.assigned.forget_empty(group);
+        }
         let data: usize = join.protocols.iter().map(|(name, data)| name.len() + data.len()).sum();
         // A member that says no more than before may stay, however little memory is left.
         let known = self.groups.get(group);
@@ -133,6 +291,28 @@ impl GroupCoordinator {
         }
     }
 
+    fn join_assigned(
+        &mut self,
+        name: &str,
+        mut join: Join,
+        find: FindTopic<'_>,
+        now: Monotonic,
+    ) -> Result<Joined, GroupError> {
+        let group = self.assigned.groups.get_mut(name).expect("it was found");
+        let subscription = group.check_join(&join)?;
+        let classic = self.groups.entry(name.to_owned()).or_insert_with(ConsumerGroup::new);
+        if join.needs_id() {
+            let is_full = classic.is_full();
+            return Err(if is_full { GroupError::GroupFull } else { classic.promise(join, now) });
+        }
+        if join.member.id.is_empty() {
+            join.member.id = std::mem::take(&mut join.fresh_id);
+        } else if classic.promised.remove(&join.member.id).is_none() {
+            group.find_classic(&join.member)?;
+        }
+        group.join_classic(join, subscription, find, now)
+    }
+
     /// A member wants to know its partitions; the leader of the generation brings all `shares`.
     pub fn sync(
         &mut self,
@@ -142,6 +322,13 @@ impl GroupCoordinator {
         ticket: Ticket,
         now: Monotonic,
     ) {
+        if let Some(known) = self.assigned.groups.get_mut(group) {
+            match known.sync_classic(member, generation, now) {
+                Err(error) => self.effects.push_back(Effect::Synced(ticket, Err(error))),
+                synced => self.answer_once_kept(group, Effect::Synced(ticket, synced)),
+            }
+            return self.downgrade_if_due(group, now);
+        }
         let synced = self.change(group, now, |group, out| {
             group.sync(member, generation, shares, ticket, now, out)
         });
@@ -150,13 +337,22 @@ impl GroupCoordinator {
         }
     }
 
-    /// The next record to write. Call [`GroupCoordinator::on_written`] before the next one. The
-    /// groups take turns, so that a record that is not written keeps no other one waiting.
-    pub fn next_record(&mut self) -> Option<GroupRecord> {
+    /// The next group to write down. The groups take turns, so that a record that is not written
+    /// keeps no other one waiting.
+    pub fn next_unkept(&mut self) -> Option<String> {
         let later = self.unkept.range::<str, _>((Excluded(&*self.last_written), Unbounded)).next();
         let (name, _) = later.or_else(|| self.unkept.first_key_value())?;
         self.last_written = name.clone();
-        self.unkept.remove(&self.last_written)
+        Some(name.clone())
+    }
+
+    /// What is to be written of a group. Call [`GroupCoordinator::on_written`] before the group's
+    /// next record is taken, so that a later one never comes first.
+    pub fn take_record(&mut self, group: &str) -> Option<GroupRecord> {
+        let (unkept, assigned) = (self.unkept.remove(group), self.assigned.unkept(group));
+        let has_changed = unkept.is_some() || assigned.is_some();
+        let unkept = unkept.unwrap_or_default();
+        has_changed.then(|| GroupRecord { group: group.to_owned(), unkept, assigned })
     }
 
     /// Whether a record is to be written.
@@ -175,24 +371,28 @@ impl GroupCoordinator {
         outcome: Option<&Outcome>,
         now: Monotonic,
     ) -> bool {
-        match outcome {
-            Some(Outcome::Done) => {
-                // A group that was deleted meanwhile does not come back.
-                if self.knows(&record.group) {
-                    let kept = (record.generation, record.edition);
-                    self.change(&record.group, now, |group, out| group.on_kept(kept, now, out));
-                    self.forget_deserted(&record.group);
-                }
+        let GroupRecord { group, unkept: Unkept { classic, answers }, assigned } = record;
+        // A group that was deleted meanwhile does not come back.
+        let classic = classic.filter(|_| self.knows(&group));
+        if outcome == Some(&Outcome::Done) {
+            self.effects.extend(answers);
+            if let Some((kept, _)) = classic {
+                self.change(&group, now, |group, out| group.on_kept(kept, now, out));
+                self.forget_deserted(&group);
             }
-            Some(_) => {
-                self.give_up();
-                return false;
-            }
-            None => {
-                if self.knows(&record.group) {
-                    self.unkept.entry(record.group.clone()).or_insert(record);
-                }
-            }
+            return true;
+        }
+        self.effects.extend(answers.into_iter().map(Effect::sent_away));
+        if outcome.is_some() {
+            self.give_up();
+            return false;
+        }
+        if assigned.is_some() {
+            self.assigned.on_unwritten(&group);
+        }
+        if assigned.is_some() || classic.is_some() {
+            let newer = &mut self.unkept.entry(group).or_default().classic;
+            *newer = newer.take().or(classic);
         }
         true
     }
@@ -208,7 +408,10 @@ impl GroupCoordinator {
         generation: i32,
         now: Monotonic,
     ) -> Result<(), GroupError> {
-        self.change(group, now, |group, _| group.heartbeat(member, generation, now))
+        match self.assigned.groups.get_mut(group) {
+            Some(known) => known.hear_classic(member, generation, now),
+            None => self.change(group, now, |group, _| group.heartbeat(member, generation, now)),
+        }
     }
 
     /// Whether offsets may be committed on behalf of this member.
@@ -222,10 +425,13 @@ impl GroupCoordinator {
         generation: i32,
         now: Monotonic,
     ) -> Result<(), GroupError> {
-        self.change(group, now, |group, _| group.may_commit(member, generation, now))
+        match self.assigned.groups.get(group) {
+            Some(known) => known.check_commit(member, generation),
+            None => self.change(group, now, |group, _| group.may_commit(member, generation, now)),
+        }
     }
 
-    /// A member leaves, or is removed by an operator.
+    /// A classic member leaves, or an operator removes a member of either protocol.
     ///
     /// # Errors
     /// It is none.
@@ -235,6 +441,12 @@ impl GroupCoordinator {
         member: &MemberName,
         now: Monotonic,
     ) -> Result<(), GroupError> {
+        let is_promised = |known: &ConsumerGroup| known.promised.contains_key(&member.id);
+        if self.assigned.has(group) && !self.groups.get(group).is_some_and(is_promised) {
+            self.assigned.leave_as(group, member)?;
+            self.downgrade_if_due(group, now);
+            return Ok(());
+        }
         self.change(group, now, |group, out| {
             let left = group.leave(member, now, out);
             group.weigh();
@@ -247,14 +459,25 @@ impl GroupCoordinator {
     /// # Errors
     /// If it has members.
     pub fn delete(&mut self, group: &str) -> Result<(), GroupError> {
-        match self.groups.get(group) {
-            Some(known) if !known.members.is_empty() => Err(GroupError::NotEmpty),
-            _ => {
-                self.groups.remove(group);
-                self.unkept.remove(group);
-                Ok(())
-            }
+        if self.has_members(group) {
+            return Err(GroupError::NotEmpty);
         }
+        self.groups.remove(group);
+        let unkept = self.unkept.remove(group).unwrap_or_default();
+        self.effects.extend(unkept.answers.into_iter().map(Effect::sent_away));
+        Ok(())
+    }
+
+    /// Whether a consumer of either protocol is in the group.
+    #[must_use]
+    pub fn has_members(&self, group: &str) -> bool {
+        self.assigned.has(group) || self.has_classic_members(group)
+    }
+
+    /// Whether the group is a classic one with members.
+    #[must_use]
+    pub fn has_classic_members(&self, group: &str) -> bool {
+        self.groups.get(group).is_some_and(|known| !known.members.is_empty())
     }
 
     /// Forgets a group without members and records.
@@ -283,14 +506,17 @@ impl GroupCoordinator {
         self.groups.iter().map(|(name, group)| (&**name, group.describe()))
     }
 
-    /// When [`GroupCoordinator::on_time`] has something to do.
-    #[must_use]
-    pub fn deadline(&self) -> Option<Monotonic> {
-        self.groups.values().filter_map(ConsumerGroup::deadline).min()
-    }
-
     /// Time has passed.
     pub fn on_time(&mut self, now: Monotonic) {
+        self.assigned.on_time(now);
+        let assigned = self.assigned.groups.iter();
+        let due = assigned.filter(|(_, group)| migration::downgrade_generation(group).is_some());
+        for name in due.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.downgrade_if_due(&name, now);
+        }
+        for name in self.assigned.deserted() {
+            self.unkept.entry(name).or_default();
+        }
         let is_due = |group: &ConsumerGroup| group.deadline().is_some_and(|at| at <= now);
         let due = self.groups.iter().filter(|(_, group)| is_due(group));
         let due: Vec<String> = due.map(|(name, _)| name.clone()).collect();
@@ -309,6 +535,7 @@ impl GroupCoordinator {
             group.give_up(&mut self.effects);
         }
         self.groups.clear();
-        self.unkept.clear();
+        let answers = std::mem::take(&mut self.unkept).into_values().flat_map(|one| one.answers);
+        self.effects.extend(answers.map(Effect::sent_away));
     }
 }

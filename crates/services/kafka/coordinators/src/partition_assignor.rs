@@ -38,6 +38,9 @@ pub type Partitions = BTreeSet<(u128, i32)>;
 /// The topics of a group by their names: id and number of partitions.
 pub(crate) type Topics = BTreeMap<String, (u128, i32)>;
 
+/// Returns the id and the number of partitions of a topic.
+pub type FindTopic<'a> = &'a dyn Fn(&str) -> Option<(u128, i32)>;
+
 /// Passes over all topics at most. Each makes the shares more equal.
 const PASSES_MAX: usize = 8;
 

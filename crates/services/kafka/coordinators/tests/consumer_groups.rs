@@ -1,12 +1,13 @@
 //! Consumer groups by requests and time alone.
 
 use bytes::Bytes;
-use clocks::Monotonic;
+use clocks::{Monotonic, Term};
 use kafka_coordinators::{
-    Effect, GroupCoordinator, GroupError, Join, Joined, MemberName, Phase, RECORD_BYTES_MAX, Ticket,
+    Effect, GroupCoordinator, GroupError, GroupRecord, Join, Joined, MemberName, Phase,
+    RECORD_BYTES_MAX, Ticket,
 };
 use std::time::Duration;
-use topics::Outcome;
+use topics::{Command, Outcome};
 
 const SESSION: Duration = Duration::from_secs(10);
 const REBALANCE: Duration = Duration::from_secs(60);
@@ -31,9 +32,17 @@ impl Host {
         Monotonic(0).after(Duration::from_millis(self.now))
     }
 
+    fn next_record(&mut self) -> Option<GroupRecord> {
+        let group = self.coordinator.next_unkept()?;
+        self.coordinator.take_record(&group)
+    }
+
     fn drain(&mut self) {
-        while let Some(record) = self.coordinator.next_record() {
-            self.kept = Some(record.record.clone());
+        while let Some(record) = self.next_record() {
+            let [Command::Keep { record: kept, .. }] = &record.commands(Term(1))[..] else {
+                panic!("a classic group has one record");
+            };
+            self.kept.clone_from(kept);
             assert!(self.coordinator.on_written(record, Some(&Outcome::Done), self.now()));
         }
         self.answers.extend(std::iter::from_fn(|| self.coordinator.poll()));
@@ -64,7 +73,7 @@ impl Host {
             protocols: protocols.iter().map(protocol).collect(),
         };
         self.last_join = Some(join.clone());
-        self.coordinator.join("g", join, self.tickets, self.now());
+        self.coordinator.join("g", join, self.tickets, &|_| None, self.now());
         self.drain();
         self.tickets
     }
@@ -238,7 +247,7 @@ fn a_static_member_hears_its_new_id_once_that_is_written_down() {
 
     let now = host.now();
     let join = Join { fresh_id: "m9".to_owned(), ..host.last_join.clone().expect("it joined") };
-    host.coordinator.join("g", join, 9, now);
+    host.coordinator.join("g", join, 9, &|_| None, now);
     host.answers.extend(std::iter::from_fn(|| host.coordinator.poll()));
     assert_eq!(host.joined(9), None);
     host.drain();
@@ -272,7 +281,7 @@ fn members_that_need_too_much_memory_do_not_join() {
         let protocols = vec![("range".to_owned(), data.clone())];
         let fresh_id = format!("large{number}");
         let join = Join { protocols, fresh_id, ..host.last_join.clone().expect("it joined") };
-        host.coordinator.join(&format!("g{number}"), join, 100 + number, now);
+        host.coordinator.join(&format!("g{number}"), join, 100 + number, &|_| None, now);
         host.drain();
         refused += usize::from(host.joined(100 + number) == Some(Err(GroupError::GroupFull)));
     }
@@ -363,7 +372,7 @@ fn members_whose_names_do_not_fit_into_the_record_do_not_join() {
         let (now, client_id) = (host.now(), "c".repeat(i16::MAX as usize));
         let fresh_id = format!("{client_id}-{number}");
         let join = Join { client_id, fresh_id, ..host.last_join.clone().expect("it joined") };
-        host.coordinator.join("g", join, 100 + number, now);
+        host.coordinator.join("g", join, 100 + number, &|_| None, now);
         host.drain();
         refused += usize::from(host.joined(100 + number) == Some(Err(GroupError::GroupFull)));
     }
@@ -376,14 +385,14 @@ fn a_record_that_is_not_written_keeps_no_other_group_waiting() {
     host.join("");
     for group in ["a", "b", "c"] {
         let now = host.now();
-        host.coordinator.join(group, host.last_join.clone().expect("it joined"), 0, now);
+        host.coordinator.join(group, host.last_join.clone().expect("it joined"), 0, &|_| None, now);
         host.coordinator.on_time(now.after(Duration::from_millis(500)));
         let shares = vec![("m1".to_owned(), Bytes::new())];
         host.coordinator.sync(group, (&name("m1"), 1), shares, 0, now);
     }
     let mut written = Vec::new();
     for _ in 0..5 {
-        let record = host.coordinator.next_record().expect("none was written yet");
+        let record = host.next_record().expect("none was written yet");
         written.push(record.group.clone());
         assert!(host.coordinator.on_written(record, None, host.now()));
     }
@@ -417,7 +426,7 @@ fn no_record_brings_a_deleted_group_back() {
             assert_eq!(host.coordinator.leave("g", &name(member), now), Ok(()));
         }
         assert!(host.coordinator.has_records());
-        let under_way = is_under_way.then(|| host.coordinator.next_record()).flatten();
+        let under_way = is_under_way.then(|| host.next_record()).flatten();
         assert_eq!(host.coordinator.delete("g"), Ok(()));
         assert!(under_way.is_none_or(|record| host.coordinator.on_written(record, None, now)));
         assert!(!host.coordinator.has_records());

@@ -144,7 +144,7 @@ const SERVED: [Api; 47] = [
     api(DESCRIBE_TRANSACTIONS, 0, 0, 0),
     api(LIST_TRANSACTIONS, 0, 1, 0),
     api(CONSUMER_GROUP_HEARTBEAT, 0, 1, 0),
-    api(CONSUMER_GROUP_DESCRIBE, 0, 0, 0),
+    api(CONSUMER_GROUP_DESCRIBE, 0, 1, 0),
 ];
 
 impl Api {

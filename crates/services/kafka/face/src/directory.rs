@@ -85,6 +85,11 @@ impl Directory {
         self.topics.get(name)
     }
 
+    pub(crate) fn id_and_count(&self, name: &str) -> Option<(u128, i32)> {
+        let topic = self.topic(name)?;
+        Some((topic.id, i32::try_from(topic.partitions.len()).ok()?))
+    }
+
     pub(crate) fn topic_by_id(&self, id: u128) -> Option<&Arc<Topic>> {
         self.topics.get(self.names.get(&id)?)
     }

@@ -3,7 +3,7 @@
 use cluster::{ClusterError, TopicRefusal};
 use kafka_coordinators::{GroupError, TransactionError};
 use replica::RequestError;
-use topic_tasks::{CommitRefusal, CoordinatorError};
+use topic_tasks::CoordinatorError;
 use topics::BadBatch;
 
 /// As Apache Kafka numbers them.
@@ -202,15 +202,6 @@ impl From<CoordinatorError> for ErrorCode {
     }
 }
 
-impl From<CommitRefusal> for ErrorCode {
-    fn from(refusal: CommitRefusal) -> ErrorCode {
-        match refusal {
-            CommitRefusal::Classic(error) => ErrorCode::from(&error),
-            CommitRefusal::Assigned(error) => error.into(),
-        }
-    }
-}
-
 impl From<TransactionError> for ErrorCode {
     fn from(error: TransactionError) -> ErrorCode {
         match error {
@@ -246,6 +237,7 @@ impl From<&GroupError> for ErrorCode {
             GroupError::FencedInstance => ErrorCode::FencedInstanceId,
             GroupError::GroupFull => ErrorCode::GroupMaxSizeReached,
             GroupError::InvalidSessionTimeout => ErrorCode::InvalidSessionTimeout,
+            GroupError::StaleEpoch => ErrorCode::StaleMemberEpoch,
             GroupError::NotEmpty => ErrorCode::NonEmptyGroup,
             GroupError::NotCoordinator => ErrorCode::NotCoordinator,
         }

@@ -32,8 +32,8 @@ pub struct Coordinator {
     led: Mutex<Option<Led>>,
     /// Wakes the task that writes records.
     wake: Notify,
-    /// By the names of consumer groups whose partitions are shared out here.
-    assigned_groups: NamedLocks<AsyncMutex<()>>,
+    /// By the names of consumer groups: held while their records are written.
+    written_groups: NamedLocks<AsyncMutex<()>>,
     /// By the names of consumer groups: shared by joins and commits, exclusive for deletions.
     used_groups: NamedLocks<RwLock<()>>,
     /// By transactional ids.
@@ -94,7 +94,7 @@ impl Coordinator {
     /// The groups whose partitions are shared out here.
     pub fn assigned_names(&self) -> Vec<String> {
         let guard = self.lock();
-        guard.iter().flat_map(|led| led.assigned.names()).map(str::to_owned).collect()
+        guard.iter().flat_map(|led| led.coordinator.assigned().names()).map(str::to_owned).collect()
     }
 
     /// The pattern of a member for whose topics it is time to look (`kafka_coordinators`).
@@ -104,12 +104,12 @@ impl Coordinator {
         member: &str,
         now: Monotonic,
     ) -> Option<Arc<TopicPattern>> {
-        self.lock().as_mut()?.assigned.due_pattern(group, member, now)
+        self.lock().as_mut()?.coordinator.due_pattern(group, member, now)
     }
 
-    /// Locks a group whose partitions are shared out here against other requests.
-    pub async fn lock_assigned(&self, name: &str) -> OwnedMutexGuard<()> {
-        self.assigned_groups.of(name).lock_owned().await
+    /// Locks a consumer group for [`Coordinator::keep`].
+    pub async fn lock_records(&self, name: &str) -> OwnedMutexGuard<()> {
+        self.written_groups.of(name).lock_owned().await
     }
 
     /// Holds back deletions in a consumer group while a member joins or offsets are committed.
@@ -120,31 +120,46 @@ impl Coordinator {
     /// Waits for the joins and commits of a consumer group, and holds back new ones. So what a
     /// deletion has checked stays true until it is written.
     pub async fn lock_for_deletion(&self, name: &str) -> impl Send + use<> {
-        (self.lock_assigned(name).await, self.used_groups.of(name).write_owned().await)
+        (self.lock_records(name).await, self.used_groups.of(name).write_owned().await)
     }
 
-    /// Writes the record of a group whose partitions are shared out here, if it has changed. The
-    /// caller holds its lock, so that a later record never comes first.
+    /// Writes the records of a consumer group, if it has changed. The caller holds its lock, so
+    /// that a later record never comes first.
     ///
     /// # Errors
-    /// The record may not be written. The next call writes it again.
-    pub async fn keep_assigned(&self, host: &dyn Host, name: &str) -> Result<(), CoordinatorError> {
-        let unkept = self.lock().as_mut().and_then(|led| {
-            let record = led.assigned.unkept(name)?;
-            Some((led.leadership(), record))
+    /// They may not be written. The next call writes them again.
+    pub async fn keep(&self, host: &dyn Host, name: &str) -> Result<(), CoordinatorError> {
+        let unkept = self.lock().as_mut().map(|led| {
+            let record = led.coordinator.take_record(name);
+            (led.leadership(), record)
         });
-        let Some((Leadership { group, term }, record)) = unkept else { return Ok(()) };
-        let keep = Command::Keep { term, name: AssignedGroups::record_name(name), record };
-        let error = match host.write(group, keep).await {
-            Ok(Outcome::Done) => return Ok(()),
-            Ok(_) => CoordinatorError::NotCoordinator,
-            Err(_) => CoordinatorError::NotAvailable,
-        };
+        let (Leadership { group, term }, record) =
+            unkept.ok_or(CoordinatorError::NotCoordinator)?;
+        let Some(record) = record else { return Ok(()) };
+        let mut outcome = Some(Outcome::Done);
+        for command in record.commands(term) {
+            let written = host.write(group, command).await;
+            if let Err(error) = &written {
+                tracing::debug!(group = name, %error, "a record was not written yet");
+            }
+            outcome = written.ok();
+            if outcome != Some(Outcome::Done) {
+                break;
+            }
+        }
         let mut guard = self.lock();
         if let Some(led) = guard.as_mut().filter(|led| led.term == term) {
-            led.assigned.on_unwritten(name);
+            let still_leads = led.coordinator.on_written(record, outcome.as_ref(), host.now());
+            led.drain();
+            if !still_leads {
+                *guard = None;
+            }
         }
-        Err(error)
+        match outcome {
+            Some(Outcome::Done) => Ok(()),
+            Some(_) => Err(CoordinatorError::NotCoordinator),
+            None => Err(CoordinatorError::NotAvailable),
+        }
     }
 
     /// The group that keeps offsets and the coordinators' records.
@@ -177,53 +192,20 @@ impl Coordinator {
             *guard = None;
             return;
         }
-        let now = host.now();
-        led.assigned.on_time(now);
-        if led.coordinator.deadline().is_some_and(|deadline| deadline <= now) {
-            led.coordinator.on_time(now);
-            self.drain(led);
-        }
+        led.coordinator.on_time(host.now());
+        led.drain();
     }
 
-    /// Deletes the records of groups whose members are all gone.
-    async fn forget_deserted(&self, host: &dyn Host) {
-        let deserted = self.lock().as_ref().map(|led| led.assigned.deserted());
-        for name in deserted.unwrap_or_default() {
-            let _turn = self.lock_assigned(&name).await;
-            if self.keep_assigned(host, &name).await.is_err() {
-                // Tried again at the next tick.
-                return;
-            }
-        }
-    }
-
-    /// Writes the records of classic groups that have changed, one after the other.
+    /// Writes the records of the groups that have changed, one after the other.
     async fn write_records(&self, host: &dyn Host) {
-        while let Some((Leadership { group, term }, record)) = self.next_record() {
-            let written = host.write(group, record.command(term)).await;
-            if let Err(error) = &written {
-                tracing::debug!(group = record.group, %error, "a record was not written yet");
-            }
-            let written = written.ok();
-            let mut guard = self.lock();
-            let Some(led) = guard.as_mut().filter(|led| led.term == term) else { continue };
-            let still_leads = led.coordinator.on_written(record, written.as_ref(), host.now());
-            led.drain();
-            if !still_leads {
-                *guard = None;
-            }
-            if written.is_none() {
+        let next = || self.lock().as_mut()?.coordinator.next_unkept();
+        while let Some(name) = next() {
+            let _turn = self.lock_records(&name).await;
+            if self.keep(host, &name).await.is_err() {
                 // Tried again at the next tick.
                 return;
             }
         }
-    }
-
-    fn next_record(&self) -> Option<(Leadership, GroupRecord)> {
-        let mut guard = self.lock();
-        let led = guard.as_mut()?;
-        let record = led.coordinator.next_record()?;
-        Some((led.leadership(), record))
     }
 }
 
@@ -232,7 +214,6 @@ pub async fn coordinate_groups(host: SharedHost, coordinator: Arc<Coordinator>) 
     loop {
         first_of(coordinator.wake.notified(), host.pause(TICK)).await;
         coordinator.tick(&*host);
-        coordinator.forget_deserted(&*host).await;
         coordinator.write_records(&*host).await;
     }
 }

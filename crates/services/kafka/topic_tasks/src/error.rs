@@ -1,6 +1,6 @@
 //! Why a coordinator does not serve a request, by what the client does next.
 
-use kafka_coordinators::{AssignedError, GroupError, TransactionError};
+use kafka_coordinators::TransactionError;
 use store::StoreFailure;
 
 /// A request to the coordinator has failed.
@@ -26,11 +26,4 @@ impl From<StoreFailure> for CoordinatorError {
     fn from(_: StoreFailure) -> CoordinatorError {
         CoordinatorError::Storage
     }
-}
-
-/// Why offsets may not be committed for a member, by the protocol of its group.
-#[derive(Debug)]
-pub enum CommitRefusal {
-    Classic(GroupError),
-    Assigned(AssignedError),
 }

@@ -1,11 +1,11 @@
 //! The consumer groups that a member coordinates in one term, and the requests that wait for them.
 
 use crate::coordinator::Leadership;
-use crate::error::CommitRefusal;
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic, Term};
 use kafka_coordinators::{
-    AssignedGroups, Effect, GroupCoordinator, GroupError, Join, Joined, MemberName, Ticket,
+    AssignedGroups, Effect, FindTopic, GroupCoordinator, GroupError, Join, Joined, MemberName,
+    Ticket,
 };
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
@@ -26,8 +26,6 @@ pub struct Led {
     pub group: GroupId,
     pub term: Term,
     pub coordinator: GroupCoordinator,
-    /// Groups whose partitions are shared out here.
-    pub assigned: AssignedGroups,
     joining: BTreeMap<Ticket, Joining>,
     syncing: BTreeMap<Ticket, Syncing>,
     tickets: Ticket,
@@ -51,8 +49,7 @@ impl Led {
         Led {
             group,
             term,
-            coordinator: GroupCoordinator::default(),
-            assigned,
+            coordinator: GroupCoordinator::new(assigned),
             joining: BTreeMap::new(),
             syncing: BTreeMap::new(),
             tickets: 0,
@@ -69,6 +66,7 @@ impl Led {
         &mut self,
         group: &str,
         join: Join,
+        find: FindTopic<'_>,
         now: Monotonic,
     ) -> impl Future<Output = Result<Joined, GroupError>> + use<> {
         let (answer, receiver) = oneshot::channel();
@@ -83,7 +81,7 @@ impl Led {
             answer,
         };
         self.joining.insert(self.tickets, joining);
-        self.coordinator.join(group, join, self.tickets, now);
+        self.coordinator.join(group, join, self.tickets, find, now);
         answer_of(receiver)
     }
 
@@ -114,34 +112,6 @@ impl Led {
             (member.name.id, newest.unwrap_or(member.metadata))
         });
         (known.protocol_type, members.collect())
-    }
-
-    /// Whether offsets may be committed on behalf of this member.
-    ///
-    /// # Errors
-    /// It is no member of this generation, or the group is rebalancing.
-    pub fn may_commit(
-        &mut self,
-        group: &str,
-        member: &MemberName,
-        generation: i32,
-        now: Monotonic,
-    ) -> Result<(), CommitRefusal> {
-        match self.assigned.may_commit(group, &member.id, generation) {
-            Some(told) => told.map_err(CommitRefusal::Assigned),
-            None => {
-                let may = self.coordinator.may_commit(group, member, generation, now);
-                may.map_err(CommitRefusal::Classic)
-            }
-        }
-    }
-
-    /// Whether a consumer is in the group.
-    #[must_use]
-    pub fn has_members(&self, group: &str) -> bool {
-        let classic = self.coordinator.describe(group);
-        self.assigned.describe(group).is_some()
-            || classic.is_some_and(|known| !known.members.is_empty())
     }
 
     /// Whether the user was admitted to the group a short while ago.

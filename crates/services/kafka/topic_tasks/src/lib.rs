@@ -19,7 +19,7 @@ mod transactions;
 
 pub use coordinator::{Coordinator, Leadership, coordinate_groups, read_offsets, write_fenced};
 pub use creation::{NewTopic, check_topic_name, create_topic, found_topic_groups};
-pub use error::{CommitRefusal, CoordinatorError};
+pub use error::CoordinatorError;
 pub use led::Led;
 pub use limits::{BALANCE_INTERVAL, MOVED_RECORDS_KEPT};
 pub use partition_balancer::balance_partitions;

@@ -11,7 +11,7 @@ use kafka_coordinators::{
 use std::sync::Arc;
 use store::Parcel;
 use tasks::Host;
-use topic_tasks::{CommitRefusal, Coordinator, CoordinatorError, Led, read_offsets, write_fenced};
+use topic_tasks::{Coordinator, CoordinatorError, Led, read_offsets, write_fenced};
 use topics::{Command, CommittedOffset, Producer, TopicPartition};
 
 /// What a client asks of a coordinator.
@@ -108,7 +108,8 @@ impl Coordinate {
                 }
             }
             Coordinate::Join { group, join } => {
-                let join = |led: &mut Led, now| led.join(&group, join, now);
+                // Topics matter only beside members with `group.protocol=consumer`.
+                let join = |led: &mut Led, now| led.join(&group, join, &|_| None, now);
                 Coordinated::Joined(coordinator.with(host, &group, join).await?.await)
             }
             Coordinate::Sync { group, member, generation, shares } => {
@@ -128,14 +129,12 @@ impl Coordinate {
             }
             Coordinate::Commit { group, member, generation, offset: (place, offset) } => {
                 let may = |led: &mut Led, now| {
-                    led.may_commit(&group, &member, generation, now).map(|()| (led.group, led.term))
+                    let may = led.coordinator.may_commit(&group, &member, generation, now);
+                    may.map(|()| (led.group, led.term))
                 };
                 let (at, term) = match coordinator.with(host, &group, may).await? {
                     Ok(leadership) => leadership,
-                    Err(CommitRefusal::Classic(error)) => {
-                        return Ok(Coordinated::Member(Err(error)));
-                    }
-                    Err(CommitRefusal::Assigned(_)) => unreachable!("the groups are classic ones"),
+                    Err(error) => return Ok(Coordinated::Member(Err(error))),
                 };
                 let (metadata, at_ms) = (String::new(), host.wall_ms());
                 let offset = CommittedOffset { offset, leader_epoch: -1, metadata, at_ms };

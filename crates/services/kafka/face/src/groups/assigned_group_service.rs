@@ -11,7 +11,7 @@ use crate::wire::assigned_group_messages::*;
 use crate::wire::group_messages::ListedGroup;
 use kafka_coordinators::{
     AssignedDescription, AssignedError, AssignedMember, Assignor, Beat, HEARTBEAT_INTERVAL, Heard,
-    Partitions, TopicPattern,
+    MIXED_GROUPS_LEVEL, Partitions, TopicPattern,
 };
 use keyspace::command::PermissionKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,8 +34,19 @@ impl From<AssignedError> for ErrorCode {
             AssignedError::UnreleasedInstance => ErrorCode::UnreleasedInstanceId,
             AssignedError::FencedInstance => ErrorCode::FencedInstanceId,
             AssignedError::GroupFull => ErrorCode::GroupMaxSizeReached,
+            AssignedError::NotConvertible(_) => ErrorCode::GroupIdNotFound,
         }
     }
+}
+
+fn refused(error: AssignedError) -> Refused {
+    let why = match error {
+        AssignedError::NotConvertible(why) => {
+            format!("the classic group cannot change to group.protocol=consumer: {why}")
+        }
+        _ => String::new(),
+    };
+    (error.into(), why)
 }
 
 impl Dispatch {
@@ -70,7 +81,7 @@ impl Dispatch {
         let plain = |error: ErrorCode| (error, String::new());
         let (group, epoch) = (request.group_id.clone(), request.member_epoch);
         // Each change is written down before the next one.
-        let _turn = self.shared.coordinator.lock_assigned(&group).await;
+        let _turn = self.shared.coordinator.lock_records(&group).await;
         if let LEAVES | COMES_BACK = epoch {
             return self.let_go(&group, request.member_id, epoch, who).await.map_err(plain);
         }
@@ -88,47 +99,41 @@ impl Dispatch {
             topics.iter().all(|topic| self.may_use(who, topic, PermissionKind::Read))
         };
         let directory = self.directory();
-        let find = |name: &str| {
-            let topic = directory.topic(name)?;
-            Some((topic.id, i32::try_from(topic.partitions.len()).ok()?))
-        };
         let member = beat.member.clone();
         // Only a member goes on in its own name.
         let own = [member.as_str()];
         let own = if epoch == 0 { &[][..] } else { &own[..] };
         let heard = self.as_members(&group, own, who, |led, now| {
-            let classic = led.coordinator.describe(&group);
-            if classic.is_some_and(|known| !known.members.is_empty()) {
-                // Clients give up at any other answer. A group changes its protocol one member
-                // after the other, and the new ones take over from the last old one.
-                return Err(ErrorCode::CoordinatorLoadInProgress);
-            }
-            let known = led.assigned.names_of(&group, &beat.member);
+            let known = led.coordinator.assigned().names_of(&group, &beat.member);
             match &beat.topics {
                 Some(topics) if !may_read(topics) => {
-                    return Err(ErrorCode::TopicAuthorizationFailed);
+                    return Err(plain(ErrorCode::TopicAuthorizationFailed));
                 }
                 None if !known.is_none_or(may_read) => {
                     // The right was revoked. The other members get its partitions.
-                    led.assigned.leave(&group, &beat.member, false).map_err(ErrorCode::from)?;
-                    return Err(ErrorCode::TopicAuthorizationFailed);
+                    led.coordinator.let_go(&group, &beat.member, false, now).map_err(refused)?;
+                    return Err(plain(ErrorCode::TopicAuthorizationFailed));
                 }
                 _ => {}
             }
-            led.assigned.hear(&group, beat, find, now).map_err(ErrorCode::from)
-        });
-        let heard = heard.await.and_then(|heard| heard);
-        let kept = self.shared.coordinator.keep_assigned(&self.node, &group).await;
-        heard.and_then(|heard| kept.map(|()| heard).map_err(ErrorCode::from)).map_err(|error| {
-            match error {
-                ErrorCode::CoordinatorLoadInProgress => {
-                    let why =
-                        "the group has members with group.protocol=classic: it waits for their end";
-                    (error, why.to_owned())
-                }
-                error => plain(error),
+            if led.coordinator.has_classic_members(&group) {
+                let why = "the group has classic members, and the upgrade is not finalized";
+                self.check_mixing().map_err(|error| (error, why.to_owned()))?;
             }
-        })
+            let find = |name: &str| directory.id_and_count(name);
+            led.coordinator.hear(&group, beat, &find, now).map_err(refused)
+        });
+        let heard = heard.await.map_err(plain)?;
+        let kept = self.shared.coordinator.keep(&self.node, &group).await;
+        heard.and_then(|heard| kept.map(|()| heard).map_err(|error| plain(error.into())))
+    }
+
+    /// Whether a group may have members of both protocols. Until then, a member waits for those of
+    /// the other protocol to leave: clients give up at any other answer.
+    pub(crate) fn check_mixing(&self) -> Result<(), ErrorCode> {
+        let is_on =
+            self.node.cluster().is_ok_and(|core| core.feature_level() >= MIXED_GROUPS_LEVEL);
+        if is_on { Ok(()) } else { Err(ErrorCode::CoordinatorLoadInProgress) }
     }
 
     async fn let_go(
@@ -139,11 +144,13 @@ impl Dispatch {
         who: &Identity,
     ) -> Result<Heard, ErrorCode> {
         let own = [member.as_str()];
-        let left = self.as_members(group, &own, who, |led, _| {
-            led.assigned.leave(group, &member, epoch == COMES_BACK).map_err(ErrorCode::from)
+        let left = self.as_members(group, &own, who, |led, now| {
+            led.coordinator
+                .let_go(group, &member, epoch == COMES_BACK, now)
+                .map_err(ErrorCode::from)
         });
         left.await??;
-        self.shared.coordinator.keep_assigned(&self.node, group).await?;
+        self.shared.coordinator.keep(&self.node, group).await?;
         Ok(Heard { member, epoch, partitions: None })
     }
 
@@ -178,8 +185,9 @@ impl Dispatch {
     pub(crate) async fn assigned_groups(&self, who: &Identity) -> Vec<ListedGroup> {
         let mut groups = Vec::new();
         for group_id in self.shared.coordinator.assigned_names() {
-            let known =
-                self.at_coordinator(&group_id, who, |led, _| led.assigned.describe(&group_id));
+            let known = self.at_coordinator(&group_id, who, |led, _| {
+                led.coordinator.assigned().describe(&group_id)
+            });
             // Others' groups are not even named.
             let Ok(Some(known)) = known.await else { continue };
             groups.push(ListedGroup {
@@ -200,8 +208,9 @@ impl Dispatch {
         let directory = self.directory();
         let mut groups = Vec::with_capacity(request.group_ids.len());
         for group_id in distinct(request.group_ids) {
-            let known =
-                self.at_coordinator(&group_id, who, |led, _| led.assigned.describe(&group_id));
+            let known = self.at_coordinator(&group_id, who, |led, _| {
+                led.coordinator.assigned().describe(&group_id)
+            });
             let described = match known.await {
                 Ok(Some(known)) => shown(&directory, known),
                 Ok(None) => DescribedConsumerGroup {
@@ -304,6 +313,7 @@ fn shown(directory: &Directory, known: AssignedDescription) -> DescribedConsumer
             .collect(),
     };
     let member = |member: AssignedMember| DescribedConsumer {
+        member_type: i8::from(!known.classic.contains(&member.id)),
         assignment: named(&member.has),
         target_assignment: named(&member.target),
         member_id: member.id,

@@ -9,10 +9,10 @@
 use crate::directory::Directory;
 use crate::dispatch::{Dispatch, Identity};
 use crate::error_code::ErrorCode;
-use crate::wire::{Input, Output, Wire};
+use crate::wire::{Input, Wire};
 use bytes::Bytes;
 use clocks::Monotonic;
-use kafka_coordinators::MemberName;
+use kafka_coordinators::{Join, MemberName, subscription_to};
 use keyspace::command::PermissionKind;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -92,6 +92,13 @@ impl Dispatch {
         asked.await?
     }
 
+    /// Whether the user may read the topics that a classic consumer subscribes to.
+    pub(crate) fn may_subscribe(&self, join: &Join, who: &Identity) -> bool {
+        let said = join.protocols.first().map(|(_, said)| said.clone()).unwrap_or_default();
+        let topics = subscribed_topics(&join.protocol_type, said).unwrap_or_default();
+        topics.iter().all(|topic| self.may_use(who, topic, PermissionKind::Read))
+    }
+
     fn admission(&self, group: &str, who: &Identity) -> Result<Admission, ErrorCode> {
         let accounts = self.node.accounts();
         if !accounts.is_enabled() {
@@ -152,17 +159,14 @@ impl Dispatch {
 
 /// The protocol type of a group, and its members' ids with what they said when they joined.
 fn members_of(led: &Led, group: &str) -> (String, Vec<(String, Bytes)>) {
-    let Some(known) = led.assigned.describe(group) else { return led.classic_members(group) };
+    let Some(known) = led.coordinator.assigned().describe(group) else {
+        return led.classic_members(group);
+    };
     let members = known.members.into_iter();
-    (CONSUMER.to_owned(), members.map(|member| (member.id, subscription(&member.topics))).collect())
-}
-
-/// What a consumer says of its topics when it joins.
-fn subscription(topics: &BTreeSet<String>) -> Bytes {
-    let mut out = Output::new(0, false);
-    0_i16.write(&mut out);
-    topics.iter().cloned().collect::<Vec<String>>().write(&mut out);
-    out.bytes.freeze()
+    (
+        CONSUMER.to_owned(),
+        members.map(|member| (member.id, subscription_to(&member.topics))).collect(),
+    )
 }
 
 /// The topics that a member has named when it joined; `None` if it speaks another protocol.
@@ -237,7 +241,7 @@ mod tests {
         assert_eq!(subscribed_topics("consumer", said.slice(..8)), None);
         assert_eq!(subscribed_topics("consumer", Bytes::new()), None);
         let topics = BTreeSet::from(["a".to_owned(), "bc".to_owned()]);
-        let said = subscription(&topics);
+        let said = subscription_to(&topics);
         assert_eq!(subscribed_topics("consumer", said), Some(topics.into_iter().collect()));
     }
 }

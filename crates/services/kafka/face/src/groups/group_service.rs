@@ -116,10 +116,15 @@ impl Dispatch {
             Err(error) => return failed(error, member_id),
         };
         let in_use = self.shared.coordinator.use_group(&group).await;
+        let directory = self.directory();
         let joining = self.at_coordinator(&group, who, |led, now| {
-            // Its members use the other protocol. The client waits for their end.
-            let is_free = led.assigned.describe(&group).is_none();
-            is_free.then(|| led.join(&group, join, now)).ok_or(ErrorCode::CoordinatorLoadInProgress)
+            if led.coordinator.assigned().has(&group) {
+                self.check_mixing()?;
+                if !self.may_subscribe(&join, who) {
+                    return Err(ErrorCode::TopicAuthorizationFailed);
+                }
+            }
+            Ok(led.join(&group, join, &|name| directory.id_and_count(name), now))
         });
         let joining = joining.await;
         drop(in_use);
@@ -185,25 +190,20 @@ impl Dispatch {
         let alone = LeavingMember { member_id: request.member_id, ..LeavingMember::default() };
         let leaving = if version < 3 { vec![alone] } else { request.members };
         let ids: Vec<&str> = leaving.iter().map(|member| &*member.member_id).collect();
-        let _turn = self.shared.coordinator.lock_assigned(&group).await;
         let left = self.as_members(&group, &ids, who, |led, now| {
-            // Operators remove members of both kinds with this call.
-            let is_assigned = led.assigned.has(&group);
+            let is_assigned = led.coordinator.assigned().has(&group);
             let leave = |member: &LeavingMember| {
                 let name = name_of(member.member_id.clone(), member.group_instance_id.clone());
-                let error_code = if is_assigned {
-                    let left = led.assigned.leave_as(&group, &name).map_err(ErrorCode::from);
-                    left.err().unwrap_or(ErrorCode::None).into()
-                } else {
-                    code(&led.coordinator.leave(&group, &name, now))
-                };
+                let error_code = code(&led.coordinator.leave(&group, &name, now));
                 LeftMember { member_id: name.id, group_instance_id: name.instance, error_code }
             };
-            leaving.iter().map(leave).collect::<Vec<_>>()
+            (leaving.iter().map(leave).collect::<Vec<_>>(), is_assigned)
         });
         let left = match left.await {
-            Ok(members) => {
-                let kept = self.shared.coordinator.keep_assigned(&self.node, &group).await;
+            Ok((members, false)) => Ok(members),
+            Ok((members, true)) => {
+                let _turn = self.shared.coordinator.lock_records(&group).await;
+                let kept = self.shared.coordinator.keep(&self.node, &group).await;
                 kept.map(|()| members).map_err(ErrorCode::from)
             }
             Err(error) => Err(error),
@@ -241,8 +241,8 @@ impl Dispatch {
         let generation = request.generation_id;
         let _in_use = self.shared.coordinator.use_group(&group).await;
         let allowed = self.as_committer(&group, (&member, generation), who, |led, now| {
-            let may = led.may_commit(&group, &member, generation, now);
-            may.map(|()| (led.group, led.term)).map_err(ErrorCode::from)
+            let may = led.coordinator.may_commit(&group, &member, generation, now);
+            may.map(|()| (led.group, led.term)).map_err(|error| ErrorCode::from(&error))
         });
         let committed = match allowed.await.and_then(|allowed| allowed) {
             Ok(_) if offsets.is_empty() => Ok(()),
@@ -315,8 +315,9 @@ impl Dispatch {
     ) -> Result<(), ErrorCode> {
         let Some(member) = member.filter(|_| epoch >= 0) else { return Ok(()) };
         let ids = [member];
-        let is_current = self
-            .as_members(group, &ids, who, |led, _| led.assigned.may_commit(group, member, epoch));
+        let is_current = self.as_members(group, &ids, who, |led, _| {
+            led.coordinator.assigned().may_commit(group, member, epoch)
+        });
         is_current.await?.unwrap_or(Ok(())).map_err(ErrorCode::from)
     }
 
@@ -390,7 +391,7 @@ impl Dispatch {
                 .at_coordinator(&group_id, who, |led, _| {
                     // This call is about the other groups only.
                     let known = led.coordinator.describe(&group_id);
-                    known.filter(|_| !led.assigned.has(&group_id))
+                    known.filter(|_| !led.coordinator.assigned().has(&group_id))
                 })
                 .await;
             let is_there = match &described {
@@ -507,9 +508,6 @@ impl Dispatch {
         }
         let _locked = self.shared.coordinator.lock_for_deletion(group).await;
         let deleted = self.at_coordinator(group, who, |led, _| {
-            if led.has_members(group) {
-                return Err(ErrorCode::NonEmptyGroup);
-            }
             let deleted = led.coordinator.delete(group);
             deleted.map(|()| (led.group, led.term)).map_err(|error| ErrorCode::from(&error))
         });

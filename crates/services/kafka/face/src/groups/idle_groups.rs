@@ -148,7 +148,7 @@ async fn look_at(
     let idle = Idle::after_an_hour(known, mark);
     let is_over = idle.hours >= hours_max && !is_pending;
     let is_free = shared.coordinator.with(node, group, |led, _| {
-        !led.has_members(group) && (!is_over || led.coordinator.delete(group).is_ok())
+        !led.coordinator.has_members(group) && (!is_over || led.coordinator.delete(group).is_ok())
     });
     match is_free.await {
         Ok(true) if is_over => forget(node, (at, term), group).await,

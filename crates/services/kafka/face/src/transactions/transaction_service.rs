@@ -312,9 +312,11 @@ impl Dispatch {
         let may = self.as_committer(group, (&member, generation), who, |led, now| {
             // Older clients do not say which member they are.
             let is_member = generation >= 0 || !member.id.is_empty();
-            let may =
-                if is_member { led.may_commit(group, &member, generation, now) } else { Ok(()) };
-            match may.map_err(ErrorCode::from) {
+            let may = match is_member {
+                true => led.coordinator.may_commit(group, &member, generation, now),
+                false => Ok(()),
+            };
+            match may.map_err(|error| ErrorCode::from(&error)) {
                 // Producers give up for good at this answer. The member belongs to the generation,
                 // and the transaction commits before it gives up its partitions.
                 Err(ErrorCode::RebalanceInProgress) => Ok(()),

@@ -63,6 +63,7 @@ messages! {
         subscribed_topic_regex: Option<String> = ..,
         assignment: NamedAssignment = ..,
         target_assignment: NamedAssignment = ..,
+        member_type: i8 = 1..,
     }
     NamedAssignment {
         topic_partitions: Vec<NamedAssignedTopic> = ..,

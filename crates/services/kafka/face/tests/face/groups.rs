@@ -19,6 +19,7 @@ use kafka_protocol::messages::offset_fetch_request::{
 use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use kafka_protocol::messages::*;
 use keyspace::command::{AuthCommand, PermissionKind};
+use std::collections::BTreeSet;
 
 pub(crate) const GROUP: &str = "readers";
 
@@ -363,27 +364,78 @@ fn an_operator_removes_a_static_member_of_new_consumers() {
     assert_eq!(client.ask(joins("new")).error_code, 0);
 }
 
-/// Clients are replaced one after the other. The new ones must not fail meanwhile.
+/// An assignment of partitions of `orders`, as classic consumers read it.
+fn assignment(partitions: &[i32]) -> Bytes {
+    let mut said = BytesMut::from(&b"\0\0\0\0\0\x01\0\x06orders"[..]);
+    said.put_i32(partitions.len() as i32);
+    partitions.iter().for_each(|index| said.put_i32(*index));
+    said.put_i32(-1);
+    said.freeze()
+}
+
+/// Clients are replaced one after the other, and later the change is rolled back.
 #[test]
-fn a_group_changes_its_protocol_with_its_last_member() {
+fn members_of_both_protocols_share_a_group() {
     let server = Server::start();
-    let mut client = server.with_topic("orders", 1);
-    let waits = ResponseError::CoordinatorLoadInProgress.code();
+    let mut client = server.with_topic("orders", 2);
     let old = name_member(&mut client);
-    let generation = client.ask(join(&old)).generation_id;
-    assert_eq!(client.ask(sync(&old, generation, &[(&old, "all")])).error_code, 0);
-    let joins = ConsumerGroupHeartbeatRequest::default()
-        .with_group_id(text(GROUP).into())
-        .with_rebalance_timeout_ms(10_000)
-        .with_subscribed_topic_names(Some(vec![name("orders")]))
-        .with_topic_partitions(Some(Vec::new()));
-    assert_eq!(client.ask(joins.clone()).error_code, waits);
-    let leave =
-        LeaveGroupRequest::default().with_group_id(text(GROUP).into()).with_member_id(text(&old));
-    assert_eq!(client.ask(leave).error_code, 0);
-    let joined = client.ask(joins);
-    assert_eq!((joined.error_code, joined.assignment.is_some()), (0, true));
-    assert_eq!(client.ask(join("")).error_code, waits, "the same in the other direction");
+    let first = client.ask(join(&old)).generation_id;
+    let mut leads = sync(&old, first, &[(&old, "")]);
+    leads.assignments[0].assignment = assignment(&[0, 1]);
+    assert_eq!(client.ask(leads).error_code, 0);
+    let kind = |client: &mut Client| {
+        let listed = client.ask_in(5, &ListGroupsRequest::default()).groups;
+        listed.iter().map(|group| group.group_type.to_string()).collect::<Vec<_>>()
+    };
+    let beat = |epoch| {
+        ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(text(GROUP).into())
+            .with_member_id(text("new"))
+            .with_member_epoch(epoch)
+            .with_rebalance_timeout_ms(10_000)
+            .with_subscribed_topic_names(Some(vec![name("orders")]))
+            .with_topic_partitions(Some(Vec::new()))
+    };
+    assert_eq!(until_ready(|| client.ask(beat(0)).error_code), 0);
+    assert_eq!(kind(&mut client), ["consumer"]);
+
+    let rebalances = ResponseError::RebalanceInProgress.code();
+    assert_eq!(heartbeat(&mut client, &old, first), rebalances);
+    assert_eq!(commit_code(&mut client, commit("orders", &old, first, 5)), 0);
+    let follows = client.ask(join(&old));
+    assert_eq!((follows.error_code, &*follows.leader), (0, ""));
+    let second = follows.generation_id;
+    assert_eq!(client.ask(sync(&old, second, &[])).assignment, assignment(&[0]));
+    assert_eq!(heartbeat(&mut client, &old, second), 0);
+    let illegal = ResponseError::IllegalGeneration.code();
+    assert_eq!(commit_code(&mut client, commit("orders", &old, first, 6)), illegal);
+    let share = client.ask(beat(second)).assignment.expect("it has said everything");
+    assert_eq!(share.topic_partitions[0].partitions, [1]);
+    let asked = ConsumerGroupDescribeRequest::default().with_group_ids(vec![text(GROUP).into()]);
+    let members = client.ask_in(1, &asked).groups.remove(0).members;
+    let types = members.iter().map(|member| (*member.member_id == *old, member.member_type));
+    assert_eq!(types.collect::<BTreeSet<_>>(), [(true, 0), (false, 1)].into());
+
+    assert_eq!(client.ask(beat(-1)).error_code, 0);
+    assert_eq!(kind(&mut client), ["classic"]);
+    assert_eq!(heartbeat(&mut client, &old, second), rebalances);
+    let leads = client.ask(join(&old));
+    assert_eq!((leads.error_code, &*leads.leader, leads.generation_id), (0, &*old, second + 1));
+    assert_eq!(committed(&mut client, "orders"), (5, 0));
+}
+
+#[test]
+fn a_classic_consumer_joins_new_ones_only_for_topics_that_it_may_read() {
+    let (_server, [mut ann, mut bob]) = with_users([("ann", "topic:*"), ("bob", "topic:orders")]);
+    assert_eq!((ann.create("orders", 1), ann.create("logs", 1)), (0, 0));
+    beat(&mut ann, "ann", 0, &[]);
+    let mut joins = |topic| {
+        let mut join = join("").with_group_id(text("new").into());
+        join.protocols[0].metadata = subscription(topic);
+        until_ready(|| bob.ask(join.clone()).error_code)
+    };
+    assert_eq!(joins("logs"), ResponseError::TopicAuthorizationFailed.code());
+    assert_eq!(joins("orders"), ResponseError::MemberIdRequired.code());
 }
 
 #[test]
