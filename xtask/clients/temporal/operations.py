@@ -1,4 +1,4 @@
-"""What operators do with Temporal's command line and SDK: batches, jitter, priority, namespaces.
+"""What operators do with Temporal's command line and SDK: batches, jitter, priority, namespaces, searches.
 
 Usage: operations.py QUORATE TEMPORAL ADDRESS=PID=ADMIN… It turns authentication on, and
 kills a leader, which something else has to start again.
@@ -18,6 +18,7 @@ from temporalio import activity, workflow
 from temporalio.client import Client
 from temporalio.common import Priority, RetryPolicy
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
+from temporalio.service import RPCError
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
 QUORATE, TEMPORAL = sys.argv[1:3]
@@ -137,6 +138,35 @@ async def a_deleted_namespace_comes_back_empty() -> None:
     equal((await client.count_workflows()).count, 0)
 
 
+def the_legacy_mode_describes_a_queue() -> None:
+    temporal("workflow start --type Order --task-queue legacy --workflow-id legacy")
+    described = json.loads(temporal("task-queue describe --legacy-mode --task-queue legacy -o json"))
+    equal(described["taskQueues"][0]["backlog_count_hint"], 1)
+    temporal("task-queue describe --legacy-mode --task-queue legacy")
+
+
+async def long_deep_and_many_terms_of_a_search_are_answered_or_rejected() -> None:
+    client = await Client.connect(NODES.addresses[0])
+    await client.start_workflow("Order", id="wide", task_queue="wide", search_attributes={"Wide": [7] * 200_000})
+    digits, ids = "1" * (3 << 20), ",".join(f"'w{number}'" for number in range(9000))
+    for query, expected in [
+        ("(" * 31 + "Wide = 7" + ")" * 31, "1"),
+        ("NOT (" * 5000 + "Wide = 7" + ")" * 5000, "nested too deeply"),
+        ("(" * (3 << 20), "names, values and signs"),
+        (f"WorkflowId IN ({ids}, 'wide')", "1"),
+        (f"WorkflowId IN ({','.join([ids] * 40)})", "names, values and signs"),
+        (f"Wide = '{digits}'", "one request may"),
+        (f"Wide NOT IN ({ids})", "one request may"),
+        (f"WorkflowId = '{digits}'", "0"),
+    ]:
+        try:
+            said = str((await client.count_workflows(query, rpc_timeout=timedelta(seconds=30))).count)
+        except RPCError as error:
+            said = error.message
+        assert said.endswith(expected), f"{query:.60}: {said:.200}"
+    await client.get_workflow_handle("wide").terminate()
+
+
 def each_call_needs_its_permission() -> None:
     for line in ["user add root:r", "user add ann:a", "role add app", "user grant-role ann app",
                  "role grant app namespace:default read", "role grant app namespace:team readwrite",
@@ -160,5 +190,7 @@ run([
     batches_cancel_terminate_delete_and_stop,
     a_batch_signals_each_workflow_once_although_its_leader_is_killed,
     a_deleted_namespace_comes_back_empty,
+    the_legacy_mode_describes_a_queue,
+    long_deep_and_many_terms_of_a_search_are_answered_or_rejected,
     each_call_needs_its_permission,
 ], seconds=180)

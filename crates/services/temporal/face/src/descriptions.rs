@@ -194,6 +194,7 @@ pub(crate) fn attributes(reader: &Reader, request: Bytes) -> Result<Bytes, Statu
         ("StartTime", Datetime),
         ("TaskQueue", Keyword),
         ("TemporalChangeVersion", KeywordList),
+        ("TemporalReportedProblems", KeywordList),
         ("TemporalScheduledById", Keyword),
         ("TemporalScheduledStartTime", Datetime),
         ("WorkflowId", Keyword),

@@ -12,7 +12,9 @@ use crate::names::{self, Due, DueAt, Part};
 use crate::namespaces;
 use crate::reads::visibility_filter::{Filter, Test};
 use crate::records::BatchRecord;
+use crate::runs::reported_problems;
 use crate::runs::signals::find_run;
+use crate::search::attributes;
 use crate::search::terms::{BUILT_IN, UNINDEXED};
 use crate::work::Work;
 use bytes::Bytes;
@@ -24,9 +26,10 @@ use temporal_api::workflowservice::v1::start_batch_operation_request::Operation;
 use temporal_api::workflowservice::v1::{StartBatchOperationRequest, StopBatchOperationRequest};
 
 /// Temporal's predefined search attributes. A batch accepts them without registration.
-const PREDEFINED: [&str; 4] = [
+const PREDEFINED: [&str; 5] = [
     "TemporalChangeVersion",
     "TemporalNamespaceDivision",
+    reported_problems::NAME,
     "TemporalScheduledById",
     "TemporalScheduledStartTime",
 ];
@@ -57,7 +60,7 @@ pub(crate) fn start(
         let text = format!("another batch operation has the job id {}", request.job_id);
         return refuse(Code::AlreadyExists, text);
     }
-    check_absences(work, &request)?;
+    check_attributes(work, &request)?;
     let running = names::running_batches(namespace);
     if work.scan_step(&running, &after_prefix(&running), BATCHES_RUNNING)?.len() == BATCHES_RUNNING
     {
@@ -134,9 +137,13 @@ fn check(request: &StartBatchOperationRequest) -> Result<(BatchOperationType, &s
 }
 
 /// With a mistyped name, `IS NULL` would select all runs.
-fn check_absences(work: &Work<'_>, request: &StartBatchOperationRequest) -> Result<()> {
+fn check_attributes(work: &Work<'_>, request: &StartBatchOperationRequest) -> Result<()> {
     let registered = namespaces::find(work, &request.namespace)?.search_attributes;
-    for name in filter_of(request)?.absences(true) {
+    let filter = filter_of(request)?;
+    if let Some(why) = attributes::unfilled(&filter, &registered) {
+        return invalid(why);
+    }
+    for name in filter.absences(true) {
         let is_built_in =
             [&BUILT_IN[..], &UNINDEXED, &PREDEFINED].iter().any(|all| all.contains(&name));
         if !is_built_in && !registered.contains_key(name) {

@@ -32,6 +32,8 @@ pub const TASK_TIMEOUT_MAX: Duration = Duration::from_secs(120);
 /// From the third attempt of a workflow task on, each has more time by twice as much.
 pub const EXTRA_TASK_TIME: Duration = Duration::from_secs(5);
 pub const EXTRA_TASK_TIME_MAX: Duration = Duration::from_secs(600);
+/// After so many failed workflow tasks in a row, searches report a problem, as in Temporal.
+pub(crate) const PROBLEM_FAILURES: u32 = 5;
 
 /// The runs of a workflow begin at least so far apart, so that a loop by mistake stays cheap.
 pub(crate) const RUN_INTERVAL_MS: u64 = 1000;

@@ -14,8 +14,7 @@ use prost::Message;
 use std::collections::BTreeMap;
 use store::{StoreFailure, after_prefix};
 use structures::Reader;
-use temporal_api::common::v1::SearchAttributes;
-use temporal_api::enums::v1::{ArchivalState, IndexedValueType, NamespaceState, ReplicationState};
+use temporal_api::enums::v1::{ArchivalState, NamespaceState, ReplicationState};
 use temporal_api::errordetails::v1::{NamespaceAlreadyExistsFailure, NamespaceNotFoundFailure};
 use temporal_api::namespace::v1::{BadBinaries, NamespaceConfig, NamespaceInfo, namespace_info};
 use temporal_api::operatorservice::v1::{
@@ -27,7 +26,7 @@ use temporal_api::workflowservice::v1::{
     UpdateNamespaceRequest, UpdateNamespaceResponse,
 };
 
-use crate::events::{as_people_write, duration, millis};
+use crate::events::{duration, millis};
 use crate::limits::PAYLOAD_BYTES;
 
 /// It is always there.
@@ -229,30 +228,6 @@ pub(crate) fn remove_attributes(
     }
     work.put(names::namespace(name), &record);
     Ok(Answer { message: Bytes::new(), ..Answer::default() })
-}
-
-/// Names the types of attributes that the namespace knows, as far as their author has not. SDKs
-/// read a value by its type.
-pub(crate) fn name_types(
-    work: &Work<'_>,
-    namespace: &str,
-    attributes: &mut Option<SearchAttributes>,
-) -> Result<()> {
-    let Some(attributes) = attributes.as_mut().filter(|all| !all.indexed_fields.is_empty()) else {
-        return Ok(());
-    };
-    let mut known = find(work, or_default(namespace))?.search_attributes;
-    // SDKs set it for each patch of a workflow's code.
-    known.insert("TemporalChangeVersion".to_owned(), IndexedValueType::KeywordList as i32);
-    for (name, value) in &mut attributes.indexed_fields {
-        let Some(kind) = known.get(name).and_then(|kind| IndexedValueType::try_from(*kind).ok())
-        else {
-            continue;
-        };
-        let kind = as_people_write(kind.as_str_name().trim_start_matches("INDEXED_VALUE_TYPE_"));
-        value.metadata.entry("type".to_owned()).or_insert_with(|| kind.into());
-    }
-    Ok(())
 }
 
 pub(crate) fn or_default(name: &str) -> &str {

@@ -154,6 +154,12 @@ pub(crate) struct RunRecord {
     /// What its activities and children inherit. From feature level 5 on.
     #[prost(message, optional, tag = "49")]
     pub(crate) priority: Option<Priority>,
+    /// Workflow tasks that have failed since one was completed. From feature level 8 on.
+    #[prost(uint32, tag = "50")]
+    pub(crate) failed_tasks: u32,
+    /// Their `WorkflowTaskFailedCause`. `None`: they timed out.
+    #[prost(int32, optional, tag = "51")]
+    pub(crate) failure_cause: Option<i32>,
 }
 
 /// The last workflow task that a worker has completed.

@@ -6,6 +6,7 @@ pub(crate) mod commands;
 pub(crate) mod external;
 pub(crate) mod held_signals;
 pub(crate) mod multi_operation;
+pub(crate) mod reported_problems;
 pub(crate) mod reset;
 pub(crate) mod restored_runs;
 pub(crate) mod run;

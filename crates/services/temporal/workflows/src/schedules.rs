@@ -11,20 +11,20 @@ use crate::exchange::Answer;
 use crate::failure::{Code, Failure, Refusal, Result, invalid};
 use crate::limits::{DECISION_BYTES, NAME_BYTES, PAYLOAD_BYTES};
 use crate::names::{self, Due, DueAt};
-use crate::namespaces;
 use crate::records::{FiringRecord, LastOutcome, ScheduleRecord};
 use crate::request_ids::Receiver;
 use crate::runs::run::Run;
 use crate::runs::starts::{self, Begun, Policies};
 use crate::runs::workflow_task::schedule as schedule_task;
 use crate::schedules::calendar::{Calendar, Next, STEPS_MAX, jitter_ms};
+use crate::search::attributes;
 use crate::versioning::routing::Course;
 use crate::work::{DeferredAction, Work};
 use bytes::Bytes;
 use prost::Message;
-use std::collections::BTreeMap;
 use structures::frame;
-use temporal_api::common::v1::{Payload, Payloads, SearchAttributes, WorkflowExecution};
+use temporal_api::common::v1::{Payloads, SearchAttributes, WorkflowExecution};
+use temporal_api::enums::v1::IndexedValueType::{Datetime, Keyword};
 use temporal_api::enums::v1::{
     ScheduleOverlapPolicy as Overlap, WorkflowExecutionStatus as Status, WorkflowIdConflictPolicy,
     WorkflowIdReusePolicy,
@@ -140,7 +140,8 @@ fn checked(work: &Work<'_>, namespace: &str, schedule: Option<Schedule>) -> Resu
     if let Some(Action::StartWorkflow(info)) =
         schedule.action.as_mut().and_then(|action| action.action.as_mut())
     {
-        namespaces::name_types(work, namespace, &mut info.search_attributes)?;
+        attributes::check(work, namespace, info.search_attributes.as_ref())?;
+        attributes::name_types(work, namespace, &mut info.search_attributes)?;
     }
     schedule.state.get_or_insert_default();
     let policies = schedule.policies.get_or_insert_default();
@@ -189,7 +190,8 @@ pub(crate) fn create(
     }
     let schedule = checked(work, &request.namespace, request.schedule)?;
     let mut search_attributes = request.search_attributes;
-    namespaces::name_types(work, &request.namespace, &mut search_attributes)?;
+    attributes::check(work, &request.namespace, search_attributes.as_ref())?;
+    attributes::name_types(work, &request.namespace, &mut search_attributes)?;
     let number = work.number();
     let record = ScheduleRecord {
         number,
@@ -233,8 +235,9 @@ pub(crate) fn update(
         record.fired_until_ms = record.fired_until_ms.max(work.now_ms);
     }
     if request.search_attributes.is_some() {
+        attributes::check(work, &record.namespace, request.search_attributes.as_ref())?;
         record.search_attributes = request.search_attributes;
-        namespaces::name_types(work, &record.namespace, &mut record.search_attributes)?;
+        attributes::name_types(work, &record.namespace, &mut record.search_attributes)?;
     }
     if request.memo.is_some() {
         record.memo = request.memo;
@@ -426,18 +429,6 @@ fn fire(
     Ok(())
 }
 
-/// A text as an attribute that lists can be filtered by.
-pub(crate) fn attribute(text: &str, kind: &str) -> Payload {
-    let metadata = [("encoding", "json/plain"), ("type", kind)];
-    let metadata =
-        metadata.map(|(name, value)| (name.to_owned(), Bytes::copy_from_slice(value.as_bytes())));
-    Payload {
-        metadata: BTreeMap::from(metadata),
-        data: serde_json::Value::from(text).to_string().into(),
-        ..Payload::default()
-    }
-}
-
 /// The id of the workflow that a firing starts. Each of the schedule's own times has one.
 fn workflow_id(
     work: &mut Work<'_>,
@@ -476,8 +467,8 @@ fn start(
     }
     let mut attributes = info.search_attributes.unwrap_or_default();
     let own = [
-        ("TemporalScheduledById", attribute(id, "Keyword")),
-        ("TemporalScheduledStartTime", attribute(&at.to_string(), "Datetime")),
+        ("TemporalScheduledById", attributes::payload(id, Keyword)),
+        ("TemporalScheduledStartTime", attributes::payload(at.to_string(), Datetime)),
     ];
     attributes.indexed_fields.extend(own.map(|(name, value)| (name.to_owned(), value)));
     let outcome = last_outcome(work, namespace, record)?;

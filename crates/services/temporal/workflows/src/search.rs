@@ -4,6 +4,7 @@
 //! `terms`). Invariant: the candidates include every match. The caller applies the filter to each,
 //! so the index decides only the cost of a search, never its result.
 
+pub(crate) mod attributes;
 mod cursor;
 pub(crate) mod index;
 mod plan;

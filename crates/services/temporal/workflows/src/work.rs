@@ -117,6 +117,10 @@ impl<'a> Work<'a> {
         self.draft.reader().feature_level() >= 6
     }
 
+    pub(crate) fn has_level_8(&self) -> bool {
+        self.draft.reader().feature_level() >= 8
+    }
+
     pub(crate) fn require_level_6(&self, what: &str) -> Result<()> {
         if self.has_level_6() {
             return Ok(());

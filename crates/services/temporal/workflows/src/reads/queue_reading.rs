@@ -16,7 +16,8 @@ use temporal_api::enums::v1::{
     BuildIdTaskReachability as Reach, DescribeTaskQueueMode, TaskQueueType, WorkerVersioningMode,
 };
 use temporal_api::taskqueue::v1::{
-    PollerInfo, TaskQueueStats, TaskQueueTypeInfo, TaskQueueVersionInfo,
+    PollerInfo, TaskIdBlock, TaskQueueStats, TaskQueueStatus, TaskQueueTypeInfo,
+    TaskQueueVersionInfo,
 };
 use temporal_api::workflowservice::v1::{DescribeTaskQueueRequest, DescribeTaskQueueResponse};
 
@@ -107,7 +108,14 @@ pub fn describe(
     };
     if request.api_mode != DescribeTaskQueueMode::Enhanced as i32 {
         let TaskQueueTypeInfo { pollers, stats } = of(request.task_queue_type, &all)?;
-        return Ok(DescribeTaskQueueResponse { pollers, stats, ..Default::default() });
+        // Tasks have no ids here, so only the backlog is known.
+        let task_queue_status = request.include_task_queue_status.then(|| TaskQueueStatus {
+            backlog_count_hint: stats.unwrap_or_default().approximate_backlog_count,
+            task_id_block: Some(TaskIdBlock::default()),
+            ..TaskQueueStatus::default()
+        });
+        let described = DescribeTaskQueueResponse::default();
+        return Ok(DescribeTaskQueueResponse { pollers, stats, task_queue_status, ..described });
     }
     let mut types: BTreeSet<i32> = request.task_queue_types.into_iter().collect();
     if types.is_empty() {

@@ -20,6 +20,7 @@ use crate::runs::starts::inherited_priority;
 use crate::runs::updates::message;
 use crate::runs::workflow_task::{queue_named, scheduled, started};
 use crate::search::Search;
+use crate::search::attributes;
 use bytes::Bytes;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -662,7 +663,7 @@ pub fn list(
     filter: &str,
     (from, count): (&Bytes, usize),
 ) -> Result<(Vec<WorkflowExecutionInfo>, Bytes)> {
-    let filter = filter_of(filter)?.0;
+    let filter = filter_of_runs(reader, namespace, filter)?.0;
     let mut page = Paging::new(count);
     let mut search = Search::new(reader, namespace_number(reader, namespace)?, &filter, from)?;
     while !search.is_done() {
@@ -688,7 +689,7 @@ pub fn count(
     filter: &str,
     is_awaited: &dyn Fn() -> bool,
 ) -> Result<(u64, Option<BTreeMap<i32, u64>>)> {
-    let (filter, group) = filter_of(filter)?;
+    let (filter, group) = filter_of_runs(reader, namespace, filter)?;
     if group.as_ref().is_some_and(|name| name != "ExecutionStatus") {
         let text = "'GROUP BY' clause is only supported for ExecutionStatus";
         return Err(ReadError::Refused(Refusal::new(Code::InvalidArgument, text)));
@@ -707,6 +708,21 @@ pub fn count(
         }
     }
     Ok((by_status.values().sum(), group.map(|_| by_status)))
+}
+
+fn filter_of_runs(
+    reader: &Reader,
+    namespace: &str,
+    text: &str,
+) -> Result<(Filter, Option<String>)> {
+    let (filter, group) = filter_of(text)?;
+    // Few filters name such an attribute, so the others do not read the namespace again.
+    if attributes::unfilled(&filter, &BTreeMap::new()).is_some()
+        && let Some(why) = attributes::unfilled(&filter, &search_attributes(reader, namespace)?)
+    {
+        return Err(ReadError::Refused(Refusal::new(Code::InvalidArgument, why)));
+    }
+    Ok((filter, group))
 }
 
 pub(crate) fn filter_of(text: &str) -> Result<(Filter, Option<String>)> {

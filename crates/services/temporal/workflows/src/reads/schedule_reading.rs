@@ -7,14 +7,16 @@ use crate::reads::paging::Paging;
 use crate::reads::reading::{ReadError, filter_of, namespace_number as number};
 use crate::records::{ParentRecord, ScheduleRecord, Summary};
 use crate::schedules::calendar::Calendar;
+use crate::schedules::catch_up_ms;
 use crate::schedules::cron::spelled_out;
-use crate::schedules::{attribute, catch_up_ms};
+use crate::search::attributes::payload;
 use bytes::Bytes;
 use prost::Message;
 use store::after_prefix;
 use structures::limits::READ_FUEL;
 use structures::{Reader, frame};
 use temporal_api::common::v1::Payload;
+use temporal_api::enums::v1::IndexedValueType;
 use temporal_api::schedule::v1::schedule_action::Action;
 use temporal_api::schedule::v1::{Schedule, ScheduleInfo, ScheduleListEntry, ScheduleListInfo};
 use temporal_api::workflowservice::v1::{
@@ -85,7 +87,9 @@ fn filtered(id: &str, record: &ScheduleRecord) -> Summary {
     let mut attributes = record.search_attributes.clone().unwrap_or_default();
     let paused = Payload { data: is_paused.to_string().into(), ..Payload::default() };
     attributes.indexed_fields.insert("TemporalSchedulePaused".to_owned(), paused);
-    attributes.indexed_fields.insert("ScheduleId".to_owned(), attribute(id, "Keyword"));
+    attributes
+        .indexed_fields
+        .insert("ScheduleId".to_owned(), payload(id, IndexedValueType::Keyword));
     Summary { search_attributes: Some(attributes), ..Summary::default() }
 }
 

@@ -299,6 +299,18 @@ impl Filter {
         }
     }
 
+    /// The first attribute in the filter that is wanted.
+    pub(crate) fn find_name(&self, is_wanted: &impl Fn(&str) -> bool) -> Option<&str> {
+        match self {
+            Filter::All => None,
+            Filter::And(parts) | Filter::Or(parts) => {
+                parts.iter().find_map(|part| part.find_name(is_wanted))
+            }
+            Filter::Not(part) => part.find_name(is_wanted),
+            Filter::Is(name, _) => is_wanted(name).then_some(name),
+        }
+    }
+
     /// The attributes whose absence can give the filter this result.
     pub(crate) fn absences(&self, result: bool) -> Vec<&str> {
         match self {
@@ -399,6 +411,12 @@ pub(crate) fn words_of(text: &str) -> BTreeSet<String> {
 
 /// The value of a filter as the attribute's type, if it can be one.
 fn compared(value: &Value, with: &Value) -> Option<Ordering> {
+    // A text is converted again for each run, and for each element of a list.
+    if let Value::Text(text) = with
+        && !matches!(value, Value::Text(_) | Value::Prose(_))
+    {
+        frame::charge(text.len()).ok()?;
+    }
     match (value, with) {
         (Value::Date(one), other) => Some(one.cmp(&date_ms(other)?)),
         (Value::Integer(one), Value::Integer(other)) => Some(one.cmp(other)),

@@ -6,12 +6,13 @@ use crate::names;
 use crate::reads::paging::Paging;
 use crate::reads::reading::{ReadError, filter_of, namespace_number};
 use crate::records::{Summary, WorkerRecord};
-use crate::schedules::attribute;
+use crate::search::attributes::payload;
 use bytes::Bytes;
 use prost::Message;
 use store::after_prefix;
 use structures::Reader;
 use temporal_api::common::v1::SearchAttributes;
+use temporal_api::enums::v1::IndexedValueType::{Datetime, Keyword};
 use temporal_api::worker::v1::{WorkerHeartbeat, WorkerInfo, WorkerListInfo};
 use temporal_api::workflowservice::v1::{
     DescribeWorkerRequest, DescribeWorkerResponse, ListWorkersRequest, ListWorkersResponse,
@@ -86,9 +87,9 @@ fn filtered(worker: &WorkerHeartbeat) -> Summary {
         ("Status", &status),
         ("WorkerStatus", &status),
     ];
-    let keywords = keywords.map(|(name, text)| (name.to_owned(), attribute(text, "Keyword")));
+    let keywords = keywords.map(|(name, text)| (name.to_owned(), payload(text, Keyword)));
     let mut attributes = SearchAttributes { indexed_fields: keywords.into() };
-    let heard = attribute(&heard.unwrap_or_default().to_string(), "Datetime");
+    let heard = payload(heard.unwrap_or_default().to_string(), Datetime);
     attributes.indexed_fields.insert("HeartbeatTime".to_owned(), heard);
     Summary {
         queue: worker.task_queue.clone(),

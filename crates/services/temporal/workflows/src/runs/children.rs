@@ -15,6 +15,7 @@ use crate::runs::starts::{
     Beginning, Begun, TimeLimits, begin, first_by_cron, inherited_priority, policies_of,
 };
 use crate::runs::workflow_task::{hear, queue_named, schedule};
+use crate::search::attributes;
 use crate::versioning::routing::Course;
 use crate::work::{DeferredAction, Effect, Work};
 use prost::Message;
@@ -63,7 +64,8 @@ pub(crate) fn initiate(
     {
         command.retry_policy = Some(retry::complete(command.retry_policy));
     }
-    namespaces::name_types(work, &run.record.namespace, &mut command.search_attributes)?;
+    attributes::check_command(work, &run.record, command.search_attributes.as_ref())?;
+    attributes::name_types(work, &run.record.namespace, &mut command.search_attributes)?;
     let initiated = initiated(run, command, completed_event_id);
     let child = ChildRecord {
         workflow: initiated.workflow_id.clone(),

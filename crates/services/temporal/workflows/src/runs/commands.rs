@@ -12,6 +12,7 @@ use crate::records::{AnsweredTask, StickyRecord, TaskRecord, VersionName};
 use crate::retry::{self, Tried};
 use crate::runs::children;
 use crate::runs::closing;
+use crate::runs::reported_problems;
 use crate::runs::restored_runs;
 use crate::runs::run::Run;
 use crate::runs::starts::{self, TimeLimits};
@@ -20,6 +21,7 @@ use crate::runs::workflow_task::{
     self, Reason, buffered, end_if_too_long, flush, schedule, schedule_speculative, take,
     write_start,
 };
+use crate::search::attributes;
 use crate::timers;
 use crate::versioning::routing::{self, Course};
 use crate::work::{DeferredAction, Work};
@@ -128,6 +130,7 @@ pub(crate) fn complete(
     check_closing(work, &run, &task, &request)?;
     take(work, &mut run)?;
     run.record.has_tried_to_close = false;
+    reported_problems::clear(work, &mut run);
     if vanishes(&run, &task, &request)? {
         return drop_speculative(work, run, &task, &request);
     }
@@ -406,7 +409,8 @@ fn set_attributes(
     mut search_attributes: Option<SearchAttributes>,
     event_id: i64,
 ) -> Result<()> {
-    namespaces::name_types(work, &run.record.namespace, &mut search_attributes)?;
+    attributes::check_command(work, &run.record, search_attributes.as_ref())?;
+    attributes::name_types(work, &run.record.namespace, &mut search_attributes)?;
     visibility::remove(work, run);
     let known = run.record.search_attributes.get_or_insert_default();
     known.indexed_fields.extend(search_attributes.clone().unwrap_or_default().indexed_fields);
@@ -644,7 +648,8 @@ fn continue_as_new(
     mut command: ContinueAsNewWorkflowExecutionCommandAttributes,
     event_id: i64,
 ) -> Result<()> {
-    namespaces::name_types(work, &run.record.namespace, &mut command.search_attributes)?;
+    attributes::check_command(work, &run.record, command.search_attributes.as_ref())?;
+    attributes::name_types(work, &run.record.namespace, &mut command.search_attributes)?;
     command.failure.iter_mut().for_each(shorten);
     let before = beginning(work, run)?;
     let continued = continued(run, &before, &command);

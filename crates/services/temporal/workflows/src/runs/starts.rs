@@ -5,7 +5,6 @@ use crate::exchange::Given;
 use crate::failure::{Code, Failure, Refusal, Result, invalid, refuse, shorten};
 use crate::limits::{NAME_BYTES, RUN_INTERVAL_MS, TASK_TIMEOUT, TASK_TIMEOUT_MAX};
 use crate::names::{self, Due, DueAt};
-use crate::namespaces;
 use crate::reads::visibility;
 use crate::records::{Current, ParentRecord, RunRecord, VersionName};
 use crate::request_ids;
@@ -18,6 +17,7 @@ use crate::runs::signals::{self, current};
 use crate::runs::workflow_task::{queue_named, schedule};
 use crate::schedules::calendar::Calendar;
 use crate::schedules::cron;
+use crate::search::attributes;
 use crate::versioning::routing::{Course, version_of};
 use crate::work::Work;
 use temporal_api::common::v1::Priority;
@@ -146,6 +146,7 @@ pub(crate) fn create_for(
 ) -> Result<(StartWorkflowExecutionResponse, Option<Box<Run>>)> {
     let policies =
         Policies::of(request.workflow_id_reuse_policy, request.workflow_id_conflict_policy);
+    attributes::check(work, &request.namespace, request.search_attributes.as_ref())?;
     let request_id = request.request_id.clone();
     match begin(work, namespace, from_request(request)?, policies)? {
         Begun::New(run) => {
@@ -359,7 +360,7 @@ fn create(
     mut beginning: Beginning,
 ) -> Result<Run> {
     let now_ms = work.now_ms;
-    namespaces::name_types(work, &beginning.namespace, &mut beginning.event.search_attributes)?;
+    attributes::name_types(work, &beginning.namespace, &mut beginning.event.search_attributes)?;
     let request_id = beginning.request_id.clone();
     let user_metadata = beginning.user_metadata.take();
     let (mut record, event) = first_state(beginning, number, now_ms)?;
@@ -511,6 +512,7 @@ pub(crate) fn signal_with_start(
         ..StartWorkflowExecutionRequest::default()
     };
     let policies = Policies::of(request.workflow_id_reuse_policy, conflict as i32);
+    attributes::check(work, &start.namespace, start.search_attributes.as_ref())?;
     let beginning = from_request(start)?;
     if let Some(known) = signaled_before(work, namespace, &beginning)? {
         return Ok(known);

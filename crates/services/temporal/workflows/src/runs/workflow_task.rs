@@ -18,6 +18,7 @@ use crate::queues::priority::Priority;
 use crate::records::{ChildRecord, QueuedTask, QueuedWorker, TaskRecord};
 use crate::runs::closing;
 use crate::runs::held_signals;
+use crate::runs::reported_problems;
 use crate::runs::run::Run;
 use crate::runs::starts::end_delay;
 use crate::versioning::routing::{self, line_of};
@@ -476,6 +477,7 @@ pub(crate) fn fail(work: &mut Work<'_>, run: &mut Run, why: Reason) -> Result<()
     let has_tried = matches!(&why, Reason::Failed(failed)
         if failed.cause() == WorkflowTaskFailedCause::UnhandledCommand);
     run.record.has_tried_to_close = has_tried && work.has_level_5();
+    reported_problems::note(work, run, &task, &why);
     write_failure(work, run, &task, why);
     // The worker may have forgotten the run.
     run.record.sticky = None;

@@ -20,6 +20,7 @@ mod pages;
 mod restores;
 mod run_chains;
 mod schedules;
+mod search_attributes;
 mod searches;
 mod server;
 mod task_order;

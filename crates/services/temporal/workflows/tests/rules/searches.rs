@@ -10,10 +10,12 @@ use proptest::test_runner::TestRunner;
 use std::sync::Arc;
 use store::{CountingEngine, Gaps};
 use structures::Space;
+use structures::frame::{Budget, Stopped};
 use temporal_api::command::v1::UpsertWorkflowSearchAttributesCommandAttributes as Upsert;
 use temporal_api::command::v1::command::Attributes;
 use temporal_api::common::v1::{Payload, SearchAttributes, WorkflowType};
 use temporal_api::workflowservice::v1::*;
+use workflows::reading::ReadError;
 use workflows::{Call, finished_runs, reading};
 
 fn attribute(kind: &'static str, json: &str) -> Option<SearchAttributes> {
@@ -172,4 +174,55 @@ fn a_condition_with_too_many_entries_or_terms_is_scanned() {
     assert_eq!(server.count("A > 99"), 59);
     let ids = Vec::from_iter((58..4060).map(|number| format!("'w{number}'")));
     assert_eq!(server.count(&format!("WorkflowId IN ({})", ids.join(","))), 2);
+}
+
+/// Each is answered, rejected with a reason, or ended by its frame. Only work that is counted ends:
+/// a long value that is converted for each element of a list would take hours.
+#[test]
+fn long_deep_and_many_terms_are_bounded() {
+    let mut server = Server::new();
+    start_with(&mut server, 0, attribute("Int", &format!("{:?}", vec![7; 20_000])));
+    let dates = format!("{:?}", vec!["2026-01-01T00:00:00Z"; 2000]);
+    start_with(&mut server, 1, attribute("Datetime", &dates));
+    let outcome = |query: String| {
+        let count = || reading::count(&server.reader(), "default", &query, &|| true);
+        match Budget::of_read(None, None).run(count) {
+            Ok(Ok((count, _))) => count.to_string(),
+            Ok(Err(ReadError::Refused(refusal))) => refusal.text,
+            Err(stopped @ Stopped::Fuel) => stopped.to_string(),
+            other => panic!("{query:.100}: {other:?}"),
+        }
+    };
+    let nested = |open: &str, depth| format!("{}A = 7{}", open.repeat(depth), ")".repeat(depth));
+    let many = |term: &str, count, between| vec![term; count].join(between);
+    let (digits, words) = ("1".repeat(3 << 20), format!("{:?}", Vec::from_iter(0..20_000)));
+    let (deep, countless, costly) = ("nested too deeply", "names, values and signs", "request may");
+    for (query, expected) in [
+        (nested("(", 31), "1"),
+        (nested("(", 32), deep),
+        (nested("(", 1 << 20), countless),
+        (nested("NOT (NOT (", 7) + &")".repeat(7), "1"),
+        (nested("NOT (", 5000), deep),
+        (nested("A = 1 OR (B IS NULL AND (", 15) + &")".repeat(15), "1"),
+        ("NOT ".repeat(19_000) + "A = 7", deep),
+        (many("WorkflowId = 'w1'", 4999, " OR "), "1"),
+        (many("WorkflowId > 'w0'", 4999, " AND "), "1"),
+        (many("ExecutionStatus != 'Failed'", 4999, " AND "), "2"),
+        (many("A = 7", 5001, " OR "), countless),
+        (format!("WorkflowId NOT IN ({})", many("'w0'", 9990, ",")), "1"),
+        (format!("WorkflowId IN ({})", many("'w0'", 500_000, ",")), countless),
+        (format!("A NOT IN ({})", many("8", 9990, ",")), costly),
+        (format!("A = '{digits}'"), costly),
+        (format!("A < '{digits}' OR A > '{digits}'"), costly),
+        (format!("A NOT IN ('{digits}')"), costly),
+        (format!("WorkflowId STARTS_WITH '{digits}'"), "0"),
+        (format!("B = '{words}'"), "0"),
+        (format!("B{digits} = 7"), "0"),
+        (format!("StartTime > '{digits}'"), "as in '2026-01-01T00:00:00Z'"),
+        (format!("A = '{digits}"), "a quote is not closed"),
+    ] {
+        let begin = format!("{query:.60}");
+        let outcome = outcome(query);
+        assert!(outcome.ends_with(expected), "{begin}: {outcome:.200}");
+    }
 }

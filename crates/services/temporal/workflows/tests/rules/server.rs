@@ -87,7 +87,7 @@ impl Server {
         server
     }
 
-    fn raise_level(&mut self, level: u32) {
+    pub(crate) fn raise_level(&mut self, level: u32) {
         let command = store::FrameCommand::RaiseRules { level }.encode();
         let envelope = Envelope { session: SessionId::LEADER, command, ..Envelope::default() };
         let position = LogPosition::new(self.term, self.machine.applied().index + 1);
