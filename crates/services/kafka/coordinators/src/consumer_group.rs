@@ -153,6 +153,13 @@ impl Member {
         self.joining.is_some() || self.syncing.is_some()
     }
 
+    /// The request for partitions that is answered now. The wait does not count as silence.
+    fn end_sync(&mut self, now: Monotonic) -> Option<Ticket> {
+        let ticket = self.syncing.take()?;
+        self.expires = now.after(self.session_timeout);
+        Some(ticket)
+    }
+
     /// False if the record that the group was loaded from had no room for the subscription.
     pub(crate) fn has_subscription(&self) -> bool {
         self.protocols.iter().any(|(_, data)| !data.is_empty())
@@ -425,7 +432,7 @@ impl ConsumerGroup {
             self.taken_over.clear();
             self.phase_ends = Some(now.after(longest));
             for member in self.members.values_mut() {
-                if let Some(ticket) = member.syncing.take() {
+                if let Some(ticket) = member.end_sync(now) {
                     out.push_back(Effect::Synced(ticket, Err(GroupError::RebalanceInProgress)));
                 }
             }
@@ -555,7 +562,7 @@ impl ConsumerGroup {
         }
         (self.phase, self.phase_ends) = (Phase::Stable, None);
         for member in self.members.values_mut() {
-            if let Some(ticket) = member.syncing.take() {
+            if let Some(ticket) = member.end_sync(now) {
                 out.push_back(Effect::Synced(ticket, Ok(member.assignment.clone())));
             }
         }
@@ -566,7 +573,7 @@ impl ConsumerGroup {
     pub(crate) fn on_too_large(&mut self, now: Monotonic, out: &mut VecDeque<Effect>) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
-            if let Some(ticket) = member.syncing.take() {
+            if let Some(ticket) = member.end_sync(now) {
                 out.push_back(Effect::Synced(ticket, Err(GroupError::GroupFull)));
             }
         }

@@ -449,3 +449,17 @@ fn a_leader_that_never_shares_out_is_left_behind() {
     let alone = host.join("m2");
     assert_eq!(host.joined(alone).expect("alone").expect("joined").leader, "m2");
 }
+
+#[test]
+fn a_member_that_has_waited_for_a_silent_leader_has_time_to_join_again() {
+    let mut host = Host::default();
+    let (_, follower) = (host.join(""), host.join(""));
+    host.wait(Duration::from_millis(500));
+    let follower = host.joined(follower).expect("answered").expect("joined");
+    let waiting = host.sync(&follower.member_id, follower.generation, &[]);
+    host.wait(SESSION);
+    assert_eq!(host.synced(waiting), Some(Err(GroupError::RebalanceInProgress)));
+    host.wait(SESSION / 2);
+    let again = host.join(&follower.member_id);
+    assert_eq!(host.joined(again).expect("answered").map(|joined| joined.members.len()), Ok(1));
+}
