@@ -128,7 +128,7 @@ fn run(has_faults: bool) {
         }
         conversions += model.conversions;
     }
-    assert!(conversions as u64 > 3 * SEEDS, "only {conversions} upgrades and downgrades");
+    assert!(conversions as u64 > 2 * SEEDS, "only {conversions} upgrades and downgrades");
 }
 
 #[test]

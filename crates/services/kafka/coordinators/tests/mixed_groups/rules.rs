@@ -61,6 +61,32 @@ fn the_last_new_member_leaves_a_classic_group_that_rebalances_at_any_coordinator
     assert_eq!((old.owned.len(), old.losses, server.stored.len()), (4, 0, 1));
 }
 
+/// A conversion writes two records.
+#[test]
+fn no_member_loses_partitions_wherever_a_coordinator_ends_in_a_conversion() {
+    for steps in 0..5 {
+        let mut server = Server::new(4);
+        let mut old = Client::new(Protocol::Cooperative, 1, None);
+        let mut new = Client::new(Protocol::Consumer, 2, None);
+        let interrupt = |server: &mut Server| {
+            (0..steps).for_each(|_| _ = server.write_step());
+            server.fail_over();
+        };
+        settle(&mut server, &mut [&mut old]);
+        new.step(&mut server);
+        interrupt(&mut server);
+        new.disconnect();
+        settle(&mut server, &mut [&mut old]);
+        settle(&mut server, &mut [&mut new, &mut old]);
+        assert_eq!((old.owned.len(), new.owned.len(), old.losses), (2, 2, 0), "{steps}");
+        new.leave(&mut server);
+        interrupt(&mut server);
+        // Long enough for the session of the new member, if its leaving was not written.
+        (0..20).for_each(|_| settle(&mut server, &mut [&mut old]));
+        assert_eq!((old.owned.len(), old.losses, server.is_upgraded()), (4, 0, false), "{steps}");
+    }
+}
+
 #[test]
 fn a_classic_member_hears_nothing_before_it_is_written_down() {
     let (mut server, ..) = mixed(Protocol::Eager, None);
