@@ -176,7 +176,7 @@ enum Priority {
 pub(crate) const GATE: Suite = Suite { steps: gate::STEPS, profile: "debug", lanes: gate::LANES };
 
 /// What runs when the code that it covers has changed.
-pub(crate) const DEEP: [(&str, Suite); 47] = [
+pub(crate) const DEEP: [(&str, Suite); 48] = [
     ("core", Suite::deep(deep::CORE)),
     ("seeds", Suite::deep(deep::SEEDS)),
     ("more-seeds", Suite::deep(deep::MORE_SEEDS)),
@@ -184,6 +184,7 @@ pub(crate) const DEEP: [(&str, Suite); 47] = [
     ("etcd", Suite::deep(deep::ETCD)),
     ("clients", Suite::deep(deep::CLIENTS)),
     ("kafka", Suite::deep(deep::KAFKA)),
+    ("kafka-libraries", Suite::deep(kafka_clients::libraries::DEEP)),
     ("kubernetes", Suite::deep(deep::KUBERNETES)),
     ("postgres", Suite::deep(deep::POSTGRES)),
     ("oracle", Suite::deep(client_suites::oracle::DEEP)),

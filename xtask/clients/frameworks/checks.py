@@ -6,7 +6,6 @@ With `stock` in the place of the address, the tests run on PostgreSQL 15. Only t
 ONLY="LABEL…" runs some tests, by the labels of the framework's runner.
 """
 
-import collections
 import os
 import pathlib
 import socket
@@ -14,8 +13,9 @@ import sys
 import tomllib
 
 from report import holds
-from results import Result, read
+from results import read
 from runners import RUNNERS, Run
+from verdict import judge
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -26,29 +26,6 @@ def expected_failures(framework: str, is_stock: bool) -> dict[str, str]:
     listed = [(test, cause["kind"]) for cause in causes for test in cause["tests"]]
     assert len(dict(listed)) == len(listed), "a test is listed twice"
     return {test: kind for test, kind in listed if kind == "postgresql" or not is_stock}
-
-
-def none(tests: list[str]) -> None:
-    print(*tests, sep="\n", file=sys.stderr)
-    assert not tests, f"{len(tests)} differ, such as {tests[0]}"
-
-
-def judge(results: dict[str, Result], expected: dict[str, str], is_whole: bool) -> bool:
-    counts = collections.Counter(
-        f"failed ({expected.get(test, 'unexpected')})" if result.has_failed() else result.outcome
-        for test, result in results.items()
-    )
-    summary = ", ".join(f"{count} {outcome}" for outcome, count in sorted(counts.items()))
-    print(f"{len(results)} tests: {summary}")
-    failed = {test for test, result in results.items() if result.has_failed()}
-    new = [f"{test}: {results[test].last_error()}" for test in sorted(failed - set(expected))]
-    mended = [test for test in expected if test not in failed and (is_whole or test in results)]
-    return all(
-        [
-            holds("only listed tests fail", lambda: none(new)),
-            holds("every listed test fails", lambda: none(mended)),
-        ]
-    )
 
 
 def check(framework: str, folder: pathlib.Path, address: str, is_stock: bool) -> bool:

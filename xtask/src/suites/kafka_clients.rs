@@ -3,13 +3,14 @@
 //! The programs are in `xtask/clients/kafka`, in each client's own language.
 
 mod applications;
+pub(super) mod libraries;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::Context;
 use super::client_cluster::ClientCluster;
-use super::client_suites::{bounded, python_program, suite, told};
+use super::client_suites::{bounded, python_program, python_program_within, suite, told};
 use super::java_programs;
 use super::shell::{ensure_installed, output, run_to_end};
 use super::tally::Tally;
@@ -90,6 +91,20 @@ pub(super) fn kills(context: &Context, tally: &mut Tally) {
     };
     if let Err(why) = run() {
         tally.fail("kafka: leaders are killed", &why);
+    }
+}
+
+/// Groups change their protocol member by member and back, also while their coordinator is killed.
+pub(super) fn protocol_changes(context: &Context, tally: &mut Tally) {
+    let mut run = || {
+        let mut checks = python_program_within(context, "kafka", "protocol_changes.py", "1200")?;
+        let directory = context.scratch("kafka-protocol-changes")?;
+        checks.arg(context.binary()).arg(directory.join("nodes"));
+        told(tally, "kafka", &mut checks)?;
+        remove(&directory)
+    };
+    if let Err(why) = run() {
+        tally.fail("kafka: groups change their protocol", &why);
     }
 }
 
