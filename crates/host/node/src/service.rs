@@ -8,17 +8,21 @@ use crate::backup::backup_rules::BackupRules;
 use crate::runtime::supervisor::NODE;
 use crate::service_repair::Repairer;
 use crate::{Accounting, ConsolePart, Face, LeaderlessState, NodeHandle};
+use bytes::Bytes;
 use clocks::GroupId;
 use cluster::{FoundedGroup, GroupTable};
 use diagnosis::HeldSnapshot;
 use std::sync::Arc;
 use store::Kind;
+use tasks::Pending;
 
 /// Appends metrics as Prometheus text.
 pub type Metrics = Box<dyn Fn(&NodeHandle, &mut String) + Send + Sync>;
 
 /// Tells the oldest snapshot whose versions this member has the groups keep.
 type Holder = Box<dyn Fn(&NodeHandle) -> Option<HeldSnapshot> + Send + Sync>;
+
+type OnCall = Box<dyn Fn(Bytes) -> Pending<Option<Bytes>> + Send + Sync>;
 
 /// One service, for one node.
 #[derive(Default)]
@@ -45,6 +49,9 @@ pub struct Service {
     pub metrics: Option<Metrics>,
     pub held_snapshot: Option<Holder>,
     pub console: ConsolePart,
+    /// Answers [`NodeHandle::call_service`], and must hold no handle. All calls share one thread,
+    /// so long work belongs in `spawn_blocking`.
+    pub on_call: Option<OnCall>,
 }
 
 impl Service {

@@ -37,6 +37,8 @@ pub(crate) enum CallKind {
     Backup = archive::CALL,
     /// What the machine's wall clock shows.
     Clock = 135,
+    /// From a service to the same service of another member.
+    Service = 136,
 }
 
 impl NodeHandle {
@@ -94,11 +96,28 @@ impl NodeHandle {
             (Some((kind, _)), _) if *kind == CallKind::Backup as u8 => {
                 archive::answer(Arc::new(self.clone()), self.shared.archiver.clone(), content)
             }
+            (Some((kind, _)), _) if *kind == CallKind::Service as u8 => {
+                let answering = self.on_service_call(&content.slice(1..));
+                answering.unwrap_or_else(|| Box::pin(async { None }))
+            }
             (_, Some(answering)) => {
                 self.shared.copies.answer_aside(answering(Arc::new(self.clone()), content))
             }
             (_, None) => Box::pin(async { None }),
         }
+    }
+
+    /// Calls [`crate::Service::on_call`] of the service with this name at a member, from feature
+    /// level 8 on. `None`: the member was not reached, or has no answer.
+    pub fn call_service(&self, name: &str, member: NodeId, call: &[u8]) -> Pending<Option<Bytes>> {
+        self.call_as(CallKind::Service, member, &[name.as_bytes(), &[0], call].concat())
+    }
+
+    fn on_service_call(&self, call: &Bytes) -> Option<Pending<Option<Bytes>>> {
+        let end = call.iter().position(|byte| *byte == 0)?;
+        let service =
+            self.shared.services.iter().find(|one| *one.name.as_bytes() == call[..end])?;
+        Some(service.on_call.as_ref()?(call.slice(end + 1..)))
     }
 
     /// Calls a member's handler of this kind. `None`: it was not reached, or has no such handler.
