@@ -235,9 +235,12 @@ fn changes_have_events(node: &Node) {
     anybody.eventually(&format!("topics create orders --kafka {kafka}"));
     anybody.done(&format!("topics delete orders --kafka {kafka}"));
     anybody.eventually(&format!("queue set q --rate 1 --temporal {}", node.at("temporal")));
-    for command in ["config set maxmemory-policy noeviction", "flushdb"] {
+    for command in ["config set maxmemory-policy noeviction", "flushdb", "function flush"] {
         ask_redis(&node.at("redis"), command);
     }
+    let library = "#!lua name=hidden\\nredis.register_function('f', function() end)";
+    let changes = format!("function load \"{library}\"\r\nfunction delete hidden\r\n");
+    node.exchange("redis", &(changes + "function restore hidden\r\nquit\r\n"));
     for statement in [
         "create role bob superuser password 'hidden'; create table t (a int)",
         "do $$ begin grant select on t to bob; end $$",
@@ -257,6 +260,10 @@ fn changes_have_events(node: &Node) {
         "temporal||ok|LimitQueue in namespace default",
         "redis||ok|CONFIG SET maxmemory-policy=noeviction",
         "redis||ok|FLUSHDB in Redis database 0",
+        "redis||ok|FUNCTION FLUSH",
+        "redis||ok|FUNCTION LOAD",
+        "redis||ok|FUNCTION DELETE",
+        "redis||failed|FUNCTION RESTORE",
         "postgres|postgres|ok|CREATE ROLE bob SUPERUSER NOLOGIN PASSWORD in database postgres",
         "postgres|postgres|ok|GRANT SELECT ON TABLE t TO bob in database postgres",
         "postgres|postgres|ok|ALTER ROLE bob SET app.key in database postgres",

@@ -67,7 +67,7 @@ fn is_denial(error: &str) -> bool {
     error.starts_with("NOPERM") || error.starts_with("NOAUTH")
 }
 
-/// `None` unless the call changes settings or deletes all scripts.
+/// `None` unless the call changes settings or functions, or deletes all scripts.
 fn describe_change(call: &Call) -> Option<String> {
     let [name, subcommand, rest @ ..] = &call.arguments[..] else { return None };
     let is = |command: &str, word: &str| {
@@ -76,6 +76,10 @@ fn describe_change(call: &Call) -> Option<String> {
     };
     if is("script", "flush") {
         return Some("SCRIPT FLUSH".to_owned());
+    }
+    let changes = ["LOAD", "DELETE", "FLUSH", "RESTORE"];
+    if let Some(change) = changes.into_iter().find(|change| is("function", change)) {
+        return Some(format!("FUNCTION {change}"));
     }
     is("config", "set").then(|| {
         let settings = rest.chunks_exact(2).take(SETTINGS_MAX).map(|pair| {
