@@ -144,6 +144,17 @@ def elements_and_messages_reach_clients_of_other_nodes():
         assert message and message["data"] == "said", message
 
 
+def subscribers_and_clients_of_all_nodes_are_known():
+    subscribers = [client(number).pubsub() for number in range(3)]
+    for subscriber in subscribers:
+        subscriber.subscribe("counted")
+        assert subscriber.get_message(timeout=30)["type"] == "subscribe"
+    assert client(0).pubsub_numsub("counted") == [("counted", 3)]
+    assert client(1).publish("counted", "hello") == 3
+    target, cache = client(1, single_connection_client=True), client(2)
+    assert cache.client_tracking_on(clientid=target.client_id())
+
+
 def consumers_share_the_entries_of_a_stream():
     client(0).delete("jobs")
     client(1).xgroup_create("jobs", "workers", "0", mkstream=True)
@@ -280,6 +291,7 @@ CHECKS = [
     locks_of_the_library_work,
     every_node_knows_every_script,
     elements_and_messages_reach_clients_of_other_nodes,
+    subscribers_and_clients_of_all_nodes_are_known,
     consumers_share_the_entries_of_a_stream,
     subscribers_hear_of_expired_keys,
     copies_are_dropped_when_another_client_writes,

@@ -40,7 +40,7 @@ const LAYERS: [Layer; 12] = [
             "aes bcrypt bytes bzip2 crc crc32c crc32fast data-encoding fancy-regex flate2 frostem \
              icu_collator icu_locale_core icu_normalizer jiff lz4_flex md-5 memchr mlua \
              num-bigint prost prost-types regex regex-automata ring ruzstd serde serde_json sha1 \
-             sha2 snap tokio tracing xz4rust yrs",
+             sha2 snap tokio tracing xxhash-rust xz4rust yrs",
         ),
     },
     Layer { name: "host", imports: "leaf core state logic host", libraries: None },

@@ -159,6 +159,8 @@ pub enum Bug {
     PendingUnread,
     /// A program runs although a watched key has changed.
     WatchIgnored,
+    /// An element that was taken for a blocked client is not put back when the client leaves.
+    HandoverDropped,
     /// What waits for the end of a workflow task is lost if the task runs out of time.
     BufferedLost,
     /// The date of workflows follows the clock of one member.
@@ -421,7 +423,7 @@ impl Bug {
     ];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 131] = [
+    pub const ALL: [Bug; 132] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -470,6 +472,7 @@ impl Bug {
         Bug::CopyReadOld,
         Bug::PendingUnread,
         Bug::WatchIgnored,
+        Bug::HandoverDropped,
         Bug::BufferedLost,
         Bug::OneClockFollowed,
         Bug::DeletionsRefused,

@@ -90,7 +90,8 @@ impl Answer {
         Answer::List(texts.into_iter().map(Answer::Text).collect())
     }
 
-    pub(crate) fn encode(&self, out: &mut BytesMut) {
+    /// Writes it for the log or for another member.
+    pub fn encode(&self, out: &mut BytesMut) {
         let mut list = |kind, items: &[Answer]| {
             out.put_u8(kind);
             put_count(out, items.len());
@@ -135,7 +136,11 @@ impl Answer {
         }
     }
 
-    pub(crate) fn decode(input: &mut Bytes) -> Result<Answer, DecodeError> {
+    /// Reads what [`Answer::encode`] has written.
+    ///
+    /// # Errors
+    /// If it is no answer.
+    pub fn decode(input: &mut Bytes) -> Result<Answer, DecodeError> {
         Answer::nested(input, 0)
     }
 

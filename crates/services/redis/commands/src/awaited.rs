@@ -1,6 +1,9 @@
 //! Awaited: for what a client waits, how long, and how any member sees whether it is there.
 
+pub(crate) mod handovers;
 pub(crate) mod subjects;
+mod undo;
+pub(crate) mod waiters;
 
 use crate::answer::Answer;
 use crate::arguments::positive;
@@ -139,6 +142,12 @@ impl Call {
 }
 
 impl Answer {
+    /// Whether a blocking call has found nothing.
+    #[must_use]
+    pub fn is_null(&self) -> bool {
+        matches!(self, Answer::Null | Answer::NullList)
+    }
+
     /// How much a look has found: elements, or entries that all waiting clients get.
     #[must_use]
     pub fn found(&self) -> usize {

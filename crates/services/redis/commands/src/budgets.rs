@@ -17,6 +17,7 @@ pub(crate) mod sizes;
 pub(crate) mod usage;
 
 use crate::answer::Answer;
+use crate::awaited::handovers::serve_ready;
 use crate::decider::run_each;
 use crate::failure::{Failure, Result, refuse};
 use crate::limits::{BOOKKEEPING_BYTES, DATABASES, SIZES_FEATURE_LEVEL, TELLING_BYTES};
@@ -289,7 +290,14 @@ impl<C: AsRef<Call>> Stretch<'_, C> {
                 budgets.note_call(call.as_ref());
                 if self.is_whole { Ok(()) } else { budgets.judge(state) }
             });
-            judged.inspect_err(|_| state.expired = expired).map(|()| answer)
+            judged.inspect_err(|_| state.expired = expired)?;
+            if state.ready.is_due_after(call.as_ref()) {
+                serve_ready(state)?;
+                if !self.is_whole {
+                    state.with_budgets(Budgets::judge)?;
+                }
+            }
+            Ok(answer)
         };
         let expired = state.expired;
         (state.may_grow, state.records.keeps_calls) = (false, self.is_whole);

@@ -2,7 +2,9 @@
 //! they only read.
 
 use crate::answer::Answer;
-use crate::awaited::subjects::{Found, groups_subject, key_subject};
+use crate::awaited::handovers::{self, ReadyKeys};
+use crate::awaited::subjects::{Found, groups_subject, key_subject, subject};
+use crate::awaited::waiters::{Standing, Ticket};
 use crate::budgets::maintenance::Maintenance;
 use crate::budgets::usage::{Layout, databases};
 use crate::budgets::{Budgets, eviction, run_calls};
@@ -12,7 +14,9 @@ use crate::data_types::streams::reads;
 use crate::failure::{Failure, Result};
 use crate::keys::expiry;
 use crate::keys::watched_keys;
-use crate::limits::{ANSWER_WEIGHT_MAX, READ_TOGETHER_BYTES, TELLING_BYTES, TRANSACTION_BYTES};
+use crate::limits::{
+    ANSWER_WEIGHT_MAX, READ_TOGETHER_BYTES, TELLING_BYTES, TRANSACTION_BYTES, WAITERS_FEATURE_LEVEL,
+};
 use crate::notifications::changed_keys::{self, ChangedKeys};
 use crate::notifications::events::{self, Notices};
 use crate::program::{Call, Ending, Program, Watched};
@@ -64,7 +68,8 @@ pub fn range_decider(clocks: Option<Clocks>) -> Box<dyn Decider> {
 
 /// What the leader is asked to decide.
 enum Work {
-    Program(Program),
+    /// With its client, see [`Program::with_origin`].
+    Program(Program, Option<u64>),
     Order(Order),
     Expiry(Layout),
     Maintenance(Maintenance, Layout),
@@ -77,7 +82,10 @@ impl Work {
             (Input::Request(body), _) if let Some(maintenance) = Maintenance::decode(&body) => {
                 Ok(Work::Maintenance(maintenance, layout))
             }
-            (Input::Request(body), Layout::Databases) => Program::decode(body).map(Work::Program),
+            (Input::Request(mut body), Layout::Databases) => {
+                let origin = Program::take_origin(&mut body);
+                Program::decode(body).map(|program| Work::Program(program, origin))
+            }
             (Input::Request(body), Layout::Ranges) => Order::decode(body).map(Work::Order),
             (Input::DueTimers, _) => Ok(Work::Expiry(layout)),
             (Input::Unreadable, _) => Err(DecodeError("its version is unknown")),
@@ -89,7 +97,7 @@ impl Work {
     /// portions and must be done however slow the machine is.
     fn wall_ms(&self) -> Option<u64> {
         match self {
-            Work::Program(program) => Some(program.wall_ms),
+            Work::Program(program, _) => Some(program.wall_ms),
             Work::Order(Order::Run(program)) => Some(program.wall_ms),
             Work::Order(_) | Work::Expiry(_) | Work::Maintenance(..) | Work::Unreadable(_) => None,
         }
@@ -97,7 +105,7 @@ impl Work {
 
     fn answers(&self) -> usize {
         match self {
-            Work::Program(program) => program.calls.len(),
+            Work::Program(program, _) => program.calls.len(),
             Work::Order(order) => order.answers(),
             Work::Maintenance(..) => 1,
             Work::Expiry(_) | Work::Unreadable(_) => 0,
@@ -108,7 +116,10 @@ impl Work {
     fn is_budgeted(&self) -> bool {
         matches!(
             self,
-            Work::Program(_) | Work::Order(Order::Run(_)) | Work::Expiry(_) | Work::Maintenance(..)
+            Work::Program(..)
+                | Work::Order(Order::Run(_))
+                | Work::Expiry(_)
+                | Work::Maintenance(..)
         )
     }
 
@@ -120,9 +131,9 @@ impl Work {
         expired_ms: &mut u64,
     ) -> Checked<Ending> {
         let ending = match self {
-            Work::Program(program) => match objection(state, &program.watched, deletions)? {
+            Work::Program(program, _) => match objection(state, &program.watched, deletions)? {
                 Some(ending) => ending,
-                None => run_calls(state, &program.calls, call_in)?,
+                None => run_calls(state, &program.calls, handovers::run)?,
             },
             Work::Order(order) => ranges::decide(state, order, deletions)?,
             Work::Expiry(layout) => {
@@ -180,6 +191,16 @@ struct Round {
     tracked_until_ms: u64,
 }
 
+/// What came of some work, before it is logged.
+struct Ran {
+    ending: Ending,
+    changes: Vec<Change>,
+    /// It has passed a limit, and changed nothing.
+    is_stopped: bool,
+    /// It has run the calls of blocked clients.
+    has_served: bool,
+}
+
 impl Round {
     fn time_ms(&self, now: Monotonic) -> u64 {
         self.clock.0 + now.since(self.clock.1).as_millis() as u64
@@ -216,6 +237,62 @@ impl Sequencer {
         self.budgets.iter_mut().for_each(|budgets| budgets.forget_sizes());
     }
 
+    /// Runs work on the applied state and on what was decided since.
+    fn run(
+        &mut self,
+        reader: &Reader,
+        (round, time_ms): (&mut Round, u64),
+        work: &Work,
+        mut budget: Budget,
+        ready: ReadyKeys,
+    ) -> Checked<Ran> {
+        let wall_ms = work.wall_ms().unwrap_or(0);
+        let nothing = Pending::default();
+        let is_unread = planted(Bug::PendingUnread);
+        let pending = if is_unread { &nothing } else { self.decisions.pending() };
+        let beneath = reader.beneath_changes();
+        let records = Records::for_decision(&beneath, pending);
+        let mut state = State::new(records, (time_ms, wall_ms), self.decisions.number());
+        let tries = ready.tries_left();
+        (state.notices, state.ready) = (round.notices, ready);
+        let tracked = (time_ms < round.tracked_until_ms).then(ChangedKeys::default);
+        let origin = if let Work::Program(_, origin) = work { *origin } else { None };
+        state.changed = tracked.as_ref().map(|_| ChangedKeys::of(origin));
+        state.budgets = self.budgets.as_deref_mut().filter(|_| work.is_budgeted());
+        state.budgets.iter_mut().for_each(|budgets| budgets.begin_decision(time_ms, state.stamp));
+        self.scripts.begin_program();
+        std::mem::swap(&mut state.scripts, &mut self.scripts);
+        let mut expired_ms = round.expired_ms;
+        let applied = reader.progress().number;
+        let deletions = &*self.deletions.get_or_insert_with(|| Deletions::since(applied));
+        let ran = budget.run(|| {
+            let ending = work.run(&mut state, deletions, &mut expired_ms)?;
+            tell_of_changes(&mut state).map(|()| ending)
+        });
+        let scripts = std::mem::take(&mut state.scripts);
+        self.scripts.clocks = scripts.clocks;
+        let (mut knows_sizes, has_served) = (false, state.ready.tries_left() < tries);
+        let is_stopped = matches!(ran, Err(_) | Ok(Ok(Ending::TooLarge)));
+        let (ending, changes) = match ran {
+            Ok(ending) => {
+                (self.scripts, round.expired_ms) = (scripts, expired_ms);
+                let ending = ending?;
+                let keeps = !matches!(ending, Ending::TooLarge);
+                if keeps && state.budgets.is_some() {
+                    (state.changed, state.expired) = (tracked, 0);
+                    knows_sizes = evict(&mut state, &ending)?;
+                }
+                (ending, if keeps { state.records.into_changes() } else { Vec::new() })
+            }
+            // The interpreter is dropped, since it may have been left anywhere.
+            Err(why) => (stopped(why, work.answers()), Vec::new()),
+        };
+        if !knows_sizes {
+            self.forget_sizes();
+        }
+        Ok(Ran { ending, changes, is_stopped, has_served })
+    }
+
     fn log(&mut self, time_ms: u64, ending: Ending, changes: Vec<Change>) -> Bytes {
         let number = self.decisions.number();
         let mut is_dropped = matches!(ending, Ending::TooLarge);
@@ -248,48 +325,20 @@ impl Decider for Sequencer {
         let mut round = self.catch_up(&reader, now)?;
         let time_ms = round.time_ms(now);
         let work = Work::decode(request.clone(), self.layout);
-        let mut budget = Budget::of_decision(&request, work.wall_ms().and(self.processor));
-        let wall_ms = work.wall_ms().unwrap_or(0);
-        let nothing = Pending::default();
-        let is_unread = planted(Bug::PendingUnread);
-        let pending = if is_unread { &nothing } else { self.decisions.pending() };
-        let beneath = reader.beneath_changes();
-        let records = Records::for_decision(&beneath, pending);
-        let mut state = State::new(records, (time_ms, wall_ms), self.decisions.number());
-        state.notices = round.notices;
-        let tracked = (time_ms < round.tracked_until_ms).then(ChangedKeys::default);
-        state.changed = tracked.as_ref().map(|_| ChangedKeys::default());
-        state.budgets = self.budgets.as_deref_mut().filter(|_| work.is_budgeted());
-        state.budgets.iter_mut().for_each(|budgets| budgets.begin_decision(time_ms, state.stamp));
-        self.scripts.begin_program();
-        std::mem::swap(&mut state.scripts, &mut self.scripts);
-        let mut expired_ms = round.expired_ms;
-        let applied = reader.progress().number;
-        let deletions = &*self.deletions.get_or_insert_with(|| Deletions::since(applied));
-        let ran = budget.run(|| {
-            let ending = work.run(&mut state, deletions, &mut expired_ms)?;
-            tell_of_changes(&mut state).map(|()| ending)
-        });
-        let scripts = std::mem::take(&mut state.scripts);
-        self.scripts.clocks = scripts.clocks;
-        let mut knows_sizes = false;
-        let (ending, changes) = match ran {
-            Ok(ending) => {
-                (self.scripts, round.expired_ms) = (scripts, expired_ms);
-                let ending = ending?;
-                let keeps = !matches!(ending, Ending::TooLarge);
-                if keeps && state.budgets.is_some() {
-                    (state.changed, state.expired) = (tracked, 0);
-                    knows_sizes = evict(&mut state, &ending)?;
-                }
-                (ending, if keeps { state.records.into_changes() } else { Vec::new() })
+        let budget = || Budget::of_decision(&request, work.wall_ms().and(self.processor));
+        let (budget, spare) = (budget(), budget());
+        let ready = match &work {
+            Work::Program(program, _) if reader.feature_level() >= WAITERS_FEATURE_LEVEL => {
+                ReadyKeys::of_program(&program.calls)
             }
-            // The interpreter is dropped, since it may have been left anywhere.
-            Err(why) => (stopped(why, work.answers()), Vec::new()),
+            _ => ReadyKeys::default(),
         };
-        if !knows_sizes {
-            self.forget_sizes();
+        let mut ran = self.run(&reader, (&mut round, time_ms), &work, budget, ready)?;
+        if ran.is_stopped && ran.has_served {
+            // What a blocked client asks for must not fail the write of another one.
+            ran = self.run(&reader, (&mut round, time_ms), &work, spare, ReadyKeys::default())?;
         }
+        let Ran { ending, changes, .. } = ran;
         if let Some((_, new)) = changes.iter().find(|(name, _)| **name == *SETTINGS) {
             round.notices = settings::notices(&reader, new.clone())?;
         }
@@ -472,11 +521,15 @@ impl KeyReader {
     }
 }
 
-/// Runs a call of [`Call::looks`].
+/// Runs a call of [`Call::looks`] or [`Ticket::look`].
 ///
 /// # Errors
 /// The node must stop.
 pub fn found(reader: &Reader, look: &Call) -> Checked<Found> {
+    if let Some(ticket) = Ticket::of_look(&look.arguments) {
+        let clients = usize::from(ticket.standing(reader)? != Standing::Waiting);
+        return Ok(Found { clients, subjects: vec![subject(&ticket.name())] });
+    }
     let (reader, pending) = (KeyReader::new(reader), Pending::default());
     let mut state = reading(&reader, &pending, &Surroundings::default());
     found_in(&mut state, look, |_| Ok(true))

@@ -1,4 +1,4 @@
-//! Key Places: which arguments of a command are keys. Clients and proxies ask for them.
+//! Key Places: which arguments of a command are keys. Calls are routed by them.
 
 use crate::command::{Command, FindArgument};
 use crate::command_table::find;
@@ -8,12 +8,12 @@ use bytes::Bytes;
 
 /// Where the keys are among the arguments. The command's name is argument 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeyPlaces {
+pub(crate) struct KeyPlaces {
     /// 0 if the places depend on the arguments, or if there are no keys.
-    pub first: i8,
+    pub(crate) first: i8,
     /// Negative: counted from the last argument, which is -1.
-    pub last: i8,
-    pub step: i8,
+    pub(crate) last: i8,
+    pub(crate) step: i8,
 }
 
 /// How the keys of a command are found.
@@ -22,6 +22,8 @@ pub(crate) enum Keys {
     At(KeyPlaces),
     /// Their number is at this place, and they follow it.
     Counted(usize),
+    /// Their number is the first argument, and each is followed by its value.
+    CountedPairs,
     /// The key of the result, the number of further keys, and these.
     TargetAndCounted,
     /// Behind the word STREAMS.
@@ -43,29 +45,24 @@ impl Keys {
 }
 
 impl Command {
-    /// The argument with the number of keys, which follow it.
+    /// Whether it has keys at fixed places, or behind their number.
     #[must_use]
-    pub fn counts_keys_at(&self) -> Option<usize> {
-        match self.keys {
-            Keys::Counted(at) => Some(at),
-            Keys::TargetAndCounted => Some(2),
-            Keys::At(_) | Keys::Streams | Keys::FirstAnd(_) => None,
-        }
+    pub fn names_keys(&self) -> bool {
+        !matches!(self.keys, Keys::At(KeyPlaces { first: 0, .. }) | Keys::Streams)
     }
 
-    #[must_use]
-    pub fn key_places(&self) -> KeyPlaces {
+    pub(crate) fn key_places(&self) -> KeyPlaces {
         match self.keys {
             Keys::At(places) => places,
             Keys::FirstAnd(_) => KeyPlaces { first: 1, last: 1, step: 1 },
-            Keys::Counted(_) | Keys::TargetAndCounted | Keys::Streams => {
+            Keys::Counted(_) | Keys::CountedPairs | Keys::TargetAndCounted | Keys::Streams => {
                 KeyPlaces { first: 0, last: 0, step: 0 }
             }
         }
     }
 }
 
-/// The keys in a call, for COMMAND GETKEYS.
+/// The keys in a call.
 ///
 /// # Errors
 /// The text for the client.
@@ -80,13 +77,20 @@ pub fn keys_in(arguments: &[Bytes]) -> Result<Vec<Bytes>, &'static str> {
         let keys = parts.map(|parts| parts.keys.to_vec());
         return keys.map_err(|_| "ERR Invalid arguments specified for command");
     }
-    if let Some(at) = command.counts_keys_at() {
+    let counted = match command.keys {
+        Keys::Counted(at) => Some((at, 1)),
+        Keys::CountedPairs => Some((1, 2)),
+        Keys::TargetAndCounted => Some((2, 1)),
+        Keys::At(_) | Keys::Streams | Keys::FirstAnd(_) => None,
+    };
+    if let Some((at, step)) = counted {
         let count = numbers::integer(&arguments[at]).and_then(|count| usize::try_from(count).ok());
-        let end = count.and_then(|count| (at + 1).checked_add(count));
+        let end = count.and_then(|count| (at + 1).checked_add(count.checked_mul(step)?));
         let keys = end.and_then(|end| arguments.get(at + 1..end));
         let keys = keys.ok_or("ERR Invalid arguments specified for command")?;
         let target = matches!(command.keys, Keys::TargetAndCounted).then(|| arguments[1].clone());
-        let keys: Vec<Bytes> = target.into_iter().chain(keys.iter().cloned()).collect();
+        let keys: Vec<Bytes> =
+            target.into_iter().chain(keys.iter().step_by(step).cloned()).collect();
         return if keys.is_empty() { Err(NO_KEYS) } else { Ok(keys) };
     }
     let KeyPlaces { first, last, step } = command.key_places();

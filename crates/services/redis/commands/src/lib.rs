@@ -46,6 +46,7 @@ pub use available::events::messages_of;
 pub use available::quorum_view::{ViewProgram, Viewed, check_view};
 pub use available::{AvailableProgram, check_available, needs_one_order, read_available};
 pub use awaited::subjects::{Found, database_number, database_subject, message_subject};
+pub use awaited::waiters::{Standing, Ticket, owners};
 pub use budgets::key_uses::{counts_uses, used_keys};
 pub use budgets::maintenance::{Maintenance, Upkept};
 pub use budgets::recount::{Miscount, find_miscount};
@@ -58,7 +59,7 @@ pub use decider::{
     stamps,
 };
 pub use glob::{fits, fits_within};
-pub use key_places::{KeyPlaces, keys_in};
+pub use key_places::keys_in;
 pub use keys::expiry::expired_keys;
 pub use notifications::changed_keys::TRACK;
 pub use notifications::events::Notices;

@@ -139,6 +139,17 @@ pub(crate) const CHANGED_BYTES_MAX: usize = 512 << 10;
 /// Names and values up to this size are parts of a buffer with that size.
 pub(crate) const ARENA_PART_BYTES: usize = 256;
 pub(crate) const ARENA_BYTES: usize = 2 << 10;
+/// From this feature level on, the leader keeps the lines of blocked clients, and programs can name
+/// their client.
+pub const WAITERS_FEATURE_LEVEL: u32 = 8;
+/// Blocked clients whose calls one program tries, and the changed bytes at which it serves no more.
+pub const SERVED_MAX: usize = 1000;
+pub(crate) const HANDED_BYTES_MAX: usize = 8 << 20;
+/// Blocked clients that one call dismisses, and about how many bytes of their records.
+pub(crate) const DISMISSED_MAX: usize = 1000;
+pub(crate) const DISMISSED_BYTES: usize = 1 << 20;
+/// Returned entries that XREADGROUP looks at.
+pub(crate) const RETURNED_READ_MAX: usize = 1000;
 /// Nested lists of an answer.
 pub(crate) const ANSWER_DEPTH_MAX: usize = 32;
 

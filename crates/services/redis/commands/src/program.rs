@@ -9,6 +9,8 @@ use store::DecodeError;
 use store::codec::{get_bytes, get_u8, get_u32, get_u64, put_bytes, put_count};
 
 const VERSION: u8 = 1;
+/// In its place: the id of a client and a program follow.
+const WITH_ORIGIN: u8 = 2;
 
 /// A command with its arguments.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,6 +50,20 @@ impl Program {
         put_count(&mut out, calls.len());
         calls.iter().for_each(|call| call.encode(&mut out));
         out.freeze()
+    }
+
+    /// Adds the id of its client to an encoded program. See [`crate::Message::origin`]. Leaders know
+    /// this from [`crate::limits::WAITERS_FEATURE_LEVEL`] on.
+    #[must_use]
+    pub fn with_origin(client: u64, program: &[u8]) -> Bytes {
+        [&[WITH_ORIGIN][..], &client.to_be_bytes(), program].concat().into()
+    }
+
+    /// Takes that id from the start of a program.
+    pub(crate) fn take_origin(input: &mut Bytes) -> Option<u64> {
+        let client = u64::from_be_bytes(*input.strip_prefix(&[WITH_ORIGIN])?.first_chunk()?);
+        *input = input.slice(1 + size_of::<u64>()..);
+        Some(client)
     }
 
     pub(crate) fn decode(mut input: Bytes) -> Result<Program, DecodeError> {

@@ -5,6 +5,7 @@
 
 use crate::arguments::check_name;
 use crate::available::needs_one_order;
+use crate::awaited::handovers::ReadyKeys;
 use crate::budgets::{Budgets, sizes};
 use crate::data_types::streams::groups::forget_groups;
 use crate::data_types::strings::pieces::text_in;
@@ -66,6 +67,7 @@ pub(crate) struct State<'a> {
     pub(crate) budgets: Option<&'a mut Budgets>,
     /// The current call has run a command that can add data.
     pub(crate) may_grow: bool,
+    pub(crate) ready: ReadyKeys,
 }
 
 impl<'a> State<'a> {
@@ -94,6 +96,7 @@ impl<'a> State<'a> {
             scope: None,
             budgets: None,
             may_grow: false,
+            ready: ReadyKeys::default(),
         }
     }
 
@@ -278,6 +281,7 @@ impl<'a> State<'a> {
             self.note(key, Fate::Expired);
         }
         self.note(key, if is_over || old.is_none() { Fate::Created } else { Fate::Changed });
+        self.note_if_ready(key, old.as_ref(), &value)?;
         if old_deadline != deadline_ms {
             self.move_deadline(key, old_deadline, deadline_ms);
         }

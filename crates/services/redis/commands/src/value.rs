@@ -221,6 +221,14 @@ pub(crate) const TRACKED: &[u8] = &[Space::Counters as u8, u8::MAX - 6];
 pub(crate) const EXPIRED: &[u8] = &[Space::Counters as u8, u8::MAX - 7];
 /// Before the name of a budget: the record with what it has evicted and rejected.
 pub(crate) const BUDGET_TALLIES: &[u8] = &[Space::Counters as u8, 230];
+/// Before a database's index and a key: the lines of the clients that wait for it.
+pub(crate) const LINES: &[u8] = &[Space::Counters as u8, 231];
+/// Before a line and an arrival: the ticket of a client in that line.
+pub(crate) const PLACES: &[u8] = &[Space::Counters as u8, 232];
+/// The record with the next arrival, and the owners of tickets.
+pub(crate) const OWNERS: &[u8] = &[Space::Counters as u8, 233];
+/// Before a ticket: its call, and its answer once it was served.
+pub(crate) const WAITERS: &[u8] = &[Space::Counters as u8, 234];
 /// The first number that these give. Databases begin with the numbers below.
 pub(crate) const FIRST_NUMBER: u64 = DATABASES as u64;
 

@@ -54,10 +54,10 @@ impl Connection {
         let user = self.session.login.user().to_owned();
         match (&*subcommand.to_ascii_lowercase(), rest) {
             (b"whoami", []) => text(user),
-            (b"cat", []) => Answer::List(categories().iter().copied().map(text).collect()),
+            (b"cat", []) => Answer::List(categories().into_iter().map(text).collect()),
             (b"cat", [category]) => {
                 let category = String::from_utf8_lossy(category).to_ascii_lowercase();
-                if !categories().contains(&&*category) {
+                if !categories().contains(&*category) {
                     return error(format!("ERR Unknown category '{category}'"));
                 }
                 Answer::List(in_category(&category).into_iter().map(text).collect())

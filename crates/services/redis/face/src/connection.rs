@@ -3,20 +3,18 @@
 //! What a client sends without waiting is answered together: consecutive calls that read share one
 //! read barrier, and writes travel to the leader as one request (`pipeline`).
 
+mod output;
 pub(crate) mod pipeline;
 
 use crate::available::Written;
 use crate::available::group::has_moved;
-use crate::blocking::waiting_pops::left;
+use crate::blocking::tickets::Registration;
+use crate::blocking::waiting_pops::{CLOSED, left};
 use crate::client_commands::Replies;
 use crate::clients::Entry;
 use crate::front_end::Shared;
 use crate::front_end::pool::{FrontEnd, Stay};
-use crate::limits::{
-    LOGIN_TIMEOUT, OUTPUT_BYTES, OUTPUT_KEPT_BYTES, PIPELINED_KEPT, READ_AHEAD_DELAY,
-    SHUTDOWN_GRACE, SLOW_REQUEST, SLOWEST_CLIENT, STALLED_CLIENT, UNSHARED_ANSWER_BYTES,
-    UNSHARED_ANSWER_TIME,
-};
+use crate::limits::{LOGIN_TIMEOUT, PIPELINED_KEPT, SHUTDOWN_GRACE, SLOW_REQUEST};
 use crate::login::{Login, NOT_LOGGED_IN};
 use crate::monitoring::call_spans;
 use crate::own_commands::unknown_command;
@@ -24,14 +22,15 @@ use crate::sentinel::is_for_sentinel;
 use crate::slots::Redirects;
 use crate::structure_group::{may_share, share_for, wall_ms};
 use crate::subscribing::is_for_subscribers;
-use crate::subscriptions::{Heard, Listener, Topic};
+use crate::subscriptions::census::Receivers;
+use crate::subscriptions::{Heard, Listener};
 use crate::thread_share::ThreadShare;
 use crate::tracking::{Together, Tracking};
 use crate::transaction::Transaction;
 use crate::when_woken::WhenWoken;
-use crate::wire::reply_writer::{self, Protocol};
+use crate::wire::reply_writer::Protocol;
 use crate::wire::request_reader::{ReadError, Received, RequestReader};
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use memory::Share;
 use node::{Access as _, NodeHandle, SecureStream};
 use pipeline::{Part, Pipeline};
@@ -39,12 +38,10 @@ use redis_commands::ranges::Route;
 use redis_commands::{Access, Answer, Call, Command, Ending, Merging, Program, named};
 use std::io;
 use std::ops::Range;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 /// Why a connection ends.
@@ -75,6 +72,9 @@ pub(crate) struct Connection {
     pub(crate) entry: Entry,
     /// On the port of the cluster.
     pub(crate) redirects: Redirects,
+    /// While the client waits at the leader.
+    pub(crate) registration: Option<Registration>,
+    pub(crate) receivers: Receivers,
 }
 
 /// What a client has chosen.
@@ -147,7 +147,7 @@ impl Connection {
     ) -> Connection {
         let login = Login::new(&node, &shared, certified);
         let reader = RequestReader::new(shared.budget.clone());
-        let session = Session::new(shared.next_client(), login);
+        let session = Session::new(shared.next_client(&node), login);
         let (out, share, listener) = (BytesMut::new(), None, None);
         let entry = shared.clients.enter(session.id, [stream.peer(), stream.local()]);
         let login_by = Instant::now() + LOGIN_TIMEOUT;
@@ -164,6 +164,8 @@ impl Connection {
             login_by,
             entry,
             redirects: Redirects::default(),
+            registration: None,
+            receivers: Receivers::default(),
         };
         connection.show("");
         connection
@@ -178,16 +180,19 @@ impl Connection {
                 () = client.killed.notified() => Err(Ended("another client ended it".to_owned())),
             }
         });
-        tokio::select! {
+        let served = tokio::select! {
             biased;
             ended = ended => ended,
             served = self.requests(stay) => served,
-        }
+        };
+        self.leave_line().await;
+        served
     }
 
     async fn requests(&mut self, stay: &mut Stay) -> Result<Option<Arc<FrontEnd>>, Ended> {
-        let node = self.node.clone();
+        let (node, client) = (self.node.clone(), Arc::clone(&self.entry.client));
         let mut stopping = WhenWoken::new(node.stopping());
+        let mut redirected = WhenWoken::new(client.inbox.filled());
         let (mut requests, mut pipeline) = (Vec::new(), Pipeline::default());
         while !self.session.is_leaving {
             if let Some(next) = self.shared.front_ends.next_for(stay) {
@@ -203,6 +208,12 @@ impl Connection {
                 heard = hear(&mut self.listener) => {
                     let heard = heard.ok_or(Ended(TOO_SLOW.to_owned()))?;
                     self.put_heard(heard);
+                    self.flush().await?;
+                    continue;
+                }
+                () = &mut redirected => {
+                    redirected = WhenWoken::new(client.inbox.filled());
+                    self.put_redirected();
                     self.flush().await?;
                     continue;
                 }
@@ -223,6 +234,10 @@ impl Connection {
             }
             self.answer(&mut requests, &mut pipeline).await?;
             clear(&mut requests);
+            self.receivers.clear();
+            if self.shared.is_tracking.load(Ordering::Relaxed) {
+                Box::pin(self.invalidate_copies()).await?;
+            }
             match wrong {
                 None => self.flush().await?,
                 Some(ReadError::Lost(error)) => return Err(error.into()),
@@ -324,6 +339,9 @@ impl Connection {
         let call = self.call(database, command, arguments);
         let answer = trace.follow(pin!(self.wait_for(call))).await?;
         trace.end(|| call_spans::of_command(command.name, database, &answer));
+        if self.session.tracking.is_some() {
+            self.invalidate_copies().await?;
+        }
         Ok(answer)
     }
 
@@ -451,6 +469,9 @@ impl Connection {
             return Ok(());
         }
         self.note_reads(&run.calls, Together::No);
+        if !run.only_reads && run.has(|command| command.merging == Merging::Apart) {
+            self.ask_for_receivers(&run.calls);
+        }
         let (begun, trace) = (Instant::now(), self.node.begin_trace(|| None));
         let mut ending = trace.follow(pin!(self.run(run))).await;
         if run.has(|command| command.name == "config") {
@@ -498,8 +519,9 @@ impl Connection {
             let alone = Run { calls: vec![call], commands: vec![command], only_reads };
             let begun = Instant::now();
             let mut ending = self.run(&alone).await;
-            if let Ok(Ending::Done(answers)) = &ending {
+            if let Ok(Ending::Done(answers)) = &mut ending {
                 self.report_flushes(&alone.calls, answers, begun);
+                self.count_receivers(&alone.calls, answers).await;
             }
             Box::pin(self.configure_budget(&alone.calls, &mut ending)).await;
             self.audit_calls(&alone.calls, &ending);
@@ -510,24 +532,6 @@ impl Connection {
             self.send_if_much().await?;
         }
         Ok(())
-    }
-
-    /// PUBLISH tells how many subscribers of this node hear the message.
-    pub(crate) async fn count_receivers(&self, calls: &[Call], answers: &mut [Answer]) {
-        for (call, answer) in calls.iter().zip(answers) {
-            let topic = match &call.arguments[0] {
-                name if name.eq_ignore_ascii_case(b"publish") => Topic::Channel,
-                name if name.eq_ignore_ascii_case(b"spublish") => Topic::Shard,
-                _ => continue,
-            };
-            if let Answer::Integer(count) = answer {
-                *count = self.shared.subscriptions.count(topic, &call.arguments[1]) as i64;
-                if self.shared.subscriptions.has_patterns() {
-                    // They can take long. Other clients go on meanwhile.
-                    tokio::task::yield_now().await;
-                }
-            }
-        }
     }
 
     /// Counts calls with their commands and answers, those of a transaction among them.
@@ -603,14 +607,15 @@ impl Connection {
     async fn write(&self, run: &Run) -> Result<Ending, String> {
         let (group, calls) = (&self.shared.group, &run.calls[..]);
         let takes_space = run.has(|command| command.access == Access::Write);
-        let shared = match may_share(&self.node) && !run.has(|command| !command.is_plain()) {
+        let is_plain = !run.has(|command| !command.is_plain()) && !self.has_origin();
+        let shared = match is_plain && may_share(&self.node) {
             true => self.thread.writes.run(takes_space, calls).await,
             false => None,
         };
         let ending = match shared {
             Some(ending) => ending,
             None => {
-                let program = Program::encode(wall_ms(), &[], calls);
+                let program = self.with_origin(Program::encode(wall_ms(), &[], calls));
                 Box::pin(group.run(&self.node, takes_space, program)).await
             }
         };
@@ -628,118 +633,7 @@ impl Connection {
         tokio::select! {
             biased;
             ending = read => ending,
-            () = left(&self.stream) => Err("ERR the client has closed its side".to_owned()),
-        }
-    }
-
-    fn put_ending(&mut self, ending: Result<Ending, String>, calls: usize) {
-        let why = match ending {
-            Ok(Ending::Done(answers)) => {
-                // They are one buffer then, which the share stands for.
-                self.out.reserve(answers.iter().map(Answer::weight).sum());
-                return answers.into_iter().for_each(|answer| self.put(&answer));
-            }
-            Ok(Ending::Changed | Ending::Unsure | Ending::TooLarge) => TOO_LARGE.to_owned(),
-            Err(why) => why,
-        };
-        (0..calls).for_each(|_| self.put(&Answer::Error(why.clone())));
-    }
-
-    /// Adds an answer, and sends what has gathered if that is much.
-    async fn put_and_send(&mut self, answer: Answer) -> Result<(), Ended> {
-        self.put(&answer);
-        drop(answer);
-        self.send_if_much().await
-    }
-
-    async fn send_if_much(&mut self) -> Result<(), Ended> {
-        if self.out.len() > OUTPUT_BYTES {
-            self.flush().await?;
-        }
-        Ok(())
-    }
-
-    fn put(&mut self, answer: &Answer) {
-        if let Answer::Error(_) = answer {
-            self.shared.calls.count_errors(answer);
-        }
-        if self.session.replies != Replies::All {
-            return;
-        }
-        reply_writer::put(&mut self.out, answer, self.session.protocol);
-    }
-
-    /// Sends the answers. The socket mostly takes them at once, and then no timer is needed.
-    pub(crate) async fn flush(&mut self) -> Result<(), Ended> {
-        let is_small = self.out.len() <= OUTPUT_KEPT_BYTES && self.share.is_none();
-        let tried = std::future::poll_fn(|context| {
-            Poll::Ready(if is_small { self.poll_send(context) } else { Poll::Pending })
-        });
-        match tried.await {
-            Poll::Ready(sent) => sent?,
-            Poll::Pending => Box::pin(self.send_slowly()).await?,
-        }
-        self.out.clear();
-        self.share = None;
-        if self.out.capacity() > OUTPUT_KEPT_BYTES {
-            self.out = BytesMut::new();
-        }
-        Ok(())
-    }
-
-    /// If it is pending, `out` keeps what the socket has not taken.
-    fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if !self.out.is_empty() {
-            let sent = ready!(Pin::new(&mut self.stream).poll_write(context, &self.out))?;
-            if sent < self.out.len() {
-                self.out.advance(sent);
-                return Poll::Pending;
-            }
-            self.out.clear();
-        }
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    /// Many clients take no answers before they have sent all their requests, so those are read
-    /// meanwhile.
-    async fn send_slowly(&mut self) -> Result<(), Ended> {
-        if self.out.len() > UNSHARED_ANSWER_BYTES && self.share.is_none() {
-            self.share = self.node.memory().reserve(self.out.len()).ok();
-        }
-        // A write has happened, so its answer is sent without a share too, but not for long.
-        let is_unshared = self.out.len() > UNSHARED_ANSWER_BYTES && self.share.is_none();
-        let slowest = Duration::from_secs((UNSHARED_ANSWER_BYTES / SLOWEST_CLIENT) as u64);
-        let timeout = if is_unshared { UNSHARED_ANSWER_TIME } else { STALLED_CLIENT + slowest };
-        let (mut from, mut to) = tokio::io::split(&mut self.stream);
-        let (mut left, taken) = (&self.out[..], Notify::new());
-        let mut sending = pin!(async {
-            while !left.is_empty() {
-                let (mut part, rest) = left.split_at(left.len().min(UNSHARED_ANSWER_BYTES));
-                to.write_all_buf(&mut part).await?;
-                left = rest;
-                taken.notify_one();
-            }
-            to.flush().await
-        });
-        let mut give_up = Instant::now() + timeout;
-        let (mut reads_ahead, begins) = (true, Instant::now() + READ_AHEAD_DELAY);
-        loop {
-            let read = async {
-                sleep_until(begins).await;
-                self.reader.read_ahead(&mut from).await
-            };
-            tokio::select! {
-                biased;
-                sent = &mut sending => return Ok(sent?),
-                () = taken.notified() => {}
-                read = read, if reads_ahead => reads_ahead = read?,
-                () = sleep_until(give_up) => {
-                    return Err(Ended("the client takes no answers".to_owned()));
-                }
-            }
-            if !is_unshared {
-                give_up = Instant::now() + timeout;
-            }
+            () = left(&self.stream) => Err(CLOSED.to_owned()),
         }
     }
 }

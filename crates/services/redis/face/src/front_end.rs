@@ -6,6 +6,7 @@ pub(crate) mod pool;
 
 use crate::administration::maintenance::keep_up;
 use crate::available::{Available, gossip};
+use crate::blocking::tickets::{Tickets, dismiss_absent};
 use crate::blocking::waiting_line::WaitingLine;
 use crate::clients::Clients;
 use crate::connection::{Connection, Ended};
@@ -15,6 +16,7 @@ use crate::monitoring::call_statistics::CallStatistics;
 use crate::monitoring::slow_log::SlowLog;
 use crate::monitoring::statistics::Statistics;
 use crate::own_table::OWN;
+use crate::peer_calls::SilentNodes;
 use crate::sentinel::Names;
 use crate::slots::Slots;
 use crate::structure_group::StructureGroup;
@@ -25,7 +27,7 @@ use node::{ClientConnection, ClientPort, Face, NodeHandle, Pending, Question, Re
 use pool::FrontEndPool;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use store::Caller;
 use tokio::sync::Semaphore;
 
@@ -48,6 +50,8 @@ pub(crate) struct Shared {
     pub(crate) calls: CallStatistics,
     /// Clients that wait for keys.
     pub(crate) waiting: Arc<WaitingLine>,
+    pub(crate) tickets: Tickets,
+    pub(crate) silent_nodes: SilentNodes,
     pub(crate) subscriptions: Arc<Subscriptions>,
     pub(crate) clients: Arc<Clients>,
     /// Connections that the port takes, if other protocols have none.
@@ -63,7 +67,6 @@ pub(crate) struct Shared {
     pub(crate) sentinel: Option<Names>,
     /// On the port of the cluster, which uses neither `group` nor `available` for its keys.
     pub(crate) slots: Option<Slots>,
-    last_client: AtomicU64,
 }
 
 /// The ports that speak this protocol.
@@ -85,10 +88,15 @@ impl Shared {
         node.supervise(service, move |node| Box::pin(start(node, Arc::clone(&shared))))
     }
 
-    /// The number of a new client.
-    pub(crate) fn next_client(&self) -> u64 {
+    /// Whether this is neither the port of the cluster nor that of a Sentinel.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.slots.is_none() && self.sentinel.is_none()
+    }
+
+    /// The id of a new client.
+    pub(crate) fn next_client(&self, node: &NodeHandle) -> u64 {
         self.statistics.connections.fetch_add(1, Ordering::Relaxed);
-        self.last_client.fetch_add(1, Ordering::Relaxed) + 1
+        self.clients.new_id(rank_of(node), node::wall_since_epoch())
     }
 
     pub(crate) fn new(available: Arc<Available>, port: Port) -> Shared {
@@ -111,6 +119,8 @@ impl Shared {
             transactions: Arc::new(Semaphore::new(budget_units() / 2)),
             calls,
             waiting: Arc::default(),
+            tickets: Tickets::default(),
+            silent_nodes: SilentNodes::default(),
             subscriptions: Arc::default(),
             clients: Arc::default(),
             clients_max: AtomicUsize::new(0),
@@ -121,9 +131,16 @@ impl Shared {
             is_tracking: AtomicBool::new(false),
             sentinel,
             slots,
-            last_client: AtomicU64::new(0),
         }
     }
+}
+
+/// The place of this node among all that the cluster has ever had.
+fn rank_of(node: &NodeHandle) -> usize {
+    let members = node.members();
+    let members = members.borrow();
+    let all = members.members.iter().map(|listed| &listed.member.id).chain(&members.removed);
+    all.filter(|id| **id < node.member_id()).count()
 }
 
 impl RedisFace {
@@ -146,7 +163,8 @@ impl Face for RedisFace {
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
         vec![
             Box::pin(gossip(Arc::clone(&self.shared.available), node.clone())),
-            Box::pin(keep_up(node, Arc::clone(&self.shared))),
+            Box::pin(keep_up(node.clone(), Arc::clone(&self.shared))),
+            Box::pin(dismiss_absent(node, Arc::clone(&self.shared))),
         ]
     }
 

@@ -4,7 +4,6 @@ use crate::available::OtherMember;
 use crate::front_end::Shared;
 use crate::monitoring::call_statistics::Called;
 use crate::structure_group::{Stored, now};
-use crate::subscriptions::Topic;
 use crate::wire::reply_writer::Protocol;
 use bytes::Bytes;
 use node::{Gauge, NodeHandle, process_gauges};
@@ -55,6 +54,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) stored: Stored,
     /// Of the connection that asks.
     pub(crate) port: u16,
+    /// Channels, patterns and channels of shards that have subscribers.
+    pub(crate) topics: [usize; 3],
 }
 
 type Lines = Vec<(&'static str, String)>;
@@ -62,19 +63,21 @@ type Lines = Vec<(&'static str, String)>;
 /// Sections that are only shown to those who ask for them.
 const EXTRA: [&str; 2] = ["commandstats", "latencystats"];
 
+/// Whether INFO with these arguments shows a section.
+pub(crate) fn is_asked(sections: &[Bytes], name: &str) -> bool {
+    let asks = |section: &Bytes| {
+        let section = String::from_utf8_lossy(section).to_ascii_lowercase();
+        match &*section {
+            "all" | "everything" => true,
+            "default" => !EXTRA.contains(&name),
+            section => section == name,
+        }
+    };
+    if sections.is_empty() { !EXTRA.contains(&name) } else { sections.iter().any(asks) }
+}
+
 /// The text of INFO.
 pub(crate) fn report(facts: &Facts<'_>, sections: &[Bytes]) -> String {
-    let is_asked = |name: &str| {
-        let asks = |section: &Bytes| {
-            let section = String::from_utf8_lossy(section).to_ascii_lowercase();
-            match &*section {
-                "all" | "everything" => true,
-                "default" => !EXTRA.contains(&name),
-                section => section == name,
-            }
-        };
-        if sections.is_empty() { !EXTRA.contains(&name) } else { sections.iter().any(asks) }
-    };
     let all: [(&str, Section); 13] = [
         ("server", |facts| named(server(facts))),
         ("clients", |facts| named(clients(facts))),
@@ -93,7 +96,7 @@ pub(crate) fn report(facts: &Facts<'_>, sections: &[Bytes]) -> String {
         ("keyspace", databases),
     ];
     let mut out = String::new();
-    for (name, lines) in all.into_iter().filter(|(name, _)| is_asked(name)) {
+    for (name, lines) in all.into_iter().filter(|(name, _)| is_asked(sections, name)) {
         let separator = if out.is_empty() { "" } else { "\r\n" };
         let title = match name {
             "cpu" => "CPU".to_owned(),
@@ -200,7 +203,7 @@ fn statistics(facts: &Facts<'_>) -> Lines {
     let (statistics, shared) = (&facts.shared.statistics, facts.shared);
     let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed).to_string();
     let errors: u64 = shared.calls.errors().iter().map(|(_, count)| count).sum();
-    let topics = |topic| shared.subscriptions.channels(topic).len().to_string();
+    let [channels, patterns, shards] = facts.topics.map(|count| count.to_string());
     vec![
         ("total_connections_received", read(&statistics.connections)),
         ("total_commands_processed", read(&statistics.commands)),
@@ -210,9 +213,10 @@ fn statistics(facts: &Facts<'_>) -> Lines {
         ("keyspace_hits", read(&statistics.hits)),
         ("keyspace_misses", read(&statistics.misses)),
         ("total_error_replies", errors.to_string()),
-        ("pubsub_channels", topics(Topic::Channel)),
-        ("pubsub_patterns", topics(Topic::Pattern)),
-        ("pubsubshard_channels", topics(Topic::Shard)),
+        ("pubsub_channels", channels),
+        ("pubsub_patterns", patterns),
+        ("pubsubshard_channels", shards),
+        ("tracking_total_keys", shared.subscriptions.tracked_keys().to_string()),
     ]
 }
 

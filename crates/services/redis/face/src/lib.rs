@@ -27,6 +27,7 @@ mod login;
 mod monitoring;
 mod own_commands;
 mod own_table;
+mod peer_calls;
 mod sentinel;
 mod service;
 mod slots;

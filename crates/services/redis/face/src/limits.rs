@@ -53,6 +53,27 @@ pub(crate) const AWAITED_MAX: usize = 1_000;
 pub(crate) const AWAITED_BYTES_MAX: usize = 128 << 10;
 /// From so many keys on, looking at them is left to another thread.
 pub(crate) const AWAITED_QUICKLY: usize = 100;
+/// How long a client that has timed out waits for the leader to know that …
+pub(crate) const LEAVING_TIME: Duration = Duration::from_secs(1);
+/// … and how often its node tries to tell it, with a pause between the tries.
+pub(crate) const LEAVING_TRIES: usize = 3;
+pub(crate) const LEAVING_RETRY: Duration = Duration::from_millis(100);
+/// How often the leader's node looks for blocked clients of nodes that are down.
+pub(crate) const DISMISSAL_INTERVAL: Duration = Duration::from_millis(500);
+/// From this feature level on, nodes ask each other about their clients.
+pub(crate) const PEER_CALLS_FEATURE_LEVEL: u32 = 8;
+/// How long a node may take to answer, and after how long a silent one is probed again.
+pub(crate) const PEER_ANSWER_TIME: Duration = Duration::from_secs(1);
+pub(crate) const PEER_PROBE_TIME: Duration = Duration::from_secs(5);
+/// Largest question or answer. Questions up to the smaller size are answered on the calling thread.
+pub(crate) const PEER_CALL_BYTES_MAX: usize = 15 << 20;
+pub(crate) const QUICK_PEER_CALL_BYTES: usize = 4 << 10;
+/// Bytes of the channels whose subscribers one question counts, about.
+pub(crate) const COUNTED_AT_ONCE: usize = 4 << 20;
+/// Bytes of the redirected keys that wait for one client. Beyond that, it is told to drop all.
+pub(crate) const INVALIDATED_BYTES_MAX: usize = 1 << 20;
+/// Between two tries to reach the node of a redirect's target.
+pub(crate) const REDIRECT_RETRY: Duration = Duration::from_millis(500);
 /// Names of clients and their libraries.
 pub(crate) const CLIENT_NAME_BYTES_MAX: usize = 1 << 10;
 /// Bytes of what the commands of a transaction answer that are not about keys.
@@ -167,6 +188,9 @@ pub(crate) const ERROR_CODES_MAX: usize = 128;
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
 const _: () = assert!(SHARED_CALLS_BYTES <= SHARED_PROGRAM_BYTES);
+const _: () = assert!(2 * redis_commands::limits::CHANNEL_BYTES_MAX < COUNTED_AT_ONCE);
+const _: () = assert!(COUNTED_AT_ONCE < PEER_CALL_BYTES_MAX);
+const _: () = assert!(INVALIDATED_BYTES_MAX < PEER_CALL_BYTES_MAX);
 const _: () = assert!(LONG_READS < node::BLOCKING_THREADS);
 const _: () = assert!(REQUEST_BYTES_MAX < replica::COMMAND_BYTES);
 const _: () = assert!(redis_commands::limits::STRING_BYTES_MAX < REQUEST_BYTES_MAX);

@@ -10,7 +10,7 @@ use crate::limits::{
     LOGIN_TIMEOUT, NAMED_COMMANDS_MAX, OWN_ANSWER_BYTES_MAX, WATCHED_BYTES_MAX, WATCHED_MAX,
 };
 use crate::login::{DEFAULT_USER, Login, NOT_LOGGED_IN, WRONG};
-use crate::own_table::{Flag, OwnCommand};
+use crate::own_table::OwnCommand;
 use crate::structure_group::{self, wall_ms};
 use crate::subscribing::is_subscription;
 use crate::tracking::Together;
@@ -93,9 +93,7 @@ impl Connection {
     async fn own_answer(&mut self, arguments: Vec<Bytes>) -> Answer {
         let name = String::from_utf8_lossy(&arguments[0]).to_ascii_lowercase();
         let known = OwnCommand::find(&name);
-        if self.session.login.is_stranger(&self.node)
-            && !known.is_some_and(|known| known.flags.contains(&Flag::NoAuth))
-        {
+        if self.session.login.is_stranger(&self.node) && known.is_none_or(OwnCommand::needs_login) {
             return error(NOT_LOGGED_IN);
         }
         if ["post", "host:"].contains(&&*name) {
@@ -164,7 +162,7 @@ impl Connection {
             }
             ("command" | "latency", [subcommand, named @ ..])
                 if named.len() > NAMED_COMMANDS_MAX
-                    && !subcommand.eq_ignore_ascii_case(b"getkeys") =>
+                    && !subcommand.to_ascii_lowercase().starts_with(b"getkeys") =>
             {
                 error(format!("ERR a call asks about at most {NAMED_COMMANDS_MAX} commands"))
             }
@@ -187,9 +185,9 @@ impl Connection {
             ("auth", _) => error("ERR syntax error"),
             ("hello", options) => self.hello(options).await,
             ("client", [subcommand, rest @ ..]) if subcommand.eq_ignore_ascii_case(b"tracking") => {
-                self.track(rest).await
+                Box::pin(self.track(rest)).await
             }
-            ("client", [subcommand, rest @ ..]) => self.client(subcommand, rest),
+            ("client", [subcommand, rest @ ..]) => Box::pin(self.client(subcommand, rest)).await,
             ("asking", []) if self.shared.slots.is_some() => Answer::OK,
             ("readonly" | "readwrite", []) => Answer::OK,
             ("time", []) => {
@@ -197,14 +195,14 @@ impl Connection {
                 let parts = [now.as_secs().to_string(), now.subsec_micros().to_string()];
                 Answer::List(parts.map(text).into())
             }
-            ("pubsub", arguments) => self.listeners(arguments),
+            ("pubsub", arguments) => Box::pin(self.pubsub(arguments)).await,
             ("command", arguments) => command_info::command(arguments),
             ("cluster", [subcommand, rest @ ..]) if self.shared.slots.is_some() => {
                 self.cluster_command(subcommand, rest).await
             }
             ("sentinel", arguments) => self.answer_as_sentinel(arguments),
             ("info", _) if self.shared.sentinel.is_some() => self.report_as_sentinel(),
-            ("info", sections) => self.info(sections).await,
+            ("info", sections) => Box::pin(self.info(sections)).await,
             ("wait" | "waitaof", numbers) => self.wait_for_copies(numbers, Blocking::Allowed).await,
             (name, arguments) => self.administer(name, arguments),
         }
@@ -244,6 +242,7 @@ impl Connection {
             Some(ran) => ran,
             None => {
                 self.note_reads(&queued.calls, Together::Yes);
+                self.ask_for_receivers(&queued.calls);
                 Ran { begun: Instant::now(), ending: self.run_queued(&queued, watched).await }
             }
         };
@@ -334,7 +333,7 @@ impl Connection {
                 .await;
         }
         let calls: Vec<Call> = queued.calls.iter().cloned().chain(queued.end_marker()).collect();
-        let program = Program::encode(wall_ms(), watched, &calls);
+        let program = self.with_origin(Program::encode(wall_ms(), watched, &calls));
         drop(calls);
         queued.without_marker(group.run(&self.node, queued.takes_space, program).await?)
     }
@@ -439,7 +438,7 @@ impl Connection {
             );
         }
         self.session.protocol = protocol;
-        if protocol == Protocol::Two {
+        if protocol == Protocol::Two && self.redirect_id() == 0 {
             self.end_tracking();
         }
         self.session.name = name.unwrap_or_else(|| self.session.name.clone());
@@ -458,7 +457,9 @@ impl Connection {
             Ok(stored) => {
                 let port = self.stream.local().map_or(0, |address| address.port());
                 let (node, shared) = (&self.node, &*self.shared);
-                let facts = Facts { node, shared, stored, port };
+                let is_asked = information::is_asked(sections, "stats");
+                let topics = if is_asked { self.count_topics().await } else { [0; 3] };
+                let facts = Facts { node, shared, stored, port, topics };
                 text(information::report(&facts, sections))
             }
             Err(why) => error(why),

@@ -4,6 +4,7 @@ use crate::administration::maxmemory::DATABASE_ACCOUNTING;
 use crate::available::AvailableDatabases;
 use crate::console::CONSOLE;
 use crate::front_end::RedisFace;
+use crate::peer_calls;
 use crate::sentinel::SentinelFace;
 use clocks::GroupId;
 use node::{
@@ -15,6 +16,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::{Decider, Engine, Parcel, StoreFailure};
 use structures::{RestoredClock, RestoredFrom};
+
+pub(crate) const SERVICE: &str = "redis";
 
 /// The protocols of its faces.
 pub const PROTOCOLS: &[Protocol] = &[
@@ -34,6 +37,7 @@ pub fn service() -> Service {
 pub fn service_with(AvailableDatabases(available): AvailableDatabases) -> Service {
     let face = RedisFace::new(Arc::clone(&available));
     let sentinel = SentinelFace::new(Arc::clone(&available));
+    let called = Arc::downgrade(&face.shared);
     Service {
         holds: "structures",
         kinds: vec![structures::kind(decider)],
@@ -44,7 +48,11 @@ pub fn service_with(AvailableDatabases(available): AvailableDatabases) -> Servic
         metrics: Some(Box::new(move |node, text| available.render(node, text))),
         console: CONSOLE,
         accounting: Some(DATABASE_ACCOUNTING),
-        ..Service::named("redis")
+        on_call: Some(Box::new(move |call| {
+            let shared = called.upgrade();
+            Box::pin(async move { peer_calls::on_call(shared?, call).await })
+        })),
+        ..Service::named(SERVICE)
     }
 }
 

@@ -2,14 +2,13 @@
 
 use crate::available;
 use crate::change_watch;
-use crate::command_info::unknown_subcommand;
 use crate::connection::Connection;
-use crate::limits::{MATCHING_STEPS, OUTPUT_BYTES};
+use crate::limits::OUTPUT_BYTES;
 use crate::sentinel::SWITCHED;
 use crate::subscriptions::{Heard, Topic};
 use crate::wire::reply_writer::{self, Protocol};
 use bytes::Bytes;
-use redis_commands::{Answer, fits_within};
+use redis_commands::Answer;
 
 /// What a command changes, and whether it subscribes.
 fn change(name: &str) -> Option<(Topic, bool)> {
@@ -123,6 +122,10 @@ impl Connection {
             return;
         }
         if topic == Topic::Changes {
+            let tracking = self.session.tracking.as_ref();
+            if let Some(redirect) = tracking.and_then(|tracking| tracking.redirect.as_ref()) {
+                return redirect.outbox.add(message.changed_keys());
+            }
             // A client may begin to track before it says HELLO 3. Until then nothing is told.
             if self.session.protocol == Protocol::Two {
                 return;
@@ -149,7 +152,7 @@ impl Connection {
         may_read(database) && self.shared.available.shown_by(database).is_none_or(may_read)
     }
 
-    fn put_push(&mut self, items: &[Answer]) {
+    pub(crate) fn put_push(&mut self, items: &[Answer]) {
         reply_writer::put_push(&mut self.out, items, self.session.protocol);
     }
 
@@ -157,45 +160,5 @@ impl Connection {
     pub(crate) fn only_listens(&self) -> bool {
         self.session.protocol == Protocol::Two
             && self.listener.as_ref().is_some_and(|listener| listener.has_topics())
-    }
-
-    /// PUBSUB: who listens at this node.
-    pub(crate) fn listeners(&self, arguments: &[Bytes]) -> Answer {
-        // Channels have no databases, so their names are for those who may read all of these.
-        if let Err(why) = self.session.login.check(&self.node, None, (true, false)) {
-            return Answer::Error(why);
-        }
-        let subscriptions = &self.shared.subscriptions;
-        let Some((subcommand, rest)) = arguments.split_first() else {
-            return Answer::Error("ERR wrong number of arguments for 'pubsub' command".to_owned());
-        };
-        let subcommand_name = subcommand.to_ascii_lowercase();
-        let topic = match subcommand_name.starts_with(b"shard") {
-            true => Topic::Shard,
-            false => Topic::Channel,
-        };
-        match (subcommand_name.strip_prefix(b"shard").unwrap_or(&subcommand_name), rest) {
-            (b"channels", [] | [_]) => {
-                let (mut steps, mut found) = (16 * MATCHING_STEPS, Vec::new());
-                for name in subscriptions.channels(topic) {
-                    match rest.first().map(|pattern| fits_within(pattern, &name, &mut steps)) {
-                        None | Some(Some(true)) => found.push(Answer::Text(name)),
-                        Some(Some(false)) => {}
-                        Some(None) => {
-                            let why = "ERR there are too many channels to compare with this";
-                            return Answer::Error(why.to_owned());
-                        }
-                    }
-                }
-                Answer::List(found)
-            }
-            (b"numsub", names) => {
-                let count = |name: &Bytes| Answer::count(subscriptions.exact_count(topic, name));
-                let pairs = names.iter().flat_map(|name| [Answer::Text(name.clone()), count(name)]);
-                Answer::List(pairs.collect())
-            }
-            (b"numpat", []) => Answer::count(subscriptions.channels(Topic::Pattern).len()),
-            _ => Answer::Error(unknown_subcommand("PUBSUB", subcommand)),
-        }
     }
 }

@@ -2,15 +2,17 @@
 //!
 //! Invariant: a subscriber gets every message of its channels, or its connection ends.
 
-mod trackers;
+pub(crate) mod census;
+pub(crate) mod trackers;
 
 use crate::limits::{
     MATCHING_STEPS, PATTERN_STEPS, PATTERNS_MAX, SUBSCRIBED_BYTES_MAX, SUBSCRIBED_MAX,
     SUBSCRIPTION_BYTES, UNREAD_BYTES_MAX, UNREAD_MAX,
 };
 use bytes::Bytes;
-use clocks::GroupId;
+use clocks::{GroupId, LogIndex};
 use memory::{Pool, Share};
+use node::NodeHandle;
 use redis_commands::limits::CHANNEL_BYTES_MAX;
 use redis_commands::{Message, MessageKind, fits_within, messages_from};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +44,8 @@ pub(crate) struct Heard {
 #[derive(Default)]
 pub(crate) struct Subscriptions {
     board: Mutex<Board>,
+    /// The last entry of each group whose messages were delivered. A delivery holds its lock.
+    delivered: Mutex<BTreeMap<GroupId, Arc<Mutex<LogIndex>>>>,
 }
 
 #[derive(Default)]
@@ -152,6 +156,9 @@ impl Subscriptions {
     pub(crate) fn begin(&self, next: BTreeMap<GroupId, u64>) -> bool {
         let mut board = self.board();
         let heard = board.next.is_some();
+        for group in next.keys() {
+            lock(&self.delivered).entry(*group).or_default();
+        }
         board.next.get_or_insert(next);
         heard
     }
@@ -162,6 +169,32 @@ impl Subscriptions {
 
     /// Tells the clients what was published since the last time.
     pub(crate) fn deliver(&self, group: GroupId, reader: &Reader) -> Result<(), StoreFailure> {
+        let last = Arc::clone(lock(&self.delivered).entry(group).or_default());
+        let mut last = lock(&last);
+        self.deliver_all(group, reader)?;
+        *last = reader.applied();
+        Ok(())
+    }
+
+    /// Delivers what this node has applied, unless that would wait or take long. Returns whether
+    /// there may have been something.
+    pub(crate) fn deliver_now(&self, node: &NodeHandle) -> bool {
+        let (groups, mut is_any) = (lock(&self.delivered).clone(), false);
+        for (group, last) in &groups {
+            if let Ok(mut last) = last.try_lock()
+                && node.applied(*group) > *last
+                && node.engine().holds(*group)
+                && !self.has_patterns()
+                && let Ok(reader) = Reader::open(node.engine(), *group)
+                && self.deliver_all(*group, &reader).is_ok()
+            {
+                (*last, is_any) = (reader.applied(), true);
+            }
+        }
+        is_any
+    }
+
+    fn deliver_all(&self, group: GroupId, reader: &Reader) -> Result<(), StoreFailure> {
         loop {
             let first = self.board().next.as_ref().map(|all| all.get(&group).copied().unwrap_or(0));
             let Some(first) = first else { return Ok(()) };
@@ -200,6 +233,10 @@ impl Subscriptions {
     /// Whether clients keep copies of keys.
     pub(crate) fn has_trackers(&self) -> bool {
         !self.board().trackers.is_empty()
+    }
+
+    pub(crate) fn tracked_keys(&self) -> usize {
+        self.board().trackers.keys()
     }
 
     /// Tells clients of this node alone.
@@ -281,7 +318,7 @@ impl Board {
     }
 
     fn tell_of_changes(&mut self, message: &Message) {
-        for (number, keys) in self.trackers.changed(message.changed_keys()) {
+        for (number, keys) in self.trackers.changed(message.changed_keys(), message.origin()) {
             let message = Message::of_changes(message.database, &keys.unwrap_or_default());
             let heard = Heard { topic: Topic::Changes, subscribed: Bytes::new(), message };
             if !self.send(number, heard) {

@@ -3,9 +3,12 @@
 //! The group's leader names changed keys only while a member asks for it, so a member with such
 //! clients asks again and again. After a pause it tells them that any key may have changed.
 
+pub(crate) mod redirects;
+
+use crate::administration::number;
 use crate::available;
 use crate::change_watch;
-use crate::connection::Connection;
+use crate::connection::{Connection, Ended};
 use crate::front_end::Shared;
 use crate::limits::{PATTERNS_MAX, TRACKING_INTERVAL};
 use crate::own_commands::{error, wrong_number};
@@ -13,7 +16,8 @@ use crate::slots::watching;
 use crate::structure_group::wall_ms;
 use bytes::Bytes;
 use node::NodeHandle;
-use redis_commands::limits::TRACKED_TIME;
+use redirects::Redirect;
+use redis_commands::limits::{TRACKED_TIME, WAITERS_FEATURE_LEVEL};
 use redis_commands::{Answer, Call, Ending, Program, TRACK, keys_in};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -33,24 +37,28 @@ enum Counted {
     Others,
 }
 
-#[derive(Debug)]
 pub(crate) struct Tracking {
     counted: Counted,
     /// Changes are told by prefixes, whatever was read.
     has_prefixes: bool,
     /// What CLIENT CACHING has said of the next command.
     next: Option<bool>,
+    /// The client is not told of its own changes.
+    skips_own: bool,
+    pub(crate) redirect: Option<Redirect>,
 }
 
 struct Wanted {
     counted: Counted,
     prefixes: Option<Vec<Bytes>>,
+    skips_own: bool,
+    target: Option<u64>,
 }
 
 impl Wanted {
     fn parse(options: &[Bytes]) -> Result<Wanted, &'static str> {
         let (mut counted, mut prefixes, mut broadcasts) = (Counted::All, Vec::new(), false);
-        let mut options = options.iter();
+        let (mut options, mut skips_own, mut target) = (options.iter(), false, None);
         while let Some(option) = options.next() {
             match &*option.to_ascii_lowercase() {
                 b"bcast" => broadcasts = true,
@@ -63,9 +71,15 @@ impl Wanted {
                 b"optin" | b"optout" => {
                     return Err("ERR You can't specify both OPTIN mode and OPTOUT mode");
                 }
-                // A client is also told of its own changes.
-                b"noloop" => {}
-                b"redirect" => return Err("ERR REDIRECT is not supported: use HELLO 3"),
+                b"noloop" => skips_own = true,
+                b"redirect" if target.is_some() => {
+                    return Err("ERR A client can only redirect to a single other client");
+                }
+                b"redirect" => {
+                    let id = number(options.next().ok_or("ERR syntax error")?);
+                    let id = id.ok_or("ERR value is not an integer or out of range")?;
+                    target = Some(id.cast_unsigned());
+                }
                 _ => return Err("ERR syntax error"),
             }
         }
@@ -78,7 +92,7 @@ impl Wanted {
         if broadcasts && prefixes.is_empty() {
             prefixes.push(Bytes::new());
         }
-        Ok(Wanted { counted, prefixes: broadcasts.then_some(prefixes) })
+        Ok(Wanted { counted, prefixes: broadcasts.then_some(prefixes), skips_own, target })
     }
 }
 
@@ -110,6 +124,17 @@ impl Connection {
         if let Err(why) = may_read {
             return error(why);
         }
+        let redirect = match wanted.target {
+            Some(target) => self.redirect_to(target).await.map(Some),
+            None => Ok(None),
+        };
+        match redirect {
+            Ok(redirect) => self.begin_tracking(wanted, redirect).await,
+            Err(why) => error(why),
+        }
+    }
+
+    async fn begin_tracking(&mut self, wanted: Wanted, redirect: Option<Redirect>) -> Answer {
         // A client of an available database needs no majority here. Until the leader is reached,
         // this node does not hear of changes in strong databases. Then it distrusts all copies.
         let is_alone = self.shared.available.is_available(self.session.database);
@@ -134,9 +159,42 @@ impl Connection {
                     .supervised(&self.node, move |node, shared| keep_asking(node, shared, last)),
             );
         }
+        let Wanted { counted, skips_own, .. } = wanted;
         self.session.tracking =
-            Some(Tracking { counted: wanted.counted, has_prefixes, next: None });
+            Some(Tracking { counted, has_prefixes, next: None, skips_own, redirect });
         Answer::OK
+    }
+
+    /// The client that hears of this one's keys: 0 for itself, and -1 if it tracks none.
+    pub(crate) fn redirect_id(&self) -> i64 {
+        let Some(tracking) = &self.session.tracking else { return -1 };
+        tracking.redirect.as_ref().map_or(0, |redirect| redirect.target.cast_signed())
+    }
+
+    /// Whether the client's programs name it, so that it is not told of their changes.
+    pub(crate) fn has_origin(&self) -> bool {
+        self.session.tracking.as_ref().is_some_and(|tracking| tracking.skips_own)
+            && self.node.members().borrow().feature_level >= WAITERS_FEATURE_LEVEL
+    }
+
+    pub(crate) fn with_origin(&self, program: Bytes) -> Bytes {
+        if self.has_origin() { Program::with_origin(self.session.id, &program) } else { program }
+    }
+
+    /// Has the clients of this node told of all changes that it has applied. A client that writes
+    /// and then reads through its cache expects that before the reply to its write.
+    pub(crate) async fn invalidate_copies(&mut self) -> Result<(), Ended> {
+        if self.shared.subscriptions.deliver_now(&self.node) {
+            // The other connections of this thread send theirs first.
+            tokio::task::yield_now().await;
+        }
+        while self.session.tracking.is_some()
+            && let Some(heard) = self.listener.as_mut().and_then(|listener| listener.ready())
+        {
+            self.put_heard(heard);
+            self.send_if_much().await?;
+        }
+        Ok(())
     }
 
     /// A client that tracks keys already still has their copies, so it goes on hearing of them.
@@ -164,6 +222,12 @@ impl Connection {
 
     /// CLIENT CACHING: whether the next command counts.
     pub(crate) fn choose_tracked(&mut self, choice: &Bytes) -> Answer {
+        if self.session.tracking.is_none() {
+            return error(
+                "ERR CLIENT CACHING can be called only when the client is in tracking mode with \
+                 OPTIN or OPTOUT mode enabled",
+            );
+        }
         let is_chosen = match &*choice.to_ascii_lowercase() {
             b"yes" => true,
             b"no" => false,
@@ -177,10 +241,10 @@ impl Connection {
                 *next = Some(false);
             }
             _ => {
-                return error(
-                    "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode, \
-                     and NO in OPTOUT mode.",
-                );
+                let (word, mode) = if is_chosen { ("YES", "OPTIN") } else { ("NO", "OPTOUT") };
+                return error(format!(
+                    "ERR CLIENT CACHING {word} is only valid when tracking is enabled in {mode} mode."
+                ));
             }
         }
         Answer::OK
@@ -196,7 +260,13 @@ impl Connection {
         };
         let broadcasts = tracking.filter(|tracking| tracking.has_prefixes).map(|_| "bcast");
         let switch = if tracking.is_some() { "on" } else { "off" };
-        let flags = std::iter::once(switch).chain(counted).chain(broadcasts);
+        let next = tracking.and_then(|tracking| tracking.next);
+        let next = next.map(|is_chosen| if is_chosen { "caching-yes" } else { "caching-no" });
+        let skips_own = tracking.filter(|tracking| tracking.skips_own).map(|_| "noloop");
+        let redirect = tracking.and_then(|tracking| tracking.redirect.as_ref());
+        let broken = redirect.filter(|redirect| redirect.is_broken).map(|_| "broken_redirect");
+        let flags =
+            [Some(switch), broadcasts, counted, next, skips_own, broken].into_iter().flatten();
         let text = |text: &'static str| Answer::Text(Bytes::from_static(text.as_bytes()));
         let prefixes = self.listener.as_ref().map(|listener| listener.prefixes());
         let prefixes = prefixes.unwrap_or_default().into_iter().map(Answer::Text);
@@ -204,7 +274,7 @@ impl Connection {
             text("flags"),
             Answer::Set(flags.map(text).collect()),
             text("redirect"),
-            Answer::Integer(if tracking.is_some() { 0 } else { -1 }),
+            Answer::Integer(self.redirect_id()),
             text("prefixes"),
             Answer::List(prefixes.collect()),
         ])

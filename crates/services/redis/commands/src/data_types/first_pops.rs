@@ -1,5 +1,5 @@
 //! Pops from the first of several keys that has something, among them those that a client waits
-//! for. Here they do not wait: the answer is null if nothing is there. The face calls them again.
+//! for. Here they do not wait: the answer is null if nothing is there. They are called again.
 
 use crate::answer::Answer;
 use crate::arguments::{Arguments, has_word, positive};

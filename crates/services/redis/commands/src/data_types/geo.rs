@@ -41,6 +41,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         "Tells the coordinates of places",
     ),
     command("georadius", -6, Write, Reads, radius)
+        .keys(Keys::FirstAnd(target))
         .reads_only_if(|call| store_option(call).is_none())
         .ordered_by(store_option)
         .event("georadiusstore")
@@ -51,6 +52,7 @@ pub(crate) const COMMANDS: &[Command] = &[
         "Finds places around coordinates, and stores nothing",
     ),
     command("georadiusbymember", -5, Write, Reads, radius_by_member)
+        .keys(Keys::FirstAnd(target))
         .reads_only_if(|call| store_option(call).is_none())
         .ordered_by(store_option)
         .event("georadiusstore")
@@ -446,6 +448,15 @@ fn store_search(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let options = Arguments::all(&call[3..]);
     let search = Search::new().read(state, &call[2], options, Form::Store)?;
     Search { target: Some(&call[1]), ..search }.answer(state, &call[2])
+}
+
+/// The key behind the last STORE or STOREDIST.
+fn target(call: &[Bytes]) -> Option<&Bytes> {
+    let (mut options, mut target) = (call.get(5..)?.iter(), None);
+    while options.any(|option| is_word(option, "STORE") || is_word(option, "STOREDIST")) {
+        target = options.next().or(target);
+    }
+    target
 }
 
 #[cfg(test)]

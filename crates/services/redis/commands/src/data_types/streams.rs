@@ -6,7 +6,9 @@
 pub(crate) mod groups;
 pub(crate) mod pending_entries;
 pub(crate) mod reads;
+pub(crate) mod references;
 pub(crate) mod restored;
+pub(crate) mod returned_entries;
 pub(crate) mod xgroup;
 pub(crate) mod xinfo;
 
@@ -15,7 +17,8 @@ use crate::arguments::Arguments;
 use crate::command::Access::{Free, Read, Write};
 use crate::command::Merging::Refused;
 use crate::command::{Command, command};
-use crate::data_types::streams::groups::move_groups;
+use crate::data_types::streams::groups::{groups, move_groups};
+use crate::data_types::streams::references::References;
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::limits::{CUT_AT_ONCE, CUT_RESERVE_BYTES, STREAMS_FEATURE_LEVEL};
 use crate::records::counts::Span;
@@ -224,36 +227,81 @@ struct Trim {
     limit: u64,
     /// Some that should go may stay, if they are too many for one command.
     may_leave_some: bool,
+    references: References,
 }
 
-impl Trim {
-    /// Reads what follows MAXLEN or MINID.
-    fn read(arguments: &mut Arguments<'_>, is_length: bool) -> Result<Trim> {
-        let is_rough = arguments.takes("~");
-        let _ = is_rough || arguments.takes("=");
-        let kept = match is_length {
+/// The options of XADD and XTRIM, which come in any order.
+#[derive(Default)]
+struct TrimOptions {
+    kept: Option<Kept>,
+    is_rough: bool,
+    limit: Option<u64>,
+    references: Option<References>,
+}
+
+impl TrimOptions {
+    /// Takes the next option. Returns whether it is one of these.
+    fn take(&mut self, arguments: &mut Arguments<'_>) -> Result<bool> {
+        if self.references.is_none()
+            && let Some(references) = References::take(arguments)
+        {
+            self.references = Some(references);
+            return Ok(true);
+        }
+        if arguments.rest().len() < 2 {
+            return Ok(false);
+        }
+        if arguments.takes("LIMIT") {
+            let Ok(limit) = u64::try_from(arguments.integer()?) else {
+                return refuse("ERR The LIMIT argument must be >= 0.");
+            };
+            self.limit = Some(limit);
+            return Ok(true);
+        }
+        let is_length = arguments.takes("MAXLEN");
+        if !is_length && !arguments.takes("MINID") {
+            return Ok(false);
+        }
+        if self.kept.is_some() {
+            return refuse(
+                "ERR syntax error, MAXLEN and MINID options at the same time are not compatible",
+            );
+        }
+        self.is_rough = arguments.takes("~");
+        let _ = self.is_rough || arguments.takes("=");
+        self.kept = Some(match is_length {
             true => match u64::try_from(arguments.integer()?) {
                 Ok(length) => Kept::Length(length),
                 Err(_) => return refuse("ERR The MAXLEN argument must be >= 0."),
             },
             false => Kept::From(Id::read(arguments.next()?, 0)?),
-        };
-        let mut limit = if is_rough { CUT_AT_ONCE } else { u64::MAX };
-        if arguments.takes("LIMIT") {
-            if !is_rough {
+        });
+        Ok(true)
+    }
+
+    fn finish(self) -> Result<Option<Trim>> {
+        let TrimOptions { kept, is_rough, limit, references } = self;
+        let limit = match limit {
+            Some(1..) if kept.is_none() => {
+                return refuse(
+                    "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy",
+                );
+            }
+            Some(_) if !is_rough => {
                 return refuse(
                     "ERR syntax error, LIMIT cannot be used without the special ~ option",
                 );
             }
-            limit = match u64::try_from(arguments.integer()?) {
-                Ok(0) => u64::MAX,
-                Ok(limit) => limit,
-                Err(_) => return refuse("ERR The LIMIT argument must be >= 0."),
-            };
-        }
-        Ok(Trim { kept, limit, may_leave_some: is_rough })
+            Some(limit @ 1..) => limit,
+            None if is_rough => CUT_AT_ONCE,
+            Some(0) | None => u64::MAX,
+        };
+        let references = references.unwrap_or_default();
+        Ok(kept.map(|kept| Trim { kept, limit, may_leave_some: is_rough, references }))
     }
+}
 
+impl Trim {
     /// Deletes the first entries, and returns how many.
     fn cut(&self, state: &mut State<'_>, key: &[u8], stream: &mut Structure) -> Result<u64> {
         let (end, most) = match &self.kept {
@@ -266,6 +314,9 @@ impl Trim {
         let most = most.min(self.limit) as usize;
         if most == 0 {
             return Ok(0);
+        }
+        if self.references != References::Kept {
+            return self.cut_released(state, stream, end, most as u64);
         }
         let (before, step) = (stream.length, most.min(tombstones::deleted_max()));
         let (mut ids, mut has_more) =
@@ -288,6 +339,37 @@ impl Trim {
         }
         stream.length -= ids.len() as u64;
         Ok(before - stream.length)
+    }
+
+    /// Deletes up to `most` entries, none behind `end`, and asks the groups about each.
+    fn cut_released(
+        &self,
+        state: &mut State<'_>,
+        stream: &mut Structure,
+        mut end: Id,
+        most: u64,
+    ) -> Result<u64> {
+        let mut groups = groups(state, stream)?;
+        if self.references == References::Respected {
+            end = groups.iter().map(|group| group.last).fold(end, Id::min);
+        }
+        let (mut count, mut next, mut has_passed) = (0, Some(Id::default()), false);
+        while let Some(from) = next.filter(|from| *from <= end && count < most) {
+            let wanted = (most - count).min(CUT_AT_ONCE) as usize;
+            let (ids, has_more) = first_ids(state, stream, from..=end, wanted, 0)?;
+            next = ids.last().filter(|_| has_more).and_then(|last| last.next());
+            for id in ids {
+                if self.references.release(state, (stream, &mut groups), id)? {
+                    state.records.delete(entry_name(state, stream, id));
+                    count += 1;
+                    stream.first = if has_passed { stream.first } else { id.0.cast_signed() };
+                } else {
+                    has_passed = true;
+                }
+            }
+        }
+        stream.length -= count;
+        Ok(count)
     }
 
     /// If little is left of much, that moves to a new structure, and the old one is deleted in the
@@ -384,22 +466,15 @@ fn new_id(state: &State<'_>, wanted: &[u8], last: Id) -> Result<Id> {
 
 fn add(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let mut arguments = Arguments::of(call);
-    let (key, mut creates, mut trim) = (arguments.name()?, true, None);
+    let (key, mut creates, mut options) = (arguments.name()?, true, TrimOptions::default());
     let wanted = loop {
         if arguments.takes("NOMKSTREAM") {
             creates = false;
-        } else if trim.is_some() && (arguments.takes("MAXLEN") || arguments.takes("MINID")) {
-            return refuse(
-                "ERR syntax error, MAXLEN and MINID options at the same time are not compatible",
-            );
-        } else if arguments.takes("MAXLEN") {
-            trim = Some(Trim::read(&mut arguments, true)?);
-        } else if arguments.takes("MINID") {
-            trim = Some(Trim::read(&mut arguments, false)?);
-        } else {
+        } else if !options.take(&mut arguments)? {
             break arguments.next()?;
         }
     };
+    let trim = options.finish()?;
     let fields = arguments.rest();
     if fields.is_empty() || !fields.len().is_multiple_of(2) {
         return refuse("ERR wrong number of arguments for 'xadd' command");
@@ -435,12 +510,15 @@ fn add(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 fn trim(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let mut arguments = Arguments::of(call);
     let key = arguments.next()?;
-    let is_length = arguments.takes("MAXLEN");
-    if !is_length && !arguments.takes("MINID") {
-        return refuse(SYNTAX);
-    }
-    let trim = Trim::read(&mut arguments, is_length)?;
+    let mut options = TrimOptions::default();
+    while options.take(&mut arguments)? {}
     arguments.end()?;
+    if options.kept.is_none() {
+        options.limit.take_if(|limit| *limit == 0);
+    }
+    let Some(trim) = options.finish()? else {
+        return refuse("ERR syntax error, XTRIM must be called with a trimming strategy");
+    };
     let Some(mut stream) = stream(state, key)? else { return Ok(Answer::Integer(0)) };
     let count = trim.cut(state, key, &mut stream)?;
     if count > 0 {
@@ -451,23 +529,35 @@ fn trim(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 
 fn delete(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let ids = call[2..].iter().map(|id| Id::read(id, 0)).collect::<Result<Vec<_>>>()?;
-    let Some(mut stream) = stream(state, &call[1])? else { return Ok(Answer::Integer(0)) };
-    let (mut marks, before) = (marks(state, &stream)?, stream.length);
+    let Some(stream) = stream(state, &call[1])? else { return Ok(Answer::Integer(0)) };
+    let were_there = delete_entries(state, &call[1], stream, ids)?;
+    Ok(Answer::count(were_there.into_iter().filter(|was_there| *was_there).count()))
+}
+
+/// Returns for each id whether the stream had such an entry.
+fn delete_entries(
+    state: &mut State<'_>,
+    key: &[u8],
+    mut stream: Structure,
+    ids: impl IntoIterator<Item = Id>,
+) -> Result<Vec<bool>> {
+    let (mut marks, mut were_there) = (marks(state, &stream)?, Vec::new());
     for id in ids {
         let name = entry_name(state, &stream, id);
         let is_stored = frame::traversal(|| state.records.get(&name))?.is_some();
-        if is_stored && !tombstones::covers(state, &stream, &name)? {
+        let is_there = is_stored && !tombstones::covers(state, &stream, &name)?;
+        if is_there {
             state.records.delete(name);
             stream.length -= 1;
             marks.deleted = marks.deleted.max(id);
         }
+        were_there.push(is_there);
     }
-    let count = before - stream.length;
-    if count > 0 {
+    if were_there.contains(&true) {
         put_marks(state, &stream, marks);
-        state.put_value(&call[1], Value::Structure(stream))?;
+        state.put_value(key, Value::Structure(stream))?;
     }
-    Ok(Answer::count(count as usize))
+    Ok(were_there)
 }
 
 fn length(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {

@@ -3,17 +3,19 @@
 pub(crate) mod bit_fields;
 pub(crate) mod bitmaps;
 pub(crate) mod common_text;
+pub(crate) mod conditional_writes;
 pub(crate) mod hyperloglog;
 pub(crate) mod pieces;
 pub(crate) mod throttle;
 
 use crate::answer::Answer;
-use crate::arguments::{Arguments, check_name, find_word, float, has_word, integer, slice};
+use crate::arguments::{check_name, float, has_word, integer, slice};
 use crate::command::Access::{Free, Read, Write};
 use crate::command::Merging::{Reads, Refused, Touches, Writes, WritesIf};
 use crate::command::{Command, command};
+use crate::data_types::strings::conditional_writes::Options;
 use crate::data_types::strings::pieces::{Patched, Text, for_new_deadline, text_in};
-use crate::failure::{NO_INTEGER, Result, SYNTAX, WRONG_TYPE, refuse};
+use crate::failure::{NO_INTEGER, Result, WRONG_TYPE, refuse};
 use crate::key_places::Keys;
 use crate::keys::expiry::{Moment, deadline};
 use crate::limits::STRING_BYTES_MAX;
@@ -100,14 +102,6 @@ pub(crate) const COMMANDS: &[Command] = &[
         .event("set")
         .sets_deadline_if(|_| true)
         .docs("string", "2.6.0", "Sets a string that expires after milliseconds"),
-    command("set", -3, Write, Writes, set)
-        .plain()
-        .tells_only_if(|call| has_word(call, 3, &["GET"]))
-        .ordered_by(|call| find_word(call, 3, &["NX", "XX", "GET"]))
-        .linearizable_if(|call| !has_word(call, 3, &["KEEPTTL"]))
-        .event("set")
-        .sets_deadline_if(|call| has_word(call, 3, &["EX", "PX", "EXAT", "PXAT"]))
-        .docs("string", "1.0.0", "Gives a key a text"),
     command("setex", 4, Write, Writes, set_expiring)
         .plain()
         .linearizable_if(|_| true)
@@ -164,54 +158,6 @@ fn get_range(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let part = slice(start, end, text.length() as u64);
     let part = part.map_or(0..0, |(start, end)| start as usize..end as usize + 1);
     Ok(Answer::Text(text.part(state, part)?))
-}
-
-/// The options of SET.
-#[derive(Default)]
-struct SetOptions {
-    /// Only if the key exists, or only if it does not.
-    exists: Option<bool>,
-    returns_old: bool,
-    keeps_deadline: bool,
-    moment: Option<(Moment, i64)>,
-}
-
-impl SetOptions {
-    fn read(arguments: &mut Arguments<'_>) -> Result<SetOptions> {
-        let mut options = SetOptions::default();
-        while let Some(option) = arguments.option() {
-            let has_expiry = options.keeps_deadline || options.moment.is_some();
-            match &*option {
-                "NX" if options.exists.is_none() => options.exists = Some(false),
-                "XX" if options.exists.is_none() => options.exists = Some(true),
-                "GET" => options.returns_old = true,
-                "KEEPTTL" if !has_expiry => options.keeps_deadline = true,
-                option if !has_expiry => match Moment::named(option) {
-                    Some(moment) => options.moment = Some((moment, arguments.integer()?)),
-                    None => return refuse(SYNTAX),
-                },
-                _ => return refuse(SYNTAX),
-            }
-        }
-        Ok(options)
-    }
-}
-
-fn set(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    let mut arguments = Arguments::of(call);
-    let (key, value) = (arguments.name()?, arguments.next()?);
-    let options = SetOptions::read(&mut arguments)?;
-    let old = if options.returns_old { state.string(key)? } else { None };
-    let found = state.find(key)?;
-    if options.exists.is_some_and(|exists| exists != found.is_some()) {
-        return Ok(Answer::optional(old));
-    }
-    let kept = found.and_then(|found| found.deadline_ms).filter(|_| options.keeps_deadline);
-    match options.moment {
-        Some((moment, number)) => put_until(state, key, value, (moment, number), "set")?,
-        None => put_text(state, key, value.clone(), kept)?,
-    }
-    Ok(if options.returns_old { Answer::optional(old) } else { Answer::OK })
 }
 
 fn put_text(state: &mut State<'_>, key: &[u8], text: Bytes, deadline: Option<u64>) -> Result<()> {
@@ -288,20 +234,13 @@ fn get_delete(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 }
 
 fn get_expire(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
-    let mut arguments = Arguments::of(call);
-    let key = arguments.next()?;
-    let Some(option) = arguments.option() else { return get(state, call) };
-    let moment = match &*option {
-        "PERSIST" => None,
-        option => match Moment::named(option) {
-            Some(moment) => Some((moment, arguments.integer()?)),
-            None => return refuse(SYNTAX),
-        },
-    };
-    arguments.end()?;
+    let (key, options) = (&call[1], Options::read(&call[2..], &["PERSIST"])?);
+    if options.expiry.is_none() {
+        return get(state, call);
+    }
     let Some(record) = state.find(key)? else { return Ok(Answer::Null) };
     let Some(text) = text_in(state, record.value.clone())? else { return refuse(WRONG_TYPE) };
-    let until = moment.map(|moment| positive_deadline(state, moment, "getex")).transpose()?;
+    let until = options.deadline(state, "getex")?;
     let value = match until {
         Some(Some(_)) => for_new_deadline(state, record)?,
         _ => record.value,

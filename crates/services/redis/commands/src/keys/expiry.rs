@@ -77,7 +77,7 @@ pub(crate) const COMMANDS: &[Command] = &[
 ];
 
 /// How a client names a moment: as a duration or as a date, in a unit of so many milliseconds.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Moment {
     is_date: bool,
     unit_ms: i64,
@@ -121,7 +121,7 @@ pub(crate) fn deadline(
 }
 
 /// The conditions of EXPIRE.
-#[derive(Default)]
+#[derive(Default, PartialEq, Eq)]
 pub(crate) struct Conditions {
     /// Only if the key has a deadline, or only if it has none.
     has_deadline: Option<bool>,

@@ -24,9 +24,15 @@ pub const TRACK: Command = command("client|tracking", 1, Access::Free, Merging::
 pub(crate) struct ChangedKeys {
     by_database: BTreeMap<u8, BTreeSet<Bytes>>,
     bytes: usize,
+    /// The client that has made all of these changes, if it wants no word of them.
+    pub(crate) origin: Option<u64>,
 }
 
 impl ChangedKeys {
+    pub(crate) fn of(origin: Option<u64>) -> ChangedKeys {
+        ChangedKeys { origin, ..ChangedKeys::default() }
+    }
+
     pub(crate) fn add(&mut self, database: u8, key: &Bytes) {
         let known = self.by_database.entry(database);
         // More names than a message holds are not worth keeping.
@@ -62,10 +68,11 @@ fn track(state: &mut State<'_>, _: &[Bytes]) -> Result<Answer> {
 /// Sends what a program has changed.
 pub(crate) fn tell(state: &mut State<'_>) -> Result<()> {
     let Some(changed) = state.changed.take() else { return Ok(()) };
+    let origin: Bytes = changed.origin.into_iter().flat_map(u64::to_be_bytes).collect();
     for (database, keys) in changed.by_database {
         let names = Some(text(&keys)).filter(|names| names.len() <= MESSAGE_BYTES_MAX);
         state.index = database;
-        send(state, Kind::Changes, &Bytes::new(), &names.unwrap_or_default())?;
+        send(state, Kind::Changes, &origin, &names.unwrap_or_default())?;
     }
     Ok(())
 }

@@ -143,6 +143,7 @@ pub(crate) fn tell_all(state: &mut State<'_>, events: &Events, call: &[Bytes]) -
     let touched = std::mem::take(&mut state.touched);
     if let Some(changed) = &mut state.changed {
         touched.iter().for_each(|one| changed.add(one.database, &one.key));
+        changed.origin.take_if(|_| touched.iter().any(|one| one.fate == Fate::Expired));
     }
     if !state.notices.is_any() {
         return Ok(());

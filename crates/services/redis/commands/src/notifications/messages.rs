@@ -61,6 +61,12 @@ impl Message {
         Message { database, kind: Kind::Changes, channel: Bytes::new(), text }
     }
 
+    /// For [`Kind::Changes`]: the client that has made them and wants no word of them.
+    #[must_use]
+    pub fn origin(&self) -> Option<u64> {
+        self.channel.first_chunk().copied().map(u64::from_be_bytes)
+    }
+
     /// The keys of [`Kind::Changes`]. `None`: all keys of the database may have changed.
     #[must_use]
     pub fn changed_keys(&self) -> Option<Vec<Bytes>> {

@@ -1,6 +1,7 @@
 //! Commands on a group with one member, without a protocol.
 
 mod available;
+mod blocked_clients;
 mod deleted_records;
 mod eviction;
 mod large_structures;

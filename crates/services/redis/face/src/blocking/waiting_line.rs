@@ -1,13 +1,13 @@
 //! Waiting Line: clients that wait for something in a list, a sorted set or a stream.
 //!
 //! A key that has something calls those who have waited longest, one for each element, or one alone
-//! that may take several. They then try to take it at the leader, where another member's client may
-//! be faster. Those who find nothing go on waiting in their place. So an element is only taken for
-//! a client that is still there. Not here: when a key is looked at (`change_watch`).
+//! that may take several. They then try to take it at the leader. Those who find nothing go on
+//! waiting in their place. A client with a ticket is also called when the leader has served it
+//! (`tickets`). Not here: when a key is looked at (`change_watch`).
 
 use bytes::Bytes;
 use clocks::GroupId;
-use redis_commands::Call;
+use redis_commands::{Call, Ticket};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
@@ -70,8 +70,9 @@ impl WaitingLine {
         self.line.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn join(self: &Arc<Self>, call: &Call) -> Place {
-        let looks = call.looks().into_iter().map(|look| (look.database, look.arguments));
+    pub(crate) fn join(self: &Arc<Self>, call: &Call, ticket: Option<Ticket>) -> Place {
+        let looks = call.looks().into_iter().chain(ticket.map(Ticket::look));
+        let looks = looks.map(|look| (look.database, look.arguments));
         let (keys, called): (Vec<Look>, Arc<Notify>) = (looks.collect(), Arc::default());
         let mut line = self.line();
         line.last += 1;
@@ -98,7 +99,8 @@ impl WaitingLine {
     pub(crate) fn keys(&self) -> [usize; 2] {
         let line = self.line();
         let of_groups = line.waiting.keys().filter(|(_, look)| *look[0] == *b"xreadgroup");
-        [line.waiting.len(), of_groups.count()]
+        let of_keys = line.waiting.keys().filter(|(_, look)| Ticket::of_look(look).is_none());
+        [of_keys.count(), of_groups.count()]
     }
 
     /// From now on, `wake` is notified when there is something to [`WaitingLine::take_due`].

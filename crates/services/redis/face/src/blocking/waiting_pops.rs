@@ -1,4 +1,7 @@
 //! Commands that wait until a key has something to take.
+//!
+//! On the plain port they wait at the leader (`tickets`). Elsewhere, and while the leader takes no
+//! writes, they wait at their node and try again when a key has something.
 
 use crate::blocking::waiting_line::Place;
 use crate::change_watch;
@@ -12,7 +15,9 @@ use redis_commands::{Access, Answer, Call, Ending, Program, find};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep, sleep_until};
 
-fn begin_waiting(shown: &mut Shown) {
+pub(crate) const CLOSED: &str = "ERR the client has closed its side";
+
+pub(super) fn begin_waiting(shown: &mut Shown) {
     (shown.is_waiting, shown.unblocked_with_error) = (true, None);
 }
 
@@ -57,25 +62,38 @@ impl Connection {
             };
             call.arguments[place] = id.unwrap_or_else(|| "0-0".into());
         }
+        if self.may_wait_at_leader()
+            && let Some(ended) = self.wait_at_leader(&call, until).await
+        {
+            return ended;
+        }
         // The place in the line comes first, so that nothing is missed in between.
-        let place = self.shared.waiting.join(&call);
+        let place = self.shared.waiting.join(&call, None);
         if let Some(answer) = self.take_now(&call).await {
             return Ok(answer);
         }
         change_watch::begin(&self.node, &self.shared);
         let client = Arc::clone(&self.entry.client);
         begin_waiting(&mut client.shown());
-        let answer = self.wait_in(place, &call, until).await;
+        let answer = loop {
+            if let Some(ended) = self.await_call(&place, &call, until).await {
+                break ended;
+            }
+            if let Some(answer) = self.take(&call).await {
+                break Ok(answer);
+            }
+        };
         client.shown().is_waiting = false;
         answer
     }
 
-    async fn wait_in(
+    /// Returns `None` when the client is called, and otherwise how its waiting has ended.
+    pub(super) async fn await_call(
         &mut self,
-        place: Place,
+        place: &Place,
         call: &Call,
         until: Option<Instant>,
-    ) -> Result<Answer, Ended> {
+    ) -> Option<Result<Answer, Ended>> {
         let client = Arc::clone(&self.entry.client);
         loop {
             let ended = tokio::select! {
@@ -94,24 +112,24 @@ impl Connection {
                 heard = hear(&mut self.listener) => match heard {
                     Some(heard) => {
                         self.put_heard(heard);
-                        self.flush().await?;
-                        continue;
+                        let Err(ended) = self.flush().await else { continue };
+                        Some(Err(ended))
                     }
                     None => Some(Err(Ended(TOO_SLOW.to_owned()))),
                 },
+                () = client.inbox.filled() => {
+                    self.put_redirected();
+                    let Err(ended) = self.flush().await else { continue };
+                    Some(Err(ended))
+                }
                 // What is taken for a client that has left is lost.
                 () = place.called.notified() => has_left(&self.stream).await.then(|| Err(gone())),
             };
-            if let Some(ended) = ended {
-                if let Ok(answer) = &ended {
-                    // Waiting is no work.
-                    self.count_attempt(call, Instant::now(), answer);
-                }
-                return ended;
+            if let Some(Ok(answer)) = &ended {
+                // Waiting is no work.
+                self.count_attempt(call, Instant::now(), answer);
             }
-            if let Some(answer) = self.take(call).await {
-                return Ok(answer);
-            }
+            return ended;
         }
     }
 
@@ -123,7 +141,7 @@ impl Connection {
     }
 
     /// As `take`, but logs nothing if nothing is there.
-    async fn take_now(&self, call: &Call) -> Option<Answer> {
+    pub(super) async fn take_now(&self, call: &Call) -> Option<Answer> {
         if let Err(why) = self.may_take(call) {
             return Some(Answer::Error(why));
         }
@@ -142,12 +160,12 @@ impl Connection {
     }
 
     /// The client may have lost its right or its login while it waited.
-    fn may_take(&self, call: &Call) -> Result<(), String> {
+    pub(super) fn may_take(&self, call: &Call) -> Result<(), String> {
         self.check(call.index(), find(&call.arguments[0])?, &call.arguments)
     }
 
     /// Counts the call with its last attempt, which ended it.
-    fn count_attempt(&self, call: &Call, begun: Instant, answer: &Answer) {
+    pub(super) fn count_attempt(&self, call: &Call, begun: Instant, answer: &Answer) {
         if let Ok(command) = find(&call.arguments[0]) {
             let (calls, answers) = (std::slice::from_ref(call), std::slice::from_ref(answer));
             self.count_calls(calls, &[command], begun..Instant::now(), answers);
@@ -169,7 +187,7 @@ impl Connection {
         }
         // It may have given up while its node was paused or had no leader.
         if !call.only_reads() && has_left(&self.stream).await {
-            return Some(Answer::Error("ERR the client has closed its side".to_owned()));
+            return Some(Answer::Error(CLOSED.to_owned()));
         }
         let (group, calls) = (&self.shared.group, std::slice::from_ref(call));
         let ending = match call.only_reads() {
@@ -183,10 +201,9 @@ impl Connection {
             }
         };
         match ending {
-            Ok(Ending::Done(answers)) => answers
-                .into_iter()
-                .next()
-                .filter(|answer| !matches!(answer, Answer::Null | Answer::NullList)),
+            Ok(Ending::Done(answers)) => {
+                answers.into_iter().next().filter(|answer| !answer.is_null())
+            }
             Ok(_) => Some(Answer::Error(TOO_LARGE.to_owned())),
             Err(why) => Some(Answer::Error(why)),
         }
@@ -194,7 +211,7 @@ impl Connection {
 }
 
 /// Looks once. A wait for the end of a connection with unread bytes notices it only after a pause.
-async fn has_left(stream: &SecureStream) -> bool {
+pub(super) async fn has_left(stream: &SecureStream) -> bool {
     tokio::select! {
         biased;
         () = tokio::task::coop::unconstrained(stream.ended()) => true,

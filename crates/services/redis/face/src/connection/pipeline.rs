@@ -187,6 +187,7 @@ impl Connection {
             let is_whole = matches!(part, Part::Transaction(_));
             self.note_reads(part.calls()[1], if is_whole { Together::Yes } else { Together::No });
         }
+        self.ask_for_receivers(parts.iter().flat_map(|part| part.calls()[1]));
         let mut is_answered =
             planted(Bug::PipelineAnsweredEarly) && self.answer_early(&parts).await;
         let (begun, trace) = (Instant::now(), self.node.begin_trace(|| None));
@@ -238,7 +239,8 @@ impl Connection {
         program.add(&MARKS[..1]);
         parts.iter().flat_map(Part::calls).for_each(|calls| program.add(calls));
         let (group, length) = (&self.shared.group, parts.iter().map(Part::length).sum());
-        let ending = group.try_run(&self.node, takes_space, program.finish(wall_ms())).await;
+        let program = self.with_origin(program.finish(wall_ms()));
+        let ending = group.try_run(&self.node, takes_space, program).await;
         match ending
             .map(without_first_mark)
             .and_then(|ending| redis_slot_tasks::answers(ending, length))

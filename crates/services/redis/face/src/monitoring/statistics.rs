@@ -85,9 +85,7 @@ impl Statistics {
                     "hgetall" | "hkeys" | "hvals" | "smembers",
                     Answer::Map(all) | Answer::Set(all) | Answer::List(all),
                 ) => (usize::from(!all.is_empty()), 1),
-                _ if command.key_places().first == 0 && command.counts_keys_at().is_none() => {
-                    (0, 0)
-                }
+                _ if !command.names_keys() => (0, 0),
                 _ => (usize::from(is_found(&answer)), 1),
             };
             (hits, misses) = (hits + found, misses + keys.saturating_sub(found));

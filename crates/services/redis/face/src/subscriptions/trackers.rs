@@ -26,6 +26,10 @@ impl Trackers {
         self.clients.is_empty()
     }
 
+    pub(crate) fn keys(&self) -> usize {
+        self.keys.len()
+    }
+
     pub(crate) fn enter(&mut self, client: u64, prefixes: Option<Vec<Bytes>>) {
         self.clients.insert(client, prefixes);
     }
@@ -56,8 +60,9 @@ impl Trackers {
         is_full
     }
 
-    /// Whom to tell which keys.
-    pub(crate) fn changed(&mut self, keys: Told) -> BTreeMap<u64, Told> {
+    /// Whom to tell which keys. `origin` has changed them and is not told. It goes on tracking
+    /// them, since it may have read them again by now.
+    pub(crate) fn changed(&mut self, keys: Told, origin: Option<u64>) -> BTreeMap<u64, Told> {
         let Some(keys) = keys else {
             (self.keys, self.bytes) = (BTreeMap::new(), 0);
             return self.clients.keys().map(|client| (*client, None)).collect();
@@ -66,6 +71,10 @@ impl Trackers {
         for key in keys {
             if let Some(readers) = self.keys.remove(&key) {
                 self.bytes -= key.len() + KEY_BYTES;
+                if let Some(origin) = origin.filter(|origin| readers.contains(origin)) {
+                    self.bytes += key.len() + KEY_BYTES;
+                    self.keys.insert(Bytes::copy_from_slice(&key), BTreeSet::from([origin]));
+                }
                 let readers = readers.into_iter();
                 let readers = readers.filter(|client| self.clients.get(client) == Some(&None));
                 readers.for_each(|client| told.entry(client).or_default().push(key.clone()));
@@ -77,6 +86,7 @@ impl Trackers {
                 }
             }
         }
+        told.retain(|client, _| Some(*client) != origin);
         told.into_iter().map(|(client, keys)| (client, Some(keys))).collect()
     }
 }
@@ -96,14 +106,14 @@ mod tests {
         trackers.enter(3, Some(vec!["a".into()]));
         trackers.read(1, ["a".into(), "b".into()]);
         trackers.read(2, ["b".into()]);
-        let told = trackers.changed(Some(keys(&["a", "b", "c"])));
+        let told = trackers.changed(Some(keys(&["a", "b", "c"])), None);
         let expected = [(1, keys(&["a", "b"])), (2, keys(&["b"])), (3, keys(&["a"]))];
         assert_eq!(told, expected.map(|(client, keys)| (client, Some(keys))).into());
-        assert_eq!(trackers.changed(Some(keys(&["b"]))), BTreeMap::new());
-        assert_eq!((trackers.bytes, trackers.changed(None).len()), (0, 3));
+        assert_eq!(trackers.changed(Some(keys(&["b"])), None), BTreeMap::new());
+        assert_eq!((trackers.bytes, trackers.changed(None, None).len()), (0, 3));
         trackers.read(1, ["b".into()]);
         trackers.leave(1);
-        assert_eq!(trackers.changed(Some(keys(&["b"]))), BTreeMap::new());
+        assert_eq!(trackers.changed(Some(keys(&["b"])), None), BTreeMap::new());
     }
 
     #[test]

@@ -10,7 +10,7 @@ fn clients_learn_about_themselves() {
     assert_eq!(client.say("client setinfo lib-name a-library"), "+OK");
     let info = client.say("client info");
     for field in [
-        "id=1 addr=127.0.0.1:",
+        " addr=127.0.0.1:",
         " laddr=127.0.0.1:",
         " name=ann age=0 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 ",
         " qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 ",
@@ -35,14 +35,21 @@ fn commands_are_listed_with_their_keys() {
     assert!(all.matches("*[").count() > 100);
     let count = client.say("command count");
     let listed = client.say("command list");
-    assert_eq!(format!(":{}", listed.split(' ').count()), count);
+    assert_eq!(format!(":{}", listed.split(' ').filter(|name| !name.contains('|')).count()), count);
     for name in ["get", "multi", "eval", "ping"] {
         assert!(listed.contains(name), "{name}");
     }
     assert_eq!(
         client.say("command info get nonsense"),
-        "*[*[get :2 *[+readonly +fast] :1 :1 :1 *[+@read +@string +@fast] *[] *[] *[]] *-1]"
+        "*[*[get :2 *[+readonly +fast] :1 :1 :1 *[+@read +@string +@fast] *[] \
+         *[*[flags *[+RO +access] begin_search *[type index spec *[index :1]] \
+         find_keys *[type range spec *[lastkey :0 keystep :1 limit :0]]]] *[]] $-1]"
     );
+    assert!(client.say("command info xread").contains("*[+readonly +blocking +movablekeys]"));
+    assert!(client.say("command info object").contains("*[object|encoding :3 *[+readonly] :2 :2"));
+    assert_eq!(client.say("command getkeysandflags set a b"), "*[*[a *[+OW +update]]]");
+    let too_many = client.say(&format!("command info{}", " cluster".repeat(10_000)));
+    assert!(too_many.starts_with("-ERR the answer is too large"));
     assert_eq!(client.say("command getkeys mset a 1 b 2"), "*[a b]");
     assert_eq!(client.say("command getkeys eval x 2 a b c"), "*[a b]");
     assert_eq!(client.say("command list filterby pattern hget*"), "*[hget hgetall hgetdel hgetex]");

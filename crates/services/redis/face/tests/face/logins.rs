@@ -1,6 +1,7 @@
 //! Logins, and what the users may do then.
 
 use crate::client::{Client, Server, typed};
+use crate::waiting::await_blocked;
 use keyspace::command::{AuthCommand, PermissionKind, TokenSecret};
 
 /// Creates users whose passwords are their names, and turns authentication on.
@@ -134,7 +135,7 @@ fn who_waits_takes_nothing_without_a_right() {
     let (mut ann, mut root) = (server.connect(), server.connect());
     assert_eq!([ann.say("auth ann ann"), root.say("auth root root")], ["+OK", "+OK"]);
     ann.write(&typed("blpop l 0"));
-    std::thread::sleep(std::time::Duration::from_millis(300));
+    await_blocked(&mut root, 1);
     let (name, role) = ("ann".to_owned(), "ann's".to_owned());
     server.change_accounts([AuthCommand::UserRevokeRole { name, role }]);
     assert_eq!(root.say("rpush l a"), ":1");

@@ -127,3 +127,49 @@ fn more_prefixes_are_tracked_beside_the_earlier_ones() {
     assert_eq!([writer.say("set a1 x"), writer.say("set b1 x")], ["+OK", "+OK"]);
     assert_eq!([cache.answer(), cache.answer()], [">[invalidate *[a1]]", ">[invalidate *[b1]]"]);
 }
+
+#[test]
+fn another_connection_hears_of_the_changes_of_others() {
+    let server = Server::start();
+    let [mut cache, mut old, mut new, mut writer] = [(); 4].map(|()| server.connect());
+    let [old_id, new_id] = [&mut old, &mut new].map(|one| one.say("client id")[1..].to_owned());
+    old.say("subscribe __redis__:invalidate");
+    new.say("hello 3");
+    assert!(cache.say("client tracking on redirect 1").ends_with("redirect to does not exist"));
+    assert_eq!(cache.say(&format!("client tracking on redirect {old_id} noloop")), "+OK");
+    assert_eq!(cache.say("client getredir"), format!(":{old_id}"));
+    for line in ["mget own other", "set own 1", "multi", "set own 2", "exec"] {
+        cache.say(line);
+    }
+    for key in ["other", "own"] {
+        writer.say(&format!("set {key} 3"));
+        assert_eq!(old.answer(), format!("*[message __redis__:invalidate *[{key}]]"));
+    }
+    writer.say("flushall");
+    assert_eq!(old.answer(), "*[message __redis__:invalidate $-1]");
+
+    cache.say("hello 3");
+    assert_eq!(cache.say(&format!("client tracking on redirect {new_id}")), "+OK");
+    cache.say("mget a b");
+    writer.say("set a 1");
+    assert_eq!(new.answer(), ">[invalidate *[a]]");
+    new.say("quit");
+    while writer.say("client list").contains(&format!("id={new_id} ")) {}
+    writer.say("set b 1");
+    assert_eq!(cache.answer(), format!(">[tracking-redir-broken :{new_id}]"));
+    assert!(cache.say("client trackinginfo").contains("~[on broken_redirect]"));
+}
+
+#[test]
+fn a_write_invalidates_no_copy_that_was_read_after_its_reply() {
+    let server = Server::start();
+    let (mut cache, mut writer) = (server.connect(), server.connect());
+    cache.say("hello 3");
+    cache.say("client tracking on");
+    for key in 0..50 {
+        writer.say(&format!("set {key} new"));
+        assert_eq!(cache.say(&format!("get {key}")), "new");
+    }
+    assert_eq!(cache.say("flushall"), "+OK");
+    assert_eq!(cache.answer(), ">[invalidate _]");
+}

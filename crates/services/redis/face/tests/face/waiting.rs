@@ -169,7 +169,7 @@ fn long_patterns_hold_up_no_other_client() {
     assert!(begun.elapsed() < costs::time_limit(Duration::from_secs(5)), "{:?}", begun.elapsed());
 }
 
-fn await_blocked(client: &mut Client, count: usize) {
+pub(crate) fn await_blocked(client: &mut Client, count: usize) {
     while !client.say("info clients").contains(&format!("blocked_clients:{count}")) {
         std::thread::sleep(Duration::from_millis(5));
     }
@@ -249,4 +249,51 @@ fn clients_are_woken_by_changes_that_write_none_of_their_keys() {
         let answer = client.answer();
         assert!(answer.starts_with(expected), "{change}: {answer}");
     }
+}
+
+#[test]
+fn a_client_gets_its_element_before_the_next_command_runs() {
+    let server = Server::start();
+    let (mut giver, mut client) = (server.connect(), server.connect());
+    for (waiting, writes, expected) in [
+        ("blpop l 0", ["rpush l a", "rpush l b", "ltrim l -1 -1"], "*[l a]"),
+        ("bzpopmax z 0", ["zadd z 1 a", "zadd z 2 b", "del z"], "*[z a 1]"),
+        (
+            "xread block 0 streams x $",
+            ["xadd x 1-1 f v", "xadd x 2-1 f v", "del x"],
+            "*[*[x *[*[1-1 *[f v]]]]]",
+        ),
+    ] {
+        client.write(&typed(waiting));
+        await_blocked(&mut giver, 1);
+        giver.write(&writes.map(typed).concat());
+        writes.iter().for_each(|_| drop(giver.answer()));
+        assert_eq!(client.answer(), expected);
+    }
+    assert_eq!(client.say("blpop late 0.01"), "*-1");
+    assert_eq!([giver.say("rpush late a"), giver.say("llen late")], [":1", ":1"]);
+}
+
+#[test]
+fn a_client_that_is_killed_takes_nothing() {
+    let server = Server::start();
+    let (mut giver, mut client) = (server.connect(), server.connect());
+    client.write(&typed("blpop l 0"));
+    await_blocked(&mut giver, 1);
+    assert_eq!(giver.say("client kill type normal"), ":1");
+    assert_eq!(giver.say("rpush l a"), ":1");
+    assert_eq!(giver.say("blpop l 0"), "*[l a]");
+}
+
+#[test]
+fn clients_wait_at_their_node_until_all_members_are_upgraded() {
+    let server = Server::start_at_level(7);
+    let (mut giver, mut client) = (server.connect(), server.connect());
+    giver.say("set first 1");
+    let before = server.applied();
+    client.write(&typed("blpop l 0"));
+    await_blocked(&mut giver, 1);
+    assert_eq!(server.applied(), before);
+    giver.say("rpush l a");
+    assert_eq!(client.answer(), "*[l a]");
 }

@@ -93,7 +93,7 @@ impl Place {
 
     /// Metres along the surface, by the haversine formula.
     pub(crate) fn distance(self, other: Place) -> f64 {
-        let half = ((other.longitude - self.longitude).to_radians() / 2.0).sin();
+        let half = ((other.longitude.to_radians() - self.longitude.to_radians()) / 2.0).sin();
         if half == 0.0 {
             return latitude_distance(self.latitude, other.latitude);
         }

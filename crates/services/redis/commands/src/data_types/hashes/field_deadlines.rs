@@ -225,30 +225,52 @@ fn fields<'a>(arguments: &mut Arguments<'a>) -> Result<&'a [Bytes]> {
     arguments.several(count)
 }
 
-/// As [`fields`], with `size` words for each, in the words of commands that have more options.
-fn last_fields<'a>(arguments: &mut Arguments<'a>, size: usize) -> Result<&'a [Bytes]> {
-    if !arguments.takes("FIELDS") {
-        let given = String::from_utf8_lossy(arguments.next()?).into_owned();
-        let shown: String = given.chars().take(128).collect();
-        return refuse(format!("ERR unknown argument: {shown}"));
+/// Reads `FIELDS` with `size` words for each field, and the options before and behind these.
+/// `take_option` returns whether the next argument was one. `no_fields` is the error for a count
+/// that is not positive.
+fn fields_and_options<'a>(
+    arguments: &mut Arguments<'a>,
+    (size, no_fields): (usize, &str),
+    mut take_option: impl FnMut(&mut Arguments<'a>) -> Result<bool>,
+) -> Result<&'a [Bytes]> {
+    let mut fields = None;
+    while let [next, ..] = arguments.rest() {
+        if arguments.takes("FIELDS") {
+            if fields.is_some() {
+                return refuse("ERR FIELDS keyword specified multiple times");
+            }
+            let Ok(count @ 1..) = usize::try_from(integer(arguments.next()?).unwrap_or(0)) else {
+                return refuse(no_fields);
+            };
+            let given = arguments.several(count.saturating_mul(size));
+            fields = Some(given.or_else(|_| refuse("ERR wrong number of arguments"))?);
+        } else if !take_option(arguments)? {
+            let shown = String::from_utf8_lossy(&next[..next.len().min(128)]);
+            return refuse(format!("ERR unknown argument: {shown}"));
+        }
     }
-    let Ok(count @ 1..) = usize::try_from(integer(arguments.next()?).unwrap_or(0)) else {
-        return refuse("ERR Parameter `numFields` should be greater than 0");
-    };
-    if count.checked_mul(size) != Some(arguments.rest().len()) {
-        return refuse("ERR wrong number of arguments");
-    }
-    Ok(arguments.rest())
+    fields.map_or_else(|| refuse("ERR missing FIELDS argument"), Ok)
 }
+
+const NO_FIELDS: &str = "ERR invalid number of fields";
+const NEGATIVE_TIME: &str = "ERR invalid expire time, must be >= 0";
 
 fn expire_in(state: &mut State<'_>, call: &[Bytes], moment: Moment, name: &str) -> Result<Answer> {
     let mut arguments = Arguments::of(call);
     let key = arguments.next()?;
     let number = arguments.integer()?;
-    let conditions = Conditions::take_one(&mut arguments);
-    let fields = last_fields(&mut arguments, 1)?;
+    let (mut conditions, none) = (Conditions::default(), Conditions::default());
+    let no_fields = "ERR Parameter `numFields` should be greater than 0";
+    let fields = fields_and_options(&mut arguments, (1, no_fields), |arguments| {
+        match Conditions::take_one(arguments) {
+            given if given == none => return Ok(false),
+            given if conditions == none || conditions == given => conditions = given,
+            _ => return refuse("ERR Multiple condition flags specified"),
+        }
+        Ok(true)
+    })?;
     if number < 0 {
-        return refuse("ERR invalid expire time, must be >= 0");
+        return refuse(NEGATIVE_TIME);
     }
     let until = deadline(state, moment, number, name)?;
     let Some(mut hash) = hash(state, key)? else { return Ok(each(fields, -2)) };
@@ -380,18 +402,31 @@ enum Until {
 }
 
 impl Until {
-    fn take(arguments: &mut Arguments<'_>, ending: &str) -> Result<Option<Until>> {
-        if arguments.takes(ending) {
-            let is_kept = ending == "KEEPTTL";
-            return Ok(Some(if is_kept { Until::Kept } else { Until::None }));
+    /// Takes the next option if it is a time or the word `ending`. Returns whether it was.
+    fn take(
+        arguments: &mut Arguments<'_>,
+        ending: &str,
+        until: &mut Option<Until>,
+    ) -> Result<bool> {
+        let words = ["EX", "PX", "EXAT", "PXAT", ending];
+        let Some(word) = words.into_iter().find(|word| arguments.takes(word)) else {
+            return Ok(false);
+        };
+        if until.is_some() {
+            return refuse(format!(
+                "ERR Only one of EX, PX, EXAT, PXAT or {ending} arguments can be specified"
+            ));
         }
-        for name in ["EX", "PX", "EXAT", "PXAT"] {
-            if arguments.takes(name) {
-                let moment = Moment::named(name).expect("it is one of these");
-                return Ok(Some(Until::At(moment, arguments.integer()?)));
-            }
-        }
-        Ok(None)
+        *until = Some(match Moment::named(word) {
+            Some(_) if arguments.is_empty() => return refuse("ERR missing expire time"),
+            Some(moment) => match arguments.integer()? {
+                ..0 => return refuse(NEGATIVE_TIME),
+                number => Until::At(moment, number),
+            },
+            None if word == "KEEPTTL" => Until::Kept,
+            None => Until::None,
+        });
+        Ok(true)
     }
 }
 
@@ -402,9 +437,6 @@ fn set_until(
     (moment, number): (Moment, i64),
     name: &str,
 ) -> Result<()> {
-    if number <= 0 {
-        return refuse(format!("ERR invalid expire time in '{name}' command"));
-    }
     let until = deadline(state, moment, number, name)?;
     let Some(mut hash) = hash(state, key)? else { return Ok(()) };
     state.tell(if until.is_some() { "hexpire" } else { "hdel" }, key);
@@ -446,8 +478,10 @@ fn set_or_delete(
 fn get_expire(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let mut arguments = Arguments::of(call);
     let key = arguments.next()?;
-    let until = Until::take(&mut arguments, "PERSIST")?;
-    let fields = last_fields(&mut arguments, 1)?;
+    let mut until = None;
+    let fields = fields_and_options(&mut arguments, (1, NO_FIELDS), |arguments| {
+        Until::take(arguments, "PERSIST", &mut until)
+    })?;
     let Some(mut found) = hash(state, key)? else {
         return Ok(Answer::List(fields.iter().map(|_| Answer::Null).collect()));
     };
@@ -473,13 +507,16 @@ fn get_expire(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
 fn set_expire(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     let mut arguments = Arguments::of(call);
     let key = arguments.name()?;
-    let exists = match (arguments.takes("FNX"), arguments.takes("FXX")) {
-        (false, false) => None,
-        (true, true) => return refuse("ERR Only one of FXX or FNX arguments can be specified"),
-        (_, exists) => Some(exists),
-    };
-    let until = Until::take(&mut arguments, "KEEPTTL")?;
-    let pairs = last_fields(&mut arguments, 2)?;
+    let (mut exists, mut until) = (None, None);
+    let pairs = fields_and_options(&mut arguments, (2, NO_FIELDS), |arguments| {
+        let Some(word) = ["FNX", "FXX"].into_iter().find(|word| arguments.takes(word)) else {
+            return Until::take(arguments, "KEEPTTL", &mut until);
+        };
+        match exists.replace(word == "FXX") {
+            Some(_) => refuse("ERR Only one of FXX or FNX arguments can be specified"),
+            None => Ok(true),
+        }
+    })?;
     let found = hash(state, key)?;
     if let Some(exists) = exists {
         for pair in pairs.chunks_exact(2) {

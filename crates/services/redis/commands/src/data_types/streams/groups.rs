@@ -5,7 +5,7 @@
 //! Moments are in the group's time of the cluster, and become dates only in answers.
 
 use crate::arguments::check_name;
-use crate::data_types::streams::{Id, Marks, entries, marks, stream};
+use crate::data_types::streams::{Id, Marks, entries, marks, returned_entries, stream};
 use crate::failure::{Result, refuse};
 use crate::records::tombstones::{self, Tombstone};
 use crate::state::State;
@@ -20,6 +20,7 @@ use structures::{Space, frame};
 const GROUP: u8 = 1;
 const PENDING: u8 = 2;
 const OF_CONSUMER: u8 = 3;
+pub(super) const RETURNED: u8 = 4;
 
 /// For counters that are not known.
 const UNKNOWN: u64 = u64::MAX;
@@ -27,7 +28,8 @@ const UNKNOWN: u64 = u64::MAX;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Group {
     pub(crate) name: Bytes,
-    /// Its length is the number of pending entries. Its flags are those of the stream.
+    /// Its length is the number of pending entries, and `first` that of returned ones. Its flags
+    /// are those of the stream.
     pub(crate) records: Structure,
     /// The last entry that was delivered.
     pub(crate) last: Id,
@@ -80,7 +82,8 @@ fn read_group(
     let mut number = || get_u64(&mut record).map_err(|_| state.corrupt("a consumer group"));
     let (own, pending) = (number()?, number()?);
     let (last, read) = (Id(number()?, number()?), number()?);
-    let records = Structure { number: own, length: pending, first: 0, ..*stream };
+    let first = get_i64(&mut record).unwrap_or(0);
+    let records = Structure { number: own, length: pending, first, ..*stream };
     Ok(Group { name, records, last, read: Some(read).filter(|read| *read != UNKNOWN) })
 }
 
@@ -123,7 +126,9 @@ pub(crate) fn put_group(state: &mut State<'_>, stream: &Structure, group: &Group
     name.put_slice(&group.name);
     let Group { records, last, read, .. } = group;
     let numbers = [records.number, records.length, last.0, last.1, read.unwrap_or(UNKNOWN)];
-    state.records.put(name.freeze(), numbers.map(u64::to_be_bytes).concat().into());
+    let returned = Some(returned_entries::count(group)).filter(|count| *count > 0);
+    let record = numbers.into_iter().chain(returned).flat_map(u64::to_be_bytes);
+    state.records.put(name.freeze(), record.collect());
 }
 
 /// The groups of a stream belong to another structure from now on.
@@ -470,6 +475,6 @@ impl Counting {
             Some(read) if !self.has_gaps_from(group.last) => Some(read),
             _ => self.up_to(group.last),
         };
-        read.map(|read| self.marks.added.saturating_sub(read))
+        read.map(|read| self.marks.added.saturating_sub(read) + returned_entries::count(group))
     }
 }

@@ -10,7 +10,7 @@ use crate::data_types::streams::groups::{
     pending, put_consumer, put_group, put_pending,
 };
 use crate::data_types::streams::{
-    Entry, Id, around, entries, entry_answer, list, read_entry, stream,
+    Entry, Id, around, entries, entry_answer, list, read_entry, returned_entries, stream,
 };
 use crate::failure::{Result, SYNTAX, refuse};
 use crate::key_places::Keys;
@@ -46,7 +46,7 @@ pub(crate) struct Reading<'a> {
     pub(crate) timeout: Option<&'a Bytes>,
     pub(crate) member: Option<Member<'a>>,
     /// Entries count as acknowledged at once.
-    is_forgetful: bool,
+    pub(crate) is_forgetful: bool,
     pub(crate) keys: &'a [Bytes],
     pub(crate) ids: &'a [Bytes],
 }
@@ -209,16 +209,17 @@ fn deliver(
     reading: &Reading<'_>,
     room: &mut Room,
 ) -> Result<Option<Vec<Answer>>> {
-    let Some(next) = group.last.next() else { return Ok(None) };
-    let (from, to) = around(state, stream, &(next..=Id::LAST));
-    let mut new = Vec::new();
-    for pair in tombstones::scan(state, stream, &from, &to).take(reading.count) {
-        let (name, record) = pair?;
-        let entry = read_entry(state, &name, record)?;
-        if !room.takes(&entry) {
-            break;
+    let mut new = returned_entries::take(state, (stream, group), reading.count, room)?;
+    if let Some(next) = group.last.next() {
+        let (from, to) = around(state, stream, &(next..=Id::LAST));
+        for pair in tombstones::scan(state, stream, &from, &to).take(reading.count - new.len()) {
+            let (name, record) = pair?;
+            let entry = read_entry(state, &name, record)?;
+            if !room.takes(&entry) {
+                break;
+            }
+            new.push(entry);
         }
-        new.push(entry);
     }
     if new.is_empty() {
         return Ok(None);
@@ -226,8 +227,9 @@ fn deliver(
     let (counting, now) = (Counting::of(state, stream)?, now_ms(state));
     consumer.active_ms = Some(now);
     for (id, _) in &new {
-        group.read = counting.after(group, *id);
-        group.last = *id;
+        if *id > group.last {
+            (group.read, group.last) = (counting.after(group, *id), *id);
+        }
         if !reading.is_forgetful {
             let name = consumer.name.clone();
             let entry = Pending { id: *id, delivered_ms: now, deliveries: 1, consumer: name };
@@ -279,6 +281,7 @@ pub(crate) fn new_entries(state: &State<'_>, call: &[Bytes]) -> Result<usize> {
     };
     let Some(stream) = stream(state, key)? else { return Ok(usize::MAX) };
     let Some(group) = group(state, &stream, member.group)? else { return Ok(usize::MAX) };
-    let Some(from) = group.last.next() else { return Ok(0) };
-    Ok(entries(state, &stream, from..=Id::LAST, LOOKED_AT, false)?.len())
+    let returned = returned_entries::count(&group) as usize;
+    let Some(from) = group.last.next() else { return Ok(returned) };
+    Ok(returned + entries(state, &stream, from..=Id::LAST, LOOKED_AT, false)?.len())
 }

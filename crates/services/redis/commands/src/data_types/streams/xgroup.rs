@@ -119,6 +119,7 @@ fn set_id(state: &mut State<'_>, key: &Bytes, name: &Bytes, start: &Start) -> Re
     (group.last, group.read) = start.place(state, &stream)?;
     put_group(state, &stream, &group);
     state.tell("xgroup-setid", key);
+    state.note_ready(key)?;
     Ok(Answer::OK)
 }
 
