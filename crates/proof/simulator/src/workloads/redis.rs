@@ -1,5 +1,6 @@
 //! Redis: clients send commands, which a leader decides.
 
+mod blocking_client;
 mod cache_client;
 mod command_client;
 mod watch_client;
@@ -10,6 +11,7 @@ use crate::cluster::world::World;
 use crate::faults::mutant::Mutant;
 use crate::feature::Feature;
 use crate::mark::Mark;
+use crate::workloads::redis::blocking_client::BlockingClient;
 use crate::workloads::redis::cache_client::{CacheClient, cache_decider};
 use crate::workloads::redis::command_client::{CommandClient, StructureJudge};
 use crate::workloads::redis::watch_client::WatchClient;
@@ -28,6 +30,8 @@ impl Feature {
     pub const STRUCTURES: Feature = Feature::new(23, "Structures", 20).busy();
     /// One of its databases is a cache that evicts.
     pub const CACHES: Feature = Feature::new(75, "Caches", 50);
+    /// Clients wait for elements in the lines of its leader.
+    pub const BLOCKED_CLIENTS: Feature = Feature::new(76, "BlockedClients", 60).late();
 }
 
 /// Features that must be on for a bug to show. None if it is no bug of Redis' commands.
@@ -37,12 +41,14 @@ pub(crate) const fn features_of(bug: Bug) -> &'static [Feature] {
         Bug::OverwrittenKeyCounts | Bug::LastingKeyEvicted => {
             &[Feature::STRUCTURES, Feature::CACHES]
         }
+        Bug::HandoverDropped => &[Feature::STRUCTURES, Feature::BLOCKED_CLIENTS],
         _ => &[],
     }
 }
 
 const COMMAND_CLIENTS: usize = 5;
 const CACHE_CLIENTS: usize = 2;
+const BLOCKING_CLIENTS: usize = 4;
 const WATCH_CLIENTS: usize = 3;
 
 /// What was acknowledged in each group.
@@ -55,7 +61,7 @@ pub(super) struct Redis;
 
 impl Workload for Redis {
     fn features(&self) -> &'static [Feature] {
-        &[Feature::STRUCTURES, Feature::CACHES]
+        &[Feature::STRUCTURES, Feature::CACHES, Feature::BLOCKED_CLIENTS]
     }
 
     fn kinds(&self, features: &BTreeSet<Feature>, _: Option<Mutant>) -> Vec<Kind> {
@@ -73,12 +79,14 @@ impl Workload for Redis {
         roster.add(Feature::STRUCTURES, WATCH_CLIENTS, |_, rng| WatchClient::new(rng));
         if roster.features.contains(&Feature::STRUCTURES) {
             roster.add(Feature::CACHES, CACHE_CLIENTS, CacheClient::new);
+            roster.add(Feature::BLOCKED_CLIENTS, BLOCKING_CLIENTS, BlockingClient::new);
         }
     }
 
     fn reconcile(&self, drawn: &mut BTreeSet<Feature>) {
         if !drawn.contains(&Feature::STRUCTURES) {
             drawn.remove(&Feature::CACHES);
+            drawn.remove(&Feature::BLOCKED_CLIENTS);
         }
     }
 
@@ -99,6 +107,7 @@ impl Workload for Redis {
                 let seen = command_client::look(&state, group);
                 seen.check()?;
                 judge.check_queue(&seen)?;
+                judge.blocking.check_final(&state, group)?;
                 tally_violation(group, judge.tally.ended(seen.counters[0]))?;
                 tally_violation(group, judge.watched.ended(watch_client::sum(&state, group)))?;
                 let reader = Reader::open(&state.0, group).expect("memory does not fail");

@@ -134,6 +134,8 @@ macro_rules! recorded {
                 Mutant::Core(Bug::PendingUnread), 0, "what is counted is counted once";
             fn a_watched_key_that_is_not_compared_is_caught() =
                 Mutant::Core(Bug::WatchIgnored), 0, "what is counted is counted once";
+            fn an_element_that_leaves_with_its_blocked_client_is_caught() =
+                Mutant::Core(Bug::HandoverDropped), 0, "a blocked client's element is not lost";
             fn bytes_of_an_overwritten_key_that_still_count_are_caught() =
                 Mutant::Core(Bug::OverwrittenKeyCounts), 0, "counted bytes equal a recount";
             fn bytes_that_a_moving_range_forgets_are_caught() =

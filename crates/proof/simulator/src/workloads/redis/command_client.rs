@@ -8,6 +8,7 @@ use crate::client::{Action, Client, Request, Response, Span, State};
 use crate::cluster::judges::Judges;
 use crate::cluster::witness::Violation;
 use crate::mark::Mark;
+use crate::workloads::redis::blocking_client::BlockingJudge;
 use crate::workloads::redis::{RedisJudge, is_rejected};
 use crate::workloads::tallies::tally_violation;
 use bytes::Bytes;
@@ -36,6 +37,7 @@ pub(crate) struct StructureJudge {
     pub(crate) tally: Tally,
     /// The counter of `watch_client`.
     pub(crate) watched: Tally,
+    pub(crate) blocking: BlockingJudge,
     /// Elements of the queue that were put there, and those that were taken.
     put: BTreeSet<Bytes>,
     taken: BTreeSet<Bytes>,
