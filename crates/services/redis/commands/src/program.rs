@@ -52,8 +52,8 @@ impl Program {
         out.freeze()
     }
 
-    /// Adds the id of its client to an encoded program. See [`crate::Message::origin`]. Leaders know
-    /// this from [`crate::limits::WAITERS_FEATURE_LEVEL`] on.
+    /// Adds the id of its client to an encoded program. See [`crate::Message::origin`]. Leaders
+    /// know this from [`crate::limits::WAITERS_FEATURE_LEVEL`] on.
     #[must_use]
     pub fn with_origin(client: u64, program: &[u8]) -> Bytes {
         [&[WITH_ORIGIN][..], &client.to_be_bytes(), program].concat().into()

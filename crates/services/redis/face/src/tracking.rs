@@ -243,7 +243,8 @@ impl Connection {
             _ => {
                 let (word, mode) = if is_chosen { ("YES", "OPTIN") } else { ("NO", "OPTOUT") };
                 return error(format!(
-                    "ERR CLIENT CACHING {word} is only valid when tracking is enabled in {mode} mode."
+                    "ERR CLIENT CACHING {word} is only valid when tracking is enabled in {mode} \
+                     mode."
                 ));
             }
         }

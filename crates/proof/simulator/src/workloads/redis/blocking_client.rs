@@ -2,7 +2,8 @@
 //! Some leave, and some are dismissed like those of a node that is down.
 //!
 //! Every job is taken once or still there, whatever became of the client that it was handed to. No
-//! job stays in the list while a client waits, and clients are served in the order of their arrival.
+//! job stays in the list while a client waits, and clients are served in the order of their
+//! arrival.
 
 use crate::client::{Action, Client, Request, Response, Span, State};
 use crate::cluster::judges::Judges;
@@ -96,11 +97,11 @@ impl BlockingJudge {
                 }
             }
         }
-        let is_overtaken = |ticket: &Ticket| {
+        let is_skipped = |ticket: &Ticket| {
             let arrival = self.arrivals.get(ticket);
             arrival.is_some_and(|own| served.iter().any(|other: &&Span| own.answered < other.asked))
         };
-        match waiting.into_iter().find(|ticket| !listed.is_empty() || is_overtaken(ticket)) {
+        match waiting.into_iter().find(|ticket| !listed.is_empty() || is_skipped(ticket)) {
             Some(ticket) => Err(Violation {
                 invariant: "blocked clients are served first and in order",
                 detail: format!("{group}: {ticket:?} waits, and the list has {listed:?}"),

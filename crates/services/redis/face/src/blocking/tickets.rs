@@ -1,4 +1,4 @@
-//! Tickets: on the plain port, blocked clients wait in the leader's lines (`redis_commands::Ticket`).
+//! Tickets: on the plain port, blocked clients wait in the leader's lines.
 //!
 //! The leader takes an element for a client, and the client's node claims it if the client is still
 //! there. Otherwise the ticket leaves, and the leader puts the element back.
