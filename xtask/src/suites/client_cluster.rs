@@ -35,6 +35,7 @@ pub(crate) struct AnnouncedMember {
     /// Stock etcd serves no Redis clients.
     pub(crate) redis: Option<String>,
     pub(crate) sentinel: Option<String>,
+    pub(crate) redis_cluster: Option<String>,
     /// Stock etcd serves no Temporal clients.
     pub(crate) temporal: Option<String>,
     /// Stock etcd serves no S3 clients.
@@ -173,6 +174,7 @@ fn parse(line: &str) -> Result<AnnouncedMember, String> {
         postgres: text("postgres"),
         redis: text("redis"),
         sentinel: text("sentinel"),
+        redis_cluster: text("redis-cluster"),
         temporal: text("temporal"),
         s3: text("s3"),
     })

@@ -8,7 +8,7 @@ pub(super) mod slots;
 use super::Context;
 use super::client_cluster::ClientCluster;
 use super::client_suites::{python_program, python_program_within, suite, told};
-use super::shell::ensure_installed;
+use super::shell::{ensure_installed, from_conda_forge};
 use super::tally::Tally;
 
 /// How long clients draw numbers while a node dies.
@@ -16,6 +16,9 @@ const KILLING_SECONDS: &str = "15";
 
 /// Each node of a program's cluster takes ten ports, below those that the system hands out.
 const FIRST_PORT: &str = "5960";
+
+/// The release whose answers to COMMAND are recorded.
+const REDIS_PACKAGE: &str = "redis-server=8.8";
 
 /// `redis-py`.
 pub(super) fn python(context: &Context, tally: &mut Tally) {
@@ -27,7 +30,54 @@ pub(super) fn kills(context: &Context, tally: &mut Tally) {
     run(context, tally, &["--kill", KILLING_SECONDS]);
 }
 
+/// Clients at different nodes, while one is killed or paused.
+pub(super) fn one_server(context: &Context, tally: &mut Tally) {
+    let mut run = || {
+        let mut checks = python_program(context, "redis", "one_server.py")?;
+        checks.arg(context.binary()).arg(context.scratch("redis-one-server")?).arg(FIRST_PORT);
+        told(tally, "redis", &mut checks)
+    };
+    if let Err(why) = run() {
+        tally.fail("redis: the clients of all nodes run to their end", &why);
+    }
+}
+
+/// COMMAND beside a real Redis.
+pub(super) fn command_table(context: &Context, tally: &mut Tally) {
+    let mut run = || {
+        let server = from_conda_forge(&context.target.join("ci"), REDIS_PACKAGE, "redis-server")?;
+        let mut checks = python_program(context, "redis", "command_table.py")?;
+        let cluster = ClientCluster::start(context, "redis-data")?;
+        checks.arg(server).args(&cluster.members[0].redis);
+        suite(tally, "redis", cluster, &mut checks)
+    };
+    if let Err(why) = run() {
+        tally.fail("redis: the commands are compared", &why);
+    }
+}
+
+/// The tests in the source package of redis-py, at both ports.
+pub(super) fn redis_py(context: &Context, tally: &mut Tally) {
+    for port in ["plain", "cluster"] {
+        let name = format!("redis-py, {port} port");
+        let mut run = || {
+            let mut checks = python_program_within(context, "redis/redis_py", "checks.py", "1200")?;
+            let cluster = ClientCluster::start(context, "redis-data")?;
+            let addresses = cluster.members.iter().filter_map(|member| match port {
+                "plain" => member.redis.as_ref(),
+                _ => member.redis_cluster.as_ref(),
+            });
+            checks.arg(port).arg(context.target.join("ci/redis-py")).args(addresses);
+            suite(tally, &name, cluster, &mut checks)
+        };
+        if let Err(why) = run() {
+            tally.fail(&format!("{name}: the tests run to their end"), &why);
+        }
+    }
+}
+
 /// Job queues, locks and limits in several languages. The leader is killed in the middle of each.
+/// Then each runs with its connections at different nodes.
 pub(super) fn frameworks(context: &Context, tally: &mut Tally) {
     let mut run = || {
         for (program, package) in [("npm", "npm"), ("mvn", "maven"), ("sidekiq", "ruby-sidekiq")] {

@@ -50,6 +50,8 @@ async function main() {
   assert.deepEqual(heard[0].all.sort((one, other) => one - other), sent);
   const answers = await servers[0].io.in('second').fetchSockets();
   assert.equal(answers.length, 1);
+  servers[1].io.on('question', (answer) => answer('here'));
+  assert.deepEqual(await servers[0].io.serverSideEmitWithAck('question'), ['here']);
   process.exit(0);
 }
 
