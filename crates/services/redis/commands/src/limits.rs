@@ -217,6 +217,8 @@ pub(crate) const LOADED_SCRIPT_BYTES: usize = 256;
 pub(crate) const SCRIPT_MEMORY_BYTES: usize = 64 << 20;
 /// … and what it may keep between scripts.
 pub(crate) const SCRIPT_KEPT_BYTES: usize = 16 << 20;
+/// Stack that the recursion of a script's libraries may take: half of what a thread has.
+pub(crate) const SCRIPT_STACK_BYTES: usize = 1 << 20;
 /// Instructions of the scripts of a program. All other writes wait for them.
 pub(crate) const SCRIPT_INSTRUCTIONS: u64 = 100_000_000;
 /// CPU time of the scripts of a program.

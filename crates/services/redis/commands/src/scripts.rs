@@ -12,6 +12,7 @@ mod information;
 mod interpreter;
 mod json;
 mod message_pack;
+mod native_stack;
 mod packed_struct;
 mod patterns;
 mod shape;

@@ -2,6 +2,7 @@
 
 use super::budget::Budget;
 use super::interpreter::fail;
+use super::native_stack;
 use super::values::number_of;
 use crate::numbers::general_text;
 use mlua::{Lua, Table, Value, Variadic};
@@ -77,7 +78,7 @@ fn put(out: &mut Vec<u8>, value: &Value, depth: usize) -> Result<(), Wrong> {
         Value::Integer(number) => put_number(out, *number as f64)?,
         Value::Number(number) => put_number(out, *number)?,
         Value::String(text) => put_text(out, &text.as_bytes()),
-        Value::Table(_) if depth > DEPTH_MAX => {
+        Value::Table(_) if depth > DEPTH_MAX || native_stack::is_used_up() => {
             return wrong(format!("Cannot serialise, excessive depth ({depth})"));
         }
         Value::Table(table) => put_table(out, table, depth)?,
@@ -207,7 +208,7 @@ impl Parser<'_> {
     }
 
     fn value(&mut self, depth: usize) -> Result<Value, Wrong> {
-        if depth > DEPTH_MAX {
+        if depth > DEPTH_MAX || native_stack::is_used_up() {
             let place = self.at + 1;
             return wrong(format!("Found too many nested data structures ({place})"));
         }

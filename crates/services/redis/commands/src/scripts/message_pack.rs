@@ -2,6 +2,7 @@
 
 use super::budget::Budget;
 use super::interpreter::fail;
+use super::native_stack;
 use mlua::{Lua, LuaString, MultiValue, Table, Value, Variadic};
 
 /// Tables within each other that are packed. Deeper ones become nil.
@@ -204,7 +205,7 @@ impl Reader<'_> {
     }
 
     fn value(&mut self, depth: usize) -> mlua::Result<Value> {
-        if depth > UNPACKED_DEPTH_MAX {
+        if depth > UNPACKED_DEPTH_MAX || native_stack::is_used_up() {
             return fail(self.lua, "Too many nested tables in input.");
         }
         let sign = self.number(1)? as u8;

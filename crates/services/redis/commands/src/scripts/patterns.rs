@@ -5,6 +5,7 @@
 
 use super::budget::Budget;
 use super::interpreter::fail;
+use super::native_stack;
 use mlua::{Lua, LuaString, MultiValue, Table, Value};
 
 /// Captures of a pattern, at most.
@@ -13,6 +14,8 @@ const CAPTURES_MAX: usize = 32;
 const DEPTH_MAX: usize = 200;
 /// Steps between two looks at the budget.
 const STEPS: u64 = 1000;
+/// Bytes of a set that count as one step.
+const SET_BYTES_PER_STEP: usize = 16;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
@@ -55,16 +58,25 @@ impl<'a> Matcher<'a> {
     }
 
     fn step(&mut self) -> mlua::Result<()> {
-        self.steps += 1;
-        if self.steps.is_multiple_of(STEPS) {
-            Budget::spend(self.lua, STEPS)?;
+        self.spend(1)
+    }
+
+    /// A set is read whole for each byte that is compared with it.
+    fn pass_set(&mut self, part: usize, end: usize) -> mlua::Result<()> {
+        self.spend(((end - part) / SET_BYTES_PER_STEP) as u64)
+    }
+
+    fn spend(&mut self, steps: u64) -> mlua::Result<()> {
+        self.steps += steps;
+        if self.steps >= STEPS {
+            Budget::spend(self.lua, std::mem::take(&mut self.steps))?;
         }
         Ok(())
     }
 
     fn run(&mut self, at: usize, part: usize) -> mlua::Result<Option<usize>> {
         self.depth += 1;
-        if self.depth > DEPTH_MAX {
+        if self.depth > DEPTH_MAX || native_stack::is_used_up() {
             return fail(self.lua, "pattern too complex");
         }
         let end = self.parts(at, part);
@@ -93,6 +105,7 @@ impl<'a> Matcher<'a> {
                         return fail(self.lua, "missing '[' after '%f' in pattern");
                     }
                     let end = self.end_of(set)?;
+                    self.pass_set(set, end)?;
                     let byte = |place: Option<usize>| {
                         place.and_then(|place| self.text.get(place)).copied().unwrap_or(0)
                     };
@@ -117,6 +130,7 @@ impl<'a> Matcher<'a> {
     /// Matches a class of bytes, with the sign of its repetition behind it.
     fn single(&mut self, at: usize, part: usize) -> mlua::Result<Step> {
         let end = self.end_of(part)?;
+        self.pass_set(part, end)?;
         let fits = self.fits(at, part, end);
         Ok(match self.pattern.get(end) {
             Some(b'?') => {
@@ -131,6 +145,7 @@ impl<'a> Matcher<'a> {
                 let mut count = 0;
                 while self.fits(at + count, part, end) {
                     self.step()?;
+                    self.pass_set(part, end)?;
                     count += 1;
                 }
                 for count in (least..=count).rev() {
@@ -145,6 +160,7 @@ impl<'a> Matcher<'a> {
                     if let Some(found) = self.run(at, end + 1)? {
                         return Ok(Step::Ended(Some(found)));
                     }
+                    self.pass_set(part, end)?;
                     if !self.fits(at, part, end) {
                         break;
                     }

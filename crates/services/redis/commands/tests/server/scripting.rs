@@ -329,68 +329,82 @@ fn answers_that_repeat_a_value_without_reading_it_are_limited() {
     }
 }
 
+const LONG: &str = "local s = string.rep('a', 1e7)";
+const DEEP: &str = "local t = {} for i = 1, 1e5 do t = {t} end";
+const DEEP_MAP: &str = "local t = {} for i = 1, 1e5 do t = {map = {k = t}} end";
+const CYCLE: &str = "local t = {} t[1] = t";
+const MANY: &str = "local t = {} for i = 1, 7900 do t[i] = i end";
+
+/// The values of a script, and what it does with them.
+const EXTREME_CALLS: &[(&str, &str)] = &[
+    ("", "return #string.rep('ab', 2^31)"),
+    ("", "return #string.rep('ab', 2^62)"),
+    ("", "return #string.rep('ab', -2^63)"),
+    ("", "return #string.rep('ab', 0/0)"),
+    (LONG, "return #string.rep(s, 100)"),
+    (LONG, "return string.find(s, '.-b')"),
+    (LONG, "return string.find(s, string.rep('a', 1e6) .. 'b', 1, true)"),
+    (LONG, "return string.find(s, string.rep('a?', 1e6))"),
+    (LONG, "return string.match(s, string.rep('(', 1e5) .. string.rep(')', 1e5))"),
+    (LONG, "return string.match(s, '(a*)%1%1b')"),
+    (LONG, "return string.find(s, '%bab', -2^62)"),
+    (LONG, "return string.find(s, '[' .. string.rep('b', 1e6) .. ']')"),
+    (LONG, "return string.gsub(s, 'a*a*a*b', '')"),
+    (LONG, "for part in string.gmatch(s, 'a-b') do end"),
+    (LONG, "return string.byte(s, 1, -1)"),
+    (LONG, "return string.format(string.rep('%q', 8), s, s, s, s, s, s, s, s)"),
+    (LONG, "local t = {} for i = 1, 1e4 do t[i] = s end return #table.concat(t, s)"),
+    ("", "local function f() return string.gsub('a', 'a', f) end return f()"),
+    (CYCLE, "local function f() pcall(string.gsub, 'a', 'a', f) cjson.encode(t) end f()"),
+    ("", "return table.concat({}, 'x', -2^31, 2^31)"),
+    ("", "return unpack({}, 1, 2^31 - 1)"),
+    ("", "return unpack({}, -2^31, 2^31 - 1)"),
+    ("", "return cjson.decode(string.rep('[', 1e6))"),
+    ("", "return cjson.decode(string.rep('{\"a\":', 1e6))"),
+    ("", "return cjson.decode(string.rep('[', 999) .. string.rep(']', 999))"),
+    ("", "return #cjson.decode('[' .. string.rep('[],', 3e6) .. '1]')"),
+    ("", "return cjson.decode(string.rep('9', 1e7))"),
+    ("", "return cjson.encode({[2^40] = 1})"),
+    ("", r"return cmsgpack.unpack(string.rep('\145', 1e6))"),
+    ("", r"return cmsgpack.unpack(string.rep('\129\1', 1e6))"),
+    ("", r"return cmsgpack.unpack(string.rep('\1', 1e6))"),
+    ("", r"return cmsgpack.unpack('\221\255\255\255\255')"),
+    ("", r"return cmsgpack.unpack('\219\255\255\255\255')"),
+    ("", "return struct.pack('c2000000000', 'a')"),
+    ("", "return struct.pack('i' .. string.rep('9', 30), 1)"),
+    ("", "return struct.size(string.rep('c2000000000', 1e5))"),
+    ("", "return struct.unpack(string.rep('b', 1e6), string.rep('a', 1e6))"),
+    ("", "return struct.unpack('b', 'a', 2^62)"),
+    ("", r"return struct.unpack('I8c0', string.rep('\255', 9))"),
+    (MANY, "return #cmsgpack.pack(unpack(t))"),
+    (MANY, "return #struct.pack(string.rep('d', #t), unpack(t))"),
+    (MANY, "return bit.bor(unpack(t))"),
+    (MANY, "return redis.call('mget', unpack(t))"),
+];
+
 /// A panic or an overflow of the stack would end the leader.
 #[test]
 #[ignore = "slow"]
 fn libraries_answer_or_refuse_long_deep_and_many_arguments() {
     const CLOCKS: Clocks = Clocks { monotonic: fast, processor: fast };
     let mut server = Server::with(|| redis_commands::decider_with_clocks(CLOCKS));
-    let long = "local s = string.rep('a', 1e7)";
-    let deep = "local t = {} for i = 1, 1e5 do t = {t} end";
-    let deep_map = "local t = {} for i = 1, 1e5 do t = {map = {k = t}} end";
-    let cycle = "local t = {} t[1] = t";
-    let many = "local t = {} for i = 1, 7900 do t[i] = i end";
     let copies = ["return t", "return cjson.encode(t)", "return cmsgpack.pack(t)", "error(t)"];
-    let of_tables = [deep, deep_map, cycle].map(|values| copies.map(|copy| (values, copy)));
-    let others = [
-        ("", "return #string.rep('ab', 2^31)"),
-        ("", "return #string.rep('ab', 2^62)"),
-        ("", "return #string.rep('ab', -2^63)"),
-        ("", "return #string.rep('ab', 0/0)"),
-        (long, "return #string.rep(s, 100)"),
-        (long, "return string.find(s, '.-b')"),
-        (long, "return string.find(s, string.rep('a', 1e6) .. 'b', 1, true)"),
-        (long, "return string.find(s, string.rep('a?', 1e6))"),
-        (long, "return string.match(s, string.rep('(', 1e5) .. string.rep(')', 1e5))"),
-        (long, "return string.match(s, '(a*)%1%1b')"),
-        (long, "return string.find(s, '%bab', -2^62)"),
-        (long, "return string.find(s, '[' .. string.rep('b', 1e6) .. ']')"),
-        (long, "return string.gsub(s, 'a*a*a*b', '')"),
-        (long, "for part in string.gmatch(s, 'a-b') do end"),
-        (long, "return string.byte(s, 1, -1)"),
-        (long, "return string.format(string.rep('%q', 8), s, s, s, s, s, s, s, s)"),
-        (long, "local t = {} for i = 1, 1e4 do t[i] = s end return #table.concat(t, s)"),
-        ("", "local function f() return string.gsub('a', 'a', f) end return f()"),
-        ("", "return table.concat({}, 'x', -2^31, 2^31)"),
-        ("", "return unpack({}, 1, 2^31 - 1)"),
-        ("", "return unpack({}, -2^31, 2^31 - 1)"),
-        ("", "return cjson.decode(string.rep('[', 1e6))"),
-        ("", "return cjson.decode(string.rep('{\"a\":', 1e6))"),
-        ("", "return cjson.decode(string.rep('[', 999) .. string.rep(']', 999))"),
-        ("", "return #cjson.decode('[' .. string.rep('[],', 3e6) .. '1]')"),
-        ("", "return cjson.decode(string.rep('9', 1e7))"),
-        ("", "return cjson.encode({[2^40] = 1})"),
-        ("", r"return cmsgpack.unpack(string.rep('\145', 1e6))"),
-        ("", r"return cmsgpack.unpack(string.rep('\129\1', 1e6))"),
-        ("", r"return cmsgpack.unpack(string.rep('\1', 1e6))"),
-        ("", r"return cmsgpack.unpack('\221\255\255\255\255')"),
-        ("", r"return cmsgpack.unpack('\219\255\255\255\255')"),
-        ("", "return struct.pack('c2000000000', 'a')"),
-        ("", "return struct.pack('i' .. string.rep('9', 30), 1)"),
-        ("", "return struct.size(string.rep('c2000000000', 1e5))"),
-        ("", "return struct.unpack(string.rep('b', 1e6), string.rep('a', 1e6))"),
-        ("", "return struct.unpack('b', 'a', 2^62)"),
-        ("", r"return struct.unpack('I8c0', string.rep('\255', 9))"),
-        (many, "return #cmsgpack.pack(unpack(t))"),
-        (many, "return #struct.pack(string.rep('d', #t), unpack(t))"),
-        (many, "return bit.bor(unpack(t))"),
-        (many, "return redis.call('mget', unpack(t))"),
-    ];
-    for (values, call) in of_tables.into_iter().flatten().chain(others) {
+    let of_tables = [DEEP, DEEP_MAP, CYCLE].map(|values| copies.map(|copy| (values, copy)));
+    for (values, call) in of_tables.into_iter().flatten().chain(EXTREME_CALLS.iter().copied()) {
         let calls = vec![eval(&format!("{values} {call}"))];
         let ending = server.run(&Program { wall_ms: 0, watched: vec![], calls });
         let broken = Ending::Done(vec![Answer::Error(redis_commands::BROKEN.to_owned())]);
         assert!(ending != broken, "{values} {call}");
         assert_eq!(answer(&mut server, eval("return 1")), Answer::Integer(1), "{call}");
     }
+}
+
+#[test]
+fn a_long_set_of_a_pattern_counts_for_each_byte_that_it_is_compared_with() {
+    let mut server = Server::new();
+    // The first byte of the set fits, so this takes no time, and only the count can end it.
+    let script = "return #string.rep('a', 1e5):match('[a' .. string.rep('b', 1e5) .. ']*')";
+    assert!(
+        matches!(answer(&mut server, eval(script)), Answer::Error(why) if why.contains("too long"))
+    );
 }
