@@ -238,9 +238,9 @@ fn changes_have_events(node: &Node) {
     for command in ["config set maxmemory-policy noeviction", "flushdb", "function flush"] {
         ask_redis(&node.at("redis"), command);
     }
-    let library = "#!lua name=hidden\\nredis.register_function('f', function() end)";
-    let changes = format!("function load \"{library}\"\r\nfunction delete hidden\r\n");
-    node.exchange("redis", &(changes + "function restore hidden\r\nquit\r\n"));
+    let library = "#!lua name=hidden\nredis.register_function('f', function() end)";
+    let load = format!("*3\r\n$8\r\nfunction\r\n$4\r\nload\r\n${}\r\n{library}\r\n", library.len());
+    node.exchange("redis", &(load + "function delete hidden\r\nfunction restore x\r\nquit\r\n"));
     for statement in [
         "create role bob superuser password 'hidden'; create table t (a int)",
         "do $$ begin grant select on t to bob; end $$",
