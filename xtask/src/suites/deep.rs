@@ -87,6 +87,7 @@ pub(super) const KAFKA: &[Step] = &[
     ("java-clients", kafka_clients::java),
     ("exercise", kafka_clients::exercise),
     ("kills", kafka_clients::kills),
+    ("protocol-changes", kafka_clients::protocol_changes),
 ];
 
 /// The PostgreSQL face.
@@ -125,6 +126,9 @@ pub(super) const APPLICATIONS: &[Step] =
 pub(super) const REDIS: &[Step] = &[
     ("build", build),
     ("kills", redis_clients::kills),
+    ("one-server", redis_clients::one_server),
+    ("command-table", redis_clients::command_table),
+    ("redis-py", redis_clients::redis_py),
     ("frameworks", redis_clients::frameworks),
     ("cache", redis_clients::cache),
     ("chaos", chaos_steps::structures),
