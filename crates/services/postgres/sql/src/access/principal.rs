@@ -250,19 +250,29 @@ impl Principal {
 
     /// Whether it has the admin option of a role.
     pub(crate) fn is_admin_of(&self, role: &str, roles: &Roles) -> bool {
-        self.was_made_admin_of(role, roles)
-            || self.reaches(roles, |it| it.administers.contains(role))
+        let is_admin =
+            |it: &Role| it.administers.contains(role) || it.member_of.get(role) == Some(&true);
+        self.attributes.superuser || self.reaches(roles, is_admin)
     }
 
     /// Whether it has the admin option otherwise than as the role's creator.
     pub(crate) fn was_made_admin_of(&self, role: &str, roles: &Roles) -> bool {
-        self.attributes.superuser || self.reaches(roles, |it| it.member_of.get(role) == Some(&true))
+        let reached = roles.reached(&self.name, |_, _| true);
+        let mut own = reached.iter().filter_map(|name| roles.directory.roles.get(name));
+        self.attributes.superuser || own.any(|one| one.member_of.get(role) == Some(&true))
     }
 
-    /// Whether it passes a test, or any role of which it is a member does.
+    /// Whether it passes a test, or any role does that it reaches as a member or creator.
     pub(crate) fn reaches(&self, roles: &Roles, test: impl Fn(&Role) -> bool) -> bool {
-        let reached = roles.reached(&self.name, |_, _| true);
-        reached.iter().filter_map(|name| roles.directory.roles.get(name)).any(test)
+        let (mut seen, mut open) = (BTreeSet::new(), vec![&self.name]);
+        while let Some(name) = open.pop() {
+            match roles.directory.roles.get(name).filter(|_| seen.insert(name)) {
+                Some(role) if test(role) => return true,
+                Some(role) => open.extend(role.member_of.keys().chain(&role.administers)),
+                None => {}
+            }
+        }
+        false
     }
 
     pub(crate) fn owns(&self, access: &Access) -> bool {

@@ -306,6 +306,21 @@ fn createrole_of_17_manages_only_the_roles_that_it_has_created() {
 }
 
 #[test]
+fn an_admin_option_reaches_the_roles_below_and_outlasts_a_grant_to_oneself() {
+    let mut host = host_of_17();
+    let mut admin = host.connect();
+    run(&mut admin, "create user team createrole; create role app");
+    run(&mut admin, "grant app to team with admin true, inherit false, set false");
+    let mut team = host.connect_as("team");
+    run(&mut team, "grant app to team; set role app; reset role; revoke app from team");
+    run(&mut team, "alter role app login; create user tenant createrole");
+    let mut tenant = host.connect_as("tenant");
+    run(&mut tenant, "create user worker");
+    fails(&tenant.query("alter role app nologin", ""), "42501");
+    run(&mut team, "drop user worker");
+}
+
+#[test]
 fn an_upgraded_cluster_keeps_its_createrole_until_a_superuser_switches() {
     let mut host = host_of_17();
     host.set_feature_level(7);

@@ -401,6 +401,19 @@ fn add_member(
     if roles.reached(role, |_, _| true).contains(member) {
         return refuse(INVALID_GRANT, format!("role \"{role}\" is a member of role \"{member}\""));
     }
+    // A dump restores a creator's admin option so. Later grants of the member itself lie beside it.
+    let only_admin =
+        MembershipOptions { admin: Some(true), inherit: Some(false), set: Some(false) };
+    if options == only_admin
+        && !roles.role(member).member_of.contains_key(role)
+        && context.needs_admin_option()?
+        && context.holds_for_all(is_superuser)?
+    {
+        super::enroll(context, &[role.to_owned()])?;
+        return change_role(context, member, |member| {
+            _ = member.administers.insert(role.to_owned())
+        });
+    }
     let changed = with_membership(context, role, member, options)?;
     if changed == roles.role(member) {
         let message = format!("role \"{member}\" is already a member of role \"{role}\"");
