@@ -325,14 +325,26 @@ impl Work {
     /// waits while others use the memory. It never unwinds.
     pub fn reserve(&mut self, bytes: usize) -> Result<(), Error> {
         let wanted = self.held().saturating_add(bytes);
-        if self.thread.is_some() && (UNRESERVED_BYTES..=self.memory_limit()).contains(&wanted) {
+        if self.thread.is_some()
+            && wanted <= self.memory_limit()
+            && (wanted >= UNRESERVED_BYTES || !self.fits(bytes, PoolLevel::Required))
+        {
             self.await_reservation()?;
             self.await_room(bytes)?;
         }
         self.reserve_at_once(bytes)
     }
 
-    /// The same for a statement that nothing may interrupt any more.
+    /// For a statement that gets its memory from the client, in many short turns. It gives way if
+    /// the pool is nearly full, so that it can wait for what it holds.
+    pub fn reserve_held(&mut self) -> Result<()> {
+        if !self.fits(0, PoolLevel::Reservations) {
+            self.give_way()?;
+        }
+        Ok(self.reserve(0)?)
+    }
+
+    /// As [`Work::reserve`], for a statement that nothing may interrupt any more.
     pub fn reserve_at_once(&mut self, bytes: usize) -> Result<(), Error> {
         self.account.check(bytes).map_err(|shortage| {
             let message = format!("the statement needs too much memory: {shortage}");

@@ -52,6 +52,29 @@ fn simultaneous_queries_get_the_answers_that_they_get_alone() {
 
 #[test]
 #[ignore = "processes"]
+fn simultaneous_copies_wait_for_memory() {
+    let server = small_server();
+    let rows: String = (0..1000).map(|row| format!("{row}\t{}\n", "x".repeat(120))).collect();
+    let mut clients: Vec<_> = (0..16).map(|_| server.log_in()).collect();
+    for (number, client) in clients.iter_mut().enumerate() {
+        run(client, &format!("create table t{number} (id int, pad text)"));
+    }
+    let load = |number: usize, client: &mut Client| {
+        client.send(&[(b'Q', format!("copy t{number} from stdin\0").as_bytes())]);
+        client.until(b'G');
+        (0..8).for_each(|_| client.send(&[(b'd', rows.as_bytes())]));
+        client.send(&[(b'c', b"")]);
+        assert_eq!(client.answer(), ["COPY 8000"]);
+    };
+    std::thread::scope(|scope| {
+        for (number, client) in clients.iter_mut().enumerate() {
+            scope.spawn(move || load(number, client));
+        }
+    });
+}
+
+#[test]
+#[ignore = "processes"]
 fn idle_cursors_that_fill_the_pool_delay_a_query_and_do_not_fail_it() {
     let server = small_server();
     let sorted = "select repeat(md5(g::text), 20) from generate_series(1, 2000) g order by 1";

@@ -349,7 +349,7 @@ impl CopyIn {
     /// of which nothing is left.
     pub(crate) fn write(&mut self, context: &mut Context) -> Result<()> {
         // A row can be long, and its end may never come.
-        context.work.reserve(0)?;
+        context.work.reserve_held()?;
         if let Some(error) = &self.undecodable {
             return Err(error.clone().into());
         }

@@ -10,9 +10,9 @@
 //! | seven eighths | take memory for what cannot spill |
 //! | all of it | go on if it cannot wait, as on a front end |
 //!
-//! Invariant: a statement waits only while another one with a reservation works, so waits cannot
-//! form a cycle with locks or idle clients. If all of those need more, one gets the *overdraft*. It
-//! may exceed the pool up to its session's limit, and so ends.
+//! Invariant: a statement stops waiting once no other one with a reservation has worked for a
+//! while, so a cycle with locks or idle clients ends by itself. If all of those need more, one gets
+//! the *overdraft*. It may exceed the pool up to its session's limit, and so ends.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
