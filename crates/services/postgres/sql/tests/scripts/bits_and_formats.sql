@@ -1,5 +1,6 @@
 -- Functions on texts, bytes and numbers with rare arguments.
 select format('%*s|%-*s|', 5, 'ab', 5, 'cd'), format('%-10s|%5s|%s', 'a', 'b', 1.50);
+select format('%*s|', '5', 'a');
 select format('%2$*1$s|%1$s', 4, 'x'), format('%s', variadic array['a', 'b']);
 select format('%s %s', 'a');
 select format('%x', 1);

@@ -2,9 +2,10 @@
 
 use crate::error::state;
 use crate::functions::{CallContext, Function, Signature, function, refuse};
+use crate::value::data_type::DataType;
 use crate::value::data_type::oid::*;
 use crate::value::datum::Datum;
-use crate::value::text_form::to_text;
+use crate::value::text_form::{input, to_text};
 use crate::work::Result;
 
 use super::buffer::TextBuffer;
@@ -129,7 +130,13 @@ fn format_text(
             Width::Argument(position) => {
                 last = position.unwrap_or(last + 1);
                 let Some(width) = arguments.get(last) else { return too_few() };
-                width.as_int().unwrap_or(0)
+                match width {
+                    Datum::Text(text) => {
+                        input(text, DataType::plain(INT4), &context.forms)?.as_int()
+                    }
+                    width => width.as_int(),
+                }
+                .unwrap_or(0)
             }
         };
         last = place.argument.unwrap_or(last + 1);
