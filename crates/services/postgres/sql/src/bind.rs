@@ -122,8 +122,6 @@ pub(crate) struct Binder<'a> {
     kept: std::collections::BTreeMap<usize, usize>,
     next_result: usize,
     uses_catalog: bool,
-    /// See [`Plan::is_private`].
-    is_private: bool,
     has_effects: bool,
     /// What all tables return, for `ctid` and `xmin`.
     system_columns: SystemColumns,
@@ -199,7 +197,6 @@ fn plan_by(binder: Binder<'_>, command: &Command) -> Result<Plan> {
         uses_catalog: binder.uses_catalog,
         resolved: Arc::default(),
         calls_programs: binder.calls_programs,
-        is_private: binder.is_private,
         kind: Box::new(kind),
         kept: KeptPlan::default(),
         description: OnceLock::new(),
@@ -297,7 +294,6 @@ impl<'a> Binder<'a> {
             kept: std::collections::BTreeMap::new(),
             next_result: 0,
             uses_catalog: false,
-            is_private: false,
             has_effects: false,
             system_columns: SystemColumns::Omitted,
             wanted_system_columns: SystemColumns::Omitted,

@@ -123,6 +123,9 @@ pub(crate) struct Context {
     pub(crate) statements: NamedStatements,
     pub(crate) statement_cache: Arc<StatementCache>,
     pub(crate) used_plans: UsedPlans,
+    /// Counts the literals that the binder would read differently later or in another session, such
+    /// as `'now'::date`. What was bound while it grew must not be shared.
+    pub(crate) momentary_literals: u64,
     /// All but the one that runs.
     pub(crate) portals: BTreeMap<String, Box<Portal>>,
     /// Since the host's history has begun. No rollback moves the cursor back.
@@ -191,6 +194,7 @@ impl Context {
             statements: NamedStatements::default(),
             statement_cache: Arc::default(),
             used_plans: UsedPlans::default(),
+            momentary_literals: 0,
             portals: BTreeMap::new(),
             has_moved_held_cursor: false,
             program_changes: Vec::new(),

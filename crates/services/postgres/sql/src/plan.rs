@@ -67,8 +67,6 @@ pub(crate) struct Plan {
     pub(crate) resolved: Arc<[u32]>,
     /// Functions of users write, perhaps to tables that are being read.
     pub(crate) calls_programs: bool,
-    /// It has constants that the binder would compute differently later, such as `'now'::date`.
-    pub(crate) is_private: bool,
     /// As it is bound.
     pub(crate) kind: Box<PlanKind>,
     /// What the planner has made of it for earlier runs.

@@ -211,8 +211,9 @@ impl Binder<'_> {
         how: Strictness,
     ) -> Result<Expr> {
         self.note_literal(text, to);
-        self.is_private |=
-            element_of(to.oid).unwrap_or(to.oid) == oid::TID || may_name_time(text, to);
+        if element_of(to.oid).unwrap_or(to.oid) == oid::TID || may_name_time(text, to) {
+            self.context.momentary_literals += 1;
+        }
         if to.oid == oid::TID
             && !self.is_kept
             && let Some(key) = self.context.key_of_tuple_id(text)?

@@ -4,6 +4,7 @@
 //!   that have grown, and values that are more common than the first ones.
 //! - A dear plan that rests on the values of a run is not used again. Planning costs little beside
 //!   it, and the next values may be rare.
+//! - Nor is one that has inlined a function with a literal such as `'now'`.
 //! - A plan that has left out a branch of a condition serves only runs that rule it out too.
 //! - A transaction that the host repeats keeps its plans, so that its rows come in the same order.
 //!   Other sessions may replace the kept plan meanwhile, so it remembers those that it has used.
@@ -59,12 +60,14 @@ impl ChosenPlan {
                 inlined: Vec::new(),
             });
         }
+        let literals = context.momentary_literals;
         let mut planner = Planner::new(context);
         let (kind, estimate) = planner.statement(bound)?;
         let cost = estimate.total + planner.subquery_cost;
-        let is_outdated = AtomicBool::new(planner.statistics.has_probed && cost > DEAR_COST);
+        let is_dear = planner.statistics.has_probed && cost > DEAR_COST;
         let reads_max = UNWATCHED_READS.max((TOLERANCE * cost) as u64);
         let Planner { assumptions, inlined, .. } = planner;
+        let is_outdated = AtomicBool::new(is_dear || context.momentary_literals > literals);
         Ok(Self { kind, choice, reads_max, is_outdated, assumptions, inlined })
     }
 

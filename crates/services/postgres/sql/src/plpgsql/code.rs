@@ -28,6 +28,8 @@ pub(crate) struct Program {
     /// Slots of `new` and `old`, once they have their type.
     pub(super) rows: &'static [usize],
     pub(super) preferred: Preferred,
+    /// It is in SQL, where each call reads a literal such as `'now'` again. PL/pgSQL does not.
+    pub(super) rereads_literals: bool,
     /// About what it takes in memory.
     pub(super) memory: usize,
 }

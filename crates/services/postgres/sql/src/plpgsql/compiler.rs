@@ -134,7 +134,8 @@ pub(super) fn compile_sql(context: &mut Context, routine: &Routine) -> Result<Pr
         });
     }
     let places = places::of_sql_function(routine, &compiler.code);
-    Ok(Program { places, ..compiler.finish(routine.name.clone(), arguments, Vec::new()) })
+    let program = compiler.finish(routine.name.clone(), arguments, Vec::new());
+    Ok(Program { places, rereads_literals: true, ..program })
 }
 
 impl<'a> Compiler<'a> {
@@ -171,6 +172,7 @@ impl<'a> Compiler<'a> {
             name,
             code: self.code,
             places: Places::Statements,
+            rereads_literals: false,
             slots: self.slots,
             types,
             arguments,

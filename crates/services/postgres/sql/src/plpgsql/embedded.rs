@@ -112,7 +112,7 @@ impl Frame {
         }
         context.refresh_snapshot()?;
         context.catalog()?;
-        let variables = self.variables(sql);
+        let (variables, literals) = (self.variables(sql), context.momentary_literals);
         let value = match &sql.value {
             Some(value) => bind::value_with(context, value, variables.clone()).map(Some),
             None => Ok(None),
@@ -126,6 +126,9 @@ impl Frame {
             Err(pause @ Fail::Pause(_)) => return Err(pause),
             _ => Bound::Plan(Arc::new(bind::plan_with(context, &sql.prepared.command, variables)?)),
         };
+        if self.program.rereads_literals && context.momentary_literals > literals {
+            return Ok(bound);
+        }
         let planned = Planned { fields: self.fields.clone(), tables, bound: bound.clone() };
         let id = (context.environment()?, id.1);
         context.programs.plans.insert(id, planned);

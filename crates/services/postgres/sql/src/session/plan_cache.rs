@@ -169,6 +169,7 @@ impl PlanCache {
     /// Makes a plan, and gives it to the statement.
     fn bind(&mut self, statement: &Prepared, context: &mut Context) -> Result<Arc<Plan>> {
         let (held, notices) = (context.work.held(), context.notices.len());
+        let literals = context.momentary_literals;
         let catalog = Arc::downgrade(&context.known_catalog);
         let plan = bound(statement, context).map_err(|fail| fail.positioned(&statement.text))?;
         // Views and partitions make a plan larger than its text. The planner keeps a copy.
@@ -179,8 +180,8 @@ impl PlanCache {
         }
         let mut environment = Environment::of(context, plan.uses_catalog);
         environment.parameters = statement.told.as_ref().map(|told| told.parameters.clone());
-        let (is_private, plan) =
-            (plan.is_private || context.notices.len() > notices, Arc::new(plan));
+        let is_private = context.momentary_literals > literals || context.notices.len() > notices;
+        let plan = Arc::new(plan);
         if is_private {
             environment = environment.only_for(context);
         }

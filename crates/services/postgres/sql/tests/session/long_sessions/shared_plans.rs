@@ -96,7 +96,15 @@ fn literals_are_read_when_and_as_their_statement_is_prepared() {
     assert_eq!(extended(&mut client, month), "1");
     setup(&mut client, &["set datestyle = dmy"]);
     assert_eq!(extended(&mut client, month), "2");
-    for query in ["select timestamp 'now'", "select '{today}'::date[]"] {
+    setup(
+        &mut client,
+        &[
+            "create function inlined() returns setof date language sql stable as $$select 'today'::date$$",
+            "create function called() returns date language sql as $$select 'today'::date$$",
+        ],
+    );
+    let direct = ["select timestamp 'now'", "select '{today}'::date[]"];
+    for query in direct.into_iter().chain(["select * from inlined()", "select called()"]) {
         let before = extended(&mut client, query);
         client.pass_time(86_400_000_000);
         assert_ne!(extended(&mut client, query), before);
