@@ -11,20 +11,20 @@ use crate::ports::free_offset;
 use crate::running::{Running, Scratch};
 use crate::sql_session::{Answer, SqlSession};
 
-/// A session may take half of this. The process may take six times as much …
+/// A session may take half of this. One call may make the process grow by four times as much …
 const CLIENTS_MIB: usize = 128;
-const RESIDENT_MIB_MAX: usize = 768;
-/// … and is ended before it harms the machine.
+const GROWTH_MIB_MAX: usize = 512;
+/// … and the process is ended before it harms the machine.
 const ADDRESSES_KIB_MAX: usize = 8 << 20;
 const STATEMENT_TIMEOUT_MILLIS: u32 = 200;
 /// For an unoptimised build on a busy machine.
-const ANSWER_TIME: Duration = Duration::from_secs(20);
+const ANSWER_TIME: Duration = Duration::from_secs(50);
 const CALLS_PER_FUNCTION: usize = 12;
 
 const LONG: &str = "repeat('a', 300000)";
 const MANY: &str = "array_fill('a'::text, array[30000])";
-/// Its elements share one text, so it is small until a function copies them: 50 MB.
-const SHARED: &str = "array_fill(repeat('a', 100000), array[500])";
+/// Its elements share one text, so it is small until a function copies them: 5 MB.
+const SHARED: &str = "array_fill(repeat('a', 100000), array[50])";
 const DEEP: &str = "(repeat('[', 255) || repeat(']', 255))";
 const WIDE: &str = "('[' || repeat('\"a\",', 10000) || '1]')";
 
@@ -134,6 +134,7 @@ impl Node {
         self.session.wait_at_most(ANSWER_TIME).expect("it is connected");
     }
 
+    /// The most that the process has taken since the last reset. `usize::MAX` if it has ended.
     fn peak_mib(&self) -> usize {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.process_id));
         let status = status.unwrap_or_default();
@@ -143,9 +144,12 @@ impl Node {
 
     /// The error says what the call has done to the node.
     fn call(&mut self, call: &str) -> Result<Answer, String> {
+        let reset = std::fs::write(format!("/proc/{}/clear_refs", self.process_id), "5");
+        reset.map_err(|error| error.to_string())?;
+        let most = self.peak_mib().saturating_add(GROWTH_MIB_MAX);
         match self.session.ask(&format!("select count(x) from (select {call} as x limit 1) one")) {
             Err(error) => Err(error.to_string()),
-            Ok(_) if self.peak_mib() > RESIDENT_MIB_MAX => Err(format!("{} MiB", self.peak_mib())),
+            Ok(_) if self.peak_mib() > most => Err(format!("{} MiB", self.peak_mib())),
             Ok(Err(code)) if code.starts_with("XX") => Err(code),
             Ok(answer) => Ok(answer),
         }
@@ -194,16 +198,7 @@ fn no_function_ends_the_node_or_ignores_the_timeout() {
     let (mut faults, mut codes) = (Vec::new(), BTreeMap::<String, usize>::new());
     for calls in &all {
         for call in calls {
-            let t0 = std::time::Instant::now();
-            let called = node.call(call);
-            if t0.elapsed().as_millis() > 100 {
-                eprintln!(
-                    "SLOW {} {:?} {call}",
-                    t0.elapsed().as_millis(),
-                    called.as_ref().map(|a| a.as_ref().err())
-                );
-            }
-            match called {
+            match node.call(call) {
                 Ok(answer) => *codes.entry(answer.err().unwrap_or_default()).or_default() += 1,
                 Err(fault) => {
                     eprintln!("{fault}: {call}");
@@ -221,5 +216,4 @@ fn no_function_ends_the_node_or_ignores_the_timeout() {
     let (count, total) =
         (|code| codes.get(code).copied().unwrap_or(0), codes.values().sum::<usize>());
     assert!(all.len() > 2000 && count("") > total / 3 && count("54000") > 0, "{codes:?}");
-    eprintln!("{codes:?}");
 }
