@@ -532,11 +532,7 @@ impl Session {
                 self.steps.push_back(Step::Complete(tag));
                 return Ok(true);
             };
-            match large_bytes(&row).map(|bytes| limits::OUTPUT_TIMES * bytes) {
-                Some(bytes) if portal.committed => self.context.work.reserve_at_once(bytes)?,
-                Some(bytes) => self.context.work.reserve(bytes)?,
-                None => {}
-            }
+            self.reserve_output(&row, portal)?;
             portal.sent += 1;
             let row = self.encode(&row, columns, portal)?;
             bytes += row.bytes();
@@ -544,6 +540,15 @@ impl Session {
         }
         Threshold::RowsPerTurn.crossed_if(bytes < limits::BYTES_PER_TURN);
         Ok(false)
+    }
+
+    /// The rows of a committed statement must not wait, since an interrupt would hide the commit.
+    fn reserve_output(&mut self, row: &[Datum], portal: &Portal) -> Result<(), Error> {
+        match large_bytes(row).map(|bytes| limits::OUTPUT_TIMES * bytes) {
+            Some(bytes) if portal.committed => self.context.work.reserve_at_once(bytes),
+            Some(bytes) => self.context.work.reserve(bytes),
+            None => Ok(()),
+        }
     }
 
     fn encode(&self, row: &[Datum], columns: &[OutputColumn], portal: &Portal) -> Result<DataRow> {

@@ -244,7 +244,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn long_texts_get_the_matches_of_the_library(pattern in patterns(), text in "[abé \n]{0,8}") {
+        fn long_texts_get_the_matches_of_the_library(
+            pattern in patterns(),
+            text in "[abé \n]{0,8}",
+        ) {
             let own = Automata::new(&pattern, None).unwrap().without_library();
             let meter = &mut |_| Ok(());
             prop_assert_eq!(own.is_match(&text, meter).unwrap(), own.library.is_match(&text));

@@ -90,7 +90,8 @@ fn require_to_alter(
 
 /// Under the rule of PostgreSQL 17, only a role that has such an attribute may change it.
 fn require_attributes(context: &mut Context, changed: [bool; 3], action: &str) -> Result<()> {
-    let attributes: [(&str, fn(&Principal) -> bool); 3] = [
+    type Test = fn(&Principal) -> bool;
+    let attributes: [(&str, Test); 3] = [
         ("CREATEDB", |one| one.attributes.create_database),
         ("REPLICATION", |one| one.attributes.replication),
         ("BYPASSRLS", |one| one.attributes.bypass_row_security),

@@ -99,7 +99,8 @@ fn literals_are_read_when_and_as_their_statement_is_prepared() {
     setup(
         &mut client,
         &[
-            "create function inlined() returns setof date language sql stable as $$select 'today'::date$$",
+            "create function inlined() returns setof date language sql stable
+             as $$select 'today'::date$$",
             "create function called() returns date language sql as $$select 'today'::date$$",
         ],
     );
