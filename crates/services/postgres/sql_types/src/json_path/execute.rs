@@ -176,6 +176,7 @@ impl<'a> Execution<'a> {
     fn follow(&mut self, steps: &[Step], value: Item<'a>, found: Found<'_, 'a>) -> Outcome {
         match steps {
             [] => {
+                (self.call.charge)(1).map_err(Halt::Final)?;
                 if let Some(found) = found {
                     if let Item::Json(std::borrow::Cow::Owned(json)) = &value {
                         self.charge_for(json)?;
