@@ -204,7 +204,7 @@ async fn choose(options: &PromoteOptions) -> Result<(Archive, u64), Failure> {
     let mut report = report.clone();
     report.reveal(&archive_source::file_keys(options.access.archive_key.clone())?);
     if report.standby_of.is_empty() && options.location.is_none() {
-        return Err(refused("the standby uses another key; give its file as --archive-key".into()));
+        return Err(refused("wrong archive key; give the standby's as --archive-key".into()));
     }
     let mut choice = ArchiveChoice { cluster: Some(cluster), access: options.access.clone() };
     choice.access.archive_endpoint = choice.access.archive_endpoint.or(report.endpoint.clone());

@@ -24,6 +24,10 @@ use crate::outcome::{Result, refuse};
 
 pub(super) const INVALID_GRANT: SqlState = SqlState("0LP01");
 
+/// The options of a creator's membership in a new role.
+const ONLY_ADMIN: MembershipOptions =
+    MembershipOptions { admin: Some(true), inherit: Some(false), set: Some(false) };
+
 /// Above the numbers of relations and of their row types.
 const FIRST_OID: u32 = 0x3000_0000;
 
@@ -388,6 +392,20 @@ fn change_membership(context: &mut Context, membership: &Membership) -> Result<(
     Ok(())
 }
 
+/// A superuser's grant changes the options of a creator's admin option, as it has the same grantor.
+fn make_membership(context: &mut Context, role: &str, member: &str) -> Result<()> {
+    let stored = context.roles()?.role(member);
+    if !stored.administers.contains(role)
+        || stored.member_of.contains_key(role)
+        || !context.holds_for_all(is_superuser)?
+    {
+        return Ok(());
+    }
+    let mut changed = with_membership(context, role, member, ONLY_ADMIN)?;
+    changed.administers.remove(role);
+    change_role(context, member, |member| *member = changed)
+}
+
 fn add_member(
     context: &mut Context,
     role: &str,
@@ -403,18 +421,15 @@ fn add_member(
         return refuse(INVALID_GRANT, format!("role \"{role}\" is a member of role \"{member}\""));
     }
     // A dump restores a creator's admin option so. Later grants of the member itself lie beside it.
-    let only_admin =
-        MembershipOptions { admin: Some(true), inherit: Some(false), set: Some(false) };
-    if options == only_admin
+    if options == ONLY_ADMIN
         && !roles.role(member).member_of.contains_key(role)
         && context.needs_admin_option()?
         && context.holds_for_all(is_superuser)?
     {
         super::enroll(context, &[role.to_owned()])?;
-        return change_role(context, member, |member| {
-            _ = member.administers.insert(role.to_owned())
-        });
+        return change_role(context, member, |it| _ = it.administers.insert(role.to_owned()));
     }
+    make_membership(context, role, member)?;
     let changed = with_membership(context, role, member, options)?;
     if changed == roles.role(member) {
         let message = format!("role \"{member}\" is already a member of role \"{role}\"");
@@ -432,6 +447,7 @@ fn remove_member(
     options: MembershipOptions,
 ) -> Result<()> {
     refuse_reserved(member)?;
+    make_membership(context, role, member)?;
     let before = context.roles()?.role(member);
     // In PostgreSQL, a superuser counts as the grantor of a creator's admin option.
     let ends_creation = before.administers.contains(role)
