@@ -47,6 +47,18 @@ fn sessions_of_one_role_share_a_statement() {
 }
 
 #[test]
+fn a_text_beyond_the_limit_stays_with_its_session() {
+    let mut host = MemoryHost::default();
+    let mut client = host.connect();
+    let most = sql::limits::CACHED_TEXT_BYTES - "select length('')".len();
+    for (letters, is_cached) in [(most + 1, false), (most, true)] {
+        let query = format!("select length('{}')", "a".repeat(letters));
+        assert_eq!(extended(&mut client, &query), letters.to_string());
+        assert_eq!(host.cached_bytes() > 0, is_cached);
+    }
+}
+
+#[test]
 fn a_plan_never_serves_another_roles_policies_or_privileges() {
     let mut host = MemoryHost::default();
     let mut owner = host.connect();
