@@ -134,6 +134,8 @@ pub(crate) struct Binder<'a> {
     opened_snapshots: usize,
     /// Whether the text stands in the catalog, or will: others run it with their own rights.
     is_kept: bool,
+    /// The definition that `notes` are for was not stored before.
+    is_new_definition: bool,
     notes: definitions::Notes,
     checks: privileges::Checks,
     /// Those of the program that the statement belongs to.
@@ -301,6 +303,7 @@ impl<'a> Binder<'a> {
             views: 0,
             opened_snapshots: 0,
             is_kept: false,
+            is_new_definition: false,
             notes: definitions::Notes::default(),
             checks: privileges::Checks::default(),
             variables: None,

@@ -202,6 +202,14 @@ pub(super) fn unless_wrong<T>(result: Result<T>) -> Result<Option<T>> {
 }
 
 impl Binder<'_> {
+    /// Whether the text at hand comes from the client, and not from the catalog.
+    pub(super) fn reads_new_text(&self) -> bool {
+        match self.notes.level {
+            Some(level) => self.is_new_definition && level == self.views,
+            None => self.views == 0 && !self.is_kept,
+        }
+    }
+
     /// As [`at_home`].
     pub(crate) fn under_schema<T>(&mut self, schema: u32, bind: impl FnOnce(&mut Self) -> T) -> T {
         let home = home_path(self.context, schema);
@@ -272,16 +280,22 @@ impl<'a> Definition<'a> {
 
     fn bind_text(context: &mut Context, site: Site<'a>, schema: u32, text: &str) -> Result<Self> {
         let tree = Tree::parse(site, text)?;
-        let bind = |context: &mut Context| context.describing(|it| Self::bind(it, site, tree));
+        let bind =
+            |context: &mut Context| context.describing(|it| Self::bind_as(it, site, tree, false));
         Ok(Self { stored: Some(text.to_owned()), ..at_home(context, schema, bind)? })
     }
 
     fn bind(context: &mut Context, site: Site<'a>, tree: Tree) -> Result<Self> {
+        Self::bind_as(context, site, tree, true)
+    }
+
+    fn bind_as(context: &mut Context, site: Site<'a>, tree: Tree, is_new: bool) -> Result<Self> {
         let bind = |context: &mut Context| -> Result<Notes> {
-            let binder = match site {
+            let mut binder = match site {
                 Site::Body(routine) => Binder::of_program(context, bodies::arguments_of(routine)),
                 _ => Binder::of_kept(context),
             };
+            binder.is_new_definition = is_new;
             Ok(binder.with_system_columns(|binder| binder.definition(site, &tree))?.0.notes)
         };
         // Privileges on what a query reads are checked when it runs.

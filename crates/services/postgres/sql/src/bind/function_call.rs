@@ -195,6 +195,9 @@ impl Binder<'_> {
         {
             return Ok(range);
         }
+        if let Some(closer) = self.closer_than_builtin(function, &values)? {
+            return Ok(closer);
+        }
         let called = self.call_or(name, values, |it, values, error| {
             it.overload_of_builtin(function, values, error)
         });

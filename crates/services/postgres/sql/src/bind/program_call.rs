@@ -13,6 +13,7 @@ use super::function_call::holds_set;
 use super::open_types::as_open;
 use super::place::Place;
 use super::{Binder, Typed, is_open};
+use crate::catalog::declarations::PROCEDURES;
 use crate::catalog::precedence::is_own_function;
 use crate::catalog::routine::Volatility;
 use crate::catalog::{Parameter, Routine};
@@ -24,6 +25,9 @@ use crate::plan::{Expr, OutputColumn, PlanKind, ProgramCall, Signature};
 
 pub(super) const NO_COLUMNS: &str =
     "a column definition list is required for functions returning \"record\"";
+
+/// The types that constants have without a cast.
+const LITERAL_TYPES: [u32; 5] = [oid::BOOL, oid::INT4, oid::INT8, oid::NUMERIC, oid::TEXT];
 
 /// Which argument belongs to each input of a function; `None` takes the default.
 type Places = Vec<Option<usize>>;
@@ -54,6 +58,51 @@ impl Binder<'_> {
         }
         self.uses_catalog = true;
         self.call_one_of(call, &found, values, false)
+    }
+
+    /// The stored functions that take exactly these values, while the built-in ones of their name
+    /// need a cast. A stored definition keeps the function that it has always called.
+    pub(super) fn closer_than_builtin(
+        &mut self,
+        call: &ast::Call,
+        values: &[Typed],
+    ) -> Result<Option<Typed>> {
+        let is_open = matches!(call.callee, Callee::ByName) && call.name.0.len() == 1;
+        if !is_open || !self.reads_new_text() {
+            return Ok(None);
+        }
+        let name = call.name.last();
+        let types: Vec<u32> = values.iter().map(|value| value.data_type.declared_oid()).collect();
+        // A call such as `pg_sleep(1)` must not wait for a snapshot.
+        let is_known = self.context.known_catalog.routines.values().any(|one| one.name == name);
+        let has_only_literals = types.iter().all(|kind| LITERAL_TYPES.contains(kind));
+        if types.contains(&oid::UNKNOWN) || !self.uses_catalog && has_only_literals && !is_known {
+            return Ok(None);
+        }
+        self.uses_catalog = true;
+        let mut found = self.context.routines(None, name)?;
+        found.retain(|routine| {
+            let declared =
+                routine.inputs().map(|it| it.data_type.in_domain(it.domain).declared_oid());
+            !routine.is_procedure
+                && routine.aggregation.is_none()
+                && declared.eq(types.iter().copied())
+        });
+        // Forms such as COALESCE have no declaration, and no function replaces them.
+        let builtins = || PROCEDURES.iter().filter(|builtin| builtin.name == name);
+        if found.is_empty()
+            || builtins().next().is_none()
+            || builtins().any(|builtin| builtin.arguments == types)
+        {
+            return Ok(None);
+        }
+        if self.is_kept && self.views == 0 {
+            // Such an expression is also typed as stored text, which means the built-in function.
+            let error =
+                Error::new(state::AMBIGUOUS_FUNCTION, format!("function {name} is not unique"));
+            return Err(error.hint("Name the function with its schema.").into());
+        }
+        self.call_one_of(call, &found, values.to_vec(), false).map(Some)
     }
 
     fn arguments_of(&mut self, call: &ast::Call) -> Result<Vec<Typed>> {

@@ -1,5 +1,6 @@
 //! Precedence: the built-in functions that a call without a schema means, even if a user has
-//! created a function with the same name and number of arguments.
+//! created a function with the same name and number of arguments. In a client's statement, one that
+//! takes exactly the arguments' types still wins over a built-in one that needs a cast.
 //!
 //! Invariant: the list never grows. A further entry would change what stored calls mean, so the
 //! function of a user comes before every other built-in function.

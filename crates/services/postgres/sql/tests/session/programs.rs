@@ -337,3 +337,15 @@ fn a_context_quotes_only_the_beginning_of_a_long_statement() {
     let answer = MemoryHost::default().connect().query(&block, "");
     assert!(answer.contains("quoted: t"), "{answer:.300}");
 }
+
+#[test]
+fn an_index_has_to_say_whether_it_means_a_closer_overload_of_a_builtin() {
+    let mut client = crate::memory_host::MemoryHost::default().connect();
+    client.query("create table t (v varchar)", "");
+    client.query(
+        "create function upper(varchar) returns int language sql immutable as 'select 7'",
+        "",
+    );
+    assert!(client.query("create index on t (upper(v))", "").contains("42725"));
+    assert_eq!(client.query("create index on t (pg_catalog.upper(v))", ""), "CREATE INDEX\n");
+}

@@ -263,11 +263,11 @@ impl<'a> Rewriter<'a> {
     fn builtin_call(&self, call: &mut Call, value: Option<&Value>) {
         let name = call.name.last().to_owned();
         let found = value.and_then(|it| it.call.as_ref()).filter(|(it, _)| it.name == name);
-        // PostgreSQL's own functions come first anyway, and temporary ones have no lasting OIDs.
+        // No user has a function in Quorate's schema, and temporary ones have no lasting OIDs.
         let schema = call.name.0.iter().nth_back(1).map_or("", |schema| &schema.value);
         let is_certain = schema == OWN_SCHEMA
             || (call.name.builtin().is_some() && is_own_function(&name, call.arguments.len()));
-        if value.is_some() && !is_certain && !schema.starts_with(TEMPORARY_SCHEMA) {
+        if value.is_some() && schema != OWN_SCHEMA && !schema.starts_with(TEMPORARY_SCHEMA) {
             call.callee = Callee::Builtin;
         }
         let is_overloaded = !is_certain

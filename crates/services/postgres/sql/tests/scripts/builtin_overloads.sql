@@ -1,0 +1,23 @@
+-- Needs feature level 8.
+create table people (name varchar(20), note text, age int);
+insert into people values ('Ann', 'hello', 4);
+create view earlier as select length(name) as n from people;
+create function length(varchar) returns int language sql immutable as 'select -1';
+create function length(text) returns int language sql immutable as 'select -2';
+create function sqrt(int) returns int language sql immutable as 'select -3';
+select length(name), length(note), pg_catalog.length(name), sqrt(age), sqrt(age::float8) from people;
+select length('abc'::varchar), length('abc');
+create view later as select length(name) as n from people;
+select * from earlier, later;
+alter table people rename name to called;
+select * from earlier, later;
+create function own(v varchar) returns int return pg_catalog.length(v);
+select own('abcd');
+create function upper(varchar) returns int language sql immutable as 'select 7';
+create table marks (v varchar check (public.length(v) < 0), n int generated always as (public.upper(v)) stored);
+create index on marks (public.upper(v));
+insert into marks values ('a');
+select * from marks where upper(v) = 7;
+drop table marks;
+drop function length(varchar) cascade;
+select length(called), n from people, earlier;
