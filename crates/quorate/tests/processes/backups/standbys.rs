@@ -80,7 +80,7 @@ fn standbys_get_the_last_writes_and_a_new_key_and_take_over_with_or_without_the_
         std::fs::read_to_string(path(name)).unwrap()
     });
     let primary = start(0, "standby-key", &archiving);
-    let _promoted = start(1, "standby-key", &following);
+    let promoted = start(1, "standby-key", &following);
     east.eventually("put first 1");
     west.eventually(&format!("standby status {}", admin_of(ports[1])));
     stop(primary);
@@ -98,7 +98,7 @@ fn standbys_get_the_last_writes_and_a_new_key_and_take_over_with_or_without_the_
     west.done(&format!("promote {} --archive-key {}", admin_of(ports[1]), path("key")));
     assert!(west.done("get last").contains("acknowledged"));
 
-    let (_returned, begun) = (start(0, "key", &archiving), Instant::now());
+    let (returned, begun) = (start(0, "key", &archiving), Instant::now());
     loop {
         let put = east.run("put late 1", "");
         assert!(!put.status.success() && begun.elapsed() < TIMEOUT, "{put:?}");
@@ -107,6 +107,8 @@ fn standbys_get_the_last_writes_and_a_new_key_and_take_over_with_or_without_the_
         }
     }
 
+    // They would write to the archive while it is removed.
+    drop((promoted, returned));
     std::fs::remove_dir_all(&archive).unwrap();
     let _forced = start(2, "key", "--force-new-cluster");
     assert!(north.eventually("get last").contains("acknowledged"));
