@@ -23,6 +23,8 @@ pub(crate) const COPY_BYTES: usize = 256 << 10;
 pub(crate) const OUTPUT_BYTES: usize = 64 << 10;
 /// A connection gives larger buffers back once it has used them.
 pub(crate) const KEPT_BYTES: usize = 1 << 20;
+/// The buffers of an idle connection take at most this part of its allowance of memory.
+pub(crate) const KEPT_PART: usize = 2;
 
 /// How long a client may take to log in.
 pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);

@@ -23,6 +23,8 @@ const ARRIVAL_CHECK: Duration = RequestBudget::ARRIVAL_CHECK;
 
 pub(crate) struct MessageReader {
     received: BytesMut,
+    /// The size of its allocation, of which it may show only the end.
+    allocated: usize,
     budget: Arc<RequestBudget>,
 }
 
@@ -63,7 +65,7 @@ pub(crate) fn message_bytes_max(budget: &RequestBudget) -> usize {
 
 impl MessageReader {
     pub(crate) fn new(budget: Arc<RequestBudget>) -> MessageReader {
-        MessageReader { received: BytesMut::new(), budget }
+        MessageReader { received: BytesMut::new(), allocated: 0, budget }
     }
 
     /// The type of the next message, if it has arrived.
@@ -146,7 +148,7 @@ impl MessageReader {
                 (give_up_at, check_at) = (Instant::now() + timeout, Instant::now() + ARRIVAL_CHECK);
             }
             let missing = 1 + length - self.received.len();
-            self.received.reserve(missing.clamp(READ_BYTES, COPY_BYTES));
+            self.reserve(missing.clamp(READ_BYTES, COPY_BYTES));
             tokio::select! {
                 read = stream.read_buf(&mut self.received) => match read? {
                     0 => return Ok(None),
@@ -207,7 +209,24 @@ impl MessageReader {
     fn make_room(&mut self) {
         let spare = self.received.capacity() - self.received.len();
         if !self.received.try_reclaim(READ_BYTES) && spare < READ_BYTES / 4 {
-            self.received.reserve(READ_BYTES);
+            self.reserve(READ_BYTES);
+        }
+    }
+
+    fn reserve(&mut self, bytes: usize) {
+        self.received.reserve(bytes);
+        self.allocated = self.allocated.max(self.received.capacity());
+    }
+
+    /// What its buffer takes, in bytes.
+    pub(crate) fn allocated(&self) -> usize {
+        self.allocated
+    }
+
+    /// Frees the buffer, unless a message has begun to arrive.
+    pub(crate) fn release(&mut self) {
+        if self.received.is_empty() {
+            (self.received, self.allocated) = (BytesMut::new(), 0);
         }
     }
 

@@ -6,7 +6,9 @@
 use super::idle_timeout::IdleTimeout;
 use super::rare_event::RareEvent;
 use super::{Connection, Ended};
+use crate::limits::{KEPT_PART, READ_BYTES};
 use crate::message_reader::{Received, message_bytes_max};
+use bytes::BytesMut;
 use sql_tasks::SessionRunner;
 use std::pin::pin;
 use std::sync::Arc;
@@ -62,6 +64,7 @@ impl Connection {
             runner.drop_snapshot();
         }
         if self.reader.next_kind().is_none() {
+            self.release_buffers();
             return self.await_message(runner, idle_timeout, alarms).await;
         }
         let termination = self.registration.termination.clone();
@@ -69,6 +72,17 @@ impl Connection {
             biased;
             () = termination.told() => Err(self.terminate().await),
             received = self.receive(message_bytes_max(&self.shared.budget)) => received,
+        }
+    }
+
+    /// The more connections there are, the less each one keeps for its next request.
+    fn release_buffers(&mut self) {
+        let bytes = self.reader.allocated() + self.out.capacity();
+        if bytes > 2 * READ_BYTES && bytes > self.node.memory().allowance() / KEPT_PART {
+            self.reader.release();
+            if self.out.is_empty() {
+                self.out = BytesMut::new();
+            }
         }
     }
 
