@@ -317,6 +317,7 @@ impl Work {
     pub fn may_grow(&mut self, bytes: usize) -> bool {
         // The rest of the session's memory is for spilling, and for what cannot spill.
         self.held().saturating_add(bytes) <= self.memory_limit() / 4 * 3
+            && !self.reservation.as_ref().is_some_and(Reservation::has_overdraft)
             && self.fits(bytes, PoolLevel::Optional)
             && self.account.check(bytes).is_ok()
     }

@@ -150,6 +150,10 @@ impl Reservation {
         self.queue.progress.fetch_add(1, Ordering::Relaxed);
     }
 
+    pub(super) fn has_overdraft(&self) -> bool {
+        self.has_overdraft
+    }
+
     /// Returns whether it has the overdraft now. There is none while the memory of an earlier one
     /// is still held, such as by a cursor.
     pub(super) fn take_overdraft(&mut self, pool: &Pool) -> bool {
