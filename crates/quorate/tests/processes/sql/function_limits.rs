@@ -217,3 +217,18 @@ fn no_function_ends_the_node_or_ignores_the_timeout() {
         (|code| codes.get(code).copied().unwrap_or(0), codes.values().sum::<usize>());
     assert!(all.len() > 2000 && count("") > total / 3 && count("54000") > 0, "{codes:?}");
 }
+
+#[test]
+#[ignore = "processes"]
+fn a_document_that_outgrows_its_arguments_is_refused_while_it_is_built() {
+    let mut node = Node::start(1000);
+    let subscripts = "[1000000]".repeat(30);
+    node.rows(&format!(
+        "create function padded() returns jsonb language plpgsql
+         as $$ declare j jsonb; begin j{subscripts} := '1'; return j; end $$"
+    ));
+    let indented = "repeat('[', 250) || repeat('1,', 600000) || '1' || repeat(']', 250)";
+    for call in ["padded()".to_owned(), format!("jsonb_pretty(({indented})::jsonb)")] {
+        assert_eq!(node.call(&call), Ok(Err("53200".to_owned())), "{call}");
+    }
+}

@@ -9,13 +9,16 @@ use crate::value::data_type::{DataType, array_of, category, display_name, elemen
 use crate::value::datum::{Array, Datum, Row};
 use crate::value::interval::Interval;
 use crate::value::json::Json;
+use crate::value::jsonb::Jsonb;
 use crate::value::numeric::{Numeric, square_root_to};
 use crate::value::range::{self, Range};
 use crate::vector::{Precision, functions as vectors, is_vector};
 use crate::work::{Result, Stop};
 
 use super::bits;
+use super::buffer::{TextBuffer, TreeBuffer, joined_bytes};
 use super::json::constructors::refuse_equal_keys;
+use super::json::{to_json, to_json_text, to_key, write_key};
 use super::regression::{Moments, Statistic};
 
 #[derive(Debug)]
@@ -524,7 +527,6 @@ impl Accumulator {
     }
 
     pub fn finish(self, context: &mut CallContext<'_>) -> Result<Datum> {
-        let _ = context;
         match self.kind {
             Kind::CountRows | Kind::Count => Ok(Datum::Int(self.count)),
             Kind::Average if self.value.is_null() => Ok(Datum::Null),
@@ -543,18 +545,11 @@ impl Accumulator {
             Kind::Array => Ok(self.array()),
             Kind::Text if self.count == 0 => Ok(Datum::Null),
             Kind::Text if self.result.oid == oid::BYTEA => {
-                let parts = self.values.iter().filter_map(|value| match value {
-                    Datum::Bytes(bytes) => Some(&bytes[..]),
-                    _ => None,
-                });
-                Ok(Datum::Bytes(parts.collect::<Vec<_>>().concat().into()))
+                joined_bytes(self.values.iter().map(Datum::as_bytes), context)
             }
-            Kind::Text => {
-                let parts: Vec<&str> = self.values.iter().map(Datum::as_text).collect();
-                Ok(Datum::text(parts.concat()))
-            }
+            Kind::Text => TextBuffer::joined(self.values.iter().map(Datum::as_text), context),
             Kind::Json | Kind::JsonObject if self.count == 0 => Ok(Datum::Null),
-            Kind::Json | Kind::JsonObject => self.json(),
+            Kind::Json | Kind::JsonObject => self.json(context),
             Kind::Variance { population, root } => self.variance(population, root),
             Kind::Ranges { intersects: false } if self.values.is_empty() => Ok(Datum::Null),
             Kind::Ranges { intersects: false } => {
@@ -592,13 +587,12 @@ impl Accumulator {
         &mut self,
         pair: &[Datum],
         key: DataType,
-        context: &CallContext<'_>,
+        context: &mut CallContext<'_>,
     ) -> Result<()> {
         if pair[0].is_null() {
             return refuse(state::INVALID_PARAMETER_VALUE, "field name must not be null");
         }
-        let key = crate::value::text_form::to_text(&pair[0], key, &context.forms);
-        self.values.push(Datum::text(key));
+        self.values.push(to_key(&pair[0], key, &context.forms));
         if self.omits_nulls && pair[1].is_null() {
             // Its key still counts among those that must differ.
             self.values.push(Datum::Null);
@@ -608,41 +602,42 @@ impl Accumulator {
         self.add_json(&pair[1], second, context)
     }
 
-    fn add_json(&mut self, value: &Datum, kind: DataType, context: &CallContext<'_>) -> Result<()> {
-        let forms = context.forms;
+    fn add_json(
+        &mut self,
+        value: &Datum,
+        kind: DataType,
+        context: &mut CallContext<'_>,
+    ) -> Result<()> {
         self.values.push(match self.result.oid {
-            oid::JSON => Datum::text(super::json::compact(value, kind, &forms)?),
-            _ => Datum::json(super::json::to_json(value, kind, &forms)?),
+            oid::JSON => to_json_text(value, kind, context)?,
+            _ => Datum::json(to_json(value, kind, &mut TreeBuffer::new(context))?),
         });
         Ok(())
     }
 
-    fn json_text(&self) -> String {
+    fn json_text(&self, context: &mut CallContext<'_>) -> Result<Datum> {
         if self.kind == Kind::JsonObject {
-            let fields = self.values.chunks(2).map(|pair| {
-                let mut field = String::new();
-                crate::value::json::write_string(pair[0].as_text(), &mut field);
-                format!("{field} : {}", pair[1].as_text())
-            });
-            return format!("{{ {} }}", fields.collect::<Vec<_>>().join(", "));
+            let mut out = TextBuffer::default();
+            out.push("{ ", context)?;
+            for (position, pair) in self.values.chunks(2).enumerate() {
+                write_key(position, pair[0].as_text(), &mut out, context)?;
+                out.push(pair[1].as_text(), context)?;
+            }
+            return out.push(" }", context).map(|()| out.finish());
         }
         // Rows and arrays get lines of their own.
         let first = self.types.first().map_or(oid::TEXT, |kind| kind.oid);
         let has_lines = first == oid::RECORD || matches!(category(first), 'A' | 'C');
-        let mut text = "[".to_owned();
-        for (position, value) in self.values.iter().enumerate() {
-            text.push_str(match value.as_text() {
-                _ if position == 0 => "",
-                "null" => ", ",
-                _ if has_lines => ", \n ",
-                _ => ", ",
-            });
-            text.push_str(value.as_text());
-        }
-        text + "]"
+        let texts = self.values.iter().map(Datum::as_text).enumerate();
+        let parts = texts.flat_map(|(position, text)| match text {
+            _ if position == 0 => ["", text],
+            _ if has_lines && text != "null" => [", \n ", text],
+            _ => [", ", text],
+        });
+        TextBuffer::joined(["["].into_iter().chain(parts).chain(["]"]), context)
     }
 
-    fn json(mut self) -> Result<Datum> {
+    fn json(mut self, context: &mut CallContext<'_>) -> Result<Datum> {
         if self.has_unique_keys {
             refuse_equal_keys(self.values.iter().step_by(2).map(Datum::as_text), self.result)?;
         }
@@ -651,18 +646,22 @@ impl Accumulator {
             self.values = pairs.flatten().cloned().collect();
         }
         if self.result.oid == oid::JSON {
-            return Ok(Datum::text(self.json_text()));
+            return self.json_text(context);
         }
-        let json = |value: &Datum| match value {
-            Datum::Json(json) => json.tree().map(|tree| Json::clone(tree)),
+        // Each tree moves into the result, unless a window's frame still shares it.
+        let mut tree = TreeBuffer::new(context);
+        let mut json = |value: Datum| match value {
+            Datum::Json(Jsonb::Tree(own)) => Arc::try_unwrap(own).or_else(|it| tree.copy(&it)),
             _ => Ok(Json::Null),
         };
+        let mut values = self.values.into_iter();
         let result = match self.kind {
             Kind::JsonObject => {
-                let field = |pair: &[Datum]| Ok((pair[0].as_text().to_owned(), json(&pair[1])?));
-                Json::object(self.values.chunks(2).map(field).collect::<Result<_>>()?)
+                let pairs = std::iter::from_fn(|| values.next().zip(values.next()));
+                let fields = pairs.map(|(key, value)| Ok((key.as_text().to_owned(), json(value)?)));
+                Json::object(fields.collect::<Result<_>>()?)
             }
-            _ => Json::Array(self.values.iter().map(json).collect::<Result<_, _>>()?),
+            _ => Json::Array(values.map(json).collect::<Result<_>>()?),
         };
         Ok(Datum::json(result))
     }

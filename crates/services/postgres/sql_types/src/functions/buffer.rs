@@ -1,4 +1,4 @@
-//! Buffers: for a result that can be much larger than the arguments of its function.
+//! Buffers: for a result that can be much larger than any one argument of its function.
 //!
 //! A buffer asks for memory before it grows, and notices a timeout or cancellation while it is
 //! filled. A function that builds its result in one needs no limits of its own.
@@ -7,7 +7,8 @@ use super::CallContext;
 use crate::error::{Error, state};
 use crate::limits::VALUE_BYTES;
 use crate::value::datum::Datum;
-use crate::work::{Result, bytes_of};
+use crate::value::json::{Json, write_string};
+use crate::work::{Result, bytes_of, json_footprint};
 
 /// Up to here a buffer grows without asking.
 const SMALL_BYTES: usize = 64 << 10;
@@ -26,20 +27,25 @@ impl Default for Room {
 }
 
 impl Room {
-    /// Must come before a buffer of `held` bytes takes `more`. Returns whether it has grown.
-    fn make(&mut self, held: usize, more: usize, context: &mut CallContext<'_>) -> Result<bool> {
+    /// Must come before a buffer of one allocation, which has `held` bytes, takes `more`. Returns
+    /// the further capacity to allocate, which is 0 while the buffer is small or has enough.
+    fn make(&mut self, held: usize, more: usize, context: &mut CallContext<'_>) -> Result<usize> {
         let needed = held.saturating_add(more);
         if needed > VALUE_BYTES {
             return Err(Error::new(state::PROGRAM_LIMIT, "requested length too large").into());
         }
-        context.charge(more / BYTES_PER_UNIT)?;
-        let grows = needed > self.bytes;
-        if grows {
-            self.bytes = (2 * held).min(VALUE_BYTES).max(needed);
-            context.work.reserve(self.bytes)?;
+        context.charge(needed / BYTES_PER_UNIT - held / BYTES_PER_UNIT)?;
+        if needed <= self.bytes {
+            return Ok(0);
         }
-        Ok(grows)
+        self.bytes = (2 * held).min(VALUE_BYTES).max(needed);
+        context.work.reserve(self.bytes)?;
+        Ok(self.bytes - held)
     }
+}
+
+fn total(lengths: impl Iterator<Item = usize>) -> usize {
+    lengths.fold(0, usize::saturating_add)
 }
 
 #[derive(Default)]
@@ -49,8 +55,31 @@ pub(crate) struct TextBuffer {
 }
 
 impl TextBuffer {
+    /// The parts one after the other, in a single allocation.
+    pub(crate) fn joined<'a>(
+        parts: impl Iterator<Item = &'a str> + Clone,
+        context: &mut CallContext<'_>,
+    ) -> Result<Datum> {
+        let bytes = total(parts.clone().map(str::len));
+        Room::default().make(0, bytes, context)?;
+        let mut text = String::with_capacity(bytes);
+        text.extend(parts);
+        Ok(Datum::text(text))
+    }
+
     pub(crate) fn push(&mut self, part: &str, context: &mut CallContext<'_>) -> Result<()> {
-        self.repeat(part, 1, context)
+        self.make_room(part.len(), context)?;
+        self.text.push_str(part);
+        Ok(())
+    }
+
+    /// Adds a text as a string of JSON.
+    pub(crate) fn push_quoted(&mut self, text: &str, context: &mut CallContext<'_>) -> Result<()> {
+        const ESCAPE_BYTES_MAX: usize = r"\u0000".len();
+        let escapes = text.bytes().filter(|byte| matches!(byte, 0..32 | b'"' | b'\\')).count();
+        self.make_room(text.len() + 2 + escapes * (ESCAPE_BYTES_MAX - 1), context)?;
+        write_string(text, &mut self.text);
+        Ok(())
     }
 
     /// Adds a part so many times.
@@ -61,9 +90,7 @@ impl TextBuffer {
         context: &mut CallContext<'_>,
     ) -> Result<()> {
         let (start, more) = (self.text.len(), part.len().saturating_mul(times));
-        if self.room.make(start, more, context)? {
-            self.text.reserve_exact(self.room.bytes - start);
-        }
+        self.make_room(more, context)?;
         self.text.push_str(if times > 0 { part } else { "" });
         while self.text.len() < start + more {
             let copied = (self.text.len() - start).min(start + more - self.text.len());
@@ -75,6 +102,24 @@ impl TextBuffer {
     pub(crate) fn finish(self) -> Datum {
         Datum::text(self.text)
     }
+
+    fn make_room(&mut self, more: usize, context: &mut CallContext<'_>) -> Result<()> {
+        let capacity = self.room.make(self.text.len(), more, context)?;
+        self.text.reserve_exact(capacity);
+        Ok(())
+    }
+}
+
+/// A bytea of the parts one after the other.
+pub(crate) fn joined_bytes<'a>(
+    parts: impl Iterator<Item = &'a [u8]> + Clone,
+    context: &mut CallContext<'_>,
+) -> Result<Datum> {
+    let length = total(parts.clone().map(<[u8]>::len));
+    Room::default().make(0, length, context)?;
+    let mut bytes = Vec::with_capacity(length);
+    parts.for_each(|part| bytes.extend_from_slice(part));
+    Ok(Datum::Bytes(bytes.into()))
 }
 
 /// The elements of an array, or the rows of a set-returning function.
@@ -101,5 +146,53 @@ impl ListBuffer {
 
     pub(crate) fn finish(self) -> Vec<Datum> {
         self.values
+    }
+}
+
+/// Makes the parts of a jsonb document. Each is an allocation of its own.
+pub(crate) struct TreeBuffer<'a, 'b> {
+    pub(crate) context: &'a mut CallContext<'b>,
+    /// What the parts have taken since it last asked for memory.
+    unasked: usize,
+}
+
+impl<'a, 'b> TreeBuffer<'a, 'b> {
+    pub(crate) fn new(context: &'a mut CallContext<'b>) -> Self {
+        Self { context, unasked: 0 }
+    }
+
+    pub(crate) fn copy(&mut self, json: &Json) -> Result<Json> {
+        self.make_room(json_footprint(json))?;
+        Ok(json.clone())
+    }
+
+    /// Counts a value that contains no others.
+    pub(crate) fn leaf(&mut self, json: Json) -> Result<Json> {
+        self.make_room(json_footprint(&json)).map(|()| json)
+    }
+
+    /// For a string or a key.
+    pub(crate) fn text(&mut self, text: &str) -> Result<String> {
+        self.make_room(size_of::<Json>() + text.len())?;
+        Ok(text.to_owned())
+    }
+
+    /// Appends nulls until there are so many values, and leaves room for one more.
+    pub(crate) fn pad(&mut self, values: &mut Vec<Json>, length: usize) -> Result<()> {
+        if length > values.len() {
+            self.make_room((length + 1).saturating_mul(size_of::<Json>()))?;
+            values.reserve_exact(length + 1 - values.len());
+            values.resize(length, Json::Null);
+        }
+        Ok(())
+    }
+
+    fn make_room(&mut self, bytes: usize) -> Result<()> {
+        self.unasked = self.unasked.saturating_add(bytes);
+        if self.unasked > SMALL_BYTES {
+            self.context.charge(std::mem::take(&mut self.unasked) / BYTES_PER_UNIT)?;
+            self.context.work.reserve(bytes)?;
+        }
+        Ok(())
     }
 }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use crate::error::{Error, state};
-use crate::functions::{Function, function, refuse};
+use crate::functions::buffer::{TextBuffer, joined_bytes};
+use crate::functions::{CallContext, Function, function, refuse};
 use crate::value::data_type::oid::*;
 use crate::value::datum::Datum;
 use crate::value::text_form::{read_bytea, read_hex};
@@ -14,7 +15,7 @@ use sha2::{Digest, Sha224, Sha256};
 pub static FUNCTIONS: &[Function] = &[
     function("length", &[BYTEA], INT4, |_, a, _| Ok(int(bytes(&a[0]).len()))),
     function("octet_length", &[BYTEA], INT4, |_, a, _| Ok(int(bytes(&a[0]).len()))),
-    function("encode", &[BYTEA, TEXT], TEXT, |_, a, _| encode(a)),
+    function("encode", &[BYTEA, TEXT], TEXT, |c, a, _| encode(c, a)),
     function("decode", &[TEXT, TEXT], BYTEA, |_, a, _| decode(a)),
     function("convert_from", &[BYTEA, TEXT], TEXT, |_, a, _| decoded(a).map(Datum::text)),
     function("length", &[BYTEA, TEXT], INT4, |_, a, _| Ok(int(decoded(a)?.chars().count()))),
@@ -41,15 +42,14 @@ pub static FUNCTIONS: &[Function] = &[
     function("substr", &[BYTEA, INT4], BYTEA, |_, a, _| substring(a)),
     function("substr", &[BYTEA, INT4, INT4], BYTEA, |_, a, _| substring(a)),
     function("strpos", &[BYTEA, BYTEA], INT4, |_, a, _| {
-        let (all, wanted) = (bytes(&a[0]), bytes(&a[1]));
-        let found = (0..=all.len()).position(|at| all[at..].starts_with(&wanted));
+        let found = memchr::memmem::find(a[0].as_bytes(), a[1].as_bytes());
         Ok(int(found.map_or(0, |at| at + 1)))
     }),
     function("btrim", &[BYTEA, BYTEA], BYTEA, |_, a, _| Ok(trimmed(a, true, true))),
     function("ltrim", &[BYTEA, BYTEA], BYTEA, |_, a, _| Ok(trimmed(a, true, false))),
     function("rtrim", &[BYTEA, BYTEA], BYTEA, |_, a, _| Ok(trimmed(a, false, true))),
-    function("overlay", &[BYTEA, BYTEA, INT4], BYTEA, |_, a, _| overlay(a)),
-    function("overlay", &[BYTEA, BYTEA, INT4, INT4], BYTEA, |_, a, _| overlay(a)),
+    function("overlay", &[BYTEA, BYTEA, INT4], BYTEA, |c, a, _| overlay(c, a)),
+    function("overlay", &[BYTEA, BYTEA, INT4, INT4], BYTEA, |c, a, _| overlay(c, a)),
     function("bit_length", &[BYTEA], INT4, |_, a, _| Ok(int(bytes(&a[0]).len() * 8))),
     function("bit_count", &[BYTEA], INT8, |_, a, _| {
         Ok(Datum::Int(bytes(&a[0]).iter().map(|byte| i64::from(byte.count_ones())).sum()))
@@ -110,19 +110,20 @@ fn letters(value: &Datum) -> String {
 }
 
 fn trimmed(arguments: &[Datum], start: bool, end: bool) -> Datum {
-    let (bytes, set) = (bytes(&arguments[0]), bytes(&arguments[1]));
-    let is_kept = |byte: &u8| !set.contains(byte);
+    let (bytes, mut kept) = (arguments[0].as_bytes(), [true; 256]);
+    arguments[1].as_bytes().iter().for_each(|byte| kept[usize::from(*byte)] = false);
+    let is_kept = |byte: &u8| kept[usize::from(*byte)];
     let first = if start { bytes.iter().position(is_kept).unwrap_or(bytes.len()) } else { 0 };
     let last =
         if end { bytes.iter().rposition(is_kept).map_or(0, |at| at + 1) } else { bytes.len() };
     Datum::Bytes(bytes[first.min(last)..last].into())
 }
 
-fn overlay(arguments: &[Datum]) -> Result<Datum> {
+fn overlay(context: &mut CallContext<'_>, arguments: &[Datum]) -> Result<Datum> {
     let (bytes, new) = (bytes(&arguments[0]), bytes(&arguments[1]));
     let (start, end) = super::text::replaced_part(arguments, new.len())?;
     let [start, end] = [start, end].map(|place| place.min(bytes.len()));
-    Ok(Datum::Bytes([&bytes[..start], &new, &bytes[end..]].concat().into()))
+    joined_bytes([&bytes[..start], &new, &bytes[end..]].into_iter(), context)
 }
 
 /// The place of a bit; the lowest one of each byte comes first.
@@ -182,38 +183,34 @@ fn unknown_encoding<T>(name: &str) -> Result<T> {
     refuse(state::INVALID_PARAMETER_VALUE, format!("unrecognized encoding: \"{name}\""))
 }
 
-fn encode(arguments: &[Datum]) -> Result<Datum> {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let bytes = bytes(&arguments[0]);
-    let mut text = String::new();
-    match arguments[1].as_text().to_lowercase().as_str() {
-        "hex" => data_encoding::HEXLOWER.encode_append(&bytes, &mut text),
-        "escape" => {
-            for &byte in bytes.iter() {
-                match byte {
-                    b'\\' => text.push_str("\\\\"),
-                    0 | 128.. => text.push_str(&format!("\\{byte:03o}")),
-                    byte => text.push(char::from(byte)),
-                }
-            }
-        }
-        "base64" => {
-            // Lines have 76 letters.
-            for (number, chunk) in bytes.chunks(3).enumerate() {
-                if number > 0 && number % 19 == 0 {
-                    text.push('\n');
-                }
-                let part = |at: usize| u32::from(chunk.get(at).copied().unwrap_or(0));
-                let bits = part(0) << 16 | part(1) << 8 | part(2);
-                for place in 0..4 {
-                    let letter = ALPHABET[(bits >> (18 - 6 * place)) as usize & 63];
-                    text.push(if place <= chunk.len() { char::from(letter) } else { '=' });
-                }
-            }
-        }
-        other => return unknown_encoding(other),
+fn encode(context: &mut CallContext<'_>, arguments: &[Datum]) -> Result<Datum> {
+    /// What a line of base64 holds, which has 76 letters.
+    const LINE_BYTES: usize = 57;
+    let (write, separator): (fn(&[u8], &mut String), _) =
+        match arguments[1].as_text().to_lowercase().as_str() {
+            "hex" => (|bytes, text| data_encoding::HEXLOWER.encode_append(bytes, text), ""),
+            "escape" => (write_escaped, ""),
+            "base64" => (|bytes, text| data_encoding::BASE64.encode_append(bytes, text), "\n"),
+            other => return unknown_encoding(other),
+        };
+    let (mut out, mut line) = (TextBuffer::default(), String::new());
+    for (number, bytes) in arguments[0].as_bytes().chunks(LINE_BYTES).enumerate() {
+        line.clear();
+        line.push_str(if number == 0 { "" } else { separator });
+        write(bytes, &mut line);
+        out.push(&line, context)?;
     }
-    Ok(Datum::text(text))
+    Ok(out.finish())
+}
+
+fn write_escaped(bytes: &[u8], text: &mut String) {
+    for &byte in bytes {
+        match byte {
+            b'\\' => text.push_str("\\\\"),
+            0 | 128.. => text.push_str(&format!("\\{byte:03o}")),
+            byte => text.push(char::from(byte)),
+        }
+    }
 }
 
 fn decode(arguments: &[Datum]) -> Result<Datum> {

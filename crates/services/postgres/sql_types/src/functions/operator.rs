@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::error::{Error, state};
+use crate::functions::buffer::{TextBuffer, joined_bytes};
 use crate::functions::{CallContext, Function, function, refuse};
 use crate::matcher::matcher;
 use crate::value::cast::{Strictness, cast, fits, integer_out_of_range};
@@ -122,22 +123,19 @@ pub static FUNCTIONS: &[Function] = &[
     function("~", &[INT4], INT4, |_, a, _| Ok(Datum::Int(!a[0].as_int().unwrap_or(0)))),
     function("~", &[INT8], INT8, |_, a, _| Ok(Datum::Int(!a[0].as_int().unwrap_or(0)))),
     // Texts.
-    function("||", &[TEXT, TEXT], TEXT, |_, a, _| {
-        Ok(Datum::text([a[0].as_text(), a[1].as_text()].concat()))
+    function("||", &[TEXT, TEXT], TEXT, |c, a, _| {
+        TextBuffer::joined(a.iter().map(Datum::as_text), c)
     }),
     function("||", &[TEXT, ANY], TEXT, |c, a, s| {
         let right = appended(c, &a[1], s.arguments[1])?;
-        Ok(Datum::text([a[0].as_text(), right.as_text()].concat()))
+        TextBuffer::joined([a[0].as_text(), right.as_text()].into_iter(), c)
     }),
     function("||", &[ANY, TEXT], TEXT, |c, a, s| {
         let left = appended(c, &a[0], s.arguments[0])?;
-        Ok(Datum::text([left.as_text(), a[1].as_text()].concat()))
+        TextBuffer::joined([left.as_text(), a[1].as_text()].into_iter(), c)
     }),
-    function("||", &[BYTEA, BYTEA], BYTEA, |_, a, _| match a {
-        [Datum::Bytes(left), Datum::Bytes(right)] => {
-            Ok(Datum::Bytes([&left[..], right].concat().into()))
-        }
-        _ => Ok(Datum::Null),
+    function("||", &[BYTEA, BYTEA], BYTEA, |c, a, _| {
+        joined_bytes(a.iter().map(Datum::as_bytes), c)
     }),
     function("||", &[ANYARRAY, ANYARRAY], ANYARRAY, |_, a, _| super::array::joined(a)).lenient(),
     function("||", &[ANYARRAY, ANYELEMENT], ANYARRAY, |c, a, s| {
@@ -213,14 +211,14 @@ pub static FUNCTIONS: &[Function] = &[
     function("jsonb_exists", &[JSONB, TEXT], BOOL, |_, a, _| Ok(has_one(a))),
     function("jsonb_exists_any", &[JSONB, 1009], BOOL, |_, a, _| has_any(a)),
     function("jsonb_exists_all", &[JSONB, 1009], BOOL, |_, a, _| has_all(a)),
-    function("||", &[JSONB, JSONB], JSONB, |_, a, _| {
-        super::json::concatenate(&*document(&a[0])?, &*document(&a[1])?)
+    function("||", &[JSONB, JSONB], JSONB, |c, a, _| {
+        super::json::concatenate(&*document(&a[0])?, &*document(&a[1])?, c)
     }),
     function("-", &[JSONB, TEXT], JSONB, |_, a, _| {
-        super::json::without(&*document(&a[0])?, a[1].as_text())
+        super::json::without_keys(&*document(&a[0])?, &a[1..])
     }),
     function("-", &[JSONB, 1009], JSONB, |_, a, _| {
-        super::json::without_keys(&*document(&a[0])?, &texts(&a[1]))
+        super::json::without_keys(&*document(&a[0])?, elements(&a[1]))
     }),
     function("-", &[JSONB, INT4], JSONB, |_, a, _| {
         super::json::without_index(&*document(&a[0])?, a[1].as_int().unwrap_or(0))
@@ -568,15 +566,6 @@ pub fn elements(value: &Datum) -> &[Datum] {
         Datum::Array(array) => &array.values,
         _ => &[],
     }
-}
-
-/// The elements that are not NULL.
-fn texts(value: &Datum) -> Vec<String> {
-    elements(value)
-        .iter()
-        .filter(|value| !value.is_null())
-        .map(|value| value.as_text().to_owned())
-        .collect()
 }
 
 fn includes(all: &Datum, wanted: &Datum) -> bool {

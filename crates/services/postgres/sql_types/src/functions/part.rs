@@ -26,8 +26,8 @@ pub const OPEN_BOUNDS: [i64; 2] = [i64::MIN, i64::MAX];
 pub const WITH_FIELD: &str = "with field";
 
 pub static FUNCTIONS: &[Function] = &[
-    function(WITH_PART, &[JSONB, JSONB, ANY], JSONB, |_, a, _| {
-        json_change::assign(&a[0], &a[2..], &a[1])
+    function(WITH_PART, &[JSONB, JSONB, ANY], JSONB, |c, a, _| {
+        json_change::assign(c, &a[0], &a[2..], &a[1])
     })
     .variadic()
     .lenient(),

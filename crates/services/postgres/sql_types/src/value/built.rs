@@ -11,7 +11,7 @@ use crate::error::{Error, state};
 use crate::limits::JSON_DEPTH;
 use crate::work::{Work, json_footprint};
 
-pub(super) fn too_deep() -> Error {
+pub(crate) fn too_deep() -> Error {
     Error::new(state::TOO_COMPLEX, "stack depth limit exceeded")
         .hint(format!("JSON documents may be nested {JSON_DEPTH} levels deep."))
 }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{array, binary, compact, object, object_text};
+use super::{array, array_text, binary, object, object_text, to_key};
 use crate::error::{SqlState, state};
 use crate::functions::operator::elements;
 use crate::functions::{CallContext, Function, Signature, function, refuse};
@@ -12,7 +12,7 @@ use crate::value::data_type::{DataType, element_of, oid::*};
 use crate::value::datum::Datum;
 use crate::value::json::Json;
 use crate::value::json_text::{self, Items};
-use crate::value::text_form::{input, to_text};
+use crate::value::text_form::input;
 use crate::work::Result;
 
 const DUPLICATE_KEY: SqlState = SqlState("22030");
@@ -51,8 +51,8 @@ fn of_pairs(context: &mut CallContext<'_>, all: &[Datum], signature: &Signature)
         return refuse(state::NULL_NOT_ALLOWED, "null value not allowed for object key");
     }
     if all[1].is_true() {
-        let keys = pairs().map(|(pair, types)| to_text(&pair[0], types[0], &context.forms));
-        refuse_equal_keys(keys.collect::<Vec<_>>().iter().map(String::as_str), signature.result)?;
+        let keys = pairs().map(|(pair, types)| to_key(&pair[0], types[0], &context.forms));
+        refuse_equal_keys(keys.collect::<Vec<_>>().iter().map(Datum::as_text), signature.result)?;
     }
     let (values, types): (Vec<_>, Vec<_>) =
         pairs().filter(|(pair, _)| !(all[0].is_true() && pair[1].is_null())).unzip();
@@ -78,16 +78,15 @@ fn of_rows(context: &mut CallContext<'_>, all: &[Datum], signature: &Signature) 
 }
 
 fn list<'a>(
-    context: &CallContext<'_>,
+    context: &mut CallContext<'_>,
     values: impl Iterator<Item = (&'a Datum, DataType)>,
     signature: &Signature,
 ) -> Result<Datum> {
-    if signature.result.oid == JSONB {
-        let (values, types): (Vec<_>, Vec<_>) = values.map(|(it, kind)| (it.clone(), kind)).unzip();
-        return binary(array(context, &values, &types)?);
+    let (values, types): (Vec<_>, Vec<_>) = values.map(|(it, kind)| (it.clone(), kind)).unzip();
+    match signature.result.oid {
+        JSONB => binary(array(context, &values, &types)?),
+        _ => array_text(context, &values, &types),
     }
-    let texts = values.map(|(value, kind)| compact(value, kind, &context.forms));
-    Ok(Datum::text(format!("[{}]", texts.collect::<Result<Vec<_>, _>>()?.join(", "))))
 }
 
 fn is_json(context: &mut CallContext<'_>, arguments: &[Datum], _: &Signature) -> Result<Datum> {
