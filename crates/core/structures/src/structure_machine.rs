@@ -35,21 +35,26 @@ pub fn kind(decider: NewDecider) -> Kind {
 /// A kind of groups whose keys clients can watch and wait for. Their leaders should serve the
 /// protocol `face`.
 #[must_use]
-pub fn watched_kind(code: u8, face: Option<&'static str>, decider: NewDecider) -> Kind {
-    let gives_way_at = Shortage::Streams;
+pub fn watched_kind(
+    code: u8,
+    face: Option<&'static str>,
+    decider: impl Fn() -> Box<dyn Decider> + Send + Sync + 'static,
+) -> Kind {
+    let (gives_way_at, decider) = (Shortage::Streams, Box::new(decider));
     Arc::new(StructureKind { code, gives_way_at, decider, is_watched: true, face })
 }
 
 /// Another kind of groups whose records a leader changes. They give way at this shortage of space.
 #[must_use]
 pub fn kind_with(code: u8, gives_way_at: Shortage, decider: NewDecider) -> Kind {
+    let decider = Box::new(decider);
     Arc::new(StructureKind { code, gives_way_at, decider, is_watched: false, face: None })
 }
 
 struct StructureKind {
     code: u8,
     gives_way_at: Shortage,
-    decider: NewDecider,
+    decider: Box<dyn Fn() -> Box<dyn Decider> + Send + Sync>,
     is_watched: bool,
     face: Option<&'static str>,
 }

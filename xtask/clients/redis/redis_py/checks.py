@@ -28,8 +28,8 @@ SUBJECTS = """cache cluster cluster_transaction command_metadata command_parser 
 connection_pool encoding function hash keyspace_notifications lock monitor pipeline pubsub scripting"""
 # These tests need further servers at fixed ports, or listen there themselves.
 OTHER_SERVERS = "address_remap or psync or Sentinel or regular_command_after_ssubscribe"
-# Kinds of failures that depend on timing, or on which node has which slots.
-MAY_PASS = {"layout", "duplicates"}
+# Kinds of failures that depend on which node has which slots.
+MAY_PASS = {"layout"}
 LEFT_OUT = {"plain": "onlycluster", "cluster": "onlynoncluster"}
 
 

@@ -30,9 +30,9 @@ use crate::state::State;
 use crate::surroundings::Surroundings;
 use crate::value::{DatabaseRecord, SETTINGS, TRACKED};
 use bytes::Bytes;
-use clocks::Monotonic;
+use clocks::{Monotonic, NodeId};
 use mutants::{Bug, planted};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use store::{Allowance, Decider, DecodeError, Parcel, StateView, StoreFailure};
 use structures::frame::{self, Budget, Stopped};
 use structures::{Change, Decisions, Deletions, Input, Pending, Reader};
@@ -64,6 +64,13 @@ pub fn decider_with_clocks(clocks: Clocks) -> Box<dyn Decider> {
 #[must_use]
 pub fn range_decider(clocks: Option<Clocks>) -> Box<dyn Decider> {
     Box::new(Sequencer::new(Layout::Ranges, clocks))
+}
+
+/// As [`range_decider`], at a node that may serve clients. Once it does, `server` has its id, and
+/// keyspace events can be for its own subscribers alone.
+#[must_use]
+pub fn range_decider_at(server: Arc<OnceLock<NodeId>>, clocks: Option<Clocks>) -> Box<dyn Decider> {
+    Box::new(Sequencer { server, ..Sequencer::new(Layout::Ranges, clocks) })
 }
 
 /// What the leader is asked to decide.
@@ -178,6 +185,7 @@ struct Sequencer {
     scripts: ScriptRunner,
     processor: Option<frame::Clock>,
     budgets: Option<Box<Budgets>>,
+    server: Arc<OnceLock<NodeId>>,
 }
 
 struct Round {
@@ -255,6 +263,7 @@ impl Sequencer {
         let mut state = State::new(records, (time_ms, wall_ms), self.decisions.number());
         let tries = ready.tries_left();
         (state.notices, state.ready) = (round.notices, ready);
+        state.server = self.server.get().copied();
         let tracked = (time_ms < round.tracked_until_ms).then(ChangedKeys::default);
         let origin = if let Work::Program(_, origin) = work { *origin } else { None };
         state.changed = tracked.as_ref().map(|_| ChangedKeys::of(origin));

@@ -55,8 +55,8 @@ pub use budgets::{CLUSTER_PORT_BUDGET, PORT_BUDGET};
 pub use command::{Access, Command, Docs, Merging};
 pub use command_table::{all, find, named};
 pub use decider::{
-    BROKEN, Clocks, Keyspace, decider, decider_with_clocks, found, keyspaces, range_decider, read,
-    stamps,
+    BROKEN, Clocks, Keyspace, decider, decider_with_clocks, found, keyspaces, range_decider,
+    range_decider_at, read, stamps,
 };
 pub use glob::{fits, fits_within};
 pub use key_places::keys_in;

@@ -142,6 +142,8 @@ pub(crate) const ARENA_BYTES: usize = 2 << 10;
 /// From this feature level on, the leader keeps the lines of blocked clients, and programs can name
 /// their client.
 pub const WAITERS_FEATURE_LEVEL: u32 = 8;
+/// From this level on, a keyspace event can be for the subscribers of one node.
+pub(crate) const EVENT_SCOPE_FEATURE_LEVEL: u32 = 8;
 /// Blocked clients whose calls one program tries, and the changed bytes at which it serves no more.
 pub const SERVED_MAX: usize = 1000;
 pub(crate) const HANDED_BYTES_MAX: usize = 8 << 20;

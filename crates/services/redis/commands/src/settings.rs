@@ -1,9 +1,9 @@
 //! CONFIG: settings of the whole cluster.
 //!
-//! One of them has an effect: which keyspace events clients are told. Those that only tune how
-//! Redis stores and cleans up are kept for programs that set them, and change nothing here. All
-//! others are fixed, but for `maxmemory` and its policy. These are a budget in group 0: the command
-//! only checks them, and the face stores and shows them.
+//! Two of them have an effect: which keyspace events clients are told, and at which nodes. Those
+//! that only tune how Redis stores and cleans up are kept for programs that set them, and change
+//! nothing here. All others are fixed, but for `maxmemory` and its policy. These are a budget in
+//! group 0: the command only checks them, and the face stores and shows them.
 
 use crate::answer::Answer;
 use crate::arguments::is_subcommand;
@@ -16,8 +16,8 @@ use crate::failure::{Result, refuse};
 use crate::glob::fits;
 use crate::key_places::Keys;
 use crate::limits::{
-    DATABASES, SETTING_BYTES_MAX, SETTINGS_FEATURE_LEVEL, SLOT_SETTINGS_FEATURE_LEVEL,
-    STRING_BYTES_MAX,
+    DATABASES, EVENT_SCOPE_FEATURE_LEVEL, SETTING_BYTES_MAX, SETTINGS_FEATURE_LEVEL,
+    SLOT_SETTINGS_FEATURE_LEVEL, STRING_BYTES_MAX,
 };
 use crate::notifications::events::Notices;
 use crate::numbers;
@@ -35,6 +35,10 @@ pub(crate) const COMMANDS: &[Command] = &[command("config", -2, Write, Apart, co
     .docs("server", "2.0.0", "Reads and changes settings")];
 
 const NOTICES: &str = "notify-keyspace-events";
+/// Whether a key's events are published by the node that leads its slot, or by all.
+const SCOPE: &str = "notify-keyspace-scope";
+const ONE_NODE: &str = "node";
+const ALL_NODES: &str = "cluster";
 const MAXMEMORY: &str = "maxmemory";
 const POLICY: &str = "maxmemory-policy";
 /// A database has this value unless it was declared available.
@@ -46,6 +50,7 @@ enum Kind {
     Number,
     YesOrNo,
     Notices,
+    Scope,
     Fixed,
     Size,
     Policy,
@@ -102,6 +107,7 @@ const KNOWN: &[(&str, Kind, &str)] = &[
     (POLICY, Kind::Policy, "noeviction"),
     ("maxmemory-samples", Kind::Number, "5"),
     (NOTICES, Kind::Notices, ""),
+    (SCOPE, Kind::Scope, ALL_NODES),
     ("proto-max-bulk-len", Kind::Fixed, ""),
     ("rdbcompression", Kind::YesOrNo, "yes"),
     ("replica-read-only", Kind::Fixed, "yes"),
@@ -158,7 +164,22 @@ pub(crate) fn notices(
 ) -> std::result::Result<Notices, StoreFailure> {
     let changed = decode(record).map_err(|_| reader.corrupt("the settings"))?;
     let text = changed.get(NOTICES.as_bytes());
-    Ok(text.and_then(|text| Notices::parse(text)).unwrap_or_default())
+    let notices = text.and_then(|text| Notices::parse(text)).unwrap_or_default();
+    let is_at_one_node = changed.get(SCOPE.as_bytes()).is_some_and(|scope| scope == ONE_NODE);
+    Ok(if is_at_one_node { notices.at_one_node() } else { notices })
+}
+
+fn has_scopes(state: &State<'_>) -> bool {
+    state.scope.is_some() && state.records.reader.feature_level() >= EVENT_SCOPE_FEATURE_LEVEL
+}
+
+/// The settings with the scope of events that holds unless one was chosen. Earlier releases had
+/// every node publish all events, and clients of a cluster that enabled them then may rely on it.
+fn with_scope(state: &State<'_>, mut changed: Changed) -> Changed {
+    if has_scopes(state) && !changed.contains_key(NOTICES.as_bytes()) {
+        changed.entry(SCOPE.into()).or_insert(ONE_NODE.into());
+    }
+    changed
 }
 
 /// Which events clients are told now.
@@ -189,7 +210,7 @@ fn get(state: &State<'_>, patterns: &[Bytes]) -> Result<Answer> {
     }
     let patterns = patterns.iter().map(|pattern| pattern.to_ascii_lowercase());
     let patterns: Vec<_> = patterns.filter(|pattern| pattern.len() < NAME_BYTES_MAX).collect();
-    let changed = changed(state)?;
+    let changed = with_scope(state, changed(state)?);
     let asked = KNOWN
         .iter()
         .filter(|(name, ..)| patterns.iter().any(|pattern| fits(pattern, name.as_bytes())));
@@ -208,7 +229,7 @@ fn get(state: &State<'_>, patterns: &[Bytes]) -> Result<Answer> {
 /// All of the settings are changed, or none.
 fn set(state: &mut State<'_>, pairs: &[Bytes]) -> Result<Answer> {
     let before = changed(state)?;
-    let mut changed = before.clone();
+    let mut changed = with_scope(state, before.clone());
     let mut seen = Vec::new();
     for pair in pairs.chunks_exact(2) {
         let (given, value) = (String::from_utf8_lossy(&pair[0]).to_ascii_lowercase(), &pair[1]);
@@ -227,6 +248,9 @@ fn set(state: &mut State<'_>, pairs: &[Bytes]) -> Result<Answer> {
         }
         seen.push(name);
         match check(*kind, value, &standard(name, default)) {
+            Ok(value) if *name == SCOPE && value == ONE_NODE && !has_scopes(state) => {
+                return failed("it needs the Redis Cluster port, and a finalized upgrade");
+            }
             Ok(_) if matches!(kind, Kind::Size | Kind::Policy) => None,
             Ok(value) => changed.insert(Bytes::from_static(name.as_bytes()), value),
             Err(why) => return failed(why),
@@ -317,6 +341,13 @@ fn check(kind: Kind, value: &Bytes, fixed: &str) -> std::result::Result<Bytes, &
         Kind::Notices => match Notices::parse(value) {
             Some(notices) => Ok(notices.text().into()),
             None => Err("Invalid event class character. Use 'Ag$lshzxeKEtdn'."),
+        },
+        Kind::Scope => match [ONE_NODE, ALL_NODES]
+            .into_iter()
+            .find(|it| value.eq_ignore_ascii_case(it.as_bytes()))
+        {
+            Some(scope) => Ok(scope.into()),
+            None => Err("argument must be 'node' or 'cluster'"),
         },
         Kind::Size if size(value).is_none() => Err("argument must be a memory value"),
         Kind::Policy if policy(value).is_none() => {

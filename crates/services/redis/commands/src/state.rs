@@ -21,6 +21,7 @@ use crate::value::{
     Counting, DatabaseRecord, FIRST_NUMBER, KeyRecord, Kind, NEXT_STRUCTURE, Structure, Value, hash,
 };
 use bytes::{BufMut, Bytes, BytesMut};
+use clocks::NodeId;
 use std::ops::Range;
 use store::StoreFailure;
 use store::codec::get_u64;
@@ -45,6 +46,8 @@ pub(crate) struct State<'a> {
     pub(crate) is_confined: bool,
     /// Which events clients are told.
     pub(crate) notices: Notices,
+    /// The leader, if it serves the clients of the Redis Cluster port.
+    pub(crate) server: Option<NodeId>,
     /// What the current command has done with keys, if clients are told of any.
     pub(crate) touched: Vec<Touched>,
     /// What this program has changed, if clients keep copies of keys.
@@ -86,6 +89,7 @@ impl<'a> State<'a> {
             scripts: ScriptRunner::default(),
             is_confined: false,
             notices: Notices::default(),
+            server: None,
             touched: Vec::new(),
             changed: None,
             is_available: false,

@@ -10,13 +10,13 @@ use crate::limits::{
     SUBSCRIPTION_BYTES, UNREAD_BYTES_MAX, UNREAD_MAX,
 };
 use bytes::Bytes;
-use clocks::{GroupId, LogIndex};
+use clocks::{GroupId, LogIndex, NodeId};
 use memory::{Pool, Share};
 use node::NodeHandle;
 use redis_commands::limits::CHANNEL_BYTES_MAX;
 use redis_commands::{Message, MessageKind, fits_within, messages_from};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use store::StoreFailure;
 use structures::Reader;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -46,6 +46,8 @@ pub(crate) struct Subscriptions {
     board: Mutex<Board>,
     /// The last entry of each group whose messages were delivered. A delivery holds its lock.
     delivered: Mutex<BTreeMap<GroupId, Arc<Mutex<LogIndex>>>>,
+    /// This node, once it serves the Redis Cluster port.
+    pub(crate) server: Arc<OnceLock<NodeId>>,
 }
 
 #[derive(Default)]
@@ -208,13 +210,18 @@ impl Subscriptions {
                 self.distrust_copies();
             }
             // Others get their turn between two messages.
-            messages.into_iter().for_each(|message| self.board().tell(&message));
+            let own = messages.iter().filter(|message| self.is_for_this_node(message));
+            own.for_each(|message| self.board().tell(message));
             let Board { next: unheard, clients, .. } = &mut *self.board();
             unheard.take_if(|_| clients.is_empty());
             if let Some(unheard) = unheard {
                 unheard.entry(group).and_modify(|known| *known = next.max(*known)).or_insert(next);
             }
         }
+    }
+
+    fn is_for_this_node(&self, message: &Message) -> bool {
+        !matches!(&message.kind, MessageKind::AtNode(node) if Some(node) != self.server.get())
     }
 
     /// Ends the connections of those who may have missed something, once they have what came
@@ -299,7 +306,7 @@ impl Board {
 
     fn tell(&mut self, message: &Message) {
         let topic = match message.kind {
-            MessageKind::Plain => Topic::Channel,
+            MessageKind::Plain | MessageKind::AtNode(_) => Topic::Channel,
             MessageKind::Sharded => Topic::Shard,
             MessageKind::Changes => return self.tell_of_changes(message),
         };

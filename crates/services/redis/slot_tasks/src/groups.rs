@@ -7,8 +7,8 @@ use redis_commands::ranges::{Order, Step, Stepped};
 use redis_commands::{Answer, Ending};
 use replica::RequestError;
 use std::fmt;
+use store::Decider;
 use store::{Kind, StoreFailure};
-use structures::NewDecider;
 use tasks::{DecidedGroup, DirectHost, GroupKind, Host, known_groups};
 
 /// The protocol that the leaders of these groups should serve, named as in the settings.
@@ -19,7 +19,7 @@ pub(crate) const CORE: GroupId = GroupId::CONSISTENT_CORE;
 
 /// The kind of the groups. `decider` returns `redis_commands::range_decider`.
 #[must_use]
-pub fn kind(decider: NewDecider) -> Kind {
+pub fn kind(decider: impl Fn() -> Box<dyn Decider> + Send + Sync + 'static) -> Kind {
     structures::watched_kind(SLOTS_KIND, Some(FACE), decider)
 }
 

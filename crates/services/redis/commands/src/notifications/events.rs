@@ -16,6 +16,8 @@ pub struct Notices(u16);
 /// The letters of `notify-keyspace-events`, each with its own bit. `A` stands for the first ten.
 const LETTERS: &[u8] = b"g$lshzxetdnKE";
 const ALL: u16 = (1 << 10) - 1;
+/// Only the node that leads a key's slot tells its subscribers, as in Redis Cluster.
+const AT_ONE_NODE: u16 = 1 << 15;
 
 impl Notices {
     pub(crate) fn parse(text: &[u8]) -> Option<Notices> {
@@ -24,6 +26,10 @@ impl Notices {
             letter => LETTERS.iter().position(|known| known == letter).map(|place| 1 << place),
         };
         text.iter().map(bit).try_fold(0, |bits, bit| Some(bits | bit?)).map(Notices)
+    }
+
+    pub(crate) fn at_one_node(self) -> Notices {
+        Notices(self.0 | AT_ONE_NODE)
     }
 
     fn has(self, letter: u8) -> bool {
@@ -206,8 +212,10 @@ fn events_of(touched: &Touched, events: &Events, call: &[Bytes]) -> Vec<&'static
 fn publish(state: &mut State<'_>, database: u8, key: &Bytes, event: &'static str) -> Result<()> {
     let index = std::mem::replace(&mut state.index, database);
     let mut messages = messages(state.notices, database, key, event).into_iter();
-    let told = messages
-        .try_for_each(|(channel, text)| send(state, Kind::Plain, &channel, &text).map(drop));
+    let server = state.server.filter(|_| state.notices.0 & AT_ONE_NODE != 0);
+    let kind = server.map_or(Kind::Plain, Kind::AtNode);
+    let told =
+        messages.try_for_each(|(channel, text)| send(state, kind, &channel, &text).map(drop));
     state.index = index;
     told
 }

@@ -16,6 +16,7 @@ use crate::notifications::changed_keys;
 use crate::state::State;
 use crate::value::MESSAGES;
 use bytes::{BufMut, Bytes, BytesMut};
+use clocks::NodeId;
 use store::codec::{get_bytes, get_u8, get_u64, put_bytes};
 use store::{DecodeError, StoreFailure, after_prefix};
 use structures::Reader;
@@ -37,11 +38,27 @@ pub(crate) const COMMANDS: &[Command] = &[
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Subscribers of its channel.
-    Plain = 0,
+    Plain,
     /// Subscribers of a shard's channel, which has a name of its own.
-    Sharded = 1,
+    Sharded,
     /// Clients that keep copies of keys. From a feature level on.
-    Changes = 2,
+    Changes,
+    /// Subscribers of its channel at this node alone. From a feature level on.
+    AtNode(NodeId),
+}
+
+impl Kind {
+    fn encode(self, record: &mut BytesMut) {
+        match self {
+            Kind::Plain => record.put_u8(0),
+            Kind::Sharded => record.put_u8(1),
+            Kind::Changes => record.put_u8(2),
+            Kind::AtNode(node) => {
+                record.put_u8(3);
+                record.put_u64(node.0);
+            }
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -105,7 +122,7 @@ pub(crate) fn send(
     let mut record = BytesMut::with_capacity(14 + channel.len() + text.len());
     record.put_u64(kept.bytes);
     record.put_u8(state.index);
-    record.put_u8(kind as u8);
+    kind.encode(&mut record);
     put_bytes(&mut record, channel);
     record.put_slice(text);
     let mut kept = Kept { next: kept.next + 1, bytes: kept.bytes + record.len() as u64, ..kept };
@@ -206,6 +223,7 @@ pub fn messages_from(
             0 => Kind::Plain,
             1 => Kind::Sharded,
             2 => Kind::Changes,
+            3 => Kind::AtNode(NodeId(get_u64(&mut record).map_err(corrupt)?)),
             _ => return Err(reader.corrupt("a message")),
         };
         let channel = get_bytes(&mut record).map_err(corrupt)?;

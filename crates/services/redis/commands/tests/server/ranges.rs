@@ -4,12 +4,15 @@ use super::eviction::budget;
 use super::sizes::{count_some, random_line};
 use super::{GROUP, Server, call, text};
 use bytes::Bytes;
-use clocks::GroupId;
+use clocks::{GroupId, NodeId};
 use proptest::prelude::*;
 use redis_commands::ranges::{
     self, Attempt, Copied, Order, Pass, Phase, RangeRecord, SlotCall, SlotProgram, Step, Stepped,
 };
-use redis_commands::{Answer, Ending, Layout, find_miscount, usage};
+use redis_commands::{
+    Answer, Ending, Layout, MessageKind, find_miscount, messages_from, next_message, usage,
+};
+use std::sync::Arc;
 use std::time::Duration;
 use structures::{Outcome, Reader, Space};
 
@@ -370,4 +373,34 @@ fn tombstones_move_with_their_range_and_are_swept_there() {
     target.0.sweep_all();
     assert_eq!(target.say("lrange {t}l 0 -1"), "[a b c d e]");
     assert_eq!(target.0.stored(Space::Elements), 5);
+}
+
+#[test]
+fn keyspace_events_are_for_the_leader_s_subscribers_unless_an_earlier_release_enabled_them() {
+    let at_node_7 = || redis_commands::range_decider_at(Arc::new(NodeId(7).into()), None);
+    let kind_of_next_event = |group: &mut Group| {
+        let next = next_message(&group.reader()).unwrap();
+        group.say("set {t}k 1");
+        messages_from(&group.reader(), next).unwrap().1[0].kind
+    };
+    let configure = |group: &mut Group, line: &str| {
+        let calls = vec![SlotCall { slot: None, call: call(line) }];
+        text(&group.order(Order::Run(SlotProgram { calls, ..SlotProgram::default() })))
+    };
+    for (level, kind) in [(7, MessageKind::Plain), (8, MessageKind::AtNode(NodeId(7)))] {
+        let mut group = Group(Server::with(at_node_7));
+        group.take(Step::Seal { number: 1 });
+        group.take(Step::Reopen { number: 1 });
+        for level in [level, 8] {
+            group.0.raise_level(level);
+            assert_eq!(configure(&mut group, "config set notify-keyspace-events K$"), "OK");
+            assert_eq!(kind_of_next_event(&mut group), kind);
+        }
+        for (scope, kind) in
+            [("cluster", MessageKind::Plain), ("node", MessageKind::AtNode(NodeId(7)))]
+        {
+            configure(&mut group, &format!("config set notify-keyspace-scope {scope}"));
+            assert_eq!(kind_of_next_event(&mut group), kind);
+        }
+    }
 }

@@ -5,6 +5,7 @@ use super::report;
 use crate::administration::maintenance::keep_up;
 use crate::administration::maxmemory::SLOT_ACCOUNTING;
 use crate::front_end::{Port, Shared, serve_port};
+use clocks::NodeId;
 use node::data_page::{read_apart, unavailable};
 use node::{
     Answered, ClientPort, ConsolePart, Face, NodeHandle, Page, PageFile, Pending, Question,
@@ -12,7 +13,7 @@ use node::{
 };
 use redis_commands::{Clocks, ranges};
 use redis_slot_tasks::{FACE, PartSizes};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use store::{Caller, Decider};
 use structures::RestoredClock;
@@ -39,9 +40,10 @@ const CONSOLE: ConsolePart = ConsolePart {
 #[must_use]
 pub fn cluster_service() -> Service {
     let shared = Arc::new(Shared::new(Arc::default(), Port::Cluster));
+    let server = Arc::clone(&shared.subscriptions.server);
     Service {
         holds: "slots",
-        kinds: vec![redis_slot_tasks::kind(decider)],
+        kinds: vec![redis_slot_tasks::kind(move || decider(Arc::clone(&server)))],
         faces: vec![Arc::new(ClusterFace { shared })],
         backup: Some(Box::new(SlotRules)),
         metrics: Some(Box::new(report::render)),
@@ -51,10 +53,10 @@ pub fn cluster_service() -> Service {
     }
 }
 
-fn decider() -> Box<dyn Decider> {
+fn decider(server: Arc<OnceLock<NodeId>>) -> Box<dyn Decider> {
     let clocks = Clocks { monotonic: monotonic_now, processor: processor_time };
     RestoredClock::before(
-        redis_commands::range_decider(Some(clocks)),
+        redis_commands::range_decider_at(server, Some(clocks)),
         agreed_date,
         |reader, age_ms| {
             let all = ranges::records(reader)?.into_iter();
@@ -75,6 +77,7 @@ impl Face for ClusterFace {
     }
 
     fn serve(&self, node: NodeHandle, port: ClientPort) -> Serving {
+        self.shared.subscriptions.server.get_or_init(|| node.member_id());
         Box::pin(serve_port(node, Arc::clone(&self.shared), port))
     }
 
