@@ -10,6 +10,7 @@ use crate::log_machine::{Cuts, Undecided, is_member};
 use crate::membership_reconciler::is_active;
 use crate::memory_share::MemoryShare;
 use crate::request_waiting_list::{Leadership, RequestWaitingList};
+use crate::writer_tally::WriterTally;
 use crate::{CoreConfig, GroupStatus, LogMarks, ReplicaProgress};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, LogPosition, Monotonic, NodeId, Term};
@@ -34,6 +35,7 @@ pub(crate) struct GroupLog {
     pub(crate) reports: ProgressReports,
     pub(crate) waiting: RequestWaitingList,
     pub(crate) forwarded: ForwardedWrites,
+    pub(crate) writers: WriterTally,
     /// For kinds whose leader decides requests before they are logged.
     pub(crate) undecided: Option<Undecided>,
     pub(crate) reads: FollowerReads,
@@ -103,6 +105,7 @@ impl GroupLog {
             reports: ProgressReports::default(),
             waiting: RequestWaitingList::new(config.node, incarnation, &config.limits),
             forwarded: ForwardedWrites::new(config.limits.waiting_requests),
+            writers: WriterTally::default(),
             reads: FollowerReads::new(incarnation, &config.limits),
             asking: BTreeMap::new(),
             hashes: StateHashes::new(config.node, config.limits.compared_hashes),

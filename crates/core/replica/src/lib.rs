@@ -39,6 +39,7 @@ mod remote_answer;
 mod request;
 mod request_waiting_list;
 mod storage_policy;
+mod writer_tally;
 
 pub use admission::{AdmissionStatus, Bottleneck, ReplicaProgress, Stage, Throttle};
 pub use applier::{Applier, ApplierScope};

@@ -488,6 +488,7 @@ impl LogMachine {
         if !commands.is_empty() {
             if self.propose(group, commands, now).is_ok_and(|later| later.is_empty()) {
                 self.log(group).forwarded.append(term, &tickets);
+                self.log(group).writers.count(from, tickets.len());
             } else {
                 refused = true;
             }

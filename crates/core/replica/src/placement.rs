@@ -20,6 +20,10 @@ use mutants::{Bug, planted};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The feature level from which leaders follow writers, and all groups of a kind are counted by
+/// rank. An older leader would undo both.
+pub(crate) const WRITERS_LEVEL: u32 = 8;
+
 /// What the leader of the consistent core knows about a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Health {
@@ -50,11 +54,12 @@ pub(crate) fn may_copy(member: NodeId, table: &MemberTable) -> bool {
     table.voters.contains(&member) && !table.drained.contains(&member)
 }
 
-/// The member that is to lead a group.
+/// The member that is to lead a group, unless the group follows its writers (`writer_tally`).
 pub(crate) fn wanted_leader(
     group: &FoundedGroup,
     groups: &GroupTable,
     table: &MemberTable,
+    feature_level: u32,
 ) -> Option<NodeId> {
     let can_lead =
         |member: &NodeId| table.voters.contains(member) && !table.drained.contains(member);
@@ -63,12 +68,13 @@ pub(crate) fn wanted_leader(
     }
     // Without a placement, the group's number chooses among all voters.
     let voters: Vec<NodeId> = table.voters.iter().copied().filter(can_lead).collect();
-    // The numbers of groups with a share may have gaps, so these are counted from the first one.
-    let shares = groups.values().filter(|one| one.kind == group.kind && one.duty == Duty::Share);
-    let shares: Vec<GroupId> = shares.map(|one| one.id).collect();
-    let number = match shares.binary_search(&group.id) {
-        Ok(rank) => shares[0].0 as usize + rank,
-        Err(_) => group.id.0 as usize,
+    // The numbers of a kind's groups may have gaps, so these are counted from the first one.
+    let is_ranked = group.duty == Duty::Share || feature_level >= WRITERS_LEVEL;
+    let peers = groups.values().filter(|one| one.kind == group.kind && one.duty == group.duty);
+    let peers: Vec<GroupId> = peers.map(|one| one.id).collect();
+    let number = match peers.binary_search(&group.id) {
+        Ok(rank) if is_ranked => peers[0].0 as usize + rank,
+        _ => group.id.0 as usize,
     };
     voters.get(number % voters.len().max(1)).copied()
 }
@@ -420,7 +426,7 @@ mod tests {
             groups.values().filter(|group| group.placement.contains(&NodeId(id))).count()
         };
         assert_eq!([1, 2, 3, 4, 5].map(|id| votes(&groups, id)), [5, 0, 5, 5, 0]);
-        let leader = wanted_leader(&groups[&GroupId(16)], &groups, &table);
+        let leader = wanted_leader(&groups[&GroupId(16)], &groups, &table, WRITERS_LEVEL);
         assert!(leader.is_some_and(|leader| ![2, 5].contains(&leader.0)));
         table.drained.clear();
         settle(&table, &mut groups, |_| true);
@@ -443,7 +449,8 @@ mod tests {
         settle(&table, &mut groups, |_| true);
         let is_led_well = |group: &FoundedGroup| {
             group.placement.len() == 3
-                && wanted_leader(group, &groups, &table).is_some_and(|leader| leader.0 > 2)
+                && wanted_leader(group, &groups, &table, WRITERS_LEVEL)
+                    .is_some_and(|leader| leader.0 > 2)
         };
         assert!(groups.values().all(is_led_well), "{groups:?}");
     }
@@ -480,7 +487,17 @@ mod tests {
 
     fn leaders_of_shares(table: &MemberTable, groups: &GroupTable) -> BTreeSet<NodeId> {
         let shares = groups.values().filter(|group| group.duty == Duty::Share);
-        shares.filter_map(|group| wanted_leader(group, groups, table)).collect()
+        shares.filter_map(|group| wanted_leader(group, groups, table, WRITERS_LEVEL)).collect()
+    }
+
+    #[test]
+    fn three_members_lead_one_group_of_tables_each_though_others_were_founded_between() {
+        let (table, groups) = (table(1..=3), groups(&[4, 5, 4, 4]));
+        let leaders = |level| -> BTreeSet<NodeId> {
+            let of_tables = groups.values().filter(|group| group.kind == 4);
+            of_tables.filter_map(|group| wanted_leader(group, &groups, &table, level)).collect()
+        };
+        assert_eq!([WRITERS_LEVEL - 1, WRITERS_LEVEL].map(|level| leaders(level).len()), [2, 3]);
     }
 
     #[test]

@@ -15,6 +15,27 @@ pub struct RequestId(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FlowId(pub u64);
 
+impl FlowId {
+    /// The two highest bits of a flow that does a node's own work.
+    const BACKGROUND: u64 = 0b01;
+
+    /// The flow of a task that serves clients. The lowest two bits of `task` do not count.
+    #[must_use]
+    pub fn of_client(task: u64) -> FlowId {
+        FlowId(task >> 2)
+    }
+
+    /// The same for a task that runs wherever the leader is. Its writes attract no leadership.
+    #[must_use]
+    pub fn of_background(task: u64) -> FlowId {
+        FlowId(Self::BACKGROUND << 62 | task >> 2)
+    }
+
+    pub(crate) fn is_background(self) -> bool {
+        self.0 >> 62 == Self::BACKGROUND
+    }
+}
+
 /// A request from a front end. If its deadline has passed when it is dequeued, it is not executed.
 #[derive(Clone, Debug)]
 pub struct Request {

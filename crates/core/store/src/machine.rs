@@ -80,6 +80,12 @@ pub trait MachineKind: Debug + Send + Sync {
         None
     }
 
+    /// Whether the first group of this kind should be led by the member whose clients write to it.
+    /// That suits a kind whose clients talk to any member, and not one that sends them to leaders.
+    fn follows_writers(&self) -> bool {
+        false
+    }
+
     /// Creates what decides requests at a group's leader before they are logged. `None`: commands
     /// are logged as members send them.
     fn decider(&self) -> Option<Box<dyn Decider>> {

@@ -113,6 +113,10 @@ impl MachineKind for StructureKind {
         self.face
     }
 
+    fn follows_writers(&self) -> bool {
+        self.face.is_none()
+    }
+
     fn decider(&self) -> Option<Box<dyn Decider>> {
         Some((self.decider)())
     }

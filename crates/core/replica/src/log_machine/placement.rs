@@ -4,9 +4,9 @@
 use super::LogMachine;
 use crate::group_log::GroupLog;
 use crate::membership_reconciler::{Successor, adopts_but_for_removed, is_active, is_caught_up};
-use crate::placement::{Health, next_placement, wanted_leader};
+use crate::placement::{Health, WRITERS_LEVEL, next_placement, wanted_leader};
 use clocks::{GroupId, Monotonic, NodeId};
-use cluster::Command;
+use cluster::{Command, MemberTable};
 
 const CORE: GroupId = GroupId::CONSISTENT_CORE;
 /// The feature level from which on all members know placements.
@@ -22,6 +22,8 @@ impl LogMachine {
             self.note_lost_groups(now);
             self.choose_placement(now);
             self.place_own_copies(now);
+            let us = self.config.node;
+            self.groups.values_mut().for_each(|log| log.writers.on_time(us, log.leading(), now));
             self.give_way(now);
         }
     }
@@ -93,6 +95,7 @@ impl LogMachine {
 
     /// Hands over the groups that another member is to lead, once that one has been able to for a
     /// while. A member that is drained, or does not serve their clients, hands them over at once.
+    /// The main writer of a group has proved itself by its writes, and need not wait either.
     fn give_way(&mut self, now: Monotonic) {
         let us = self.config.node;
         let (timeout, silence_max) =
@@ -103,6 +106,7 @@ impl LogMachine {
             let Some(table) = self.reconciler.leaders_of(*id) else { return };
             let ready = successors(log, now, silence_max);
             let is_urgent = table.drained.contains(&us);
+            let writer = self.main_writer(log, table);
             let successor = if is_urgent {
                 let wanted = self.reconciler.table_for(*id);
                 let stays = |member: &&NodeId| {
@@ -111,16 +115,16 @@ impl LogMachine {
                 };
                 ready.iter().find(stays).copied()
             } else {
-                let group = self.reconciler.groups.get(id);
+                let (groups, level) = (&self.reconciler.groups, self.feature_level);
                 let wanted =
-                    group.and_then(|group| wanted_leader(group, &self.reconciler.groups, table));
+                    writer.or_else(|| wanted_leader(groups.get(id)?, groups, table, level));
                 wanted.filter(|member| *member != us && ready.contains(member))
             };
             let Some(member) = successor else { continue };
             // What was planned before the member was drained does not delay that.
             let is_same =
                 |planned: &&Successor| planned.member == member && planned.is_urgent == is_urgent;
-            let at_first = if is_urgent { now } else { now.after(timeout) };
+            let at_first = if is_urgent || writer.is_some() { now } else { now.after(timeout) };
             let due = before.get(id).filter(is_same).map_or(at_first, |planned| planned.offer_at);
             let offer_at = if due <= now { now.after(silence_max * OFFER_INTERVAL) } else { due };
             let planned = Successor { member, is_urgent, offer_at };
@@ -136,6 +140,15 @@ impl LogMachine {
                 self.reconciler.successors.insert(group, planned);
             }
         }
+    }
+
+    /// The voter that is to lead a group because its clients send most of the writes.
+    fn main_writer(&self, log: &GroupLog, table: &MemberTable) -> Option<NodeId> {
+        let follows = self.feature_level >= WRITERS_LEVEL && log.kind.follows_writers();
+        let writer = log.writers.main_writer().filter(|_| follows)?;
+        let first = self.reconciler.groups.values().find(|one| one.kind == log.kind.code())?;
+        let votes = self.reconciler.table_for(log.group)?.voters.contains(&writer);
+        (first.id == log.group && votes && !table.drained.contains(&writer)).then_some(writer)
     }
 }
 

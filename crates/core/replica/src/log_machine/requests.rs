@@ -58,7 +58,9 @@ impl LogMachine {
         permit: Option<Permit>,
         admitted: Monotonic,
     ) {
-        let ClientWrite { request, caller, command, deadline, .. } = write;
+        let ClientWrite { request, flow, caller, command, deadline, .. } = write;
+        let us = self.config.node;
+        self.log(group).writers.count(us, usize::from(!flow.is_background()));
         let (request, waiting) = (Some(request), &mut self.log(group).waiting);
         let sequence = waiting.admit(request, caller, command, (admitted, deadline), permit);
         let session = waiting.session();

@@ -64,6 +64,10 @@ impl MachineKind for AnsweringKind {
         Ok(Parcel::new(Outcome::Put { revision: answer.get_i64(), previous: None }))
     }
 
+    fn follows_writers(&self) -> bool {
+        true
+    }
+
     fn decider(&self) -> Option<Box<dyn Decider>> {
         Some(Box::new(self.1?))
     }

@@ -15,6 +15,7 @@ mod hostile_forwards;
 mod incoming_snapshot;
 mod large_commands;
 mod log_chunks;
+mod main_writers;
 mod membership;
 mod non_voting_copies;
 mod rated_cluster;

@@ -5,14 +5,28 @@
 
 use replica::FlowId;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use tasks::Pending;
+
+tokio::task_local! {
+    static IS_BACKGROUND: ();
+}
+
+/// Marks the requests of a task as the node's own work.
+pub(crate) fn in_background(task: Pending<()>) -> Pending<()> {
+    Box::pin(IS_BACKGROUND.scope((), task))
+}
 
 /// The flow of the running task, or else that of the thread.
 pub(crate) fn current_flow() -> FlowId {
     let hasher = BuildHasherDefault::<DefaultHasher>::new();
-    FlowId(match tokio::task::try_id() {
+    let task = match tokio::task::try_id() {
         Some(task) => hasher.hash_one(task),
         None => !hasher.hash_one(std::thread::current().id()),
-    })
+    };
+    match IS_BACKGROUND.try_get() {
+        Ok(()) => FlowId::of_background(task),
+        Err(_) => FlowId::of_client(task),
+    }
 }
 
 #[cfg(test)]

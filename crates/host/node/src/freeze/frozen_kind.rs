@@ -74,6 +74,10 @@ impl MachineKind for FrozenKind {
         self.inner.face(feature_level)
     }
 
+    fn follows_writers(&self) -> bool {
+        self.inner.follows_writers()
+    }
+
     fn repetition(&self, request: &Proposal) -> Option<Proposal> {
         self.inner.repetition(request)
     }

@@ -5,6 +5,7 @@
 //! ever. Dropping them is safe, since a task can end at any wait (`tasks`).
 
 use crate::NodeHandle;
+use crate::clients::flow::in_background;
 use crate::face::Face;
 use crate::runtime::boot_clock::real_monotonic_now;
 use crate::runtime::injected_faults::injected;
@@ -70,7 +71,7 @@ pub(super) fn tasks_of(
     let supervised = |(place, task)| {
         let (mut first, face) = (Some(task), Arc::clone(face));
         node.supervise(service, move |node| {
-            first.take().unwrap_or_else(|| face.tasks(node).swap_remove(place))
+            in_background(first.take().unwrap_or_else(|| face.tasks(node).swap_remove(place)))
         })
     };
     face.tasks(node.clone()).into_iter().enumerate().map(supervised).collect()

@@ -70,6 +70,10 @@ impl MachineKind for RowKind {
         (feature_level < MOVES_LEVEL).then_some("postgres")
     }
 
+    fn follows_writers(&self) -> bool {
+        true
+    }
+
     fn open(&self, view: &StateView) -> Result<Box<dyn Machine>, StoreFailure> {
         let main = MainRecord::decode(view.own_record().clone());
         let main = main.map_err(|_| view.corrupt("the main record of its rows"))?;
