@@ -88,6 +88,8 @@ struct Running {
     stale: Option<FirstGroup>,
     /// It came with the last locks, and serves a snapshot that the next turn asks for.
     read_index: Option<LogIndex>,
+    /// The timestamp of the last snapshot that was opened for it.
+    read_at: Option<Timestamp>,
 }
 
 impl SessionRunner {
@@ -449,6 +451,7 @@ impl SessionRunner {
         };
         match (client.check_right(Right::Read), rows) {
             (Ok(()), Ok(snapshot)) => {
+                self.running.read_at = Some(snapshot.timestamp());
                 let snapshot = Arc::new(snapshot);
                 let earlier = self.snapshot.replace(Arc::clone(&snapshot));
                 self.earlier_snapshots.retain(|earlier| earlier.strong_count() > 0);

@@ -13,12 +13,12 @@ use crate::table_answers;
 use bytes::Bytes;
 use clocks::WallTime;
 use sql::{CommitKind, Error, Outcome, Session, state};
-use sql_rows::{Commit, Span, Timestamp};
+use sql_rows::{Commit, Read, Span, Timestamp};
 use sql_transactions::{LockMode, RowSnapshot, WaitPolicy, WantedLock};
 use std::sync::Arc;
 use table_tasks::{
-    Announcement, Attempts, Blocked, Blocker, LockEnding, LockWish, Staging, WaitReason,
-    is_notification,
+    Announcement, Attempts, Blocked, Blocker, Ending, LockEnding, LockWish, Refused, Staging,
+    WaitReason, is_notification,
 };
 use tasks::SharedHost;
 
@@ -162,8 +162,14 @@ impl SessionRunner {
         &mut self,
         client: &mut impl Client,
         session: &mut Session,
-        commit: Commit,
+        mut commit: Commit,
     ) -> Outcome {
+        if self.tables.routes().is_some_and(|routes| routes.groups().len() > 1)
+            && let Err(why) = Box::pin(self.follow_open_snapshots(&mut commit)).await
+        {
+            let refused = table_answers::outcome(Ending::Refused(Refused::Because(why)));
+            return self.after_transaction(client, session, refused).await;
+        }
         let outcome = match session.commits_stage() {
             true => Box::pin(self.commit_staged(client, session, commit)).await,
             false => match self.announcement(session, &commit) {
@@ -174,6 +180,20 @@ impl SessionRunner {
             },
         };
         self.after_transaction(client, session, outcome).await
+    }
+
+    /// Has a transaction commit after each snapshot that began before this request arrived. Such a
+    /// snapshot may have its timestamp from a group whose clock is ahead, and read this one later.
+    async fn follow_open_snapshots(&self, commit: &mut Commit) -> Result<(), String> {
+        let newest = match self.running.read_at {
+            Some(timestamp) => timestamp,
+            None => self.tables.read(&self.host, &self.wait_reason).await?.timestamp(),
+        };
+        if newest > commit.start() {
+            let nothing = Span { start: Bytes::new(), end: Bytes::new() };
+            commit.reads.push(Read { span: nothing, since: newest });
+        }
+        Ok(())
     }
 
     /// For a transaction that has nothing left to do under its locks once it is committed.
