@@ -43,9 +43,8 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     let available = AvailableDatabases::default();
     let usual = SpreadLimits::default();
     let spread = config.spread.map(|set| SpreadLimits {
-        large: set.bytes.or(usual.large),
+        large: set.bytes.unwrap_or(usual.large),
         interval: set.interval.unwrap_or(usual.interval),
-        ..usual
     });
     let mut holds = HoldLimits::default();
     holds.longest = config.longest_snapshot.unwrap_or(holds.longest);

@@ -5,9 +5,9 @@
 #![forbid(unsafe_code)]
 
 mod bulk;
+mod co_written;
 mod delegations;
 mod large_value;
-mod load_balance;
 mod lock_call;
 mod lock_keeper;
 mod lock_names;
@@ -30,9 +30,9 @@ mod transaction;
 mod two_phase_commit;
 
 pub use bulk::{Bulk, KeyStream, SortedKeys};
+pub use co_written::{Changed, united};
 pub use delegations::{Admission, Delegation, Delegations, Extent, Grant, OwnDelegations, Recall};
 pub use large_value::{LargeValue, REFERENCE_BYTES};
-pub use load_balance::{Changed, LoadMove, Weights, choose_load_move, from, middle, united, weigh};
 pub use lock_call::{
     CommitNotice, FreedLocks, GUARD_STORAGE, Given, GivenEnd, GrantTime, Handover, LockAnswer,
     LockAsk, LockCall, SessionReport, WaitPolicy, guard_key,
@@ -56,7 +56,7 @@ pub use sequence_counter::{COUNTERS_LEVEL, NextMark, SequenceCounter};
 pub use sequence_row::{NumberBlock, SequenceRow, SequenceState, SequenceSteps, UnusedNumbers};
 pub use shard_mover::{Action, ShardMover};
 pub use size_balance::{
-    GroupSize, KeyRange, SizeBalance, SizeStep, StepKind, detach, is_anchored, is_detached,
+    GroupSize, KeyRange, SizeBalance, SizeStep, StepKind, Weights, detach, is_detached,
 };
 pub use transaction::{
     Check, CursorSnapshot, KeySet, OUTBOX_STORAGES, ReadAhead, ReadMark, RowSorter, Savepoint,

@@ -13,9 +13,8 @@
 //! Invariant: without writes, the steps end. While a node is overfull, each split reduces that sum
 //! and no merge raises it. Afterwards there are only merges, and none makes a node overfull.
 //!
-//! Not here: measuring and moving (`table_tasks`), and moves by load (`load_balance`).
+//! Not here: measuring and moving (`table_tasks`).
 
-use crate::load_balance::Weights;
 use bytes::Bytes;
 use clocks::{GroupId, NodeId};
 use mutants::{Bug, planted};
@@ -23,6 +22,9 @@ use sql_rows::Span;
 use sql_rows::limits::{FIXED_STORAGES, STORAGE_BYTES};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The bytes that one group keeps, by storage.
+pub type Weights = BTreeMap<u32, u64>;
 
 /// Follows the last row's key in the end of a detached range. Shard tables store it.
 const MARK: &[u8] = b"\0\xffby size\xfe";
@@ -125,8 +127,7 @@ pub fn detach(span: &Span, last: &[u8]) -> Option<Span> {
 }
 
 /// Whether a family has a storage that stays in the first group, such as the outbox.
-#[must_use]
-pub fn is_anchored(family: &BTreeSet<u32>) -> bool {
+fn is_anchored(family: &BTreeSet<u32>) -> bool {
     family.first().is_some_and(|storage| *storage < FIXED_STORAGES)
 }
 
@@ -156,14 +157,6 @@ impl SizeBalance {
         good.find_map(whole)
             .or_else(|| ways.iter().find_map(|way| whole(way).or_else(|| split(way))))
             .or_else(|| self.merge(&nodes))
-    }
-
-    /// Whether so many bytes can move for another reason, without being sent back for their size.
-    #[must_use]
-    pub fn tolerates(&self, [from, to]: [GroupId; 2], bytes: u64) -> bool {
-        let nodes = self.node_sizes();
-        let are_known = self.groups.contains_key(&from) && self.groups.contains_key(&to);
-        bytes < self.least_step(&nodes) || (are_known && self.fits(&nodes, [from, to], bytes))
     }
 
     /// The bytes of a storage in a group.

@@ -18,10 +18,7 @@ use std::time::Duration;
 use table_tasks::SpreadLimits;
 
 /// Rows move by themselves to other groups much sooner than in production.
-const BY_LOAD: SpreadLimits =
-    SpreadLimits { interval: Duration::from_secs(3), busy: 12, large: None };
-const BY_SIZE: SpreadLimits =
-    SpreadLimits { interval: Duration::from_millis(400), busy: 12, large: Some(3_000) };
+const LIMITS: SpreadLimits = SpreadLimits { interval: Duration::from_millis(400), large: 3_000 };
 
 /// How often exactly the same range may leave one group within this time. Writes, migrations and
 /// new placements may bring it back.
@@ -38,14 +35,10 @@ struct SizeJudge {
     departures: BTreeMap<(GroupId, Span), BTreeMap<Timestamp, u64>>,
 }
 
-/// When rows move by themselves. With `shards`, clients and their load move them too.
+/// When rows move by themselves. With `shards`, clients move them too.
 pub(crate) fn spread_limits(world: &mut World, shards: Feature) -> Option<SpreadLimits> {
     world.judges.of::<SizeJudge>().has_movers = world.swarm.features.contains(&shards);
-    match [Feature::SIZE_SHARDS, shards].map(|one| world.swarm.features.contains(&one)) {
-        [true, true] => Some(BY_SIZE),
-        [true, false] => Some(SpreadLimits { busy: u64::MAX, ..BY_SIZE }),
-        [false, has_shards] => has_shards.then_some(BY_LOAD),
-    }
+    world.swarm.features.contains(&Feature::SIZE_SHARDS).then_some(LIMITS)
 }
 
 pub(super) fn on_committed(

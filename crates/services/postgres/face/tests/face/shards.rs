@@ -1,9 +1,7 @@
 //! Tables whose rows are in several groups.
 
-use crate::client::{Client, Server, TIMEOUT};
-use postgres::{PostgresFace, SpreadLimits};
+use crate::client::{Client, Server};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
 /// The groups that have rows of a table, in the order of the rows.
 fn groups(client: &mut Client, table: &str) -> Vec<String> {
@@ -95,24 +93,17 @@ fn large_values_stay_with_their_rows() {
 }
 
 #[test]
-fn half_of_a_busy_table_moves_by_itself() {
-    let limits = SpreadLimits { interval: Duration::from_millis(300), busy: 5, large: None };
-    let server = Server::with(PostgresFace::new(Some(limits), Default::default()));
-    let mut client = server.log_in();
-    client.query("create table t (a int primary key, b int); create table other (a int)");
-    client.query("insert into t select i, 0 from generate_series(0, 999) i");
-    // So that there is a second group.
-    client.query("alter table other move");
-    let (give_up, mut row) = (Instant::now() + TIMEOUT, 1);
-    while groups(&mut client, "t").len() < 2 {
-        assert!(Instant::now() < give_up, "all rows of the table stay in one group");
-        for _ in 0..20 {
-            row = (row * 31 + 7) % 1000;
-            let update = format!("update t set b = b + 1 where a = {row}");
-            assert_eq!(client.query(&update), ["UPDATE 1"]);
-        }
-    }
-    assert_eq!(client.query("select count(*) from t"), ["1000", "SELECT 1"]);
+fn a_snapshot_lacks_a_commit_in_another_group_that_was_sent_after_it() {
+    let server = Server::start();
+    let [mut other, mut writer, mut reader] = [(); 3].map(|()| server.log_in());
+    other.query("create table visits (id int); create table accounts as select 100 as balance");
+    assert_eq!(other.query("alter table accounts move"), ["ALTER TABLE"]);
+    writer.query("begin; update accounts set balance = 0");
+    // The clock of the first group runs ahead.
+    (0..10).for_each(|_| drop(other.query("insert into visits values (1)")));
+    reader.query("begin isolation level repeatable read; select count(*) from visits");
+    assert_eq!(writer.query("commit"), ["COMMIT"]);
+    assert_eq!(reader.query("select balance from accounts"), ["100", "SELECT 1"]);
 }
 
 /// Money moves between two tables while the rows of both move between groups.

@@ -53,39 +53,20 @@ impl SizeBalancer {
         SizeBalancer { unit, ..SizeBalancer::default() }
     }
 
-    /// Takes the steps that are due. Returns whether there were any.
-    pub(crate) async fn run_round(&mut self, balancer: &Balancer) -> bool {
+    /// Takes the steps that are due.
+    pub(crate) async fn run_round(&mut self, balancer: &Balancer) {
         self.round += 1;
-        for taken in 0..STEPS_PER_ROUND {
+        for _ in 0..STEPS_PER_ROUND {
             match self.step(balancer).await {
                 Ok(true) => {}
-                Ok(false) => return taken > 0,
+                Ok(false) => return,
                 Err(why) => {
                     tracing::warn!("tables were not balanced by size: {why}");
                     self.resumes = self.round + SETTLING_ROUNDS;
-                    return taken > 0;
+                    return;
                 }
             }
         }
-        true
-    }
-
-    /// Of the spans that are to move for their load, those that no split or merge would undo.
-    pub(crate) fn tolerated(&self, mut spans: Vec<Span>, way: [GroupId; 2]) -> Vec<Span> {
-        let Some(balance) = &self.at_rest else { return spans };
-        let mut bytes = 0;
-        for (storage, ranges) in &balance.ranges {
-            let small = || ranges.iter().filter(|range| range.small.is_some());
-            spans.retain(|span| small().all(|range| range.span != *span));
-            let here = || ranges.iter().filter(|range| range.group == way[0]);
-            if here().all(|range| spans.contains(&range.span)) {
-                bytes += balance.bytes(way[0], *storage);
-            } else if here().any(|range| spans.iter().any(|span| span.meets(&range.span))) {
-                // An estimate: it is divided in the middle of its writes.
-                bytes += balance.bytes(way[0], *storage) / 2;
-            }
-        }
-        if balance.tolerates(way, bytes) { spans } else { Vec::new() }
     }
 
     async fn step(&mut self, balancer: &Balancer) -> Result<bool, String> {

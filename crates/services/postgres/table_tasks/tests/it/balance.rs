@@ -1,22 +1,18 @@
-//! Rows that move by themselves to groups with less to do or to keep.
+//! Rows that move by themselves to groups with less to keep.
 
 use crate::client::{Client, addition, row, storage};
 use crate::cluster::{Cluster, FIRST, SECOND};
 use bytes::Bytes;
 use clocks::{GroupId, NodeId};
-use sql_rows::limits::MOVES_LEVEL;
+use sql_rows::limits::{MOVES_LEVEL, STAGES_LEVEL};
 use sql_transactions::{Route, RowSnapshot};
-use std::collections::BTreeSet;
-use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 use table_tasks::{Ending, Families, SpreadLimits, leader_tasks};
 
 const APART: Families = |_| Some([20, 30, 40].map(|storage| [storage].into()).to_vec());
 const RELATED: Families = |_| Some(vec![[20, 30].into(), [40].into()]);
-/// A client that adds all the time writes more than this many entries in a second.
-const BUSY: SpreadLimits = SpreadLimits { interval: SECOND, busy: 40, large: None };
-const LARGE: SpreadLimits = SpreadLimits { interval: SECOND, busy: 1_000, large: Some(100_000) };
+const LARGE: SpreadLimits = SpreadLimits { interval: SECOND, large: 100_000 };
 
 /// Has a client add to these rows, one after the other, with pauses of this length.
 fn begin_adding(cluster: &mut Cluster, rows: Vec<Vec<Bytes>>, pause: Duration) {
@@ -52,97 +48,14 @@ fn storages() -> [Bytes; 3] {
 
 #[test]
 #[ignore = "slow"]
-fn busy_tables_get_a_group_each() {
+fn nothing_moves_because_its_group_is_busy() {
     let mut cluster = Cluster::new(3);
     let rows = storages();
     for row in &rows {
         begin_adding(&mut cluster, vec![vec![row.clone()]], SECOND / 100);
     }
-    begin_balancing(&mut cluster, APART, BUSY);
-    // After a move, the groups are not compared for a while.
-    for (time, expected) in [(8 * SECOND, 2), (22 * SECOND, 3)] {
-        cluster.pass(time);
-        let groups = places(&mut cluster, &rows);
-        assert_eq!(BTreeSet::from_iter(&groups).len(), expected, "{groups:?}");
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn tables_that_belong_together_or_are_written_together_stay_together() {
-    let rows = storages();
-    let apart = rows.iter().map(|row| vec![row.clone()]).collect();
-    let together = vec![rows[..2].to_vec(), rows[2..].to_vec()];
-    for (families, written) in [(RELATED, apart), (APART, together)] {
-        let mut cluster = Cluster::new(3);
-        for rows in written {
-            begin_adding(&mut cluster, vec![rows], SECOND / 100);
-        }
-        begin_balancing(&mut cluster, families, BUSY);
-        cluster.pass(30 * SECOND);
-        let groups = places(&mut cluster, &rows);
-        assert!(groups[0] == groups[1] && groups[1] != groups[2], "{groups:?}");
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn one_busy_table_is_divided() {
-    let mut cluster = Cluster::new(3);
-    let rows: Vec<Bytes> = (0..50).map(|number| row(20, number * 7 % 50)).collect();
-    begin_adding(&mut cluster, rows.iter().map(|row| vec![row.clone()]).collect(), SECOND / 200);
-    begin_balancing(&mut cluster, APART, BUSY);
+    begin_balancing(&mut cluster, APART, LARGE);
     cluster.pass(20 * SECOND);
-    let groups = places(&mut cluster, &rows);
-    let stay = groups.iter().filter(|group| **group == FIRST).count();
-    assert!((10..=40).contains(&stay), "{groups:?}");
-}
-
-#[test]
-#[ignore = "slow"]
-fn nothing_moves_at_a_member_that_does_not_lead_or_before_all_are_upgraded() {
-    for (member, level) in [(1, MOVES_LEVEL), (0, MOVES_LEVEL - 1)] {
-        let mut cluster = Cluster::new(3);
-        cluster.upgrade_member(2, level);
-        let rows = storages();
-        for row in &rows {
-            begin_adding(&mut cluster, vec![vec![row.clone()]], SECOND / 100);
-        }
-        for task in leader_tasks(&cluster.host(member), &Arc::default(), APART, Some(BUSY)) {
-            drop(cluster.begin(task));
-        }
-        cluster.pass(8 * SECOND);
-        assert_eq!(places(&mut cluster, &rows), [FIRST; 3]);
-    }
-}
-
-#[test]
-fn nothing_moves_from_a_group_with_little_to_do() {
-    let mut cluster = Cluster::new(3);
-    let rows = storages();
-    for row in &rows {
-        begin_adding(&mut cluster, vec![vec![row.clone()]], SECOND / 5);
-    }
-    begin_balancing(&mut cluster, APART, BUSY);
-    cluster.pass(20 * SECOND);
-    assert_eq!(places(&mut cluster, &rows), [FIRST; 3]);
-}
-
-#[test]
-fn nothing_moves_from_a_group_that_is_busy_for_a_moment() {
-    let mut cluster = Cluster::new(3);
-    let rows = storages();
-    let client = Client::of(&cluster, 1);
-    cluster.run(client.add(&rows));
-    begin_balancing(&mut cluster, APART, BUSY);
-    cluster.pass(SECOND * 11 / 10);
-    let end = cluster.now().after(SECOND * 6 / 10);
-    cluster.run_until(end, async {
-        for row in rows.iter().cycle() {
-            client.add(from_ref(row)).await;
-        }
-    });
-    cluster.pass(10 * SECOND);
     assert_eq!(places(&mut cluster, &rows), [FIRST; 3]);
 }
 
@@ -163,7 +76,10 @@ fn rows_of(storage: u32, numbers: std::ops::Range<u32>) -> Vec<Bytes> {
 
 /// Six members that balance these rows. Groups are placed on either half of them in turn.
 fn two_halves(rows: &[Bytes]) -> Cluster {
-    let mut cluster = Cluster::new(6);
+    in_halves(Cluster::new(6), rows)
+}
+
+fn in_halves(mut cluster: Cluster, rows: &[Bytes]) -> Cluster {
     write(&mut cluster, rows, VALUE);
     for number in 0..6 {
         let found = cluster::Command::FoundGroup { kind: sql_rows::CODE, wanted: 6, since: 3 };
@@ -240,19 +156,21 @@ fn large_tables_stay_if_all_members_keep_all_groups() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn nothing_moves_while_a_snapshot_is_held() {
-    let mut cluster = Cluster::of_level(3, sql_rows::limits::STAGES_LEVEL);
-    let rows = storages();
-    for row in &rows {
-        begin_adding(&mut cluster, vec![vec![row.clone()]], SECOND / 100);
+    let rows = [rows_of(20, 0..30), rows_of(30, 0..10)].concat();
+    let mut cluster = in_halves(Cluster::of_level(6, STAGES_LEVEL), &rows);
+    for (at, expected) in [(Some(sql_rows::Timestamp(1)), 40), (None, 20)] {
+        cluster.enter(FIRST, sql_rows::Command::Hold { member: NodeId(2), at, frees_space: false });
+        cluster.pass(20 * SECOND);
+        assert_eq!(rows_at_home(&mut cluster, &rows), expected);
     }
-    begin_balancing(&mut cluster, APART, BUSY);
-    cluster.pass(SECOND / 2);
-    for (at, expected) in [(Some(sql_rows::Timestamp(1)), 1), (None, 2)] {
-        let member = NodeId(2);
-        cluster.enter(FIRST, sql_rows::Command::Hold { member, at, frees_space: false });
-        cluster.pass(5 * SECOND);
-        assert_eq!(BTreeSet::from_iter(places(&mut cluster, &rows)).len(), expected);
-    }
+}
+
+#[test]
+fn nothing_moves_before_all_members_are_upgraded() {
+    let rows = [rows_of(20, 0..30), rows_of(30, 0..10)].concat();
+    let mut cluster = two_halves(&rows);
+    cluster.upgrade_member(2, MOVES_LEVEL - 1);
+    cluster.pass(20 * SECOND);
+    assert_eq!(rows_at_home(&mut cluster, &rows), 40);
 }

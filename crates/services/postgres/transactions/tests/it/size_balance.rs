@@ -170,9 +170,6 @@ fn the_largest_storage_goes_to_the_group_on_other_nodes() {
     model.append(21, 150);
     assert_eq!(model.settle(), [StepKind::Split(100 * ROW_BYTES)]);
     assert_eq!([20, 21].map(|storage| model.group_of(&key(storage, 0))), [FIRST, GroupId(3)]);
-    let balance = model.balance();
-    assert!(balance.tolerates([FIRST, GroupId(3)], 10 * ROW_BYTES));
-    assert!(!balance.tolerates([FIRST, GroupId(3)], 50 * ROW_BYTES));
 }
 
 #[test]
