@@ -264,13 +264,8 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
             swarm.nodes = 3;
         }
         Bug::CommitNotRechecked | Bug::EarlierHolderMissed => swarm.faults.clear(),
-        Bug::SharedLocksUnmarked => {
-            // Locks end with their leader, while their holders go on.
-            swarm.faults.clear();
-            often(swarm, &[(FaultKind::Kill, 2_000), (FaultKind::Partition, 2_000)]);
-        }
         Bug::IndexBeforeGrant => late_appliers(swarm),
-        Bug::MigrationUnchecked => {
+        Bug::MigrationUnchecked | Bug::SharedLocksUnmarked => {
             // A process outlives its stall, and then commits.
             swarm.faults.clear();
             often(swarm, &[(FaultKind::Pause, 20_000)]);

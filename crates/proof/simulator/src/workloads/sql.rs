@@ -49,12 +49,14 @@ impl Feature {
     pub const PROBES: Feature = Feature::new(193, "Probes", 50).late();
     /// Functions and transaction blocks keep an invariant with shared and exclusive locks.
     pub const PERIODS: Feature = Feature::new(196, "Periods", 50).late();
+    /// Further posters keep their shared locks for seconds, so a failover often meets a holder.
+    pub const SLOW_POSTERS: Feature = Feature::new(197, "SlowPosters", 20).late();
 }
 
 /// How long members keep replaced versions. A migration that was stalled can still commit.
 const RETENTION: Duration = Duration::from_secs(30);
 
-const ROLES: [(Feature, Role, usize); 11] = [
+const ROLES: [(Feature, Role, usize); 12] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
     (Feature::CONCURRENT_MIGRATIONS, Role::Migrator, 1),
@@ -66,6 +68,7 @@ const ROLES: [(Feature, Role, usize); 11] = [
     (Feature::PROBES, Role::Prober, 2),
     (Feature::PERIODS, Role::Poster, 4),
     (Feature::PERIODS, Role::Closer, 2),
+    (Feature::SLOW_POSTERS, Role::SlowPoster, 3),
 ];
 
 pub(super) struct Sql;
@@ -81,6 +84,7 @@ impl Workload for Sql {
             Feature::SEQUENCES,
             Feature::PROBES,
             Feature::PERIODS,
+            Feature::SLOW_POSTERS,
         ]
     }
 
@@ -138,7 +142,10 @@ pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
         | Bug::DeposedCounterCounts
         | Bug::NumberDuringWriteBack => &[Feature::SQL, Feature::SEQUENCES],
         Bug::IndexBeforeGrant => &[Feature::SQL, Feature::PROBES],
-        Bug::SharedLocksUnmarked | Bug::EarlierHolderMissed => &[Feature::SQL, Feature::PERIODS],
+        Bug::SharedLocksUnmarked => {
+            &[Feature::SQL, Feature::PERIODS, Feature::SLOW_POSTERS, Feature::STALLED_MIGRATIONS]
+        }
+        Bug::EarlierHolderMissed => &[Feature::SQL, Feature::PERIODS],
         _ => &[],
     }
 }

@@ -275,7 +275,7 @@ macro_rules! recorded {
             fn a_function_that_misses_an_earlier_holder_is_caught() =
                 Mutant::Core(Bug::EarlierHolderMissed), 0,
                 "a closed round has the postings that were counted";
-            fn shared_locks_without_marks_are_caught() = Mutant::Core(Bug::SharedLocksUnmarked), 0,
+            fn shared_locks_without_marks_are_caught() = Mutant::Core(Bug::SharedLocksUnmarked), 2,
                 "a closed round has the postings that were counted";
             fn a_read_index_from_before_the_grant_is_caught() =
                 Mutant::Core(Bug::IndexBeforeGrant), 0, "a write sees what was acknowledged";

@@ -21,6 +21,8 @@ const AUDITS: Chance = Chance::percent(10);
 /// Mean nanoseconds for which a poster keeps its lock, and a closer.
 const POSTING: u64 = 20 * MILLISECOND;
 const CLOSING: u64 = 150 * MILLISECOND;
+/// The most for which a slow poster keeps its lock.
+const SLOW_POSTING: u64 = 2_000 * MILLISECOND;
 
 const TABLES: &str = "create table periods (id int primary key, n int);
     insert into periods values (0, 0), (1, 0);
@@ -106,6 +108,18 @@ pub(super) async fn post(
     let rows = connection.query(&call("post", period, lock, hold)).await?.rows;
     let number = rows[0][0].parse().expect("it is a bigint");
     Ok(ledger.lock().periods.numbers.note(floor, &[number])?)
+}
+
+/// Adds a posting under a row's lock, and waits long before it commits.
+pub(super) async fn post_slowly(
+    connection: &mut Connection,
+    ledger: &SharedLedger,
+    rng: &mut Rng,
+) -> Result<(), Stop> {
+    create_tables(connection, ledger).await?;
+    let period = rng.index(2);
+    let (lock, hold) = (rng.pick(LOCKS[period].0), rng.below(SLOW_POSTING));
+    run_block(connection, [lock, POST], period, hold).await
 }
 
 /// Closes the open round of a period.

@@ -8,7 +8,7 @@ use super::feeds::{create_items, manage_feeds, write_items};
 use super::handover::Handover;
 use super::ledger::{SharedLedger, Stop};
 use super::migrations::{Migration, create_tables, move_rows};
-use super::periods::{audit_periods, close, post};
+use super::periods::{audit_periods, close, post, post_slowly};
 use super::probes::probe;
 use super::sequences::{self, use_sequence};
 use super::writes::write;
@@ -35,7 +35,7 @@ const COPIES: Chance = Chance::percent(20);
 /// How often a probe follows the last one at once, while members may still lack that.
 const AT_ONCE: Chance = Chance::percent(80);
 
-/// How often the process of a migration stands still, and that of a copy always …
+/// How often the process of a migration or a slow poster stands still, and that of a copy always …
 const STALLS: Chance = Chance::percent(10);
 /// … after so many nanoseconds at most …
 const STALL_DELAY: u64 = 600 * MILLISECOND;
@@ -53,6 +53,7 @@ pub(super) enum Role {
     SequenceUser,
     Prober,
     Poster,
+    SlowPoster,
     Closer,
 }
 
@@ -71,6 +72,7 @@ pub(super) enum Work {
     UseSequence,
     Probe,
     Post,
+    PostSlowly,
     Close,
 }
 
@@ -112,6 +114,7 @@ impl Client for SqlClient {
             Role::SequenceUser => Work::UseSequence,
             Role::Prober => Work::Probe,
             Role::Poster => Work::Post,
+            Role::SlowPoster => Work::PostSlowly,
             Role::Closer => Work::Close,
         };
         let call = SqlCall { work, rng: Seed(self.rng.bits()).stream("transaction", 0) };
@@ -134,7 +137,7 @@ impl Client for SqlClient {
             Role::SequenceUser => return sequences::pause(now, &mut self.rng),
             Role::FeedWriter => 60 * MILLISECOND,
             Role::FeedManager => 900 * MILLISECOND,
-            Role::Writer | Role::Prober | Role::Poster => 150 * MILLISECOND,
+            Role::Writer | Role::Prober | Role::Poster | Role::SlowPoster => 150 * MILLISECOND,
             Role::Closer => 300 * MILLISECOND,
             Role::Auditor => 700 * MILLISECOND,
             Role::Migrator | Role::Mover => 1_500 * MILLISECOND,
@@ -153,16 +156,20 @@ impl Call for SqlCall {
             *may_move = world.swarm.features.contains(&Feature::SQL_SHARDS);
         }
         // Lost locks are noticed only at the newest feature level.
-        if matches!(work, Work::Post | Work::Close) && !world.is_level_used() {
+        if matches!(work, Work::Post | Work::PostSlowly | Work::Close) && !world.is_level_used() {
             work = Work::Write;
         }
         let ledger = world.judges.of::<SharedLedger>().clone();
         // A stall before the first rows would only delay the writers.
         let has_rows = !ledger.lock().free.is_empty();
-        if let Work::Migrate(migration) = work
-            && has_rows
-            && (migration == Migration::CopyTable || rng.chance(STALLS))
-        {
+        let stalls = match work {
+            Work::Migrate(migration) if has_rows => {
+                migration == Migration::CopyTable || rng.chance(STALLS)
+            }
+            Work::PostSlowly => rng.chance(STALLS),
+            _ => false,
+        };
+        if stalls {
             let slot = sent.slot;
             world.in_process(slot, rng.below(STALL_DELAY), move |world| stall(world, slot));
         }
@@ -226,6 +233,7 @@ impl Visitor {
             Work::UseSequence => use_sequence(connection, ledger, rng).await,
             Work::Probe => probe(connection, ledger, rng).await,
             Work::Post => post(connection, ledger, rng).await,
+            Work::PostSlowly => post_slowly(connection, ledger, rng).await,
             Work::Close => close(connection, ledger, rng).await,
         }
     }
