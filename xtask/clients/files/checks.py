@@ -78,6 +78,7 @@ def one_of_concurrent_creations_wins() -> None:
 
     with ThreadPoolExecutor(8) as pool:
         winners = [one for one in pool.map(create, range(8)) if one != "PreconditionFailed"]
+    refused("PreconditionFailed", s3.put_object, **LAKE, Key="lock", Body="late", IfNoneMatch='"*"')
     equal(winners, [read(s3, "lake", "lock").decode()])
 
 

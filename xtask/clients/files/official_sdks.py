@@ -97,6 +97,12 @@ def round_trip(name: str, variables: dict[str, str]) -> None:
         assert read(s3, bucket, key) == file.read_bytes(), key
 
 
+def a_rejected_head_has_no_body(variables: dict[str, str]) -> None:
+    """Over TLS, curl speaks HTTP/2, and fails if the response to HEAD has data."""
+    url = f"{variables['AWS_ENDPOINT_URL']}/no-bucket/key"
+    assert run(["curl", "--silent", "--head", "--noproxy", "*", url], variables).startswith("HTTP/")
+
+
 def main() -> bool:
     FILES.mkdir()
     # Above the size from which each client that can do so uploads parts.
@@ -109,6 +115,8 @@ def main() -> bool:
             for name in CHOSEN or CLIENTS:
                 check = functools.partial(round_trip, name, variables)
                 results.append(holds(f"{name} makes its round trip {title}", check))
+            head = functools.partial(a_rejected_head_has_no_body, variables)
+            results.append(holds(f"curl gets the rejection of a HEAD {title}", head))
     return all(results)
 
 

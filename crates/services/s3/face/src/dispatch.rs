@@ -53,6 +53,7 @@ pub(crate) async fn answer(
 ) -> Response<ReplyBody> {
     let (begun, node, (parts, body)) = (Instant::now(), &connection.node, request.into_parts());
     let (version, expects) = (parts.version, parts.headers.contains_key("expect"));
+    let is_head = parts.method == Method::HEAD;
     let trace = node.begin_trace(|| TraceParent::of_headers(&parts.headers));
     let mut body = RequestBody::new(body, expects);
     let mut seen = Seen { name: "other", ..Seen::default() };
@@ -74,6 +75,10 @@ pub(crate) async fn answer(
     let mut reply = served.unwrap_or_else(|refusal| {
         Reply::refusal(&refusal, &subject, &id, &format!("{:x}", node.identity().node.0))
     });
+    if is_head && version == Version::HTTP_2 {
+        // The library drops the body of such a response only in HTTP/1.
+        *reply.0.body_mut() = ReplyBody::whole(bytes::Bytes::new());
+    }
     if !body.settle().await && version < Version::HTTP_2 {
         reply = reply.with("connection", "close");
     }

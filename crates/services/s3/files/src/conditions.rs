@@ -77,9 +77,12 @@ impl ReadCondition {
     }
 }
 
-/// Whether a list of ETags names the file. S3 also takes them without quotes.
+/// Whether a list of ETags names the file. S3 also takes them without quotes, and a client that
+/// quotes every ETag also quotes the wildcard.
 pub(crate) fn matches(tags: &str, file: &File) -> bool {
-    tags.split(',').map(str::trim).any(|tag| tag == "*" || tag.trim_matches('"') == file.etag)
+    tags.split(',')
+        .map(|tag| tag.trim().trim_matches('"'))
+        .any(|tag| tag == "*" || tag == file.etag)
 }
 
 fn unmet(file: &File) -> Refusal {
