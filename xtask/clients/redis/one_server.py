@@ -116,6 +116,27 @@ def blocked_clients_keep_their_order_through_a_failover() -> None:
         restart(leader)
 
 
+def a_client_that_leaves_during_a_failover_takes_nothing() -> None:
+    leader, *others = leader_first()
+    pushers = [client(others[number % 2]) for number in range(8)]
+    workers = [send(others[number % 2], "ping") for number in range(8)]
+    equal({one.read_response() for one in workers}, {"PONG"})
+    leader.pause()
+    try:
+        for number, worker in enumerate(workers):
+            worker.send_command("blpop", f"jobs{number}", 0)
+        time.sleep(0.05)
+        for worker in workers:
+            worker.disconnect()
+        pushes = [send(others[(number + 1) % 2], "rpush", f"jobs{number}", "job") for number in range(8)]
+        equal({one.read_response() for one in pushes}, {1})
+        time.sleep(DELAY_SECONDS)
+        equal([one.llen(f"jobs{number}") for number, one in enumerate(pushers)], [1] * 8)
+    finally:
+        leader.kill()
+        restart(leader)
+
+
 def is_left_out(paused: bool) -> None:
     _, up, down = leader_first()
     giver = client(up)
@@ -191,4 +212,5 @@ with Cluster(sys.argv[1], sys.argv[2], int(sys.argv[3]), 3) as CLUSTER:
         a_paused_node_delays_no_client_for_long,
         a_killed_node_delays_no_client_for_long,
         blocked_clients_keep_their_order_through_a_failover,
+        a_client_that_leaves_during_a_failover_takes_nothing,
     ])

@@ -3,11 +3,12 @@
 //!
 //! ```text
 //! wait ─▶ in line ─(a write)─▶ served ─wait─▶ claimed: the client gets the answer
-//!            └──────────────────┴─leave, dismiss─▶ gone: what was taken is put back
+//!            │                   │               └─give back─┐
+//!            └───────────────────┴─leave, dismiss────────────┴─▶ what was taken is put back
 //! ```
 //! Waiters are served after each command, script or transaction, so the next one cannot take their
 //! elements. Only a member knows whether its client is still there, so it claims the answer with a
-//! second call. Invariant: what was taken for a waiter is claimed or put back, and never both.
+//! second call. Invariant: what was taken for a waiter is put back at most once.
 //!
 //! A program serves a limited number of waiters and bytes. The members of the others see that their
 //! keys have something, and call `wait` again, which serves the line from its front.
@@ -28,7 +29,7 @@ use crate::program::pipeline::{
 };
 use crate::state::State;
 use crate::value::{KeyRecord, Kind, Value};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use mutants::{Bug, planted};
 use std::collections::VecDeque;
 use store::codec::get_u64;
@@ -38,6 +39,7 @@ const PREFIX: &[u8] = b"waiter|";
 const WAIT: &str = "waiter|wait";
 const LEAVE: &str = "waiter|leave";
 const DISMISS: &str = "waiter|dismiss";
+const GIVE_BACK: &str = "waiter|give-back";
 const LOOK: &str = "waiter|look";
 
 impl Ticket {
@@ -60,6 +62,17 @@ impl Ticket {
     pub fn dismiss(owner: u64) -> Call {
         let owner = Bytes::copy_from_slice(&owner.to_be_bytes());
         Call { database: 0, arguments: vec![DISMISS.into(), owner] }
+    }
+
+    /// Puts back what a blocking call has taken for a client that left before the answer came.
+    /// It must not be sent twice.
+    #[must_use]
+    pub fn give_back(call: &Call, answer: &Answer) -> Call {
+        let mut encoded = BytesMut::new();
+        answer.encode(&mut encoded);
+        let own = [GIVE_BACK.into(), encoded.freeze()];
+        let arguments = own.into_iter().chain(call.arguments.clone()).collect();
+        Call { database: call.database, arguments }
     }
 
     /// For [`crate::found`], which finds something once the ticket no longer waits.
@@ -156,6 +169,14 @@ pub(crate) fn run(state: &mut State<'_>, call: &Call) -> Result<Answer> {
         [name, of, blocking @ ..] if name == WAIT && !blocking.is_empty() => {
             let blocking = Call { database: call.database, arguments: blocking.to_vec() };
             return wait(state, ticket(of)?, blocking);
+        }
+        [name, answer, blocking @ ..] if name == GIVE_BACK && !blocking.is_empty() => {
+            let answer = Answer::decode(&mut answer.clone()).or_else(|_| refuse(SYNTAX))?;
+            let blocking = Call { database: call.database, arguments: blocking.to_vec() };
+            // The key's deadline is not known any more, if the key has gone with its last element.
+            let database = state.database_at(blocking.index())?.number;
+            let handover = Handover { answer, database, deadline_ms: None };
+            return undo::put_back(state, &blocking, &handover).map(|()| Answer::OK);
         }
         [name, of] if name == LEAVE => Vec::from_iter(Waiter::find(state, ticket(of)?)?),
         [name, owner] if name == DISMISS => {

@@ -117,6 +117,18 @@ fn every_reader_gets_an_entry_and_one_consumer_of_each_group() {
 }
 
 #[test]
+fn a_claimed_answer_can_be_given_back() {
+    let mut server = Server::with_lines();
+    server.call("rpush k a b");
+    let blocking = call("blpop k 0");
+    let calls = vec![ticket(1).wait(&blocking)];
+    let taken = server.answer(&Program { wall_ms: 1_000_000, watched: vec![], calls });
+    let calls = vec![call("llen k"), Ticket::give_back(&blocking, &taken), call("lrange k 0 -1")];
+    assert_eq!(server.program(calls), ["1", "OK", "[a b]"]);
+    server.check_clean();
+}
+
+#[test]
 fn what_was_taken_for_clients_that_have_left_is_put_back() {
     let (pushed, scored) =
         (("rpush k a b c d e", "lrange k 0 -1"), "zadd k -inf a 0.1 b 3 c 4 d inf e");

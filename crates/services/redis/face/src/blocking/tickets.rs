@@ -160,6 +160,18 @@ impl Connection {
             Err(why) => (Asked::Answered(Answer::Error(unserved(why))), self.registration),
         };
         self.registration = registration;
+        // The answer may have taken as long as an election.
+        if let Asked::Answered(taken) = &asked
+            && takes
+            && !matches!(taken, Answer::Error(_))
+            && has_left(&self.stream).await
+        {
+            let program = Program::encode(wall_ms(), &[], &[Ticket::give_back(call, taken)]);
+            if let Err(why) = self.shared.group.run(&self.node, false, program).await {
+                tracing::warn!("what was taken for a client that has left may be lost: {why}");
+            }
+            return Asked::Answered(Answer::Error(CLOSED.to_owned()));
+        }
         asked
     }
 
