@@ -19,6 +19,11 @@ use std::time::Duration;
 
 /// Long statements that run at once.
 pub(crate) const THREADS: usize = 64;
+/// A small node runs one for so much of its memory. The allocator keeps about 2 MiB for each thread
+/// that has sorted or joined, and no session's account counts that …
+const BYTES_PER_THREAD: usize = 32 << 20;
+/// … but it runs at least so many.
+const THREADS_MIN: usize = 16;
 /// Short statements that run at once. Most of them wait for other members.
 const SHORT_THREADS: usize = 256;
 /// Statements that wait in place at once, for each place of a long one.
@@ -61,11 +66,12 @@ thread_local! {
 impl StatementPool {
     pub(crate) fn new(threads: usize) -> StatementPool {
         let queue = |places| Arc::new(FairQueue::new(places, places / RESERVED_PART));
+        let running = threads.min((memory::available_bytes() / BYTES_PER_THREAD).max(THREADS_MIN));
         StatementPool {
             short: queue(SHORT_THREADS),
-            long: queue(threads),
-            remote: queue(threads),
-            reserved: queue(threads),
+            long: queue(running),
+            remote: queue(running),
+            reserved: queue(running),
             waiting: queue(WAITING_PER_THREAD * threads),
             idle: Arc::default(),
         }
