@@ -111,7 +111,7 @@ macro_rules! recorded {
             fn a_commit_sent_again_as_another_is_caught() =
                 Mutant::Core(Bug::CommitRepeated), 0, SERIALIZABLE;
             fn a_decision_forgotten_too_early_is_caught() =
-                Mutant::Core(Bug::DecisionForgotten), 35, SUM;
+                Mutant::Core(Bug::DecisionForgotten), 68, SUM;
             fn spans_that_are_not_checked_are_caught() =
                 Mutant::Core(Bug::SpansUnchecked), 0, SUM;
             fn a_check_that_misses_the_next_commit_is_caught() =
@@ -123,11 +123,11 @@ macro_rules! recorded {
             fn reads_that_count_from_a_later_snapshot_are_caught() =
                 Mutant::Core(Bug::ReadsRenewed), 0, SUM;
             fn a_group_that_learns_of_a_commit_and_keeps_its_clock_is_caught() =
-                Mutant::Core(Bug::ResolvedWithoutClock), 0, INDEX;
+                Mutant::Core(Bug::ResolvedWithoutClock), 10, INDEX;
             fn a_member_that_left_and_still_votes_is_caught() =
                 Mutant::Core(Bug::LeaverVotes), 10, KEPT;
             fn a_copy_that_is_read_however_old_is_caught() =
-                Mutant::Core(Bug::CopyReadOld), 3, "a snapshot holds what was committed";
+                Mutant::Core(Bug::CopyReadOld), 1, "a snapshot holds what was committed";
             fn a_fetched_row_that_outlives_its_view_is_caught() =
                 Mutant::Core(Bug::FetchedRowOutlivesView), 1, "a snapshot does not change";
             fn a_decision_without_those_before_it_is_caught() =
@@ -245,9 +245,9 @@ macro_rules! recorded {
                 "clients follow the leaders of a restored cluster";
             fn rows_read_while_they_are_held_are_caught() = Mutant::Core(Bug::HeldRowsRead), 0, SUM;
             fn a_group_that_goes_on_with_rows_that_have_left_is_caught() =
-                Mutant::Core(Bug::MovedRowsTaken), 0, SUM;
+                Mutant::Core(Bug::MovedRowsTaken), 2, SUM;
             fn a_move_without_the_last_changes_is_caught() =
-                Mutant::Core(Bug::LastChangesLeft), 0, SERIALIZABLE;
+                Mutant::Core(Bug::LastChangesLeft), 1, SERIALIZABLE;
             fn merges_that_undo_splits_are_caught() =
                 Mutant::Core(Bug::MergesUndoSplits), 1, "ranges come to rest";
             fn a_write_that_passes_the_fence_of_its_slot_is_caught() =
@@ -267,13 +267,13 @@ macro_rules! recorded {
             fn a_source_that_deletes_its_slots_early_is_caught() =
                 Mutant::Core(Bug::SourceDeletesEarly), 0, "a range has one owner, and moves whole";
             fn a_migration_without_its_check_is_caught() =
-                Mutant::Core(Bug::MigrationUnchecked), 9, "what SQL acknowledges is there once";
+                Mutant::Core(Bug::MigrationUnchecked), 8, "what SQL acknowledges is there once";
             fn row_locks_that_a_delegate_keeps_to_itself_are_caught() =
                 Mutant::Core(Bug::RowLocksNotHandedOver), 0, "one writer holds a row at a time";
             fn a_commit_that_is_not_checked_again_is_caught() =
                 Mutant::Core(Bug::CommitNotRechecked), 3, "without a fault, READ COMMITTED commits";
             fn a_function_that_misses_an_earlier_holder_is_caught() =
-                Mutant::Core(Bug::EarlierHolderMissed), 0,
+                Mutant::Core(Bug::EarlierHolderMissed), 15,
                 "a closed round has the postings that were counted";
             fn shared_locks_without_marks_are_caught() = Mutant::Core(Bug::SharedLocksUnmarked), 2,
                 "a closed round has the postings that were counted";
@@ -282,7 +282,7 @@ macro_rules! recorded {
             fn a_writer_that_ignores_the_mark_is_caught() =
                 Mutant::Core(Bug::FeedMarkUnchecked), 0, CHAIN;
             fn a_copier_that_does_not_check_its_rows_is_caught() =
-                Mutant::Core(Bug::FeedCopyUnchecked), 1, CHAIN;
+                Mutant::Core(Bug::FeedCopyUnchecked), 2, CHAIN;
             fn a_change_of_an_uncopied_row_is_caught() =
                 Mutant::Core(Bug::UncopiedRowsSend), 0, CHAIN;
             fn a_mark_that_commits_before_its_records_is_caught() =
@@ -292,7 +292,7 @@ macro_rules! recorded {
             fn a_feed_that_skips_effects_is_caught() =
                 Mutant::Core(Bug::FeedSkipsRows), 0, "effects take place once";
             fn a_group_read_before_it_is_ready_is_caught() =
-                Mutant::Core(Bug::GroupsReadBehind), 0, INDEX;
+                Mutant::Core(Bug::GroupsReadBehind), 5, INDEX;
             fn a_view_at_the_clock_of_one_group_is_caught() =
                 Mutant::Core(Bug::FirstClockRead), 0, "a snapshot holds what was committed";
             fn a_stale_reader_that_is_used_again_is_caught() =
