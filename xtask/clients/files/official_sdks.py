@@ -100,7 +100,9 @@ def round_trip(name: str, variables: dict[str, str]) -> None:
 def a_rejected_head_has_no_body(variables: dict[str, str]) -> None:
     """Over TLS, curl speaks HTTP/2, and fails if the response to HEAD has data."""
     url = f"{variables['AWS_ENDPOINT_URL']}/no-bucket/key"
-    assert run(["curl", "--silent", "--head", "--noproxy", "*", url], variables).startswith("HTTP/")
+    trust = ["--cacert", variables["AWS_CA_BUNDLE"]] if "AWS_CA_BUNDLE" in variables else []
+    command = ["curl", "--silent", "--show-error", "--head", "--noproxy", "*", *trust, url]
+    assert run(command, variables).startswith("HTTP/")
 
 
 def main() -> bool:
