@@ -99,7 +99,10 @@ def main() -> bool:
     folder.mkdir(parents=True, exist_ok=True)
     if not holds("the tests run to their end", lambda: run_tests(suite, folder, addresses, only)):
         return False
-    return judge(read(folder / f"{suite}.jsonl"), expected_failures(suite), not only)
+    results = read(folder / f"{suite}.jsonl")
+    passed = {test for test, result in results.items() if not result.has_failed()}
+    expected = {test: kind for test, kind in expected_failures(suite).items() if kind != "race" or test not in passed}
+    return judge(results, expected, not only)
 
 
 sys.exit(not main())
