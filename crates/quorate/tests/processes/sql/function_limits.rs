@@ -224,8 +224,9 @@ fn a_document_that_outgrows_its_arguments_is_refused_while_it_is_built() {
     let mut node = Node::start(1000);
     let subscripts = "[1000000]".repeat(30);
     node.rows(&format!(
-        "create function padded() returns jsonb language plpgsql
-         as $$ declare j jsonb; begin j{subscripts} := '1'; return j; end $$"
+        "create table documents as select null::jsonb as j;
+         create function padded() returns jsonb language sql
+         as $$ update documents set j{subscripts} = '1' returning j $$"
     ));
     let indented = "repeat('[', 250) || repeat('1,', 600000) || '1' || repeat(']', 250)";
     for call in ["padded()".to_owned(), format!("jsonb_pretty(({indented})::jsonb)")] {
