@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::faults::failover_steps;
-use super::manual::{page_samples, readme_session};
+use super::manual::{command_reference, page_samples, readme_session};
 use super::shell::{ensure_installed, output, run_to_end};
 use super::tally::Tally;
 use super::{
@@ -69,6 +69,7 @@ fn processes(context: &Context, tally: &mut Tally) {
 }
 
 fn readme(context: &Context, tally: &mut Tally) {
+    command_reference::check(context, tally);
     readme_session::run(context, tally);
     page_samples::quick(context, tally);
 }
