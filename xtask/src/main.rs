@@ -3,6 +3,7 @@
 //! Not here: what `cargo test --workspace` already runs.
 
 mod bench;
+mod book;
 mod code_samples;
 mod package;
 mod suites;
@@ -40,6 +41,16 @@ fn main() -> ExitCode {
             Some(suite) => suite.run(&root, outside(etcd_binary), steps),
             None => usage(),
         },
+        ["book"] => match book::build(&Context::new(&root, "debug", Outside::default())) {
+            Ok(page) => {
+                println!("{}", page.display());
+                ExitCode::SUCCESS
+            }
+            Err(why) => {
+                eprintln!("{why}");
+                ExitCode::FAILURE
+            }
+        },
         ["package"] => package::run(&Context::new(&root, "dist", Outside::default())),
         ["bench", "bounds", words @ ..] => {
             bench::bounds::run(&Context::new(&root, "dist", Outside::default()), etcd_binary, words)
@@ -60,6 +71,7 @@ fn usage() -> ExitCode {
     eprintln!("       cargo xtask deep all [option…]    goes on where it has stopped");
     eprintln!("       cargo xtask deep --changed        lists the suites that a change needs");
     eprintln!("       cargo xtask deep --turn N         runs the Nth suite, counted cyclically");
+    eprintln!("       cargo xtask book                  builds the manual as a site with search");
     eprintln!("       cargo xtask package");
     eprintln!("       cargo xtask bench etcd|raft [option…]");
     eprintln!("       cargo xtask bench kafka [--quick] [--brief] [load…]");

@@ -10,7 +10,7 @@ mod exceptions;
 mod harness_imports;
 mod layers;
 mod lengths;
-mod links;
+pub(crate) mod links;
 mod manifests;
 mod marks;
 mod masked_source;
@@ -18,7 +18,7 @@ mod names;
 mod pattern_index;
 mod planted_bugs;
 mod reachable_pages;
-mod source_tree;
+pub(crate) mod source_tree;
 mod sql_modules;
 #[cfg(test)]
 mod tests;

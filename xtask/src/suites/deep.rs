@@ -258,6 +258,9 @@ pub(super) const DOCS: &[Step] = &[
     ("lab", lab_steps::build),
     ("session", readme_session::run),
     ("samples", page_samples::all),
+    ("book", |context, tally| {
+        tally.check("the site builds", || crate::book::build(context).map(drop));
+    }),
     ("test-suites", |context, tally| client_suites::test_clusters::run(context, tally, "samples")),
     ("at-once", |context, tally| client_suites::test_clusters::run(context, tally, "at-once")),
 ];

@@ -2,20 +2,20 @@
 
 /// A relative link outside fenced blocks.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Link<'a> {
+pub(crate) struct Link<'a> {
     /// Counted from 1.
     pub(super) line: usize,
     /// As it is written, without a title.
     pub(super) target: &'a str,
     /// The file or folder, relative to the workspace.
-    pub(super) path: String,
+    pub(crate) path: String,
     pub(super) anchor: Option<&'a str>,
     /// What follows the target in quotes.
     pub(super) title: Option<&'a str>,
 }
 
 /// The links of the file at `page`, in their order.
-pub(super) fn of_page<'a>(page: &str, text: &'a str) -> Vec<Link<'a>> {
+pub(crate) fn of_page<'a>(page: &str, text: &'a str) -> Vec<Link<'a>> {
     prose(text).flat_map(|(line, text)| of_line(page, line, text)).collect()
 }
 
