@@ -51,6 +51,7 @@ pub(super) const SQL_SEEDS: &[Step] = &[
     ("slow-relay", simulation_steps::slow_relay),
     ("superseded-migration", simulation_steps::superseded_migration),
     ("spilled-check", simulation_steps::spilled_check),
+    ("missed-recheck", simulation_steps::missed_recheck),
     ("seeds", simulation_steps::sql),
 ];
 

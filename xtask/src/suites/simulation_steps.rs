@@ -115,6 +115,15 @@ pub(super) fn spilled_check(context: &Context, tally: &mut Tally) {
     tally.check("a spill does not refuse a commit", || run_to_end(&mut run));
 }
 
+/// In this seed, a refused commit is checked again while a group does not answer.
+pub(super) fn missed_recheck(context: &Context, tally: &mut Tally) {
+    let features = "Sql,Changefeeds,Sequences,Periods,SlowPosters,SqlShards,RivalMigrations,\
+                    StalledMigrations";
+    let mut run = Command::new(context.binary());
+    run.args(["sim", "--seed", "20", "--features", features]);
+    tally.check("a commit that is rolled back is not acknowledged", || run_to_end(&mut run));
+}
+
 /// So many seeds with each list of features.
 fn many_with(context: &Context, tally: &mut Tally, worlds: &[(&str, u64)]) {
     let Some(mut base) = base_seed(context, tally) else { return };

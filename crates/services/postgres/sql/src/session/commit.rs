@@ -5,12 +5,12 @@
 
 use sql_rows::Commit;
 use sql_transactions::Phase;
-use sql_types::error::state;
+use sql_types::error::{Error, state};
 
 use super::Session;
 use super::transaction_block::{Block, End};
 use crate::context::{Run, StatementKind};
-use crate::outcome::{Fail, Result, refuse};
+use crate::outcome::{Fail, MISSED_ROWS, Result, refuse};
 use crate::step::{Need, Outcome};
 use crate::write::check_deferred;
 
@@ -48,6 +48,18 @@ impl Session {
 
     /// Sends the transaction. Returns early until its outcome is known.
     pub(super) fn commit(&mut self) -> Result<End> {
+        self.try_commit().map_err(|fail| match fail {
+            // A statement with this error restarts on a newer snapshot. But the transaction is
+            // rolled back by now, so a second run of COMMIT would find nothing to do, and succeed.
+            Fail::Error(error) if error.message == MISSED_ROWS => {
+                let message = "could not serialize access: rows were out of reach at the commit";
+                Error::new(state::SERIALIZATION_FAILURE, message).into()
+            }
+            fail => fail,
+        })
+    }
+
+    fn try_commit(&mut self) -> Result<End> {
         if self.context.has_kept_commit() {
             return self.send_kept();
         }

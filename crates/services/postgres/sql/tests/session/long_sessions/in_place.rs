@@ -284,6 +284,22 @@ fn a_statement_whose_snapshot_lacks_a_group_gets_another_at_read_committed() {
 }
 
 #[test]
+fn a_commit_whose_recheck_lacks_a_group_fails() {
+    let mut host = MemoryHost::with_delegated_locks();
+    let (mut client, mut other) = (host.connect(), host.connect());
+    client.measure(
+        "create table parents (id int primary key); insert into parents values (1), (2);
+         create table children (parent int references parents)",
+    );
+    client.measure("begin; delete from parents where id = 1");
+    other.measure("insert into children values (2)");
+    client.miss_rows(1);
+    let answer = client.query("commit", "");
+    assert!(answer.contains("40001") && answer.contains("out of reach"), "{answer}");
+    assert!(client.query("select 100 + count(*) from parents", "").contains("102"));
+}
+
+#[test]
 fn a_statement_that_restarts_keeps_the_locks_of_its_triggers() {
     let schema = "create table parents (id int primary key); insert into parents values (1);
         create table children (id int primary key, n int); insert into children values (1, 0);
