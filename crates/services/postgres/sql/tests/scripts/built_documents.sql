@@ -14,3 +14,4 @@ update documents set j['a'][2]['b'][1] = '"x"' returning j;
 select encode(repeat('ab', 60)::bytea, 'base64'), encode('\x00ff5c41', 'escape'), length(encode(repeat('a', 200)::bytea, 'hex'));
 select position('\x0203'::bytea in '\x01020203'), position(''::bytea in 'a'), btrim('\x01ff0201'::bytea, '\x0201'), overlay('abcd'::bytea placing 'x' from 2 for 2);
 select jsonb_build_object(timestamp '2020-01-02 03:04', 1, false, 2), json_object_agg(b, 1), jsonb_object_agg(b, 1) from (values (true)) t (b);
+select n, length(encode(repeat('a', n)::bytea, 'base64')) from unnest(array[0, 56, 57, 58, 114]) n;

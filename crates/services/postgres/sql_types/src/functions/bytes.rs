@@ -186,7 +186,7 @@ fn unknown_encoding<T>(name: &str) -> Result<T> {
 fn encode(context: &mut CallContext<'_>, arguments: &[Datum]) -> Result<Datum> {
     /// What a line of base64 holds, which has 76 letters.
     const LINE_BYTES: usize = 57;
-    let (write, separator): (fn(&[u8], &mut String), _) =
+    let (write, line_end): (fn(&[u8], &mut String), _) =
         match arguments[1].as_text().to_lowercase().as_str() {
             "hex" => (|bytes, text| data_encoding::HEXLOWER.encode_append(bytes, text), ""),
             "escape" => (write_escaped, ""),
@@ -194,10 +194,10 @@ fn encode(context: &mut CallContext<'_>, arguments: &[Datum]) -> Result<Datum> {
             other => return unknown_encoding(other),
         };
     let (mut out, mut line) = (TextBuffer::default(), String::new());
-    for (number, bytes) in arguments[0].as_bytes().chunks(LINE_BYTES).enumerate() {
+    for bytes in arguments[0].as_bytes().chunks(LINE_BYTES) {
         line.clear();
-        line.push_str(if number == 0 { "" } else { separator });
         write(bytes, &mut line);
+        line.push_str(if bytes.len() == LINE_BYTES { line_end } else { "" });
         out.push(&line, context)?;
     }
     Ok(out.finish())
