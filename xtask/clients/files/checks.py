@@ -12,6 +12,7 @@ from typing import Any
 from xml.etree import ElementTree
 
 import report
+import urllib3
 from botocore.exceptions import ClientError
 from file_cluster import MIB, FileCluster, client, noise, read, refused
 from raw_requests import Answer, RawRequest
@@ -80,6 +81,16 @@ def one_of_concurrent_creations_wins() -> None:
         winners = [one for one in pool.map(create, range(8)) if one != "PreconditionFailed"]
     refused("PreconditionFailed", s3.put_object, **LAKE, Key="lock", Body="late", IfNoneMatch='"*"')
     equal(winners, [read(s3, "lake", "lock").decode()])
+
+
+def a_form_obeys_its_condition() -> None:
+    condition = {"If-None-Match": "*"}
+    form = s3.generate_presigned_post(**LAKE, Key="form", Fields=condition, Conditions=[condition])
+    with urllib3.PoolManager() as pool:
+        statuses = [pool.request("POST", form["url"], fields={**form["fields"], "file": ("f", body)}).status
+                    for body in (b"first", b"second")]
+    equal((statuses, read(s3, "lake", "form")), ([204, 412], b"first"))
+    s3.delete_object(**LAKE, Key="form")
 
 
 def a_completed_upload_survives_repetitions_and_late_calls() -> None:
@@ -408,6 +419,7 @@ with FileCluster(BINARY, DIRECTORY, int(FIRST_PORT), 1, "--bcrypt-cost=4", DOMAI
     report.run([
         a_file_is_written_copied_and_deleted,
         one_of_concurrent_creations_wins,
+        a_form_obeys_its_condition,
         a_completed_upload_survives_repetitions_and_late_calls,
         a_short_body_is_no_file,
         a_download_that_cannot_go_on_breaks_its_connection,

@@ -65,6 +65,7 @@ fn replace_headers(head: &mut Head, fields: &Fields) -> Result<()> {
             "tagging" => {
                 (tags::HEADER, tags::text(&tags::in_document(value.as_bytes(), FILE_TAGS_MAX)?))
             }
+            name @ ("if-match" | "if-none-match") => (name, value.clone()),
             name if describes(name) => (name, value.clone()),
             _ => continue,
         };

@@ -123,7 +123,7 @@ operations! {
     HeadBucket: "HEAD" Bucket [], Either, [];
     DeleteBucket: "DELETE" Bucket [], Write, [];
     DeleteObjects: "POST" Bucket ["delete"], Write, [BODY];
-    PostObject: "POST" Bucket [], Write, [NEW_FILE, &[SUM, "x-amz-checksum-algorithm"]];
+    PostObject: "POST" Bucket [], Write, [NEW_FILE, ON_WRITE, &[SUM, "x-amz-checksum-algorithm"]];
     GetBucketLocation: "GET" Bucket ["location"], Either, [];
     ListMultipartUploads: "GET" Bucket ["uploads"], Read,
         [LIST, &["key-marker", "upload-id-marker", "max-uploads"]];
