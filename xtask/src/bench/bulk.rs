@@ -42,7 +42,7 @@ impl Meter<'_> {
         load()?;
         let per_second = units / begun.elapsed().as_secs_f64();
         let per_server_second = units / (self.once_quiet()? - before);
-        Ok(Cell { per_second, per_server_second, p99_ms: None })
+        Ok(Cell { per_second, per_server_second, per_busiest_second: None, p99_ms: None })
     }
 
     fn once_quiet(&self) -> Result<f64, String> {
@@ -105,6 +105,6 @@ fn measure_minio(options: &Options) -> Result<Cells, String> {
     command.envs(["MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"].map(|it| (it, "off")));
     let (servers, data) = ([OtherServer::start(&mut command, "-TERM")?], BulkData::write(options)?);
     wait_until("MinIO serves", || create_bucket(&port, NAME).is_ok())?;
-    let meter = Meter(&|| other_server::processor_seconds(&servers));
+    let meter = Meter(&|| Ok(other_server::processor_seconds(&servers)?.iter().sum()));
     Ok(vec![(UPLOAD, meter.cell(data.megabytes(), || data.upload(&port, NAME))?)])
 }

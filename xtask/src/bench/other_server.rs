@@ -35,9 +35,9 @@ impl Drop for OtherServer {
     }
 }
 
-/// The processor time of these servers and their children.
-pub(super) fn processor_seconds(servers: &[OtherServer]) -> Result<f64, String> {
-    servers.iter().map(|server| processor_time::with_children(&server.id())).sum()
+/// The processor time of each server, with that of its children.
+pub(super) fn processor_seconds(servers: &[OtherServer]) -> Result<Vec<f64>, String> {
+    servers.iter().map(|server| processor_time::with_children(&server.id())).collect()
 }
 
 /// Waits until something is so. `what` completes "waiting until".

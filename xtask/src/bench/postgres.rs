@@ -159,14 +159,17 @@ impl Server {
     }
 
     fn measure_at(&self, port: &str, load: &[&str], time: Duration) -> Result<Cell, String> {
-        let (before, mut run) = (self.processor_seconds()?, client("pgbench", port));
+        let (before, mut run) = (self.seconds_by_server()?, client("pgbench", port));
         run.args(["-c", CLIENTS]).args(load);
         let (transactions, per_second) = pgbench(&mut run, time)?;
-        let per_server_second = transactions / (self.processor_seconds()? - before);
-        Ok(Cell { per_second, per_server_second, p99_ms: None })
+        Ok(Cell::of_servers(transactions, per_second, &before, &self.seconds_by_server()?))
     }
 
     pub(super) fn processor_seconds(&self) -> Result<f64, String> {
+        Ok(self.seconds_by_server()?.iter().sum())
+    }
+
+    fn seconds_by_server(&self) -> Result<Vec<f64>, String> {
         match self {
             Server::Quorate(quorate) => turns::quorate_seconds(&quorate.cluster),
             Server::Postgres(_, servers) => other_server::processor_seconds(servers),

@@ -186,10 +186,13 @@ impl Server {
     /// Runs a load, which gets the port.
     fn measure(&self, load: impl FnOnce(&str) -> Result<Served, String>) -> Result<Cell, String> {
         let timed = |port: &str| {
-            let before = self.processes.processor_seconds()?;
+            let before = self.processes.seconds_by_server()?;
             let Served { requests, per_second, p99_ms } = load(port)?;
-            let spent = self.processes.processor_seconds()? - before;
-            Ok(Cell { per_second, per_server_second: f64::from(requests) / spent, p99_ms })
+            let after = self.processes.seconds_by_server()?;
+            Ok(Cell {
+                p99_ms,
+                ..Cell::of_servers(f64::from(requests), per_second, &before, &after)
+            })
         };
         at_one_port(|| self.processes.port(), timed)
     }
@@ -294,7 +297,7 @@ impl Processes {
         }
     }
 
-    fn processor_seconds(&self) -> Result<f64, String> {
+    fn seconds_by_server(&self) -> Result<Vec<f64>, String> {
         match self {
             Processes::Quorate(quorate) => turns::quorate_seconds(&quorate.cluster),
             Processes::Redis(_, servers) => other_server::processor_seconds(servers),

@@ -179,7 +179,7 @@ impl Bench<'_> {
         let done = load()?;
         let per_second = done / begun.elapsed().as_secs_f64();
         let per_server_second = done / (self.server.processor_seconds()? - before);
-        Ok(Cell { per_second, per_server_second, p99_ms: None })
+        Ok(Cell { per_second, per_server_second, per_busiest_second: None, p99_ms: None })
     }
 }
 

@@ -55,8 +55,29 @@ pub(super) struct Cell {
     pub(super) per_second: f64,
     /// The same for each second of processor time of all servers.
     pub(super) per_server_second: f64,
+    /// The same for the busiest server alone, which limits throughput if each has a machine.
+    pub(super) per_busiest_second: Option<f64>,
     /// How long the slowest hundredth waited at least, where that matters.
     pub(super) p99_ms: Option<f64>,
+}
+
+impl Cell {
+    /// `before` and `after` are the processor seconds of each server, in the same order.
+    pub(super) fn of_servers(
+        requests: f64,
+        per_second: f64,
+        before: &[f64],
+        after: &[f64],
+    ) -> Cell {
+        assert_eq!(before.len(), after.len(), "the same servers are read twice");
+        let spent = || after.iter().zip(before).map(|(after, before)| after - before);
+        Cell {
+            per_second,
+            per_server_second: requests / spent().sum::<f64>(),
+            per_busiest_second: spent().reduce(f64::max).map(|seconds| requests / seconds),
+            p99_ms: None,
+        }
+    }
 }
 
 /// What a server did under each load.
@@ -136,8 +157,9 @@ impl Turns {
         for ((load, server), cells) in &results {
             let [per_second, per_server_second] = medians(cells).map(|summary| summary.median);
             let p99_ms = p99(cells).map(|summary| summary.median);
-            let cell = Cell { per_second, per_server_second, p99_ms };
-            println!("{load:<24} {server:<36} {}", told(cell));
+            let per_busiest_second = busiest(cells).map(|summary| summary.median);
+            let cell = Cell { per_second, per_server_second, per_busiest_second, p99_ms };
+            println!("{load:<24} {server:<42} {}", told(cell));
         }
         println!("load average before: {load_before}");
         if !options.is_quick {
@@ -164,7 +186,13 @@ fn told(cell: Cell) -> String {
         true => format!(", p99 {:.0} µs", waits * 1000.0),
         false => format!(", p99 {waits:.0} ms"),
     });
-    format!("{:.0}/s, {:.0} per CPU s{waits}", cell.per_second, cell.per_server_second)
+    let busiest = cell.per_busiest_second.map(|rate| format!(", {rate:.0} for the busiest node"));
+    let busiest = busiest.unwrap_or_default();
+    format!("{:.0}/s, {:.0} per CPU s{busiest}{waits}", cell.per_second, cell.per_server_second)
+}
+
+fn busiest(cells: &[Cell]) -> Option<Summary> {
+    summarize(cells.iter().filter_map(|cell| cell.per_busiest_second))
 }
 
 fn p99(cells: &[Cell]) -> Option<Summary> {
@@ -183,6 +211,9 @@ fn kept(results: &Results) -> Value {
         let [per_second, per_server_second] = medians(cells).map(Summary::to_json);
         let mut figures =
             json!({ "per_second": per_second, "per_server_second": per_server_second });
+        if let Some(busiest) = busiest(cells) {
+            figures["per_busiest_second"] = busiest.to_json();
+        }
         if let Some(p99) = p99(cells) {
             figures["p99_ms"] = p99.to_json();
         }
@@ -220,9 +251,9 @@ pub(super) fn figure(said: &str, name: &str) -> Result<f64, String> {
     value.ok_or_else(|| format!("no {name}: {said}"))
 }
 
-/// The processor time of all nodes.
-pub(super) fn quorate_seconds(cluster: &ClientCluster) -> Result<f64, String> {
-    cluster.members.iter().map(|member| processor_time::of_process(&member.process_id)).sum()
+/// The processor time of each node.
+pub(super) fn quorate_seconds(cluster: &ClientCluster) -> Result<Vec<f64>, String> {
+    cluster.members.iter().map(|member| processor_time::of_process(&member.process_id)).collect()
 }
 
 /// The port of an address that a node has announced.
@@ -240,4 +271,18 @@ pub(super) fn fresh_directory(name: &str) -> Result<PathBuf, String> {
     }
     std::fs::create_dir(&directory).map_err(failed)?;
     Ok(directory)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_busiest_server_is_the_one_that_spent_most_under_the_load() {
+        let cell = Cell::of_servers(800.0, 50.0, &[90.0, 1.0, 2.0], &[91.0, 5.0, 5.0]);
+        let kept = kept(&Results::from([(("load", "server"), vec![cell])]));
+        let median = |name: &str| kept[0]["figures"][name]["median"].as_f64();
+        assert_eq!(median("per_server_second"), Some(100.0));
+        assert_eq!(median("per_busiest_second"), Some(200.0));
+    }
 }

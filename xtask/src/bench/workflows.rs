@@ -46,6 +46,7 @@ fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
     let cell = Cell {
         per_second: turns::figure(&said, "per_second")?,
         per_server_second: f64::from(count) / spent,
+        per_busiest_second: None,
         p99_ms: Some(turns::figure(&said, "first_task_p99_ms")?),
     };
     server.stop()?;
@@ -78,7 +79,7 @@ impl Server {
 
     fn processor_seconds(&self) -> Result<f64, String> {
         match self {
-            Server::Quorate(cluster) => turns::quorate_seconds(cluster),
+            Server::Quorate(cluster) => Ok(turns::quorate_seconds(cluster)?.iter().sum()),
             Server::Temporal(server) => {
                 processor_time::of_process(&server.process.id().to_string())
             }

@@ -5,7 +5,12 @@ use serde_json::Value;
 use super::{missing, picture, rectangle, text};
 
 const TITLE: &str = "Three Quorate nodes as a multiple of each peer (right is better)";
-const MEASURES: [(&str, &str); 2] = [("throughput", "#17497a"), ("per CPU second", "#8db4d6")];
+/// The name of each bar of a row, its colour, and where its legend begins.
+const MEASURES: [(&str, &str, f64); 3] = [
+    ("throughput", "#17497a", 12.0),
+    ("per CPU second", "#8db4d6", 112.0),
+    ("per CPU second of the busiest node", "#d9822b", 242.0),
+];
 
 const LABELS_END: f64 = 250.0;
 /// Where a ratio of 1 lies.
@@ -14,7 +19,7 @@ const PARITY: f64 = 465.0;
 const OCTAVE: f64 = 56.0;
 const TOP: f64 = 72.0;
 const BAR: f64 = 11.0;
-const ROW: f64 = 2.0 * BAR + 8.0;
+const ROW_GAP: f64 = 8.0;
 
 /// Where the figures of a load are kept.
 #[derive(Clone, Copy)]
@@ -57,25 +62,27 @@ const ROWS: [(&str, Source); 14] = [
 
 impl Source {
     /// Quorate's figure over the peer's, for each of the `MEASURES`.
-    fn ratios(self, kept: &Value) -> [Option<f64>; 2] {
+    fn ratios(self, kept: &Value) -> [Option<f64>; 3] {
         let ratio = |ours: &Value, peer: &Value| Some(ours.as_f64()? / peer.as_f64()?);
         match self {
             Source::Load(benchmark, load, peer) => {
                 let find = |server| cell(&kept[benchmark]["loads"], ("load", load), server);
                 let ours = ["Quorate, three nodes, round robin", "Quorate, three nodes", "Quorate"];
                 let (ours, peer) = (ours.into_iter().find_map(find), find(peer));
-                ["per_second", "per_server_second"].map(|name| {
+                ["per_second", "per_server_second", "per_busiest_second"].map(|name| {
                     ratio(&ours?["figures"][name]["median"], &peer?["figures"][name]["median"])
                 })
             }
             Source::Etcd(row) => {
                 let find = |server| cell(&kept["etcd-brief"]["cells"], ("row", row), server);
-                ["A second", "Per server-CPU-second"].map(|name| {
+                let of = |name: &str| {
                     ratio(&find("Quorate")?[name]["median"], &find("etcd")?[name]["median"])
-                })
+                };
+                [of("A second"), of("Per server-CPU-second"), None]
             }
             Source::Files(name) => {
-                [None, ratio(&kept["files"]["quorate"][name], &kept["files"]["garage"][name])]
+                let files = &kept["files"];
+                [None, ratio(&files["quorate"][name], &files["garage"][name]), None]
             }
         }
     }
@@ -86,25 +93,29 @@ fn cell<'a>(cells: &'a Value, (field, load): (&str, &str), server: &str) -> Opti
 }
 
 pub(super) fn chart(kept: &Value) -> Result<String, String> {
-    let (mut rows, mut top) = (Vec::new(), TOP);
+    let (mut rows, mut top, mut most_bars) = (Vec::new(), TOP, 0);
     for (label, source) in ROWS {
         let ratios = source.ratios(kept);
-        if ratios == [None, None] {
+        if ratios == [None; 3] {
             return Err(missing(label));
         }
-        rows.push(text((LABELS_END, top + BAR + 3.0), label, r#"text-anchor="end""#));
-        for ((ratio, (_, colour)), top) in ratios.into_iter().zip(MEASURES).zip([top, top + BAR]) {
-            rows.extend(ratio.map(|ratio| ratio_bar(ratio, top, colour)));
+        // Only some benchmarks measure the busiest node.
+        let bars: u8 = if ratios[2].is_some() { 3 } else { 2 };
+        let height = BAR * f64::from(bars);
+        rows.push(text((LABELS_END, top + height / 2.0 + 3.0), label, r#"text-anchor="end""#));
+        for (rank, (ratio, (_, colour, _))) in (0..).zip(ratios.into_iter().zip(MEASURES)) {
+            rows.extend(ratio.map(|ratio| ratio_bar(ratio, top + BAR * f64::from(rank), colour)));
         }
-        top += ROW;
+        top += height + ROW_GAP;
+        most_bars = usize::from(bars).max(most_bars);
     }
-    Ok(picture(TITLE, top, [frame(top), rows].concat()))
+    Ok(picture(TITLE, top, [frame(top, most_bars), rows].concat()))
 }
 
-/// The legend and the axis.
-fn frame(bottom: f64) -> Vec<String> {
+/// The legend of the first `bars` measures, and the axis.
+fn frame(bottom: f64, bars: usize) -> Vec<String> {
     let mut parts = Vec::new();
-    for ((name, colour), left) in MEASURES.into_iter().zip([12.0, 112.0]) {
+    for (name, colour, left) in MEASURES.into_iter().take(bars) {
         parts.push(rectangle((left, 33.0), (BAR, BAR), colour));
         parts.push(text((left + 16.0, 43.0), name, ""));
     }
@@ -137,15 +148,16 @@ mod tests {
         let cell = |server: &str, rate: f64, per_cpu: f64| {
             let figures = json!({
                 "per_second": { "median": rate }, "per_server_second": { "median": per_cpu },
+                "per_busiest_second": { "median": rate + per_cpu },
             });
             json!({ "load": "tpcb-like", "server": server, "figures": figures })
         };
         let kept = json!({ "postgres-brief": { "loads": [
             cell("Quorate, three nodes, at the leader", 900.0, 900.0),
-            cell("Quorate, three nodes, round robin", 400.0, 100.0),
+            cell("Quorate, three nodes, round robin", 400.0, 50.0),
             cell("PostgreSQL, two standbys", 800.0, 400.0),
         ]}});
-        assert_eq!(postgres("tpcb-like").ratios(&kept), [Some(0.5), Some(0.25)]);
+        assert_eq!(postgres("tpcb-like").ratios(&kept), [Some(0.5), Some(0.125), Some(0.375)]);
     }
 
     #[test]
