@@ -1,4 +1,6 @@
 //! HAProxy with round robin in front of one protocol's ports, as the manual recommends.
+//!
+//! A peer's primary gets the same proxy, so that both sides pay for the extra hop.
 
 use std::net::TcpStream;
 use std::path::Path;
@@ -17,6 +19,11 @@ pub(super) struct LoadBalancer {
 }
 
 impl LoadBalancer {
+    /// In front of a single server on this machine.
+    pub(super) fn for_primary(port: u16, offset: u16, directory: &Path) -> Result<Self, String> {
+        LoadBalancer::start(&[&format!("127.0.0.1:{port}")], offset, directory)
+    }
+
     pub(super) fn start(nodes: &[&str], offset: u16, directory: &Path) -> Result<Self, String> {
         ensure_installed(PROGRAM, "haproxy")?;
         let (port, file) = ((PORT + offset).to_string(), directory.join("haproxy.cfg"));

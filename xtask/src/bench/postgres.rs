@@ -3,12 +3,14 @@
 //!
 //! PostgreSQL runs as installed, which syncs every commit as Quorate does. One node stands beside a
 //! single server. Three nodes stand beside a primary with two standbys, whose commits wait until
-//! one standby has synced them: a majority, as in Quorate.
+//! one standby has synced them: a majority, as in Quorate. Round robin stands beside such a primary
+//! behind the same proxy, and clients at the leader beside one without a proxy.
 
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use super::load_balancer::LoadBalancer;
 use super::other_server::{self, OtherServer, wait_until};
 use super::quorate_cluster::{
     AT_FOLLOWER, AT_LEADER, ONE_NODE, Protocol, QuorateCluster, ROUND_ROBIN, USED_NODE, at_one_port,
@@ -34,11 +36,21 @@ const PORT: u16 = 6_394;
 
 pub(super) const POSTGRES: &str = "PostgreSQL";
 const REPLICATED: &str = "PostgreSQL, two standbys";
+const PROXIED: &str = "PostgreSQL, two standbys, behind a proxy";
 
 pub(super) const TURNS: Turns = Turns {
     name: "postgres",
-    servers: &[ONE_NODE, USED_NODE, POSTGRES, AT_LEADER, AT_FOLLOWER, ROUND_ROBIN, REPLICATED],
-    brief_servers: &[AT_LEADER, ROUND_ROBIN, REPLICATED],
+    servers: &[
+        ONE_NODE,
+        USED_NODE,
+        POSTGRES,
+        AT_LEADER,
+        AT_FOLLOWER,
+        REPLICATED,
+        ROUND_ROBIN,
+        PROXIED,
+    ],
+    brief_servers: &[AT_LEADER, REPLICATED, ROUND_ROBIN, PROXIED],
     has_long_run: true,
     measure,
 };
@@ -99,8 +111,8 @@ pub(super) fn pgbench(run: &mut Command, time: Duration) -> Result<(f64, f64), S
 
 pub(super) enum Server {
     Quorate(QuorateCluster),
-    /// The primary's port, and all servers.
-    Postgres(String, Vec<OtherServer>),
+    /// The primary's port, all servers, and the proxy that the load passes.
+    Postgres(String, Vec<OtherServer>, Option<LoadBalancer>),
 }
 
 impl Server {
@@ -117,10 +129,11 @@ impl Server {
         let (port, data) = (PORT + options.offset, directory.join("primary"));
         output(as_postgres("initdb").args(["-A", "trust", "-D"]).arg(&data))?;
         let mut servers = vec![start_postgres(&data, port)?];
-        if name == REPLICATED {
+        if [REPLICATED, PROXIED].contains(&name) {
             add_standbys(&directory, port, &mut servers)?;
         }
-        Ok(Server::Postgres(port.to_string(), servers))
+        let proxy = || LoadBalancer::for_primary(port, options.offset, &directory);
+        Ok(Server::Postgres(port.to_string(), servers, (name == PROXIED).then(proxy).transpose()?))
     }
 
     fn fill(&self, scale: &str) -> Result<(), String> {
@@ -134,7 +147,7 @@ impl Server {
             Server::Quorate(quorate) => {
                 turns::port_of(quorate.cluster.members[0].postgres.as_deref())
             }
-            Server::Postgres(port, _) => port,
+            Server::Postgres(port, ..) => port,
         }
     }
 
@@ -142,14 +155,15 @@ impl Server {
     pub(super) fn flush(&self) -> Result<(), String> {
         match self {
             Server::Quorate(quorate) => quorate.move_into_tables(),
-            Server::Postgres(port, _) => query(port, "checkpoint").map(drop),
+            Server::Postgres(port, ..) => query(port, "checkpoint").map(drop),
         }
     }
 
     fn port(&self) -> Result<String, String> {
         match self {
             Server::Quorate(quorate) => quorate.port(),
-            Server::Postgres(port, _) => Ok(port.clone()),
+            Server::Postgres(_, _, Some(proxy)) => Ok(proxy.port.clone()),
+            Server::Postgres(port, _, None) => Ok(port.clone()),
         }
     }
 
@@ -172,7 +186,7 @@ impl Server {
     fn seconds_by_server(&self) -> Result<Vec<f64>, String> {
         match self {
             Server::Quorate(quorate) => turns::quorate_seconds(&quorate.cluster),
-            Server::Postgres(_, servers) => other_server::processor_seconds(servers),
+            Server::Postgres(_, servers, _) => other_server::processor_seconds(servers),
         }
     }
 

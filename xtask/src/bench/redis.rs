@@ -5,6 +5,7 @@
 //! stands beside a single server, and three nodes beside a primary with two replicas. Redis answers
 //! before a replica has a write, so there each write is followed by WAIT for one of them: a
 //! majority, as in Quorate. redis-benchmark cannot send that, so those loads have their own client.
+//! Round robin stands beside a primary behind the same proxy.
 //!
 //! All keys exist before the first load, and lie in the tables of Quorate's engine.
 
@@ -15,6 +16,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use super::load_balancer::LoadBalancer;
 use super::other_server::{self, OtherServer, wait_until};
 use super::quorate_cluster::{
     AT_FOLLOWER, AT_LEADER, ONE_NODE, Protocol, QuorateCluster, ROUND_ROBIN, USED_NODE, at_one_port,
@@ -36,6 +38,12 @@ const REDIS: &str = "Redis, always synced";
 /// Like Quorate, it keeps the keys in a tree on disk.
 const KVROCKS: &str = "Kvrocks, always synced";
 const REPLICATED: &str = "Redis, two synced replicas";
+const PROXIED: &str = "Redis, two synced replicas, behind a proxy";
+const PROXIED_SINGLE: &str = "Redis, always synced, behind a proxy";
+
+fn has_replicas(name: &str) -> bool {
+    [REPLICATED, PROXIED].contains(&name)
+}
 
 pub(super) const TURNS: Turns = Turns {
     name: "redis",
@@ -46,10 +54,11 @@ pub(super) const TURNS: Turns = Turns {
         KVROCKS,
         AT_LEADER,
         AT_FOLLOWER,
-        ROUND_ROBIN,
         REPLICATED,
+        ROUND_ROBIN,
+        PROXIED,
     ],
-    brief_servers: &[ROUND_ROBIN, REPLICATED],
+    brief_servers: &[AT_LEADER, REPLICATED, ROUND_ROBIN, PROXIED],
     has_long_run: true,
     measure,
 };
@@ -125,7 +134,7 @@ fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
             server.measure(|port| server.set_on_majority(port, at_once, long.measured))?,
         ));
     } else {
-        let loads = LOADS.iter().filter(|load| name != REPLICATED || !load.writes);
+        let loads = LOADS.iter().filter(|load| !has_replicas(name) || !load.writes);
         for load in loads.filter(|load| !options.is_brief || load.name == BRIEF_LOAD) {
             cells.push((load.name, server.measure(|port| server.benchmark(port, load))?));
         }
@@ -221,7 +230,7 @@ impl Server {
 
     /// Each client has a thread, and goes through all keys from a place of its own.
     fn set_on_majority(&self, port: &str, at_once: u32, time: Duration) -> Result<Served, String> {
-        let (keys, waits, begun) = (KEYS / self.part, self.name == REPLICATED, Instant::now());
+        let (keys, waits, begun) = (KEYS / self.part, has_replicas(self.name), Instant::now());
         let write = move |first: u32| {
             let (mut client, mut next) = (RedisClient::connect(port)?, first);
             while next == first || begun.elapsed() < time {
@@ -252,8 +261,8 @@ impl Server {
 
 enum Processes {
     Quorate(QuorateCluster),
-    /// The primary's port, and all servers.
-    Redis(String, Vec<OtherServer>),
+    /// The primary's port, all servers, and the proxy that the load passes.
+    Redis(String, Vec<OtherServer>, Option<LoadBalancer>),
 }
 
 impl Processes {
@@ -275,10 +284,10 @@ impl Processes {
             return Ok(Processes::Quorate(quorate));
         }
         let port = PORT + options.offset;
-        let (primary, replicas) = (port.to_string(), if name == REPLICATED { 2 } else { 0 });
+        let (primary, replicas) = (port.to_string(), if has_replicas(name) { 2 } else { 0 });
         if name == KVROCKS {
             let server = start_kvrocks(options, &directory, &primary)?;
-            return Ok(Processes::Redis(primary, vec![server]));
+            return Ok(Processes::Redis(primary, vec![server], None));
         }
         let mut servers = vec![start_redis(&directory, &primary, &[])?];
         for own in port + 1..=port + replicas {
@@ -287,20 +296,23 @@ impl Processes {
         }
         let online = || info(&primary).map(|said| said.matches("state=online").count());
         wait_until("all replicas follow", || online() == Ok(usize::from(replicas)))?;
-        Ok(Processes::Redis(primary, servers))
+        let proxy = || LoadBalancer::for_primary(port, options.offset, &directory);
+        let proxy = [PROXIED, PROXIED_SINGLE].contains(&name).then(proxy).transpose()?;
+        Ok(Processes::Redis(primary, servers, proxy))
     }
 
     fn port(&self) -> Result<String, String> {
         match self {
             Processes::Quorate(quorate) => quorate.port(),
-            Processes::Redis(port, _) => Ok(port.clone()),
+            Processes::Redis(_, _, Some(proxy)) => Ok(proxy.port.clone()),
+            Processes::Redis(port, _, None) => Ok(port.clone()),
         }
     }
 
     fn seconds_by_server(&self) -> Result<Vec<f64>, String> {
         match self {
             Processes::Quorate(quorate) => turns::quorate_seconds(&quorate.cluster),
-            Processes::Redis(_, servers) => other_server::processor_seconds(servers),
+            Processes::Redis(_, servers, _) => other_server::processor_seconds(servers),
         }
     }
 

@@ -66,9 +66,11 @@ impl Source {
         let ratio = |ours: &Value, peer: &Value| Some(ours.as_f64()? / peer.as_f64()?);
         match self {
             Source::Load(benchmark, load, peer) => {
-                let find = |server| cell(&kept[benchmark]["loads"], ("load", load), server);
+                let find = |server: &str| cell(&kept[benchmark]["loads"], ("load", load), server);
                 let ours = ["Quorate, three nodes, round robin", "Quorate, three nodes", "Quorate"];
-                let (ours, peer) = (ours.into_iter().find_map(find), find(peer));
+                let ours = ours.into_iter().find_map(find);
+                // Round robin passes a proxy, so its counterpart is the peer behind one.
+                let peer = find(&format!("{peer}, behind a proxy")).or_else(|| find(peer));
                 ["per_second", "per_server_second", "per_busiest_second"].map(|name| {
                     ratio(&ours?["figures"][name]["median"], &peer?["figures"][name]["median"])
                 })
@@ -144,7 +146,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn the_ratio_is_that_of_round_robin() {
+    fn the_ratio_is_that_of_round_robin_to_the_peer_behind_a_proxy() {
         let cell = |server: &str, rate: f64, per_cpu: f64| {
             let figures = json!({
                 "per_second": { "median": rate }, "per_server_second": { "median": per_cpu },
@@ -155,7 +157,8 @@ mod tests {
         let kept = json!({ "postgres-brief": { "loads": [
             cell("Quorate, three nodes, at the leader", 900.0, 900.0),
             cell("Quorate, three nodes, round robin", 400.0, 50.0),
-            cell("PostgreSQL, two standbys", 800.0, 400.0),
+            cell("PostgreSQL, two standbys", 999.0, 999.0),
+            cell("PostgreSQL, two standbys, behind a proxy", 800.0, 400.0),
         ]}});
         assert_eq!(postgres("tpcb-like").ratios(&kept), [Some(0.5), Some(0.125), Some(0.375)]);
     }

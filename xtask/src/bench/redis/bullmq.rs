@@ -4,14 +4,14 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{REDIS, Served, Server};
+use super::{PROXIED_SINGLE, REDIS, Served, Server};
 use crate::bench::quorate_cluster::{ONE_NODE, ROUND_ROBIN};
 use crate::bench::turns::{self, Cells, Options, Turns};
 use crate::suites::shell::{ensure_installed, output};
 
 pub(in crate::bench) const TURNS: Turns = Turns {
     name: "bullmq",
-    servers: &[ONE_NODE, REDIS, ROUND_ROBIN],
+    servers: &[ONE_NODE, REDIS, ROUND_ROBIN, PROXIED_SINGLE],
     brief_servers: &[],
     has_long_run: false,
     measure,
