@@ -1,9 +1,10 @@
-"""CPU time of the busiest node for each request, on 3, 6 and 9 nodes.
+"""CPU time of the busiest node, and of all nodes, for each request, on 3, 6 and 9 nodes.
 
 Usage: bench_scale.py BINARY DIRECTORY FIRST_PORT [SHARE], with xtask/clients/shared in PYTHONPATH.
 Writes figures.json into DIRECTORY. SHARE scales the number of requests. Needs psql, pgbench and
 redis-benchmark. With a machine for each node, the busiest one limits throughput, so its CPU time shows the capacity
-that a single machine hides. Clients are spread evenly over the nodes, and an idle cluster's time is subtracted.
+that a single machine hides. Each node has the same number of clients in every cluster, because fewer would mean
+smaller batches. An idle cluster's time is subtracted.
 """
 
 import json
@@ -12,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -21,10 +23,11 @@ from nodes import FACES, Cluster, Node, until
 
 SHARE = float(sys.argv[4]) if len(sys.argv) > 4 else 1.0
 SIZES = (3, 6, 9)
-# Services with one Raft group get the same clients at each size. Sharded ones get clients in proportion to nodes.
-CLIENTS, CLIENTS_PER_NODE = 18, 6
+CLIENTS_PER_NODE = 6
 ROWS, PARTITIONS = 9000, 18
-QUIET_SECONDS = 4
+REPLICAS = 3
+# A load is repeated if a leader or replica has moved meanwhile.
+ATTEMPTS = 5
 
 SCHEMA = f"""
 create table customers (id int primary key, name text);
@@ -51,6 +54,8 @@ UPDATE = "update counters set n = n + 1 where id = :row;"
 
 # A load runs its requests, and returns their number.
 Load = Callable[[], int]
+# The leader and the voters of each group, by what the groups hold and by their numbers.
+Placement = dict[str, dict[int, tuple[str | None, list[str]]]]
 
 
 def run(*command: str, stdin: str = "") -> str:
@@ -61,8 +66,12 @@ def scaled(requests: int) -> int:
     return max(int(requests * SHARE), 1)
 
 
-def url(node: Node) -> str:
-    return f"postgres://postgres@{node.at['postgres']}/postgres"
+def url(node: Node, database: str = "postgres") -> str:
+    return f"postgres://postgres@{node.at['postgres']}/{database}"
+
+
+def psql(address: str, script: str) -> None:
+    run("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", address, stdin=script)
 
 
 def at_each(nodes: list[Node], client: Callable[[Node], int]) -> Load:
@@ -73,14 +82,15 @@ def at_each(nodes: list[Node], client: Callable[[Node], int]) -> Load:
     return load
 
 
+def pgbench(address: str, script: str, clients: int, each: int) -> int:
+    said = run(*f"pgbench -n -M prepared -f - -c {clients} -t {each} {address}".split(), stdin=script)
+    if f"actually processed: {clients * each}/" not in said:
+        sys.exit(f"transactions have failed: {said}")
+    return clients * each
+
+
 def sql(nodes: list[Node], script: str, each: int) -> Load:
-    clients, each = CLIENTS // len(nodes), scaled(each)
-
-    def client(node: Node) -> int:
-        run(*f"pgbench -n -M prepared -f - -c {clients} -t {each} {url(node)}".split(), stdin=DRAW + script)
-        return clients * each
-
-    return at_each(nodes, client)
+    return at_each(nodes, lambda node: pgbench(url(node), DRAW + script, CLIENTS_PER_NODE, scaled(each)))
 
 
 def redis_benchmark(address: str, test: str, clients: int, requests: int, *options: str) -> int:
@@ -90,7 +100,7 @@ def redis_benchmark(address: str, test: str, clients: int, requests: int, *optio
 
 
 def redis(nodes: list[Node], test: str, each: int) -> Load:
-    clients = CLIENTS // len(nodes)
+    clients = CLIENTS_PER_NODE
     return at_each(nodes, lambda node: redis_benchmark(node.at["redis"], test, clients, clients * scaled(each)))
 
 
@@ -120,37 +130,54 @@ def kafka(nodes: list[Node], each: int) -> Load:
     return at_each(nodes, client)
 
 
-def settle(cluster: Cluster) -> None:
-    """Waits until the leaders and replicas of all groups have stayed the same for a while."""
-    def is_quiet() -> bool:
-        before = cluster.groups(cluster.nodes[0])
-        time.sleep(QUIET_SECONDS)
-        is_placed = all(len(voters) <= 3 for group, (_, voters) in before.items() if int(group) > 1)
-        return is_placed and cluster.groups(cluster.nodes[0]) == before
+def placement(cluster: Cluster) -> Placement:
+    """Leaves out the groups in which all nodes vote, which serve none of the loads."""
+    found: Placement = {}
+    for group in json.loads(cluster.run("shards", "--json", "--endpoints", cluster.nodes[0].at["etcd"])):
+        if group["holds"] not in ("cluster", "keys"):
+            found.setdefault(group["holds"], {})[group["group"]] = (group["leader"], group["voters"])
+    return found
 
-    until(is_quiet, 300, "the groups still move")
+
+def is_level(placed: Placement, nodes: list[Node]) -> bool:
+    """Whether no node leads, or votes in, two groups of a service more than another node."""
+    def is_even(names: Counter[str | None]) -> bool:
+        counts = [names[node.name] for node in nodes]
+        return max(counts) - min(counts) <= 1
+
+    return all(
+        all(leader in voters and len(voters) == REPLICAS for leader, voters in groups.values())
+        and is_even(Counter(leader for leader, _ in groups.values()))
+        and is_even(Counter(voter for _, voters in groups.values() for voter in voters))
+        for groups in placed.values())
+
+
+def level_placement(cluster: Cluster) -> Placement:
+    """Waits for it. A quiet cluster need not be level: a leader waits a while before it hands its group over."""
+    def if_level() -> Placement | None:
+        placed = placement(cluster)
+        return placed if is_level(placed, cluster.nodes) else None
+
+    return until(if_level, 300, "the leaders and replicas are not level")
 
 
 def loads(cluster: Cluster) -> Iterator[tuple[str, Load]]:
     """Creates each service just before its loads."""
     nodes = cluster.nodes
-    psql = ("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", url(nodes[0]))
-    run(*psql, stdin=SCHEMA)
-    redis_benchmark(nodes[0].at["redis"], "set", CLIENTS, 20_000)
-    settle(cluster)
+    psql(url(nodes[0]), SCHEMA)
+    redis_benchmark(nodes[0].at["redis"], "set", 18, 20_000)
     yield "SQL point read", sql(nodes, POINT_READ, 4000)
     yield "SQL page of four statements", sql(nodes, PAGE, 400)
     yield "Redis GET", redis(nodes, "get", 6000)
     yield "SQL insert", sql(nodes, INSERT, 500)
     yield "SQL update", sql(nodes, UPDATE, 500)
     yield "Redis SET", redis(nodes, "set", 2000)
+    # The first split founds a group of tables for each node.
     for part in range(1, len(nodes)):
-        run(*psql, "-c", f"alter table counters split at values ({part * ROWS // len(nodes)})")
-    settle(cluster)
+        psql(url(nodes[0]), f"alter table counters split at values ({part * ROWS // len(nodes)})")
     yield "SQL update, split table", sql(nodes, UPDATE, 300)
     cluster.run("topics", "create", "events", "--partitions", str(PARTITIONS), "--endpoints", nodes[0].at["etcd"])
     run("redis-cli", "-c", "-u", f"redis://{nodes[0].at['redis-cluster']}", "set", "first", "1")
-    settle(cluster)
     yield "Redis Cluster SET", redis_cluster(nodes, "set", 1000)
     yield "Kafka produce, 1 KB", kafka(nodes, 800)
 
@@ -162,24 +189,40 @@ def cpu_seconds(nodes: list[Node], work: Callable[[], object]) -> tuple[list[flo
     return [node.processor_seconds() - one for node, one in zip(nodes, before, strict=True)], time.monotonic() - began
 
 
-def busiest_microseconds(nodes: list[Node], load: Load) -> float:
+def microseconds_by_node(nodes: list[Node], load: Load) -> list[float]:
     idle, idle_seconds = cpu_seconds(nodes, lambda: time.sleep(2))
     requests: list[int] = []
     used, seconds = cpu_seconds(nodes, lambda: requests.append(load()))
-    return max(one - rest * seconds / idle_seconds for one, rest in zip(used, idle, strict=True)) / requests[0] * 1e6
+    return [(one - rest * seconds / idle_seconds) / requests[0] * 1e6 for one, rest in zip(used, idle, strict=True)]
+
+
+def measure(cluster: Cluster, load: Load) -> list[float]:
+    """Each node's CPU time for a request, from a run during which the placement was level and stayed the same."""
+    for _ in range(ATTEMPTS):
+        before = level_placement(cluster)
+        microseconds = microseconds_by_node(cluster.nodes, load)
+        if placement(cluster) == before:
+            return microseconds
+        print("a leader or replica has moved, so the load is repeated", flush=True)
+    sys.exit(f"leaders or replicas have moved in each of {ATTEMPTS} runs")
 
 
 def main() -> None:
-    figures: dict[str, dict[int, float]] = {}
+    busiest: dict[str, dict[int, float]] = {}
+    total: dict[str, dict[int, float]] = {}
     for size in SIZES:
         with tempfile.TemporaryDirectory(dir=sys.argv[2]) as directory:
             cluster = Cluster(sys.argv[1], directory, int(sys.argv[3]), size, "--spread-tables=false")
             cluster.faces = (*FACES, "redis-cluster")
             with cluster:
                 for name, load in loads(cluster):
-                    figures.setdefault(name, {})[size] = round(busiest_microseconds(cluster.nodes, load), 1)
-                    print(f"{size} nodes, {name}: {figures[name][size]} µs", flush=True)
-    (Path(sys.argv[2]) / "figures.json").write_text(json.dumps({"busiest_node_microseconds": figures}))
+                    microseconds = measure(cluster, load)
+                    busiest.setdefault(name, {})[size] = round(max(microseconds), 1)
+                    total.setdefault(name, {})[size] = round(sum(microseconds), 1)
+                    print(f"{size} nodes, {name}: {busiest[name][size]} µs, all nodes {total[name][size]} µs", flush=True)
+    figures = {"busiest_node_microseconds": busiest, "all_nodes_microseconds": total,
+               "clients_per_node": CLIENTS_PER_NODE}
+    (Path(sys.argv[2]) / "figures.json").write_text(json.dumps(figures))
 
 
 if __name__ == "__main__":
