@@ -25,6 +25,8 @@ SHARE = float(sys.argv[4]) if len(sys.argv) > 4 else 1.0
 SIZES = (3, 6, 9)
 CLIENTS_PER_NODE = 6
 ROWS, PARTITIONS = 9000, 18
+# A multiple of each size, so that all groups get the same number of tenants, and all tenants of clients.
+TENANTS, TENANT_ROWS = 18, 500
 REPLICAS = 3
 # A load is repeated if a leader or replica has moved meanwhile.
 ATTEMPTS = 5
@@ -51,6 +53,29 @@ select * from items where id between :user and :user + 24;
 select count(*) from orders where customer = :user;"""
 INSERT = "insert into orders (customer, item, note) values (:user, :user, 'new');"
 UPDATE = "update counters set n = n + 1 where id = :row;"
+
+TENANT_SCHEMA = f"""
+create table customers (id int primary key, orders int not null);
+create table stock (id int primary key, price int not null, quantity int not null);
+create table orders (id serial primary key, customer int not null);
+create table lines (order_id int references orders, item int, price int, primary key (order_id, item));
+insert into customers select g, 0 from generate_series(1, {TENANT_ROWS}) g;
+insert into stock select g, g % 90, 1000000 from generate_series(1, {TENANT_ROWS}) g;
+analyze
+"""
+TENANT_DRAW = f"\\set user random(1, {TENANT_ROWS})\n\\set item random(1, {TENANT_ROWS - 3})\n"
+TENANT_UPDATE = "update stock set quantity = quantity + 1 where id = :item;"
+ORDER_LINE = """\\set item :item + 1
+select price from stock where id = :item \\gset
+update stock set quantity = quantity - 1 where id = :item;
+insert into lines values (:id, :item, :price);
+"""
+# It has 14 statements, and locks its items in ascending order, so it cannot deadlock.
+ORDER = f"""begin;
+select orders from customers where id = :user;
+update customers set orders = orders + 1 where id = :user;
+insert into orders (customer) values (:user) returning id \\gset
+{ORDER_LINE * 3}commit;"""
 
 # A load runs its requests, and returns their number.
 Load = Callable[[], int]
@@ -91,6 +116,20 @@ def pgbench(address: str, script: str, clients: int, each: int) -> int:
 
 def sql(nodes: list[Node], script: str, each: int) -> Load:
     return at_each(nodes, lambda node: pgbench(url(node), DRAW + script, CLIENTS_PER_NODE, scaled(each)))
+
+
+def tenants(nodes: list[Node], script: str, each: int) -> Load:
+    """A client keeps its tenant's database. Its node is chosen without regard to leaders, as by round robin."""
+    def client(number: int) -> int:
+        address = url(nodes[number // CLIENTS_PER_NODE], f"tenant{number % TENANTS}")
+        return pgbench(address, TENANT_DRAW + script, 1, scaled(each))
+
+    def load() -> int:
+        clients = CLIENTS_PER_NODE * len(nodes)
+        with ThreadPoolExecutor(clients) as pool:
+            return sum(pool.map(client, range(clients)))
+
+    return load
 
 
 def redis_benchmark(address: str, test: str, clients: int, requests: int, *options: str) -> int:
@@ -161,6 +200,20 @@ def level_placement(cluster: Cluster) -> Placement:
     return until(if_level, 300, "the leaders and replicas are not level")
 
 
+def create_tenants(node: Node) -> None:
+    for tenant in range(TENANTS):
+        psql(url(node), f"create database tenant{tenant}")
+        psql(url(node, f"tenant{tenant}"), TENANT_SCHEMA)
+
+
+def spread_tenants(cluster: Cluster) -> None:
+    groups = sorted(level_placement(cluster)["tables"])
+    if len(groups) != len(cluster.nodes):
+        sys.exit(f"{len(cluster.nodes)} nodes have {len(groups)} groups of tables")
+    for tenant in range(TENANTS):
+        psql(url(cluster.nodes[0]), f"alter database tenant{tenant} move to group {groups[tenant % len(groups)]}")
+
+
 def loads(cluster: Cluster) -> Iterator[tuple[str, Load]]:
     """Creates each service just before its loads."""
     nodes = cluster.nodes
@@ -172,10 +225,16 @@ def loads(cluster: Cluster) -> Iterator[tuple[str, Load]]:
     yield "SQL insert", sql(nodes, INSERT, 500)
     yield "SQL update", sql(nodes, UPDATE, 500)
     yield "Redis SET", redis(nodes, "set", 2000)
+    create_tenants(nodes[0])
+    yield "Tenants in one group: update", tenants(nodes, TENANT_UPDATE, 500)
+    yield "Tenants in one group: order", tenants(nodes, ORDER, 100)
     # The first split founds a group of tables for each node.
     for part in range(1, len(nodes)):
         psql(url(nodes[0]), f"alter table counters split at values ({part * ROWS // len(nodes)})")
     yield "SQL update, split table", sql(nodes, UPDATE, 300)
+    spread_tenants(cluster)
+    yield "Tenants spread: update", tenants(nodes, TENANT_UPDATE, 500)
+    yield "Tenants spread: order", tenants(nodes, ORDER, 100)
     cluster.run("topics", "create", "events", "--partitions", str(PARTITIONS), "--endpoints", nodes[0].at["etcd"])
     run("redis-cli", "-c", "-u", f"redis://{nodes[0].at['redis-cluster']}", "set", "first", "1")
     yield "Redis Cluster SET", redis_cluster(nodes, "set", 1000)
@@ -221,7 +280,7 @@ def main() -> None:
                     total.setdefault(name, {})[size] = round(sum(microseconds), 1)
                     print(f"{size} nodes, {name}: {busiest[name][size]} µs, all nodes {total[name][size]} µs", flush=True)
     figures = {"busiest_node_microseconds": busiest, "all_nodes_microseconds": total,
-               "clients_per_node": CLIENTS_PER_NODE}
+               "clients_per_node": CLIENTS_PER_NODE, "tenants": TENANTS}
     (Path(sys.argv[2]) / "figures.json").write_text(json.dumps(figures))
 
 
