@@ -1,6 +1,7 @@
 """Three nodes behind the HAProxy of `deploy`, and clients that must outlast the loss of a node.
 
-Usage of each program: PROGRAM QUORATE DIRECTORY. With ONE_SQL_NODE set, SQL goes to the leader.
+Usage of each program: PROGRAM QUORATE DIRECTORY. With ONE_SQL_NODE set, SQL goes to its leader, and
+ONE_REDIS_NODE does the same for Redis.
 """
 
 import contextlib
@@ -9,12 +10,15 @@ import json
 import os
 import pathlib
 import signal
+import socket
 import subprocess
 import sys
 import threading
 import time
 import urllib.error
 import urllib.request
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
 import psycopg
 from containers import Container, isolate, name_hosts
@@ -23,11 +27,49 @@ from proxy import CONFIGURATION, PORTS, Proxy
 from report import equal, holds
 
 QUORATE, DIRECTORY = sys.argv[1], pathlib.Path(sys.argv[2]).resolve()
-IS_ROUND_ROBIN = "ONE_SQL_NODE" not in os.environ
 QUIET_SECONDS = float(os.environ.get("QUIET_SECONDS", "30"))
 # After a fault, every client must succeed so often within this time.
 SUCCESSES, RECOVERY_SECONDS = 3, 90
 CONFLICT = "could not serialize access"
+
+# Sends a request on one connection, and fails if that connection has broken.
+Probe = Callable[[], None]
+
+
+@contextlib.contextmanager
+def sql_connection(address: str) -> Iterator[Probe]:
+    with psycopg.connect(f"postgresql://postgres@{address}/postgres", autocommit=True) as session:
+        yield lambda: equal(session.execute("select 1").fetchall(), [(1,)])
+
+
+@contextlib.contextmanager
+def redis_connection(address: str) -> Iterator[Probe]:
+    """A plain socket, because redis-py would hide a broken connection by opening another."""
+    host, port = address.split(":")
+    with socket.create_connection((host, int(port)), 30) as connection, connection.makefile("rb") as replies:
+        def probe() -> None:
+            connection.sendall(b"SET probe 1\r\n")
+            equal(replies.readline(), b"+OK\r\n")
+
+        yield probe
+
+
+class LeaderRoute(NamedTuple):
+    """An option of the proxy that sends a protocol's connections to one leader."""
+
+    variable: str
+    # The proxy's section that checks which node leads.
+    backend: str
+    # What the Raft group holds, as `quorate shards` says it.
+    holds: str
+    connect: Callable[[str], contextlib.AbstractContextManager[Probe]]
+
+
+LEADER_ROUTES = {
+    "postgres": LeaderRoute("ONE_SQL_NODE", "sql-leader", "tables", sql_connection),
+    "redis": LeaderRoute("ONE_REDIS_NODE", "redis-leader", "structures", redis_connection),
+}
+CHOSEN_ROUTES = {section: route for section, route in LEADER_ROUTES.items() if route.variable in os.environ}
 
 
 class Scene(contextlib.ExitStack):
@@ -40,8 +82,7 @@ class Scene(contextlib.ExitStack):
         self.proxy.mount("/etc/quorate/haproxy.cfg", CONFIGURATION)
         self.proxy.variables = {f"NODE{name[1]}": address for name, address in addresses.items()}
         self.proxy.variables["LISTEN"] = self.proxy.address
-        if not IS_ROUND_ROBIN:
-            self.proxy.variables["ONE_SQL_NODE"] = "1"
+        self.proxy.variables.update({route.variable: "1" for route in CHOSEN_ROUTES.values()})
         self.nodes = {name: node(name, addresses) for name in addresses}
         self.applications = []
 
@@ -73,28 +114,32 @@ class Scene(contextlib.ExitStack):
         for process, log in self.applications:
             assert process.poll() is None, f"{log.stem} has ended: {log.read_text()[-300:]}"
 
-    def sql_leader(self):
-        """The one node that passes the proxy's check, if there is one."""
-        up = [name for name, row in self.proxy.servers("sql-leader").items() if row["status"] == "UP"]
-        return up[0] if len(up) == 1 else None
+    def leader(self, route: LeaderRoute) -> str | None:
+        """The leader of the route's group, if it alone passes the proxy's check."""
+        command = [QUORATE, "shards", "--json", "--endpoints", self.proxy.at["etcd"]]
+        groups = json.loads(subprocess.check_output(command))
+        leader = next(group["leader"] for group in groups if group["holds"] == route.holds)
+        up = [name for name, row in self.proxy.servers(route.backend).items() if row["status"] == "UP"]
+        return leader if up == [leader] else None
 
-    def follows_the_leader(self):
-        """New connections go to the leader of tables, and an open one outlasts a change of leader."""
-        def connect():
-            before = self.proxy.servers("postgres")
-            session = psycopg.connect(self.url("postgres"), autocommit=True)
-            after = self.proxy.servers("postgres")
-            equal([name for name in after if after[name]["stot"] != before[name]["stot"]], [self.sql_leader()])
-            return session
+    def follows_the_leader(self, section: str, route: LeaderRoute) -> None:
+        """New connections go to the leader, and an open one outlasts a change of leader."""
+        @contextlib.contextmanager
+        def connection_to(leader: str) -> Iterator[Probe]:
+            before = self.proxy.servers(section)
+            with route.connect(self.proxy.at[section]) as probe:
+                probe()
+                after = self.proxy.servers(section)
+                equal([name for name in after if after[name]["stot"] != before[name]["stot"]], [leader])
+                yield probe
 
-        until(self.sql_leader, 30, "the proxy finds no leader")
-        old = self.sql_leader()
+        old = until(lambda: self.leader(route), 30, "the proxy finds no leader")
         command = ["--endpoints", self.nodes[old].at["etcd"]]
-        with connect() as session:
+        with connection_to(old) as probe_old:
             subprocess.run([QUORATE, "drain", old, *command], check=True)
-            until(lambda: self.sql_leader() not in (None, old), 30, "the proxy keeps the old leader")
-            connect().close()
-            equal(session.execute("select 1").fetchall(), [(1,)])
+            new = until(lambda: (now := self.leader(route)) != old and now, 30, "the proxy keeps the old leader")
+            with connection_to(new):
+                probe_old()
         subprocess.run([QUORATE, "drain", old, "--end", *command], check=True)
 
     def busiest(self, section):
@@ -172,11 +217,11 @@ class Load:
         print(f"      {len(self.acknowledged)} calls succeeded, {len(self.errors)} failed")
         equal(self.errors[:2], [])
         equal([log.name for _, log in self.scene.applications if CONFLICT in log.read_text()], [])
-        if self.section == "postgres" and IS_ROUND_ROBIN:
+        if self.section in CHOSEN_ROUTES:
+            self.scene.follows_the_leader(self.section, CHOSEN_ROUTES[self.section])
+        elif self.section == "postgres":
             used = [row for row in self.scene.proxy.servers(self.section).values() if row["stot"] != "0"]
             equal(len(used), 3)
-        elif self.section == "postgres":
-            self.scene.follows_the_leader()
 
     def survives(self, fault, repair):
         proxy, errors = self.scene.proxy, len(self.errors)

@@ -23,14 +23,18 @@ pub(in crate::suites) const DEEP: &[Step] = &[
     ("build", deep::build),
     ("protocols", |context, tally| run(context, tally, "all_protocols", |_| Ok(()))),
     ("pgbench", |context, tally| run(context, tally, "pgbench", |_| Ok(()))),
-    ("one-sql-node", one_sql_node),
+    ("one-sql-node", |context, tally| at_leader(context, tally, "pgbench", "ONE_SQL_NODE")),
+    ("one-redis-node", |context, tally| {
+        at_leader(context, tally, "all_protocols", "ONE_REDIS_NODE");
+    }),
     ("mlflow", |context, tally| run(context, tally, "mlflow", |_| Ok(()))),
     ("n8n", |context, tally| run(context, tally, "n8n", |checks| add_n8n(context, checks))),
 ];
 
-fn one_sql_node(context: &Context, tally: &mut Tally) {
-    run(context, tally, "pgbench", |checks| {
-        checks.env("ONE_SQL_NODE", "1");
+/// Runs a program with the proxy's variable that sends its protocol to the leader.
+fn at_leader(context: &Context, tally: &mut Tally, name: &str, variable: &str) {
+    run(context, tally, name, |checks| {
+        checks.env(variable, "1");
         Ok(())
     });
 }
