@@ -45,6 +45,8 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     let spread = config.spread.map(|set| SpreadLimits {
         large: set.bytes.unwrap_or(usual.large),
         interval: set.interval.unwrap_or(usual.interval),
+        moves_databases: set.moves_databases,
+        ..usual
     });
     let mut holds = HoldLimits::default();
     holds.longest = config.longest_snapshot.unwrap_or(holds.longest);

@@ -225,6 +225,22 @@ pub enum Bug {
     SharedLocksUnmarked,
     /// A function keeps its snapshot after it has locked an unchanged row without a wait.
     EarlierHolderMissed,
+    /// The first group decides a transaction that writes the outbox and a database's home.
+    FirstGroupDecides,
+    /// A snapshot of one home ignores a schema change that is prepared there.
+    PreparedDefinitionIgnored,
+    /// Rows leave a database that stays marked as whole.
+    WholeDatabaseSplit,
+    /// The counter of a sequence goes on after its row has moved to another group.
+    OldHomeCounts,
+    /// A gateway reports a lost COMMIT as a failure, so that it is sent again.
+    CommitResent,
+    /// The checkpoint of a session lacks the role that it has set.
+    CheckpointLacksRole,
+    /// A session moves to another node although it has temporary tables or advisory locks.
+    PinnedSessionMoves,
+    /// After the loss of its node, the rest of a transaction block runs in autocommit mode.
+    FailedBlockAutocommits,
     /// A function that has waited for a lock runs again from its beginning.
     FunctionRestarts,
     /// A statement over many rows locks none of them.
@@ -423,7 +439,7 @@ impl Bug {
     ];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 132] = [
+    pub const ALL: [Bug; 140] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -505,6 +521,14 @@ impl Bug {
         Bug::CommitNotRechecked,
         Bug::SharedLocksUnmarked,
         Bug::EarlierHolderMissed,
+        Bug::FirstGroupDecides,
+        Bug::PreparedDefinitionIgnored,
+        Bug::WholeDatabaseSplit,
+        Bug::OldHomeCounts,
+        Bug::CommitResent,
+        Bug::CheckpointLacksRole,
+        Bug::PinnedSessionMoves,
+        Bug::FailedBlockAutocommits,
         Bug::FeedMarkUnchecked,
         Bug::FeedCopyUnchecked,
         Bug::UncopiedRowsSend,

@@ -123,6 +123,18 @@ pub fn encode_welcome(out: &mut BytesMut) {
     encode_frame(out, kind::WELCOME, |_| {});
 }
 
+/// Appends the first and only frame of a reader's connection that a face takes over. What follows
+/// is in the face's own format. From feature level 8.
+pub fn encode_stream_request(out: &mut BytesMut) {
+    encode_frame(out, kind::STREAM, |_| {});
+}
+
+/// Whether this is such a frame.
+#[must_use]
+pub fn is_stream_request(frame: &Frame) -> bool {
+    frame.kind == kind::STREAM
+}
+
 /// Reads the last frame of the handshake. The inner error is the refusal that was received.
 ///
 /// # Errors

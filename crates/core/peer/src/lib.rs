@@ -31,7 +31,7 @@ pub use fragments::{FRAGMENTS_LEVEL, Fragments, encode_fragment};
 pub use frame::{FRAME_HEADER_BYTES, Frame, FrameError, decode_frame};
 pub use handshake::{
     Hello, LocalMember, NotAPeer, PREAMBLE, PROTOCOL_VERSION, Refusal, RefusalReason,
-    check_preamble, decode_welcome, encode_welcome,
+    check_preamble, decode_welcome, encode_stream_request, encode_welcome, is_stream_request,
 };
 pub use health::{GroupHealth, HealthQuestion, HealthReport};
 pub use remote_copy::{Awaited, Holders, RemoteCopy};
@@ -67,4 +67,5 @@ mod kind {
     pub(super) const WATCH_PROGRESS: u8 = 24;
     pub(super) const PROGRESS: u8 = 25;
     pub(super) const FRAGMENT: u8 = 26;
+    pub(super) const STREAM: u8 = 27;
 }

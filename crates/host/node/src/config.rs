@@ -102,8 +102,10 @@ pub struct Settings {
     pub temporal_ui: Option<String>,
     /// Keep non-voting copies of the groups that are not sharded.
     pub non_voting_copies: Option<bool>,
-    /// Move rows of tables by themselves to groups that have less to do.
+    /// Move rows of tables by themselves to groups that store less.
     pub spread_tables: Option<bool>,
+    /// Move whole databases by themselves to groups whose leaders have less to do.
+    pub spread_databases: Option<bool>,
     /// Spread the partitions of existing topics over the nodes after a join.
     pub spread_partitions: Option<bool>,
     /// The size from which tables spread over the nodes.
@@ -453,7 +455,7 @@ impl Settings {
             name rack region data_dir etcd peer admin
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
             advertise_etcd spread_tables max_snapshot_hours web_skip_client_cert temporal_ui
-            spread_partitions spread_mib spread_seconds web_serves web_origins
+            spread_partitions spread_databases spread_mib spread_seconds web_serves web_origins
             files_window_mib backup_files s3_domains non_voting_copies postgres_version
             archive archive_key archive_keep archive_endpoint archive_credentials
             standby_of standby_cluster standby_endpoint

@@ -61,6 +61,7 @@ impl DetachedNode {
             engine: copies.engine(),
             copies,
             archiver: None,
+            streams: Default::default(),
             answering: OnceLock::new(),
             last_work: OnceLock::new(),
             reports: OnceLock::new(),

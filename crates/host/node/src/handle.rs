@@ -108,6 +108,7 @@ pub(crate) struct Shared {
     /// The same, and for groups without a copy here that of other members.
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) copies: RemoteCopies,
+    pub(crate) streams: crate::peers::streams::Streams,
     /// Answers the calls of other members' tasks.
     pub(crate) answering: OnceLock<Answering>,
     /// See [`NodeHandle::before_stop`].

@@ -91,12 +91,13 @@ pub use metrics::request_trace::{Course, RangeLengths, Subject};
 pub use metrics::size_histogram::SizeHistogram;
 pub use metrics::slow_requests::SlowRequest;
 pub use peers::member_list::MemberList;
+pub use peers::streams::MemberStream;
 pub use runtime::auto_compaction::{Retention, go_duration};
 pub use runtime::boot_clock::{
     monotonic_now, processor_time, run_queue_time, wall_now, wall_since_epoch,
 };
 pub use runtime::{Addresses, BLOCKING_THREADS, Node, NodeSeat, Stopper};
-pub use service::{Metrics, Service, all_kinds};
+pub use service::{HomeOf, Metrics, Service, all_kinds};
 pub use service_repair::{RepairReport, RepairRequest};
 pub use storage::damage::tells_of_damage;
 pub use storage::data_directory::{DataDirectory, Unfinished, random_bytes};

@@ -16,6 +16,7 @@ pub(crate) mod member_list;
 mod outgoing_queue;
 pub(crate) mod remote_reads;
 mod sender;
+pub(crate) mod streams;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tls_client;

@@ -48,6 +48,8 @@ pub struct Service {
     pub leaderless: Option<Arc<dyn LeaderlessState>>,
     pub metrics: Option<Metrics>,
     pub held_snapshot: Option<Holder>,
+    /// Finds the group of a database, if the service has several. `None` stands for the first one.
+    pub home_of: Option<HomeOf>,
     pub console: ConsolePart,
     /// Answers [`NodeHandle::call_service`], and must hold no handle. All calls share one thread,
     /// so long work belongs in `spawn_blocking`.
@@ -71,6 +73,11 @@ impl Service {
         self.kinds.iter().any(|kind| kind.code() == code)
     }
 }
+
+/// See [`Service::home_of`].
+pub type HomeOf = Box<
+    dyn Fn(NodeHandle, String) -> tasks::Pending<Result<Option<GroupId>, String>> + Send + Sync,
+>;
 
 pub(crate) const KEYS: &str = "keys";
 /// Stands in place of a service for the consistent core.
@@ -158,6 +165,22 @@ impl NodeHandle {
             Ok(None) => Err(format!("no client has used {name} yet")),
             Err(failure) => Err(failure.to_string()),
         })
+    }
+
+    /// The same for the group that has one database of the service.
+    pub async fn leads_home(&self, name: &str, database: String) -> Option<Result<(), String>> {
+        let service = self.shared.services.iter().find(|service| service.name == name);
+        let Some(home_of) = service.and_then(|service| service.home_of.as_ref()) else {
+            return self.leads_first_group(name);
+        };
+        match home_of(self.clone(), database).await {
+            Ok(Some(group)) if self.led_term(group).is_some() => Some(Ok(())),
+            Ok(Some(group)) => {
+                Some(Err(format!("this node does not lead {name} (group {})", group.0)))
+            }
+            Ok(None) => self.leads_first_group(name),
+            Err(why) => Some(Err(why)),
+        }
     }
 
     fn owner_of(&self, group: &FoundedGroup) -> Option<&Service> {

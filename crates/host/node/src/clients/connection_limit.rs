@@ -64,7 +64,8 @@ impl ConnectionLimit {
     }
 
     /// Counts a connection until the permit is dropped; `None` at the limit.
-    pub(crate) fn try_acquire(&self) -> Option<OwnedSemaphorePermit> {
+    #[must_use]
+    pub fn try_acquire(&self) -> Option<OwnedSemaphorePermit> {
         let free = |permits: &Arc<Semaphore>| Arc::clone(permits).try_acquire_owned().ok();
         free(&self.own).or_else(|| free(&self.shared))
     }

@@ -10,6 +10,8 @@ pub struct SpreadConfig {
     pub bytes: Option<u64>,
     /// How often the groups are compared.
     pub interval: Option<Duration>,
+    /// Whether databases move because of their load.
+    pub moves_databases: Option<bool>,
 }
 
 impl SpreadConfig {
@@ -25,6 +27,7 @@ impl SpreadConfig {
 
     fn limits(settings: &Settings) -> SpreadConfig {
         SpreadConfig {
+            moves_databases: settings.spread_databases,
             bytes: settings.spread_mib.map(|mib| u64::from(mib.get()) << 20),
             interval: settings.spread_seconds.map(|one| Duration::from_secs(one.get().into())),
         }

@@ -34,6 +34,7 @@ pub(crate) async fn run(node: NodeHandle, network: PeerNetwork, asked: Unbounded
         // The node is ending if nobody takes it.
         let _ = come.send((member, stream, received));
     }));
+    node.shared.streams.set_network(Some(network.clone()));
     let mut disconnecting = node.shared.disconnecting.subscribe();
     let serving = async {
         while let Some((member, stream, received)) = readers.recv().await {
@@ -45,4 +46,5 @@ pub(crate) async fn run(node: NodeHandle, network: PeerNetwork, asked: Unbounded
         () = line::connect(asked, network) => {}
         _ = disconnecting.wait_for(|is_so| *is_so) => {}
     }
+    node.shared.streams.set_network(None);
 }

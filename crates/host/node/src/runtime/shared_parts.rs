@@ -72,6 +72,7 @@ pub(super) fn shared(
         engine: copies.engine(),
         copies,
         archiver: None,
+        streams: Default::default(),
         answering: OnceLock::new(),
         last_work: OnceLock::new(),
         reports: OnceLock::new(),

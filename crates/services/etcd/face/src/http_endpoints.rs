@@ -154,9 +154,21 @@ async fn readyz(State(endpoints): State<Endpoints>, uri: Uri) -> Response {
 }
 
 /// `/readyz/leader/tables` and the like, which only Quorate has. A load balancer finds the node
-/// with the fewest round trips by it.
-async fn leader(State(endpoints): State<Endpoints>, Path(service): Path<String>) -> Response {
-    match endpoints.handle.leads_first_group(&service) {
+/// with the fewest round trips by it. With `?database=NAME`, it finds the leader of that
+/// database.
+async fn leader(
+    State(endpoints): State<Endpoints>,
+    Path(service): Path<String>,
+    uri: Uri,
+) -> Response {
+    let leads = match Query(uri.query().unwrap_or_default()).first("database") {
+        Some(name) => {
+            let name = percent_encoding::percent_decode_str(name).decode_utf8_lossy();
+            endpoints.handle.leads_home(&service, name.into_owned()).await
+        }
+        None => endpoints.handle.leads_first_group(&service),
+    };
+    match leads {
         Some(Ok(())) => plain(StatusCode::OK, "ok\n".to_owned()),
         Some(Err(why)) => {
             plain(StatusCode::SERVICE_UNAVAILABLE, format!("[-]leader failed: {why}\n"))

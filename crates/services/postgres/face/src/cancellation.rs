@@ -46,9 +46,20 @@ impl Running {
     }
 }
 
+/// Where a session runs, and where its client is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place {
+    Here,
+    /// Its client is here, and another node runs it.
+    Relayed,
+    /// It runs here for the client of another node.
+    Guest,
+}
+
 struct Cancellable {
     secret: [u8; 4],
     number: u64,
+    place: Place,
     /// `None` while the client logs in.
     interrupter: Option<Interrupter>,
     cancelled: Cancellation,
@@ -121,6 +132,7 @@ impl Sessions {
         let session = Cancellable {
             secret,
             number,
+            place: Place::Here,
             interrupter: None,
             cancelled: cancelled.clone(),
             termination: termination.clone(),
@@ -135,7 +147,10 @@ impl Sessions {
     /// is.
     pub(crate) fn cancel(&self, process_id: i32, secret: &[u8]) -> bool {
         let running = self.running();
-        let session = running.by_id.get(&process_id).filter(|session| session.secret == secret);
+        let session = running
+            .by_id
+            .get(&process_id)
+            .filter(|session| session.secret == secret && session.place != Place::Relayed);
         session.inspect(|session| session.interrupt(Interrupt::Cancelled)).is_some()
     }
 
@@ -145,9 +160,21 @@ impl Sessions {
         running.by_id.iter().find(|(_, session)| session.number == number).map(|(id, _)| *id)
     }
 
-    /// What all sessions do, in the order of their process ids.
+    /// What the sessions do that run here, in the order of their process ids.
     pub(crate) fn activity(&self) -> Vec<Activity> {
-        let shown: Vec<_> = self.running().by_id.values().filter_map(Cancellable::shown).collect();
+        self.all_but(Place::Relayed)
+    }
+
+    /// The same for the sessions of this node's clients.
+    pub(crate) fn logins(&self) -> Vec<Activity> {
+        self.all_but(Place::Guest)
+    }
+
+    fn all_but(&self, place: Place) -> Vec<Activity> {
+        let running = self.running();
+        let others = running.by_id.values().filter(|session| session.place != place);
+        let shown: Vec<_> = others.filter_map(Cancellable::shown).collect();
+        drop(running);
         shown.into_iter().map(Activity::without_password).collect()
     }
 
@@ -255,15 +282,47 @@ impl Registration {
         running.by_id.insert(self.process_id, session);
     }
 
+    /// Gives a guest the process id and the secret that its client knows. An earlier guest with
+    /// that id was left by its gateway, and ends.
+    pub(crate) fn adopt(&mut self, process_id: i32, secret: [u8; 4]) {
+        let mut running = self.sessions.running();
+        let Some(session) = running.by_id.remove(&self.process_id) else { return };
+        (self.process_id, self.secret) = (process_id, secret);
+        let guest = Cancellable { secret, place: Place::Guest, ..session };
+        running.by_id.insert(process_id, guest).into_iter().for_each(|earlier| earlier.end());
+    }
+
     pub(crate) fn attach(&self, interrupter: Interrupter) {
-        if let Some(session) = self.sessions.running().by_id.get_mut(&self.process_id) {
-            session.interrupter = Some(interrupter);
+        self.change(|session| session.interrupter = Some(interrupter));
+    }
+
+    /// The session goes to another node.
+    pub(crate) fn relay(&self) {
+        self.change(|session| (session.place, session.interrupter) = (Place::Relayed, None));
+    }
+
+    /// The session is back. Its new number is random.
+    pub(crate) fn resume(&mut self, number: u64) {
+        self.change(|session| (session.place, session.number) = (Place::Here, number));
+        self.number = number;
+        self.show(|shown| shown.iter_mut().for_each(|shown| shown.number = number));
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Cancellable)) {
+        let mut running = self.sessions.running();
+        if let Some(own) =
+            running.by_id.get_mut(&self.process_id).filter(|it| it.number == self.number)
+        {
+            change(own);
         }
     }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.sessions.running().by_id.remove(&self.process_id);
+        let mut running = self.sessions.running();
+        if running.by_id.get(&self.process_id).is_some_and(|own| own.number == self.number) {
+            running.by_id.remove(&self.process_id);
+        }
     }
 }

@@ -7,7 +7,9 @@ mod answer;
 mod batch;
 mod idle_timeout;
 mod login;
+mod moves;
 mod rare_event;
+mod relay;
 mod statements;
 mod turns;
 mod waiting;
@@ -22,6 +24,7 @@ use crate::message_reader::{MessageReader, ReadError, Received};
 use crate::notifications::Inbox;
 use crate::turn_apart::TurnApart;
 use crate::wire::backend::{self, Severity};
+use crate::wire::frontend::FrontendMessage::{CopyData, CopyDone, CopyFail};
 use crate::wire::frontend::{FrontendMessage, Malformed};
 use crate::wire::startup_packet::Startup;
 use answer::Answer;
@@ -29,11 +32,14 @@ use bytes::BytesMut;
 use clocks::Monotonic;
 use idle_timeout::IdleTimeout;
 use keyspace::command::PermissionKind;
+use moves::Returned;
 use node::{Access, NodeHandle, SecureStream, TraceParent};
 use rare_event::RareEvent;
+use relay::Relay;
 use sql::{Error, Request, Session, SqlState, TransactionStatus, state};
 use sql_tasks::{SessionRunner, passed};
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use store::Caller;
@@ -85,6 +91,9 @@ pub(crate) struct Connection {
     left_at: Option<Instant>,
     /// The caller's trace, as the statement that came last names it.
     trace_parent: Option<TraceParent>,
+    /// Set if the stream leads to a gateway, and not to the client.
+    guest: Option<moves::Guest>,
+    move_pause: Option<moves::MovePause>,
 }
 
 impl Connection {
@@ -119,6 +128,8 @@ impl Connection {
             was_stopped: false,
             left_at: None,
             trace_parent: None,
+            guest: None,
+            move_pause: None,
         })
     }
 
@@ -132,28 +143,47 @@ impl Connection {
         startup: Startup,
         certified: Option<String>,
     ) -> Result<(), Ended> {
-        let (tables, locks) = (Arc::clone(&self.shared.tables), Arc::clone(&self.shared.locks));
-        let runner = &mut SessionRunner::new(
-            Arc::clone(&self.host),
-            tables,
-            locks,
-            self.registration.number,
-        );
-        let logging_in = timeout(LOGIN_TIMEOUT, self.log_in(runner, startup, certified)).await;
+        let mut runner = self.new_runner();
+        let logging_in = timeout(LOGIN_TIMEOUT, self.log_in(&mut runner, startup, certified)).await;
         let session = logging_in.map_err(|_| Ended("the login took too long".to_owned()))??;
+        self.serve_session(Returned { runner, session, skips_to_sync: false }).await
+    }
+
+    fn new_runner(&self) -> SessionRunner {
+        let (tables, locks) = (Arc::clone(&self.shared.tables), Arc::clone(&self.shared.locks));
+        SessionRunner::new(Arc::clone(&self.host), tables, locks, self.registration.number)
+    }
+
+    /// Runs a session here or at other nodes, until its client leaves.
+    async fn serve_session(&mut self, here: Returned) -> Result<(), Ended> {
         let grace = RareEvent::new(grace(self.node.clone()));
+        let served = async {
+            let mut next = Some(here);
+            while let Some(here) = next {
+                next = match self.messages(here).await? {
+                    Some(relay) => Box::pin(self.relay(relay)).await?,
+                    None => None,
+                };
+            }
+            Ok(())
+        };
         tokio::select! {
             biased;
             () = grace => Err(Ended("the node stops".to_owned())),
-            served = self.messages(runner, session) => served,
+            served = served => served,
         }
+    }
+
+    /// The address of the client, unless its connection has broken.
+    fn client(&self) -> Option<SocketAddr> {
+        self.guest.as_ref().map_or_else(|| self.stream.peer(), |guest| guest.client)
     }
 
     /// Tells the client that the connection ends, and why.
     pub(crate) async fn dismiss(&mut self, code: SqlState, why: &str) -> Ended {
         let error = Error::new(code, why);
         self.audit_dismissal(&error);
-        backend::put_error(&mut self.out, Severity::Fatal, &error);
+        self.put_dismissal(&error);
         drop(Box::pin(self.flush()).await);
         Ended(why.to_owned())
     }
@@ -168,56 +198,69 @@ impl Connection {
         }
     }
 
-    async fn messages(
-        &mut self,
-        runner: &mut SessionRunner,
-        mut session: Box<Session>,
-    ) -> Result<(), Ended> {
-        let (mut skips_to_sync, mut alarms) = (false, self.alarms());
-        let mut has_synced = false;
+    /// Returns the relay if another node has taken the session over, and `None` if its client has
+    /// left.
+    async fn messages(&mut self, here: Returned) -> Result<Option<Box<Relay>>, Ended> {
+        let Returned { mut runner, session, mut skips_to_sync } = here;
+        // The session ends before its runner.
+        let (runner, mut session) = (&mut runner, session);
+        let (mut alarms, mut is_ready) = (self.alarms(), !skips_to_sync);
+        let (mut has_synced, mut has_bound) = (false, false);
         loop {
+            has_bound &= !is_ready;
+            if std::mem::take(&mut is_ready)
+                && let Some(relay) = self.try_to_move(runner, &mut session).await
+            {
+                return Ok(Some(relay));
+            }
             let Some(received) =
                 self.next_message(runner, IdleTimeout::of(&session), &mut alarms).await?
             else {
-                return Ok(());
+                Box::pin(self.report_last_changes(runner, &mut session)).await;
+                return Ok(None);
             };
+            is_ready = matches!(received.message, FrontendMessage::Sync)
+                || (matches!(received.message, FrontendMessage::Query(_)) && !skips_to_sync);
             let is_synced = std::mem::take(&mut has_synced);
             match received.message {
-                FrontendMessage::Terminate => return Ok(()),
+                FrontendMessage::Terminate => {
+                    return Box::pin(self.report_end()).await.map(|()| None);
+                }
                 FrontendMessage::Sync => {
                     skips_to_sync = false;
                     if !is_synced {
                         session = self.answer(runner, session, Request::Sync).await?.0;
                     }
-                    self.ready(runner, session.transaction_status()).await?;
+                    self.ready(runner, &mut session).await?;
                 }
                 _ if skips_to_sync => {}
                 FrontendMessage::Query(text) => {
                     session = self.answer(runner, session, Request::Query { text }).await?.0;
-                    self.ready(runner, session.transaction_status()).await?;
+                    self.ready(runner, &mut session).await?;
                 }
                 FrontendMessage::Extended(mut request) => {
                     // A large message gives its memory back before its statement runs.
                     if received.memory.is_none() {
                         request = batch::gather(request, &mut self.reader, &session);
                     }
+                    has_bound |= request.parts().iter().any(uses_portal);
                     let syncs = matches!(request.parts().last(), Some(Request::Sync));
                     let (after, is_done) = self.answer(runner, session, request).await?;
                     (has_synced, session) = (syncs && is_done && !after.awaits_sync(), after);
+                    self.report_changes(runner, &mut session);
                     if !is_done {
                         skips_to_sync = true;
                         self.flush().await?;
                     }
                 }
-                FrontendMessage::Flush => self.flush().await?,
+                FrontendMessage::Flush if has_bound => self.flush().await?,
+                FrontendMessage::Flush => self.flush_prepared(runner, &mut session).await?,
                 // The rest of a COPY that has failed.
-                FrontendMessage::CopyData(_)
-                | FrontendMessage::CopyDone
-                | FrontendMessage::CopyFail(_) => {}
+                CopyData(_) | CopyDone | CopyFail(_) => {}
                 FrontendMessage::FunctionCall => {
                     let error = Error::unsupported("calling a function by its number");
                     backend::put_error(&mut self.out, Severity::Error, &error);
-                    self.ready(runner, session.transaction_status()).await?;
+                    self.ready(runner, &mut session).await?;
                 }
                 FrontendMessage::Password(_) => {
                     let why = "a password was sent after the login";
@@ -231,14 +274,15 @@ impl Connection {
     async fn ready(
         &mut self,
         runner: &mut SessionRunner,
-        status: TransactionStatus,
+        session: &mut Session,
     ) -> Result<(), Ended> {
+        let status = session.transaction_status();
         if status == TransactionStatus::Idle {
             self.put_notifications(runner).await?;
         }
         runner.get_ready(status).await;
         self.show_rest(status);
-        backend::put_ready(&mut self.out, status);
+        self.put_ready(runner, session);
         self.flush().await
     }
 
@@ -344,6 +388,10 @@ impl Connection {
         }
         Ok(())
     }
+}
+
+fn uses_portal(request: &Request) -> bool {
+    matches!(request, Request::Bind { .. } | Request::Execute { .. })
 }
 
 /// Returns when a client has had enough time to take an answer.

@@ -19,6 +19,7 @@ use node::{
     Acceptor, CallMeters, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question,
     Reporting, RequestBudget, SecureStream, Serving,
 };
+use node::{ConnectionLimit, MemberStream};
 use sql::{
     MemoryQueue, PostgresVersion, Session, SharedCatalogs, StatementCache, StatementCosts,
     Statistics, state,
@@ -26,10 +27,12 @@ use sql::{
 use sql_tasks::{FeedCopier, SharedLocks};
 use std::collections::BTreeSet;
 use std::io;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, OnceLock};
 use store::Caller;
 use table_tasks::{HoldLimits, SpreadLimits, Tables, leader_tasks};
 use tasks::SharedHost;
+use tokio::task::JoinSet;
 
 const FACE: &str = "postgres";
 
@@ -133,7 +136,9 @@ impl PostgresFace {
         let sessions = Arc::<Sessions>::default();
         let statistics = Arc::new(Statistics::starting_at(now_micros()));
         let shared = Shared {
-            tables: Arc::new(Tables::default().with_holds(holds)),
+            tables: Arc::new(
+                Tables::default().with_holds(holds).with_databases(sql_tasks::DATABASES),
+            ),
             unused_indexes: Mutex::default(),
             version: PostgresVersion::default(),
             spread,
@@ -223,6 +228,7 @@ async fn serve_port(node: NodeHandle, shared: Arc<Shared>, port: ClientPort) -> 
     // Clients agree on TLS in plain text, so each connection begins without it.
     let acceptor = port.acceptor.clone();
     let port = ClientPort { acceptor: Acceptor::Plain, ..port };
+    let guests = serve_guests(node.clone(), Arc::clone(&shared), port.limit.clone());
     let handle = node.clone();
     let served = port.serve(&node, async move |client: ClientConnection| {
         let from = client.from;
@@ -230,9 +236,36 @@ async fn serve_port(node: NodeHandle, shared: Arc<Shared>, port: ClientPort) -> 
             tracing::debug!(%from, "a client's connection ended: {why}");
         }
     });
-    let served = served.await;
+    let (served, ()) = tokio::join!(served, guests);
     delivering.abort();
     served
+}
+
+/// Runs the sessions that other nodes relay to this front end, until the node stops.
+async fn serve_guests(node: NodeHandle, shared: Arc<Shared>, limit: ConnectionLimit) {
+    let (mut guests, mut accepting) = (JoinSet::new(), Box::pin(node.accept_stream()));
+    let mut stopping = pin!(node.stopping());
+    loop {
+        let MemberStream { member, stream, received } = tokio::select! {
+            arrived = &mut accepting => arrived,
+            Some(_) = guests.join_next() => continue,
+            () = &mut stopping => break,
+        };
+        accepting = Box::pin(node.accept_stream());
+        // Without room here, the session stays at its gateway.
+        let Some(permit) = limit.try_acquire() else { continue };
+        let (node, shared) = (node.clone(), Arc::clone(&shared));
+        guests.spawn(async move {
+            let serve =
+                async || Connection::new(node, shared, stream)?.serve_guest(member, received).await;
+            if let Err(Ended(why)) = serve().await {
+                tracing::debug!(%member, "a session of another node ended: {why}");
+            }
+            drop(permit);
+        });
+    }
+    drop(accepting);
+    while guests.join_next().await.is_some() {}
 }
 
 async fn serve(

@@ -62,3 +62,14 @@ pub(crate) const ACCOUNTS_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const NEW_ACCOUNTS_WAIT: Duration = Duration::from_millis(500);
 /// Unless `bcrypt-cost` is set.
 pub(crate) const BCRYPT_COST: u32 = 10;
+
+/// A gateway reads no more from one side while so much waits for the other.
+pub(crate) const RELAY_BYTES: usize = 256 << 10;
+/// It keeps so much of the requests that have no answer yet. With more, the loss of the session's
+/// node ends the connection.
+pub(crate) const UNANSWERED_BYTES_MAX: usize = 1 << 20;
+/// How long another node may take to open a session, and to give it back.
+pub(crate) const MOVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A session that could not move stays for so long. The pause doubles up to the second value.
+pub(crate) const MOVE_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const MOVE_PAUSE_MAX: Duration = Duration::from_secs(30);

@@ -26,6 +26,8 @@ pub(crate) struct MessageReader {
     /// The size of its allocation, of which it may show only the end.
     allocated: usize,
     budget: Arc<RequestBudget>,
+    /// All bytes that it has read.
+    read_bytes: u64,
 }
 
 /// A message with its share of the memory.
@@ -65,7 +67,7 @@ pub(crate) fn message_bytes_max(budget: &RequestBudget) -> usize {
 
 impl MessageReader {
     pub(crate) fn new(budget: Arc<RequestBudget>) -> MessageReader {
-        MessageReader { received: BytesMut::new(), allocated: 0, budget }
+        MessageReader { received: BytesMut::new(), allocated: 0, budget, read_bytes: 0 }
     }
 
     /// The type of the next message, if it has arrived.
@@ -115,7 +117,7 @@ impl MessageReader {
     ) -> Result<Option<Received>, ReadError> {
         while self.received.len() < HEAD {
             self.make_room();
-            if stream.read_buf(&mut self.received).await? == 0 {
+            if self.read(stream).await? == 0 {
                 return Ok(None);
             }
         }
@@ -150,7 +152,7 @@ impl MessageReader {
             let missing = 1 + length - self.received.len();
             self.reserve(missing.clamp(READ_BYTES, COPY_BYTES));
             tokio::select! {
-                read = stream.read_buf(&mut self.received) => match read? {
+                read = self.read(stream) => match read? {
                     0 => return Ok(None),
                     _ => continue,
                 },
@@ -177,7 +179,7 @@ impl MessageReader {
     pub(crate) async fn left(&mut self, stream: &mut (impl AsyncRead + Unpin)) {
         while self.received.len() < AHEAD_BYTES {
             self.make_room();
-            if !matches!(stream.read_buf(&mut self.received).await, Ok(1..)) {
+            if !matches!(self.read(stream).await, Ok(1..)) {
                 return;
             }
         }
@@ -216,6 +218,23 @@ impl MessageReader {
     fn reserve(&mut self, bytes: usize) {
         self.received.reserve(bytes);
         self.allocated = self.allocated.max(self.received.capacity());
+    }
+
+    async fn read(&mut self, stream: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
+        let bytes = stream.read_buf(&mut self.received).await?;
+        self.read_bytes += bytes as u64;
+        Ok(bytes)
+    }
+
+    /// The bytes of all messages that were taken.
+    pub(crate) fn taken_bytes(&self) -> u64 {
+        self.read_bytes - self.received.len() as u64
+    }
+
+    /// Exchanges what has arrived and was not taken, for a session that leaves or comes back.
+    pub(crate) fn replace_unread(&mut self, unread: BytesMut) -> BytesMut {
+        (self.read_bytes, self.allocated) = (unread.len() as u64, unread.capacity());
+        std::mem::replace(&mut self.received, unread)
     }
 
     /// What its buffer takes, in bytes.

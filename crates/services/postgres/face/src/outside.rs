@@ -328,6 +328,10 @@ impl sql::Outside for OutsideTables {
         sessions
     }
 
+    fn logins(&self) -> Vec<Activity> {
+        self.shared.sessions.logins()
+    }
+
     fn conceal(&self, sessions: &mut [Activity], reach: Reach) {
         if !self.reaches_all(reach) {
             for session in sessions.iter_mut().filter(|session| session.user != self.user) {

@@ -53,11 +53,11 @@ pub(crate) async fn run(
         (false, true) => TornTransactions::Ask,
         (false, false) => TornTransactions::RollBack,
     };
-    let options = RepairOptions { torn, lost: request.lost };
     let repair = Repair {
         host: &*host,
-        options,
+        options: RepairOptions { torn, lost: request.lost },
         unused_storages,
+        catalog: Some(sql_tasks::DATABASES),
         end_sessions: &end_sessions,
         read_log: &read_log,
     };

@@ -5,8 +5,10 @@ use crate::backup_rules::TableRules;
 use crate::console::CONSOLE;
 use crate::front_end::Shared;
 use crate::{database_sizes, repair, table_metrics};
+use clocks::GroupId;
 use node::{Accounting, HeldSnapshot, NodeHandle, Protocol, Service};
 use std::sync::Arc;
+use tasks::SharedHost;
 
 pub(crate) const NAME: &str = "tables";
 
@@ -16,7 +18,7 @@ pub const PROTOCOLS: &[Protocol] = &[Protocol { name: "postgres", usual_port: 54
 /// Tables, served through this face.
 #[must_use]
 pub fn service(face: PostgresFace) -> Service {
-    let [shared, holder, repaired] = [(); 3].map(|()| Arc::clone(&face.shared));
+    let [shared, holder, repaired, asked] = [(); 4].map(|()| Arc::clone(&face.shared));
     Service {
         kinds: vec![sql_rows::kind()],
         copied_kind: Some(sql_rows::CODE),
@@ -27,10 +29,25 @@ pub fn service(face: PostgresFace) -> Service {
         repair: Some(Box::new(move |node, request| {
             Box::pin(repair::run(node, Arc::clone(&repaired), request))
         })),
+        home_of: Some(Box::new(move |node, name| {
+            Box::pin(home_of(node, Arc::clone(&asked), name))
+        })),
         console: CONSOLE,
         accounting: Some(Accounting::rejecting(Some("database:"), database_sizes::meter)),
         ..Service::named(NAME)
     }
+}
+
+/// A name that no database has counts as one of the first group, so that the answer does not tell
+/// which databases exist.
+async fn home_of(
+    node: NodeHandle,
+    shared: Arc<Shared>,
+    name: String,
+) -> Result<Option<GroupId>, String> {
+    let host: SharedHost = Arc::new(node);
+    let home = shared.tables.find_home(&host, move |rows| sql::database_named(rows, &name)).await?;
+    Ok(home.map(|home| home.group))
 }
 
 fn held_snapshot(node: &NodeHandle, shared: &Shared) -> Option<HeldSnapshot> {

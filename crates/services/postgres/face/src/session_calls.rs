@@ -116,7 +116,10 @@ fn run(shared: &Shared, call: &SessionCall) -> ClusterActivity {
                 }
             }
         }
-        SessionCall::EndAll => shared.sessions.end_all(),
+        SessionCall::EndAll => {
+            shared.sessions.end_all();
+            shared.tables.forget_homes();
+        }
         SessionCall::Cancel { process_id, secret } => {
             _ = shared.sessions.cancel(*process_id, secret)
         }
@@ -206,7 +209,7 @@ impl SessionCall {
     }
 }
 
-fn encode_answer(answer: &ClusterActivity) -> Bytes {
+pub(crate) fn encode_answer(answer: &ClusterActivity) -> Bytes {
     let mut out = BytesMut::new();
     put_count(&mut out, answer.sessions.len());
     for session in &answer.sessions {
@@ -271,7 +274,7 @@ fn text(input: &mut Bytes) -> Reading<String> {
     Ok(String::from_utf8_lossy(&get_bytes(input)?).into_owned())
 }
 
-fn decode_answer(mut bytes: Bytes) -> Reading<ClusterActivity> {
+pub(crate) fn decode_answer(mut bytes: Bytes) -> Reading<ClusterActivity> {
     let mut sessions: Vec<Activity> = get_list(&mut bytes, get_session)?;
     let locks = get_list(&mut bytes, get_lock)?;
     if !bytes.is_empty() {

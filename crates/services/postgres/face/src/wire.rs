@@ -2,4 +2,5 @@
 
 pub(crate) mod backend;
 pub(crate) mod frontend;
+pub(crate) mod relayed;
 pub(crate) mod startup_packet;

@@ -2,7 +2,8 @@
 
 use crate::Span;
 use crate::limits::{
-    ABANDONED_STORAGES, BOOKKEEPING_STORAGES, FIXED_STORAGES, SHARED_STORAGES, STORAGE_BYTES,
+    ABANDONED_STORAGES, BOOKKEEPING_STORAGES, DATABASE_PREFIX, FIXED_STORAGES, SEQUENCE_STORAGE,
+    SHARED_STORAGES, STORAGE_BYTES,
 };
 use bytes::Bytes;
 use clocks::GroupId;
@@ -33,6 +34,12 @@ impl Write {
 pub fn is_shared(key: &[u8]) -> bool {
     let storage = key.first_chunk::<STORAGE_BYTES>();
     storage.is_some_and(|storage| SHARED_STORAGES.contains(&u32::from_be_bytes(*storage)))
+}
+
+/// Whether this row belongs to one database, and can move with it.
+#[must_use]
+pub fn is_movable(key: &[u8]) -> bool {
+    key >= &FIXED_STORAGES.to_be_bytes()[..] || key.starts_with(&SEQUENCE_STORAGE.to_be_bytes())
 }
 
 /// A transaction over several groups that is prepared and not resolved.
@@ -76,6 +83,7 @@ impl Commit {
         let abandons = |write: &Write| write.key.starts_with(&ABANDONED_STORAGES.to_be_bytes());
         let is_bookkeeping = |write: &Write| {
             BOOKKEEPING_STORAGES.iter().any(|storage| write.key.starts_with(&storage.to_be_bytes()))
+                || write.key.starts_with(&DATABASE_PREFIX)
         };
         puts().all(is_bookkeeping)
             || matches!(&self.writes[..], [only] if is_shared(&only.key))

@@ -53,7 +53,7 @@ mod version;
 pub mod wanted;
 
 pub use command::{Command, Outcome};
-pub use commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write, is_shared};
+pub use commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write, is_movable, is_shared};
 pub use commit_feed::{Feed, FeedPosition, Lookahead};
 pub use deleted_runs::DeletedRuns;
 pub use fence::{ChangeList, FENCED, Fence, RepairCommand, RepairStep, Rollback};

@@ -38,11 +38,13 @@ pub const GROUPS_MAX: usize = 64;
 pub const SHARDS_MAX: usize = 4096;
 /// Versions of rows that one command removes, about.
 pub const CLEARED_AT_ONCE: usize = 4096;
-/// Rows of storages below this one stay in the first group.
+/// Rows of storages below this one stay in the first group, except for those of sequences.
 pub const FIXED_STORAGES: u32 = 16;
 /// Storages with a few rows that are only overwritten: the outbox's rounds, the guards of locks,
 /// and the mark of removed notifications. Backlogs cannot drain without writing them.
 pub(crate) const BOOKKEEPING_STORAGES: [u32; 3] = [8, 10, 12];
+/// Begins the keys of a database's own bookkeeping, such as its guards. Its number follows.
+pub const DATABASE_PREFIX: [u8; 8] = [0, 0, 0, FIXED_STORAGES as u8, 0, 0, 0, 0];
 /// Most transactions that have reserved rows of a group.
 pub const RESERVATIONS_MAX: usize = 64;
 /// Most spans of rows that one transaction has reserved in a group. Further ones are ignored.
@@ -64,6 +66,8 @@ pub const REPAIR_LEVEL: u32 = 6;
 pub const PIECES_LEVEL: u32 = 7;
 /// The feature level from which commits leave lock marks.
 pub const LOCK_MARKS_LEVEL: u32 = 8;
+/// The feature level from which databases have homes, and sequences move with them.
+pub const HOMES_LEVEL: u32 = 8;
 /// Keys in one entry of a stage. A transaction with more is staged.
 pub const STAGED_KEYS: usize = 2_000;
 /// The same in bytes. A larger row is an entry of its own.

@@ -192,15 +192,30 @@ impl Reader {
     /// # Errors
     /// If the engine fails.
     pub fn shared_since(&self) -> Result<Timestamp, StoreFailure> {
+        Ok(if self.holds_shared_rows()? { self.main.clock } else { self.main.shared })
+    }
+
+    /// The last commit of shared rows that is resolved here.
+    #[must_use]
+    pub fn last_shared_commit(&self) -> Timestamp {
+        self.main.shared
+    }
+
+    /// Whether a change of shared rows is prepared here. Another group may have committed it at a
+    /// later timestamp than this one has reached.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn holds_shared_rows(&self) -> Result<bool, StoreFailure> {
         if self.main.held == 0 {
-            return Ok(self.main.shared);
+            return Ok(false);
         }
         for storage in SHARED_STORAGES {
             if self.holder(&Span::prefix(&storage.to_be_bytes()), self.main.clock)?.is_some() {
-                return Ok(self.main.clock);
+                return Ok(true);
             }
         }
-        Ok(self.main.shared)
+        Ok(false)
     }
 
     /// The transactions that are prepared here, and the earliest timestamp of each.

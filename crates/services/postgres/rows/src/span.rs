@@ -80,7 +80,8 @@ impl Span {
         self.start >= self.end
     }
     /// The same rows in spans that do not meet, in ascending order.
-    pub(crate) fn without_overlaps(mut spans: Vec<Span>) -> Vec<Span> {
+    #[must_use]
+    pub fn without_overlaps(mut spans: Vec<Span>) -> Vec<Span> {
         spans.retain(|span| !span.is_empty());
         spans.sort_unstable();
         spans.dedup_by(|next, span| {

@@ -17,6 +17,7 @@ pub(crate) mod footprint;
 pub(crate) mod index_methods;
 mod inheritance;
 mod memo;
+pub(crate) mod number_blocks;
 pub(crate) mod operator_classes;
 pub(crate) mod origin;
 pub(crate) mod partition;

@@ -96,6 +96,13 @@ pub(crate) struct RandomMark {
     secrets: SecretMark,
 }
 
+impl RandomMark {
+    /// See [`Context::set_random_state`].
+    pub(crate) fn state(&self) -> u64 {
+        self.state
+    }
+}
+
 /// Its own fields last as long as the session.
 pub(crate) struct Context {
     pub(crate) transaction: TransactionState,
@@ -504,6 +511,7 @@ impl Context {
         let _ = self.work.hold_written(0);
         self.locks.end_transaction();
         (self.numbers.asked, self.numbers.reserved) = (0, 0..0);
+        self.waits.needs_all_groups = false;
         self.sequences.end_transaction();
         self.tuple_ids.end_transaction();
         self.feeds.end_transaction();

@@ -91,9 +91,10 @@ pub use context::effects::notifications::RENAME_CHANNEL;
 pub use locks::{Attempt, GivenLocks, Guard, LockAnswer, LockRequest, Locks, Owner, Strength};
 pub use outcome::spill_error;
 pub use outside::{Outside, Reach, StoredStart, WorkflowStart};
+pub use session::checkpoint::{BlockEffect, Checkpoint, LostBlock, block_effects};
 pub use session::statement_cache::StatementCache;
 pub use session::{Login, Session};
-pub use settings::{PostgresVersion, Server, Timeout};
+pub use settings::{PostgresVersion, Server, SessionRoute, Timeout};
 pub use sql_types::error::{Error, ErrorFields, SqlState, state};
 pub use sql_types::work::{Interrupt, Interrupter, MEMORY_PAUSE_MILLIS, MemoryQueue};
 pub use statistics::{
@@ -103,4 +104,6 @@ pub use step::{
     Answer, ColumnDescription, CommitKind, DataRow, Format, Need, Notice, Outcome, Request,
     ShardMove, StatementThread, Step, TransactionStatus, Wait, WaitTerms,
 };
-pub use stored_tables::related_tables::{Family, families};
+pub use stored_tables::related_tables::{
+    Family, database_named, database_numbers, database_rows, families,
+};

@@ -112,8 +112,8 @@ pub struct GivenLocks {
     pub held: Option<Bytes>,
     pub has_waited: bool,
     pub granted: GrantTime,
-    /// `None` if the leader has not answered.
-    pub guard: Option<Guard>,
+    /// Empty unless the leader has answered a request for advisory locks.
+    pub guards: Vec<Guard>,
 }
 
 /// A row that changes when the session has lost its advisory locks. Until then it has this value.

@@ -28,7 +28,7 @@ pub(crate) enum Pause {
     /// The host supplies it. For the other pauses, the session runs a transaction of its own.
     Host(Need),
     /// A schema change needs so many numbers, none of them below `least`.
-    Numbers { least: u32, count: u32 },
+    Numbers { least: u32, count: u32, is_for_copy: bool },
     /// A sequence's numbers are used up. How many more are wanted.
     Sequence { sequence: Arc<Relation>, count: u32 },
     /// `setval`, which no rollback takes back.

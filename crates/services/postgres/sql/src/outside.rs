@@ -112,6 +112,11 @@ pub trait Outside: Send + Sync {
         true
     }
 
+    /// The sessions whose clients are connected to this node, wherever they run.
+    fn logins(&self) -> Vec<Activity> {
+        self.activity(Reach::All)
+    }
+
     /// What this node's sessions do, as far as the user may know it.
     fn activity(&self, reach: Reach) -> Vec<Activity>;
 

@@ -333,6 +333,15 @@ impl Sequences {
         *self = Self::default();
     }
 
+    /// What `currval` and `lastval` answer, for a session that moves.
+    pub(crate) fn saved(&self) -> (BTreeMap<u32, i64>, Option<u32>) {
+        (self.current.numbers.clone(), self.current.last)
+    }
+
+    pub(crate) fn restore(&mut self, (numbers, last): (BTreeMap<u32, i64>, Option<u32>)) {
+        self.current = Arc::new(Current { numbers, last });
+    }
+
     pub(crate) fn current(&self, oid: u32) -> Option<i64> {
         self.current.numbers.get(&oid).copied()
     }

@@ -4,6 +4,7 @@
 //! with a need has had no effect, and runs again from its beginning. One with effects waits within
 //! the call, on a [`StatementThread`].
 
+pub(crate) mod checkpoint;
 mod commands;
 mod commit;
 mod explain;
@@ -132,6 +133,8 @@ pub struct Session {
     placeholders_before: LazySet<String>,
     /// See [`Session::offer_snapshot`].
     offered_snapshot: Option<Arc<dyn RowSnapshot>>,
+    /// What its gateway was told last, if it has one.
+    reported: Option<Box<checkpoint::Reported>>,
 }
 
 impl Session {
@@ -169,6 +172,7 @@ impl Session {
             has_deadline: false,
             placeholders_before: LazySet::default(),
             offered_snapshot: None,
+            reported: None,
         })
     }
 
@@ -452,6 +456,16 @@ impl Session {
     /// The open transaction's reads, cursors and commit need no versions from before this.
     pub fn oldest_snapshot(&self) -> Option<Timestamp> {
         self.context.transaction.first_snapshot
+    }
+
+    /// Whether the open transaction needs snapshots of all groups, and not only of its home.
+    pub fn needs_all_groups(&self) -> bool {
+        self.context.waits.needs_all_groups
+    }
+
+    /// The number of its database, once that is open.
+    pub fn database_number(&self) -> u32 {
+        self.context.known_catalog.database
     }
 
     /// Whether a request runs in a transaction that only deletes. It must work on a short disk.

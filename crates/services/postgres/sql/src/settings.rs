@@ -21,6 +21,7 @@ use sql_types::value::interval_text::IntervalStyle;
 use sql_types::value::text_form::Style;
 use sql_types::value::time_zone::Zone;
 
+pub use self::choices::SessionRoute;
 pub(crate) use self::choices::{Isolation, PlanChoice};
 use self::known::BY_NAME;
 pub(crate) use self::known::Known;
@@ -88,6 +89,7 @@ pub(crate) struct Settings {
     /// `session_replication_role` is `replica`: no trigger fires, and no foreign key is checked.
     pub(crate) is_replica: bool,
     pub(crate) plan_choice: PlanChoice,
+    pub(crate) route: SessionRoute,
     /// What transactions begin with.
     pub(crate) default_isolation: Isolation,
     pub(crate) default_read_uncommitted: bool,
@@ -124,6 +126,7 @@ impl Settings {
             searches_english: true,
             is_replica: false,
             plan_choice: PlanChoice::Cheapest,
+            route: SessionRoute::Auto,
             default_isolation: Isolation::default(),
             default_read_uncommitted: false,
             default_read_only: false,
@@ -151,6 +154,17 @@ impl Settings {
             }
         }
         self.keep_as_initial();
+    }
+
+    /// The values that differ from the defaults, and those that RESET returns to.
+    pub(crate) fn saved(&self) -> [&BTreeMap<String, String>; 2] {
+        [&self.changed, &self.initial]
+    }
+
+    /// Takes over what another node has [saved](Self::saved).
+    pub(crate) fn restore(&mut self, [changed, initial]: [BTreeMap<String, String>; 2]) {
+        (self.changed, self.initial) = (Arc::new(changed), Arc::new(initial));
+        self.refresh();
     }
 
     /// Shows the locale of the database, which no client can set.
@@ -374,7 +388,9 @@ impl Settings {
             ["work_mem", "temp_file_limit"].map(|name| kilobytes::bytes(value(name)));
         let similarity_threshold = value(SIMILARITY).trim().parse().unwrap_or(0.0);
         let has_snapshot_isolation = value(REPEATABLE_READ) == "snapshot";
+        let route = SessionRoute::named(value("quorate.route"));
         self.searches_english = value(SEARCH_LANGUAGE).ends_with("english");
+        self.route = route;
         self.has_snapshot_isolation = has_snapshot_isolation;
         (self.default_isolation, self.default_read_only) = (isolation, is_read_only);
         self.default_read_uncommitted = is_read_uncommitted;

@@ -30,6 +30,8 @@ pub enum Format {
 pub enum Request {
     /// Opens the database of the login, which must be the first request.
     Connect,
+    /// The same for a session that was [restored](crate::Session::restore).
+    Resume,
     /// The same for a session of the server itself. No client can send this, or the next two.
     OpenDatabase {
         oid: u32,
@@ -158,7 +160,9 @@ pub struct Notice {
 /// Rows that move to another group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardMove {
-    pub spans: Vec<Span>,
+    pub database: u32,
+    /// `None`: the whole database, with its home.
+    pub spans: Option<Vec<Span>>,
     /// `None`: another group than now.
     pub to: Option<u32>,
 }

@@ -178,6 +178,7 @@ fn rows(
         "pg_database" => database_rows(context, &mut table)?,
         "pg_db_role_setting" => initial_settings(context, &mut table)?,
         system::DEAD_LETTERS => dead_letters::rows(context, &mut table)?,
+        "quorate_homes" => shards::homes(context, &mut table)?,
         "quorate_changefeeds" => changefeeds::rows(context, &catalog, &mut table)?,
         "quorate_shards" => shards::rows(context, &catalog, &mut table)?,
         "quorate_shard_sizes" => shards::sizes(context, &catalog, &mut table)?,

@@ -10,8 +10,10 @@
 //! Not here: sockets, the wire protocol, logins and threads.
 #![forbid(unsafe_code)]
 
+mod catalog;
 mod client;
 mod feed_copier;
+mod gateway;
 mod history;
 mod limits;
 mod own_session;
@@ -19,8 +21,11 @@ mod runner;
 mod shared_locks;
 mod table_answers;
 
+pub use catalog::DATABASES;
 pub use client::{Apart, Certainty, Client, Length, Right, Turn};
 pub use feed_copier::{BudgetCheck, FeedCopier};
+pub use gateway::{Gateway, Loss, LostAnswer, Report, gateway_loss, is_lost};
+pub use limits::PROBE_INTERVAL;
 pub use own_session::OwnSession;
 pub use runner::{Answered, SessionRunner, passed};
 pub use shared_locks::{SessionList, SharedLocks};

@@ -44,3 +44,12 @@ pub(crate) const COPY_LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 pub(crate) const FAILED_COPY_PAUSE: Duration = Duration::from_secs(2);
 /// The pause after a row that is too large for a record.
 pub(crate) const BLOCKED_COPY_PAUSE: Duration = Duration::from_secs(60);
+
+/// How long a gateway waits for an answer before it asks whether the session's node is there, and
+/// for the answer to that.
+pub const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// A node that answers no such question for so long is given up, even if it still leads.
+pub(crate) const UNREACHABLE: Duration = Duration::from_secs(10);
+/// A session ends once its gateway has failed so many probes, one a second. That is before the
+/// gateway gives up a node that still leads.
+pub(crate) const GATEWAY_PROBES: u32 = 5;

@@ -47,14 +47,15 @@ impl OwnSession<'_> {
         session.set_catalogs(Arc::clone(self.catalogs));
         (self.equip)(&mut session);
         let mut client = NoClient { host: Arc::clone(&host), last_row: None };
-        for request in [Request::OpenDatabase { oid: database }, request] {
-            let now = host.wall_ms().saturating_mul(1_000);
-            let Answered { session: after, result } =
-                runner.answer(&mut client, session, request, now).await?;
-            session = after;
-            runner.get_ready(session.transaction_status()).await;
-            result.map_err(|error| *error)?;
-        }
+        let now = || host.wall_ms().saturating_mul(1_000);
+        let opening = Request::OpenDatabase { oid: database };
+        let Answered { session, result } =
+            runner.open(&mut client, session, opening, now()).await?;
+        result.map_err(|error| *error)?;
+        let Answered { session, result } =
+            runner.answer(&mut client, session, request, now()).await?;
+        runner.get_ready(session.transaction_status()).await;
+        result.map_err(|error| *error)?;
         Ok(client.last_row)
     }
 }

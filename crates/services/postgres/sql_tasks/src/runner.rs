@@ -6,22 +6,27 @@
 //! (`needs`), commits (`commits`), waits for locks (`waits`), and runs in stale snapshots
 //! (`guesses`).
 
+mod commit_order;
 mod commits;
 mod growth;
 mod guesses;
+mod guests;
 mod large_commits;
 mod needs;
 mod sequences;
 mod waits;
 
 use crate::client::{Apart, Client, Length, Right, Turn};
+use crate::gateway::{Gateway, Report};
 use crate::history::{self, Asked, History};
 use crate::limits::{FREED_LOCKS, HISTORY_BYTES_MAX, RETRIES_MAX};
 use crate::shared_locks::{SessionLocks, SharedLocks};
 use crate::table_answers::NoSnapshot;
+use clocks::GroupId;
 use clocks::{LogIndex, Monotonic};
 use commits::{Commits, Sender};
 use mutants::{Bug, planted};
+use sql::SessionRoute;
 use sql::limits::SHORT_TURN;
 use sql::{
     Answer, Error, Interrupt, Interrupter, Locks, Need, Request, Session, Timeout,
@@ -29,11 +34,13 @@ use sql::{
 };
 use sql_rows::Timestamp;
 use sql_transactions::RowSnapshot;
+use std::sync::OnceLock;
 use std::sync::{Arc, Weak};
 use table_tasks::limits::SNAPSHOT_LIFE;
 use table_tasks::{
-    ClusterSnapshot, FirstGroup, LastWaitReason, SnapshotUse, Tables, without_waiting,
+    ClusterSnapshot, LastWaitReason, LocalGroup, SnapshotUse, Tables, without_waiting,
 };
+use table_tasks::{Database, Groups};
 use tasks::SharedHost;
 use tasks::join::first_of;
 pub use waits::passed;
@@ -51,6 +58,8 @@ pub struct SessionRunner {
     locks: Arc<SharedLocks>,
     /// Of the session; unique in the cluster.
     number: u64,
+    /// Known once the session has opened it.
+    database: Arc<OnceLock<Arc<Database>>>,
     history: History,
     commits: Commits,
     wait_reason: LastWaitReason,
@@ -67,6 +76,8 @@ pub struct SessionRunner {
     /// That of the session, from its first request on.
     interrupter: Interrupter,
     running: Running,
+    /// Set if its client is connected to another node.
+    guest: Option<guests::Guest>,
 }
 
 /// The request that the session works on.
@@ -85,7 +96,7 @@ struct Running {
     /// Why it may not read. The client is told this in the place of the session's error.
     denied: Option<Error>,
     /// Keeps a stale snapshot readable for one turn.
-    stale: Option<FirstGroup>,
+    stale: Option<LocalGroup>,
     /// It came with the last locks, and serves a snapshot that the next turn asks for.
     read_index: Option<LogIndex>,
     /// The timestamp of the last snapshot that was opened for it.
@@ -107,6 +118,7 @@ impl SessionRunner {
             tables,
             locks,
             number,
+            database: Arc::default(),
             history: History::default(),
             wait_reason: LastWaitReason::default(),
             snapshot: None,
@@ -115,6 +127,7 @@ impl SessionRunner {
             is_retrying: false,
             interrupter: Interrupter::default(),
             running: Running::default(),
+            guest: None,
         }
     }
 
@@ -122,6 +135,7 @@ impl SessionRunner {
     pub fn session_locks(&self) -> Arc<dyn Locks> {
         Arc::new(SessionLocks {
             session: self.number,
+            database: Arc::clone(&self.database),
             shared: Arc::clone(&self.locks),
             host: Arc::clone(&self.host),
             tables: Arc::clone(&self.tables),
@@ -138,7 +152,75 @@ impl SessionRunner {
         session: Box<Session>,
         now: i64,
     ) -> Result<Answered, C::Ended> {
-        self.run(client, session, Request::Connect, now).await
+        self.open(client, session, Request::Connect, now).await
+    }
+
+    /// The same for a session that was [restored](Session::restore).
+    ///
+    /// # Errors
+    /// The client's connection ends.
+    pub async fn resume<C: Client>(
+        &mut self,
+        client: &mut C,
+        session: Box<Session>,
+        now: i64,
+    ) -> Result<Answered, C::Ended> {
+        self.open(client, session, Request::Resume, now).await
+    }
+
+    /// The group at whose leader the session belongs. `None`: it belongs where its client is.
+    pub fn wanted_group(&self, session: &Session) -> Option<GroupId> {
+        let home = || self.database()?.home().map(|home| home.group);
+        match session.route() {
+            SessionRoute::Auto => home().filter(|home| self.tables.first() != Some(*home)),
+            SessionRoute::Leader if self.tables.relays_sessions(&*self.host) => {
+                home().or(self.tables.first())
+            }
+            SessionRoute::Leader | SessionRoute::Local => None,
+        }
+    }
+
+    /// The gateway for a session that runs at its client's node, if it has to move now.
+    pub fn gateway(&self, session: &Session) -> Option<Gateway> {
+        let group = self.wanted_group(session)?;
+        let leader = self.host.leader(group).filter(|leader| *leader != self.host.member())?;
+        let is_idle =
+            session.transaction_status() == TransactionStatus::Idle && !session.awaits_sync();
+        (is_idle && !session.is_pinned()).then(|| Gateway::new(session.checkpoint(), group, leader))
+    }
+
+    /// What the gateway of a session has to know after a request.
+    pub fn report(&self, session: &mut Session) -> Report {
+        Report {
+            status: session.transaction_status(),
+            is_pinned: session.is_pinned(),
+            group: self.wanted_group(session),
+            changes: session.checkpoint_changes(),
+        }
+    }
+
+    /// Runs the request by which a session opens its database.
+    pub(crate) async fn open<C: Client>(
+        &mut self,
+        client: &mut C,
+        session: Box<Session>,
+        request: Request,
+        now: i64,
+    ) -> Result<Answered, C::Ended> {
+        let Answered { session, mut result } = self.run(client, session, request, now).await?;
+        if result.is_ok() {
+            let number = session.database_number();
+            self.locks.open_session(self.number, number);
+            match self.tables.open_database(&self.host, self.number, number).await {
+                Ok(database) => _ = self.database.set(database),
+                Err(why) => result = Err(Error::new(state::IO_ERROR, why).into()),
+            }
+        }
+        Ok(Answered { session, result })
+    }
+
+    fn database(&self) -> Option<&Database> {
+        self.database.get().map(Arc::as_ref)
     }
 
     /// Answers a request that came at `now`, in microseconds since 1970.
@@ -341,6 +423,7 @@ impl SessionRunner {
             self.interrupter.interrupt(Interrupt::Cancelled);
         }
         self.running = Running { ends_at, denied, ..Running::default() };
+        self.running.terms.needs_all_groups = session.needs_all_groups();
     }
 
     /// Checks what the session's own privileges leave to the host, for the need at hand.
@@ -438,21 +521,39 @@ impl SessionRunner {
     ) -> Arc<dyn RowSnapshot> {
         let attempts = self.commits.attempts_of(sender);
         self.tables.reserve(&self.host, &attempts).await;
+        self.guest.iter_mut().for_each(|guest| guest.read_at = self.host.now());
+        let has_left_home = self.snapshot.as_ref().is_some_and(|last| last.has_left_home());
+        let groups = if self.running.terms.needs_all_groups || has_left_home {
+            Groups::All
+        } else {
+            Groups::Home
+        };
         // The snapshot has to follow a reservation, too.
-        let granted = match self.running.read_index.take().filter(|_| !attempts.are_used()) {
+        let granted = match self
+            .running
+            .read_index
+            .take()
+            .filter(|_| !attempts.are_used() && groups == Groups::Home)
+        {
             Some(index) => {
-                Box::pin(self.tables.read_from(&self.host, index, &self.wait_reason)).await
+                Box::pin(self.tables.read_from(
+                    &self.host,
+                    (self.database(), index),
+                    &self.wait_reason,
+                ))
+                .await
             }
             None => None,
         };
         let rows = match granted {
-            Some(snapshot) => Ok(snapshot),
-            None => self.tables.read(&self.host, &self.wait_reason).await,
+            Some(snapshot) => Ok(Arc::new(snapshot)),
+            None => {
+                self.tables.read_for(&self.host, self.database(), groups, &self.wait_reason).await
+            }
         };
         match (client.check_right(Right::Read), rows) {
             (Ok(()), Ok(snapshot)) => {
                 self.running.read_at = Some(snapshot.timestamp());
-                let snapshot = Arc::new(snapshot);
                 let earlier = self.snapshot.replace(Arc::clone(&snapshot));
                 self.earlier_snapshots.retain(|earlier| earlier.strong_count() > 0);
                 self.earlier_snapshots.extend(earlier.as_ref().map(Arc::downgrade));

@@ -10,11 +10,15 @@ use bytes::Bytes;
 use clocks::Term;
 use sql::{Attempt, Locks, Owner, Strength};
 use sql_rows::Timestamp;
+use sql_transactions::LockSite;
 use sql_transactions::{
     Grant, LockMode, LockName, LockTable, OwnDelegations, Recall, RecentHolders, Scope, SessionLock,
 };
+use std::collections::BTreeSet;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::OnceLock;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use table_tasks::Database;
 use table_tasks::{LockOwners, Tables};
 use tasks::{Host, SharedHost};
 use tokio::sync::oneshot;
@@ -35,12 +39,25 @@ pub struct SharedLocks {
 #[derive(Default)]
 struct State {
     table: LockTable,
-    delegations: OwnDelegations,
-    holders: RecentHolders,
+    /// For the sessions whose databases have no home.
+    common: Delegated,
+    /// By database.
+    homes: BTreeMap<u32, Delegated>,
+    /// Of each open session.
+    databases: BTreeMap<u64, u32>,
     /// Sessions to wake, the first in line at the front.
     lines: BTreeMap<Bytes, VecDeque<Waiting>>,
     /// Sessions that have asked the leader for a lock.
     asking: BTreeMap<u64, oneshot::Sender<()>>,
+}
+
+/// What one keeper lets this node do. Timestamps of different homes cannot be compared.
+#[derive(Default)]
+struct Delegated {
+    /// See [`LockSite::epoch`].
+    epoch: u32,
+    delegations: OwnDelegations,
+    holders: RecentHolders,
 }
 
 struct Waiting {
@@ -56,6 +73,11 @@ impl SharedLocks {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The session's locks belong to this database from now on.
+    pub(crate) fn open_session(&self, session: u64, database: u32) {
+        self.state().databases.insert(session, database);
     }
 
     /// Returns when the session may get the lock, or after a while.
@@ -86,9 +108,9 @@ impl SharedLocks {
         self.state().asking.remove(&session);
     }
 
-    /// Whether this node gives all row locks by itself.
-    pub(crate) fn are_all_delegated(&self) -> bool {
-        self.state().delegations.cover_everything()
+    /// Whether this node gives all row locks of the session's database by itself.
+    pub(crate) fn are_all_delegated(&self, session: u64) -> bool {
+        self.state().delegated(session).delegations.cover_everything()
     }
 
     /// Which sessions wait for which.
@@ -130,22 +152,46 @@ impl LockOwners for SharedLocks {
         self.sessions.end(session);
     }
 
-    fn accept(&self, term: Term, grant: &Grant, clock: Timestamp) {
+    fn accept(&self, (site, term): (LockSite, Term), grant: &Grant, clock: Timestamp) {
         let mut state = self.state();
-        state.holders.note_all(clock);
-        state.delegations.accept(term, grant);
+        let own = state.at(site);
+        if own.epoch == site.epoch {
+            own.holders.note_all(clock);
+            own.delegations.accept(term, grant);
+        }
     }
 
-    fn hand_over(&self, term: Term, recall: &Recall, note: &mut dyn FnMut(Vec<SessionLock>)) {
+    fn hand_over(
+        &self,
+        (site, term): (LockSite, Term),
+        recall: &Recall,
+        note: &mut dyn FnMut(Vec<SessionLock>),
+    ) {
         let state = &mut *self.state();
-        state.delegations.give_back(term, recall);
-        note(state.table.holders(|key| recall.covers(key)));
+        let own = state.at(site);
+        if own.epoch == site.epoch {
+            own.delegations.give_back(term, recall);
+        }
+        let mut holders = state.table.holders(|key| recall.covers(key));
+        holders.retain(|holder| state.site_of(holder.session) == site.database);
+        note(holders);
         // Those who wait have to do so at the leader now.
-        for waiter in state.table.waiters().iter().filter(|waiter| recall.covers(&waiter.key)) {
+        let mut waiters = state.table.waiters();
+        waiters.retain(|it| recall.covers(&it.key) && state.site_of(it.session) == site.database);
+        for waiter in &waiters {
             state.table.unlock(waiter.session, &[]);
         }
-        let lines = state.lines.extract_if(.., |key, _| recall.covers(key));
+        let keys: BTreeSet<&Bytes> = waiters.iter().map(|waiter| &waiter.key).collect();
+        let lines = state.lines.extract_if(.., |key, _| keys.contains(key));
         lines.flat_map(|(_, line)| line).for_each(|waiting| _ = waiting.wake.send(()));
+    }
+
+    fn follow_site(&self, site: LockSite) {
+        self.state().at(site);
+    }
+
+    fn forget_site(&self, database: u32) {
+        self.state().homes.remove(&database);
     }
 
     fn has_open_change(&self, row: &Bytes) -> bool {
@@ -154,9 +200,35 @@ impl LockOwners for SharedLocks {
 }
 
 impl State {
+    /// See [`LockSite::database`].
+    fn site_of(&self, session: u64) -> u32 {
+        if self.homes.is_empty() {
+            return LockSite::COMMON;
+        }
+        let database = self.databases.get(&session).filter(|it| self.homes.contains_key(it));
+        database.copied().unwrap_or(LockSite::COMMON)
+    }
+
+    fn delegated(&self, session: u64) -> &Delegated {
+        self.homes.get(&self.site_of(session)).unwrap_or(&self.common)
+    }
+
+    /// What this keeper has delegated, or a later one of its database. A new keeper has delegated
+    /// nothing, and recalls the locks that sessions hold before it gives any.
+    fn at(&mut self, site: LockSite) -> &mut Delegated {
+        if site.is_common() {
+            return &mut self.common;
+        }
+        let own = self.homes.entry(site.database).or_default();
+        if own.epoch < site.epoch {
+            (own.epoch, own.delegations) = (site.epoch, OwnDelegations::default());
+        }
+        own
+    }
+
     /// Whether the session can have the lock without the leader.
     fn gives(&self, session: u64, key: &Bytes, is_exclusive: bool) -> bool {
-        self.delegations.covers(key, is_exclusive)
+        self.delegated(session).delegations.covers(key, is_exclusive)
             || self.table.has(session, key, is_exclusive)
             || Scope::of(key).is_none()
     }
@@ -201,6 +273,7 @@ impl State {
 /// The locks as one session uses them.
 pub(crate) struct SessionLocks {
     pub(crate) session: u64,
+    pub(crate) database: Arc<OnceLock<Arc<Database>>>,
     pub(crate) shared: Arc<SharedLocks>,
     pub(crate) host: SharedHost,
     pub(crate) tables: Arc<Tables>,
@@ -246,23 +319,31 @@ impl Locks for SessionLocks {
         let state = self.shared.state();
         let has_keys = || state.table.has(owner.0, &LockName::KeysOf(key).key(), true);
         !state.gives(owner.0, key, mode.is_exclusive())
-            || (mode == LockMode::WithKeys && !state.delegations.covers(key, true) && !has_keys())
+            || (mode == LockMode::WithKeys
+                && !state.delegated(owner.0).delegations.covers(key, true)
+                && !has_keys())
     }
 
     /// The transaction that held the lock before has been applied here.
     fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool {
-        self.tables.is_written_after(&*self.host, key, seen)
+        self.tables.is_written_after(&*self.host, self.database.get().map(Arc::as_ref), key, seen)
     }
 
     fn note_commit(&self, locks: &mut dyn Iterator<Item = (&Bytes, Strength)>, at: Timestamp) {
-        let holders = &mut self.shared.state().holders;
+        let state = &mut *self.shared.state();
+        let site = state.site_of(self.session);
+        let holders = &mut state.homes.get_mut(&site).unwrap_or(&mut state.common).holders;
         for (key, strength) in locks {
             holders.note(key, strength == Strength::Exclusive, at);
         }
     }
 
     fn last_conflicting_commit(&self, key: &Bytes, strength: Strength) -> Timestamp {
-        self.shared.state().holders.last_conflicting(key, strength == Strength::Exclusive)
+        self.shared
+            .state()
+            .delegated(self.session)
+            .holders
+            .last_conflicting(key, strength == Strength::Exclusive)
     }
 
     fn unlock(&self, owner: Owner, keys: &[Bytes]) {
@@ -283,5 +364,6 @@ impl Drop for SessionLocks {
     fn drop(&mut self) {
         self.shared.expect_nothing(self.session);
         self.tables.end_locks(self.session);
+        self.shared.state().databases.remove(&self.session);
     }
 }

@@ -11,6 +11,9 @@
 //!
 //! A group without a copy here is opened by its first read (`snapshots`), and announced reads go to
 //! it in batches (`prefetch`).
+//!
+//! A snapshot of a *home* has asked only that group for its clock (`homes`). It opens the others
+//! late too, and refuses to read a database's rows there.
 
 mod prefetch;
 
@@ -20,8 +23,11 @@ use crate::snapshots::{Moment, Snapshots};
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
+use mutants::{Bug, planted};
 use prefetch::{Announced, Count};
+use sql_rows::is_movable;
 use sql_rows::{PackedRows, ReadError, Reader, RowCount, Span, Timestamp, is_shared, wanted};
+use sql_transactions::Routes;
 use sql_transactions::{Direction, Route, Row, RowSnapshot, Unready};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -48,11 +54,16 @@ pub struct ClusterSnapshot {
     wait_reason: LastWaitReason,
     /// How many rows it has given, until there are [`COUNTED_ROWS`].
     rows_read: AtomicUsize,
-    /// Some group has no copy here.
+    /// Some group has no copy here. For a snapshot of a home, only that group counts.
     has_remote: AtomicBool,
     /// The routes may be old, so the next snapshots open all groups.
     needs_routes: AtomicBool,
     announced: Mutex<Announced>,
+    has_several_groups: bool,
+    /// The only group that was asked for its clock, and where the rows were then.
+    home: Option<(GroupId, Arc<Routes>)>,
+    /// It was asked for rows that were not in that group.
+    has_left_home: AtomicBool,
 }
 
 impl ClusterSnapshot {
@@ -76,10 +87,41 @@ impl ClusterSnapshot {
     ) -> ClusterSnapshot {
         let has_remote = snapshots.groups().any(|group| snapshots.is_remote(&**host, group));
         ClusterSnapshot {
+            missing,
+            ..ClusterSnapshot::with(host, tables, moment, (snapshots, has_remote), wait_reason)
+        }
+    }
+
+    pub(crate) fn of_home(
+        host: &SharedHost,
+        tables: &Arc<Tables>,
+        moment: Moment,
+        (snapshots, home): (Snapshots, GroupId),
+        wait_reason: &LastWaitReason,
+    ) -> ClusterSnapshot {
+        let has_remote = snapshots.is_remote(&**host, home);
+        let home = Some((home, Arc::clone(&snapshots.routes)));
+        ClusterSnapshot {
+            home,
+            ..ClusterSnapshot::with(host, tables, moment, (snapshots, has_remote), wait_reason)
+        }
+    }
+
+    fn with(
+        host: &SharedHost,
+        tables: &Arc<Tables>,
+        moment: Moment,
+        (snapshots, has_remote): (Snapshots, bool),
+        wait_reason: &LastWaitReason,
+    ) -> ClusterSnapshot {
+        ClusterSnapshot {
+            has_several_groups: snapshots.routes.groups().len() > 1,
+            home: None,
+            has_left_home: AtomicBool::new(false),
             host: Arc::clone(host),
             tables: Arc::clone(tables),
             moment,
-            missing,
+            missing: BTreeSet::new(),
             doubtful: Mutex::default(),
             open: Mutex::new(Some((host.now(), Arc::new(snapshots)))),
             wait_reason: Arc::clone(wait_reason),
@@ -121,6 +163,46 @@ impl ClusterSnapshot {
         self.missing.is_empty()
     }
 
+    /// Whether its timestamp is the clock of one group: its database's home, or the only one.
+    #[must_use]
+    pub fn is_of_one_group(&self) -> bool {
+        self.home.is_some() || !self.has_several_groups
+    }
+
+    /// Whether a snapshot of all groups would have served its reads better.
+    #[must_use]
+    pub fn has_left_home(&self) -> bool {
+        self.has_left_home.load(Relaxed)
+    }
+
+    /// Whether a group that has answered could still commit at the snapshot's timestamp.
+    pub(crate) fn is_ahead_of(&self, group: GroupId) -> bool {
+        let clock = lock(&self.open).as_ref().and_then(|(_, snapshots)| snapshots.clock_of(group));
+        !self.missing.contains(&group) && clock.is_none_or(|clock| clock < self.moment.timestamp)
+    }
+
+    /// What its last read has met.
+    pub(crate) fn take_wait_reason(&self) -> Option<WaitReason> {
+        lock(&self.wait_reason).take()
+    }
+
+    /// Whether groups are opened by their first reads.
+    fn opens_late(&self) -> bool {
+        self.home.is_some() || self.has_remote.load(Relaxed)
+    }
+
+    /// Fails for a row of a database that was outside the home. The snapshot may lack its last
+    /// commits.
+    fn check_home(&self, key: &[u8], group: GroupId) -> Result<(), Unready> {
+        let home = self.home.as_ref().filter(|_| !planted(Bug::WholeDatabaseSplit));
+        let Some((home, routes)) = home else { return Ok(()) };
+        if group == *home || is_shared(key) || routes.of(key) == Route::In(*home) {
+            return Ok(());
+        }
+        self.has_left_home.store(true, Relaxed);
+        if is_movable(key) { Err(Unready::Missed) } else { Ok(()) }
+    }
+
     /// Gives the snapshots back while the client thinks. The next read opens others.
     pub fn rest(&self) {
         *lock(&self.open) = None;
@@ -136,8 +218,9 @@ impl ClusterSnapshot {
         }
         let engine = self.host.engine();
         let has_remote = self.tables.has_remote(&*engine);
-        self.has_remote.fetch_or(has_remote, Relaxed);
-        let is_late = has_remote && !self.needs_routes.load(Relaxed);
+        let counts = self.home.as_ref().is_none_or(|(home, _)| !engine.holds(*home));
+        self.has_remote.fetch_or(has_remote && counts, Relaxed);
+        let is_late = (has_remote || self.home.is_some()) && !self.needs_routes.load(Relaxed);
         let opened = match is_late.then(|| self.tables.open_late()).flatten() {
             Some(late) => Ok(late),
             None if has_remote && !may_wait() => return Err(Unready::Remote),
@@ -165,7 +248,7 @@ impl ClusterSnapshot {
         group: GroupId,
         announce: impl FnOnce(),
     ) -> Result<&'a Reader, Unready> {
-        if self.has_remote.load(Relaxed) && snapshots.is_remote(&*self.host, group) {
+        if self.opens_late() && snapshots.is_remote(&*self.host, group) {
             if !may_wait() {
                 return Err(Unready::Remote);
             }
@@ -191,6 +274,7 @@ impl ClusterSnapshot {
         read: impl FnOnce(&Reader) -> Result<T, ReadError>,
     ) -> Result<T, Unready> {
         let (Route::In(group) | Route::MovingTo(group)) = route;
+        rows.map_or(Ok(()), |rows| self.check_home(rows.first_key(), group))?;
         if self.missing.contains(&group) {
             return Err(match self.tables.is_silent(group) {
                 true => self.met(WaitReason::Silent(group)),
@@ -246,9 +330,7 @@ impl ClusterSnapshot {
     /// The next attempt needs newer snapshots. Remote groups that have no part in it stay open.
     fn met(&self, wait_reason: WaitReason) -> Unready {
         match wait_reason {
-            WaitReason::Behind(group, _) | WaitReason::Held(group, _)
-                if self.has_remote.load(Relaxed) =>
-            {
+            WaitReason::Behind(group, _) | WaitReason::Held(group, _) if self.opens_late() => {
                 let mut closed = self.wish_advances();
                 closed.insert(group);
                 if let Some((_, snapshots)) = &mut *lock(&self.open) {
@@ -353,6 +435,10 @@ impl RowSnapshot for ClusterSnapshot {
         self.moment.shared_since
     }
 
+    fn is_of_home(&self) -> bool {
+        self.home.is_some()
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         self.own(|| self.find(key), |_| 1, |value| value.as_deref().map(Bytes::copy_from_slice))
     }
@@ -397,6 +483,13 @@ impl RowSnapshot for ClusterSnapshot {
 
     fn check_thread(&self, key: Option<&[u8]>) -> Result<(), Unready> {
         match key {
+            Some(key)
+                if self.home.as_ref().is_some_and(|(home, routes)| {
+                    !is_shared(key) && routes.of(key) != Route::In(*home)
+                }) =>
+            {
+                memory::uncounted(|| self.announce_to_newest(key))
+            }
             _ if !self.has_remote.load(Relaxed) => Ok(()),
             Some(key) => memory::uncounted(|| self.announce_to_newest(key)),
             None => may_wait().then_some(()).ok_or(Unready::Remote),

@@ -16,6 +16,8 @@ use replica::RequestError;
 use sql_rows::{
     Command, Commit, Outcome, Parts, Reservation, StageHolder, Staged, Timestamp, Write,
 };
+use sql_rows::{is_movable, is_shared};
+use sql_transactions::Home;
 use sql_transactions::spill::SpillError;
 use sql_transactions::{TwoPhaseCommit, Verdict};
 use std::collections::BTreeMap;
@@ -52,6 +54,19 @@ pub enum Refused {
     Because(String),
 }
 
+impl std::fmt::Display for Refused {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Refused::TooLarge(bytes) => write!(f, "it writes {bytes} bytes"),
+            Refused::KeyTooLong => f.write_str("a key is too long"),
+            Refused::TooOld => f.write_str("what it has read is too old"),
+            Refused::By(error) => error.fmt(f),
+            Refused::Spill(_) => f.write_str("its temporary files cannot be read"),
+            Refused::Because(why) => f.write_str(why),
+        }
+    }
+}
+
 /// What a transaction may have to wait for long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blocker {
@@ -60,6 +75,9 @@ pub enum Blocker {
     Stage(StageHolder),
     /// Others have taken its own stage for dead.
     LostStage,
+    /// The home of its database may have changed. It has to be sent without its
+    /// [watch](Home::watch).
+    HomeChanged,
 }
 
 /// A transaction that has written nothing, and can be sent again.
@@ -183,6 +201,11 @@ impl Tables {
                 Err(Unfinished::Aborted) if !stages.is_empty() => {
                     return blocked(Blocker::LostStage);
                 }
+                Err(Unfinished::Ending(Ending::Conflict))
+                    if self.may_have_moved(&**host, content()) =>
+                {
+                    return blocked(Blocker::HomeChanged);
+                }
                 Err(Unfinished::Aborted | Unfinished::Ending(Ending::Conflict)) => {
                     attempts.on_refusal(content());
                     return Ok(Ending::Conflict);
@@ -207,6 +230,18 @@ impl Tables {
                 Err(why) => return Ok(refused(why)),
             }
         }
+    }
+
+    /// Whether a commit that was refused just now may have failed only by its watch of a home.
+    fn may_have_moved(&self, host: &dyn Host, commit: &Commit) -> bool {
+        let Some(watch) = commit.reads.last() else { return false };
+        let Some(database) = Home::watched_by(watch) else { return false };
+        // One of these has checked the watch, and this member has applied the refusal.
+        let mut groups =
+            self.database(database).home().map(|home| home.group).into_iter().chain(self.first());
+        groups.any(|group| {
+            self.newest_head(host, group).is_none_or(|(head, _)| head.shared_since > watch.since)
+        })
     }
 
     /// Waits for what a commit has met, unless the caller wants to do that itself.
@@ -269,6 +304,12 @@ impl Tables {
             let part = self.in_parts(&**host, attempts, (group, part)).await;
             small.insert(group, part.map_err(|error| failed(error, Step::Parts))?);
         }
+        let may_send = |part: &Commit| {
+            part.stage.is_some()
+                || part.parts.is_some()
+                || part.writes.iter().any(|write| !is_movable(&write.key) && !is_shared(&write.key))
+        };
+        let outbox = self.first().filter(|first| small.get(first).is_some_and(may_send));
         let mut commit = TwoPhaseCommit::new(host.random(), small);
         let mut lost = RequestError::TimedOut;
         loop {
@@ -291,6 +332,17 @@ impl Tables {
                         lost = error;
                     }
                 }
+            }
+        }
+        // Messages leave in the order of their timestamps, so the first group must know this one
+        // before the client sends its next transaction, perhaps to another home.
+        if matches!(commit.verdict(), Some(Verdict::Committed(_))) {
+            let mut resolutions = commit.resolutions();
+            resolutions.retain(|(group, _)| Some(*group) == outbox);
+            for (group, _) in
+                ask(&**host, resolutions).await.into_iter().filter(|(_, told)| told.is_ok())
+            {
+                commit.note_told(group);
             }
         }
         self.finished.tell(host, &commit);

@@ -9,11 +9,13 @@ mod attempts;
 mod cluster_snapshot;
 mod commit;
 mod effects;
-mod first_group;
+
 mod holds;
+mod homes;
 mod idle;
 mod latch;
 pub mod limits;
+mod local_group;
 mod locks;
 mod newest_readers;
 mod numbers;
@@ -37,8 +39,11 @@ pub use commit::{Blocked, Blocker, Ending, Refused};
 pub use effects::changefeeds::{CopyWork, NoTopic, create_feed_topic, feed_relay};
 pub use effects::notifications::{NotificationBatch, Told, is_notification};
 pub use effects::undelivered::{Undelivered, UndeliveredCounts};
-pub use first_group::FirstGroup;
+
 pub use holds::{HeldSnapshot, HoldLimits, SnapshotUse};
+pub use homes::relays::{OpenRelay, RelayName};
+pub use homes::{Database, DatabaseCatalog, Groups};
+pub use local_group::LocalGroup;
 pub use locks::commit_notices::Announcement;
 pub use locks::{LockEnding, LockOwners, LockWish};
 pub use outbox::{Notification, PendingCopy, last_rounds};
@@ -52,7 +57,7 @@ pub use staging::{Staging, Unstaged};
 pub use topic_tasks::check_topic_name;
 
 use self::effects::{notifications, relay};
-use self::locks::lock_leader;
+use self::locks::keepers;
 use self::sharding::balancer;
 use crate::limits::{CLUSTER_TIMEOUT, PART_BYTES};
 use clocks::{GroupId, NodeId};
@@ -93,12 +98,14 @@ pub struct Tables {
     folding: Mutex<BTreeSet<GroupId>>,
     /// What the sessions of this member have locked for all nodes.
     locks: locks::MemberLocks,
-    /// The locks of all members, if this one leads.
-    keeper: lock_leader::Keeper,
-    first_routes: first_group::FirstRoutes,
+    /// The locks of all members, for the homes that this one leads.
+    keepers: keepers::Keepers,
+    local_routes: local_group::LocalRoutes,
+    databases: homes::Databases,
+    relays: homes::relays::Relays,
     /// The sequences that count in this member's memory.
     counters: Mutex<sequence_leader::Counters>,
-    sequence_calls: Mutex<sequences::Calls>,
+    sequence_calls: Mutex<BTreeMap<GroupId, sequences::Calls>>,
     undelivered: Undelivered,
     holds: holds::Holds,
 }
@@ -130,8 +137,15 @@ pub fn leader_tasks(
     if host.member() != NodeId(0) {
         tasks.push(Box::pin(holds::run(shared())));
         tasks.push(Box::pin(locks::free(shared())));
-        tasks.push(Box::pin(lock_leader::run(shared())));
+        tasks.push(Box::pin(keepers::run(shared())));
         tasks.push(Box::pin(notifications::remove(shared())));
+    }
+    if tables.databases.catalog.is_some() {
+        tasks.push(Box::pin(keepers::run_for_homes(shared())));
+        tasks.push(Box::pin(homes::reconciler::run(shared())));
+        let moves_databases = spread.filter(|limits| limits.moves_databases != Some(false));
+        let balance = |limits| Box::pin(homes::load_balancer::run(shared(), limits)) as Pending<()>;
+        tasks.extend(moves_databases.map(balance));
     }
     // That of changefeeds comes with their copier: see `feed_relay`.
     for lane in [Lane::Topics, Lane::Keyspace, Lane::Workflows] {
@@ -176,8 +190,10 @@ impl Tables {
             dead: Mutex::default(),
             folding: Mutex::default(),
             locks: locks::MemberLocks::default(),
-            keeper: lock_leader::Keeper::default(),
-            first_routes: first_group::FirstRoutes::default(),
+            keepers: keepers::Keepers::default(),
+            local_routes: local_group::LocalRoutes::default(),
+            databases: homes::Databases::default(),
+            relays: homes::relays::Relays::default(),
             counters: Mutex::default(),
             sequence_calls: Mutex::default(),
             undelivered: Undelivered::default(),
@@ -312,10 +328,17 @@ impl Tables {
 
     /// Whether a row was changed after a timestamp, or is about to be, as far as this member knows.
     /// It may wait for another member: see `RowSnapshot::check_thread`.
-    pub fn is_written_after(&self, host: &dyn Host, key: &[u8], seen: Timestamp) -> bool {
-        let Some(Route::In(group)) = self.routes().map(|routes| routes.of(key)) else {
-            return false;
-        };
+    pub fn is_written_after(
+        &self,
+        host: &dyn Host,
+        database: Option<&Database>,
+        key: &[u8],
+        seen: Timestamp,
+    ) -> bool {
+        // This member's copy of the first group may lag behind the database's home.
+        let home = database.filter(|_| is_shared(key)).and_then(Database::whole_in);
+        let route = home.map(Route::In).or_else(|| self.routes().map(|routes| routes.of(key)));
+        let Some(Route::In(group)) = route else { return false };
         let is_written = |reader: Arc<Reader>| {
             // Mostly the group's main record is enough to know. Prepared parts move its clock too.
             let may_be =

@@ -89,6 +89,19 @@ pub(crate) const MEASURED_BYTES: u64 = 1 << 20;
 /// Rounds after which a range of a storage that is being written is measured again: a day.
 pub(crate) const MEASUREMENT_ROUNDS: u64 = 1440;
 
+/// Work per second from which the balancer moves databases away from a node: that of about 3,000
+/// point reads.
+pub(crate) const BUSY_NODE: u64 = 3_000 * sql_transactions::Work::UNIT;
+/// Least time between two looks for databases that need a home or a move.
+pub(crate) const HOME_INTERVAL: Duration = Duration::from_millis(100);
+/// Databases that move at once.
+pub(crate) const DATABASE_MOVES_MAX: usize = 4;
+/// A move of a database is given up after so many attempts that were refused.
+pub(crate) const REFUSED_MOVES: u32 = 20;
+/// Databases that get their homes in one commit.
+pub(crate) const HOMES_PER_COMMIT: usize = 64;
+/// A member forgets a database that has not been used for so long, and ends its keeper of locks.
+pub(crate) const DATABASE_IDLE: Duration = Duration::from_secs(600);
 /// How often a member renews its holds during the retention time …
 pub(crate) const HOLD_RENEWALS: u32 = 10;
 /// … and how many of these intervals a snapshot is in use before it is held.

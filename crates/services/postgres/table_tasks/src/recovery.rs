@@ -13,6 +13,7 @@ use bytes::Bytes;
 use clocks::GroupId;
 use sql_rows::{Command, Committed, Holder, Outcome, Place, Reader, ShardCommand, Span, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::ready;
 use std::sync::{Arc, Mutex};
 use store::{Engine, StoreFailure};
 use tasks::{Host, SharedHost};
@@ -73,6 +74,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
         host.pause(CLEANUP_INTERVAL).await;
         tables.newest.close();
         lock(&tables.estimates).clear();
+        tables.forget_idle_databases(host.now());
         let known = tables.known(&*host).await;
         stages.look(&host, &tables).await;
         // Only a cluster with several groups has the others, and each member knows them.
@@ -118,7 +120,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
 async fn work_off((host, tables): (SharedHost, Arc<Tables>), chores: Vec<Chore>) {
     for chore in chores {
         let done = match chore {
-            Chore::Move(span, way) => tables.move_span(&*host, span, way).await,
+            Chore::Move(span, way) => tables.move_span(&*host, span, way, &|| ready(Ok(()))).await,
             chore => work(&*host, chore).await,
         };
         if let Err(why) = done {
@@ -191,7 +193,7 @@ async fn work(host: &dyn Host, chore: Chore) -> Result<(), String> {
 
 /// Removes the copy of an abandoned move. If its mover is there after all, it is refused from now
 /// on, and restarts.
-async fn discard(host: &dyn Host, group: GroupId, span: Span) -> Result<(), String> {
+pub(crate) async fn discard(host: &dyn Host, group: GroupId, span: Span) -> Result<(), String> {
     let send = async |command| {
         let answer = host.write(group, Command::Shard(command)).await;
         answer.map_err(|error| error.to_string())
@@ -202,8 +204,9 @@ async fn discard(host: &dyn Host, group: GroupId, span: Span) -> Result<(), Stri
     }
     let mut rest = span.clone();
     while !rest.is_empty() {
-        let reader = Reader::open(&host.engine(), group).map_err(|error| error.to_string())?;
-        let piece = reader.clearable(&rest).map_err(|error| error.to_string())?;
+        let span = rest.clone();
+        let piece =
+            crate::waiting::look(host, group, move |reader| reader.clearable(&span)).await?;
         rest.start = piece.end.clone();
         if send(ShardCommand::Clear { span: piece, id }).await? != Outcome::Done {
             return Ok(());

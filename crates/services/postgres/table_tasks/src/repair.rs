@@ -4,13 +4,15 @@
 //!    unless the operator has to choose (`forecast`).
 //! 2. Prepared transactions and stages end, and rows in doubt get one owner.
 //! 3. If a transaction is torn, the rows that changed after the last consistent timestamp get their
-//!    old values as new versions. So clocks only advance, and no cache has to be told.
+//!    old values as new versions. Whole databases have timestamps of their own (`cuts`).
+//!    So clocks only advance, and no cache has to be told.
 //! 4. The fences are lifted, that of the first group last.
 //!
 //! The coordinator keeps nothing: another one continues the stored plan, also at the same time. The
 //! cost is that of the discarded changes. Not here: indexes and constraints (the face).
 
 mod comparison;
+mod cuts;
 mod forecast;
 mod plan;
 mod steps;
@@ -18,6 +20,7 @@ mod steps;
 pub use forecast::Forecast;
 pub use plan::Findings;
 
+use crate::DatabaseCatalog;
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex};
 use plan::Plan;
@@ -55,7 +58,7 @@ pub struct RepairOptions {
 }
 
 /// Reads from the first group which numbers it will give to future storages.
-pub type UnusedStorages = fn(&Reader) -> Result<Range<u32>, String>;
+pub type UnusedStorages = fn(&Reader) -> Result<Vec<Range<u32>>, String>;
 
 /// Why a repair has stopped. Another one continues it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,6 +100,8 @@ pub struct Repair<'a> {
     pub host: &'a dyn Host,
     pub options: RepairOptions,
     pub unused_storages: UnusedStorages,
+    /// Without it, all rows are taken back to one timestamp.
+    pub catalog: Option<DatabaseCatalog>,
     /// Runs while all groups are fenced. Sessions remember definitions and numbers of sequences.
     pub end_sessions: &'a (dyn Fn() -> Pending<Repaired<()>> + Sync),
     /// The first entries of a group's log from an index on, or from its start if that is later.
@@ -188,8 +193,9 @@ impl Repair<'_> {
         let (groups, earlier) = (progress.groups.clone(), progress.plan.clone());
         let (options, was_begun) =
             (self.options.clone(), earlier.as_ref().is_some_and(Plan::is_begun));
+        let catalog = self.catalog;
         let compare =
-            move |engine: &_| comparison::plan(&open(engine, &groups)?, &options, earlier);
+            move |engine: &_| comparison::plan(engine, &groups, (&options, catalog), earlier);
         let plan = self.read(compare).await?;
         if plan.fences.len() < progress.groups.len() {
             return Err(RepairError::Superseded);

@@ -1,9 +1,10 @@
-//! Sequences that count in memory: the part of the leader of the first group, which has their
+//! Sequences that count in memory: the part of the leader of their rows' group, which has their
 //! counters (`sql_transactions`).
 //!
 //! Invariant: a counter serves a request only if a linearizable read finds the row at the version
 //! of its mark. So `setval`, `alter sequence`, a new leader and a session that uses the row all
-//! void it by writing the row. Marks and write-backs commit only if the row has not changed.
+//! void it by writing the row. So does a move of the row to another group.
+//! Marks and write-backs commit only if the row has not changed.
 //!
 //! An idle counter writes its exact value back, and so does a member that stops. The counter ends
 //! before that is proposed, since it may commit at any later time. Not here: how requests come here
@@ -12,6 +13,7 @@
 use crate::latch::Latch;
 use crate::limits::{COUNTER_IDLE, COUNTER_WAIT, COUNTERS_MAX, WRITE_BACKS_UNDER_WAY};
 use crate::{Tables, lock};
+use bytes::Buf;
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic, Term};
 use mutants::{Bug, planted};
@@ -38,6 +40,7 @@ pub(crate) struct Counters {
 struct Slot {
     /// `None` during its write-back.
     counter: Option<SequenceCounter>,
+    group: GroupId,
     term: Term,
     /// The commit that is under way.
     writing: Option<Arc<Latch<Written>>>,
@@ -60,6 +63,7 @@ enum Written {
 /// A request at one moment.
 struct Attempt<'a> {
     reader: &'a Reader,
+    group: GroupId,
     /// That of the sequence's row.
     key: Bytes,
     /// `None` for a write-back, which any member may propose.
@@ -101,13 +105,18 @@ impl Tables {
     pub(crate) fn on_sequence_call(
         self: &Arc<Tables>,
         host: SharedHost,
-        content: Bytes,
+        mut content: Bytes,
     ) -> Pending<Option<Bytes>> {
         let tables = Arc::clone(self);
         Box::pin(async move {
+            let mut group = tables.find_first(&*host).ok()??;
+            if content.first() == Some(&crate::sequences::KIND) {
+                content.advance(1);
+                group = GroupId(store::codec::get_u32(&mut content).ok()?);
+                tables.is_of_tables(&*host, group).then_some(())?;
+            }
             let SequenceCall(requests) = SequenceCall::decode(content).ok()?;
-            let first = tables.find_first(&*host).ok()??;
-            Some(tables.count_here(&host, first, &requests).await.encode())
+            Some(tables.count_here(&host, group, &requests).await.encode())
         })
     }
 
@@ -115,17 +124,17 @@ impl Tables {
     pub(crate) async fn count_here(
         self: &Arc<Tables>,
         host: &SharedHost,
-        first: GroupId,
+        group: GroupId,
         requests: &[SequenceRequest],
     ) -> SequenceReply {
         let give_up = host.now().after(COUNTER_WAIT);
-        let is_current = host.leads(first).is_some()
+        let is_current = host.leads(group).is_some()
             && (planted(Bug::DeposedCounterCounts)
-                || host.barrier_within(first, COUNTER_WAIT).await.is_ok());
-        let Some(term) = host.leads(first).filter(|_| is_current) else {
-            return SequenceReply::Elsewhere(host.leader(first));
+                || host.barrier_within(group, COUNTER_WAIT).await.is_ok());
+        let Some(term) = host.leads(group).filter(|_| is_current) else {
+            return SequenceReply::Elsewhere(host.leader(group));
         };
-        let serve = |request| self.serve(host, first, Some(term), request, give_up);
+        let serve = |request| self.serve(host, group, Some(term), request, give_up);
         if let [only] = requests {
             return SequenceReply::Answers(vec![serve(only).await]);
         }
@@ -133,6 +142,14 @@ impl Tables {
         let mut answers = all((0..requests.len()).map(placed)).await;
         answers.sort_unstable_by_key(|(place, _)| *place);
         SequenceReply::Answers(answers.into_iter().map(|(_, answer)| answer).collect())
+    }
+
+    /// For a planted bug: numbers from a counter whose row has left its group.
+    pub(crate) fn count_at_old_home(&self, request: &SequenceRequest) -> Option<SequenceAnswer> {
+        let SequenceAction::Take { count, .. } = request.action else { return None };
+        let (group, mut counters) = (self.group_of(request.sequence)?, lock(&self.counters));
+        let slot = counters.slots.get_mut(&request.sequence).filter(|slot| slot.group != group)?;
+        slot.counter.as_mut()?.take(count).map(SequenceAnswer::Taken)
     }
 
     /// Writes the exact values of this member's counters back, before it stops. Until another
@@ -147,12 +164,12 @@ impl Tables {
     }
 
     async fn write_back(self: &Arc<Tables>, host: &SharedHost, sequences: &[u32]) {
-        let Some(first) = self.first() else { return };
         for some in sequences.chunks(WRITE_BACKS_UNDER_WAY) {
             let give_up = host.now().after(COUNTER_WAIT);
             let write_back = async |sequence| {
                 let request = SequenceRequest { sequence, action: SequenceAction::WriteBack };
-                self.serve(host, first, None, &request, give_up).await
+                let group = lock(&self.counters).slots.get(&sequence)?.group;
+                self.serve(host, group, None, &request, give_up).await
             };
             all(some.iter().copied().map(write_back)).await;
         }
@@ -162,13 +179,13 @@ impl Tables {
     async fn serve(
         self: &Arc<Tables>,
         host: &SharedHost,
-        first: GroupId,
+        group: GroupId,
         term: Option<Term>,
         request: &SequenceRequest,
         give_up: Monotonic,
     ) -> Option<SequenceAnswer> {
         loop {
-            let commit = match self.attempt(host, first, term, request) {
+            let commit = match self.attempt(host, group, term, request) {
                 Next::Answer(answer) => return Some(answer),
                 Next::Await(commit) => commit,
             };
@@ -184,15 +201,22 @@ impl Tables {
     fn attempt(
         self: &Arc<Tables>,
         host: &SharedHost,
-        first: GroupId,
+        group: GroupId,
         term: Option<Term>,
         request: &SequenceRequest,
     ) -> Next {
         let mut counters = lock(&self.counters);
         // Under the lock, so that the reader has each commit whose end the counters know.
-        let Ok(reader) = self.newest.own_or_new(&**host, first) else { return USE_ROW };
         let (key, now) = (SequenceRow::key(request.sequence), host.now());
-        let mut attempt = Attempt { reader: &reader, key, term, now, write: None };
+        let local = self.local_group(&**host, group);
+        let Some(local) = local.filter(|it| it.has(&key)) else {
+            let is_left = |slot: &Slot| slot.group == group && slot.writing.is_none();
+            if counters.slots.get(&request.sequence).is_some_and(is_left) {
+                counters.slots.remove(&request.sequence);
+            }
+            return USE_ROW;
+        };
+        let mut attempt = Attempt { reader: local.reader(), group, key, term, now, write: None };
         let next = counters.on_request(&mut attempt, request).unwrap_or(USE_ROW);
         let Some(RowWrite { commit, mark }) = attempt.write else { return next };
         let is_swept = std::mem::replace(&mut counters.is_swept, true);
@@ -200,7 +224,7 @@ impl Tables {
         let (tables, sequence) = (Arc::clone(self), request.sequence);
         let writing =
             Writing { host: Arc::clone(host), tables, sequence, mark, written: Written::Failed };
-        host.spawn(Box::pin(writing.run(first, commit)));
+        host.spawn(Box::pin(writing.run(group, commit)));
         if !is_swept {
             host.spawn(Box::pin(Sweeping(Some(Arc::clone(self))).run(Arc::clone(host))));
         }
@@ -239,7 +263,11 @@ impl Counters {
                 let Some(mark) = counter.next_mark(*count, attempt.now) else {
                     return Some(USE_ROW);
                 };
-                let slot = self.slots.entry(*sequence).or_insert(Slot::new(counter, attempt.term?));
+                let slot = self.slots.entry(*sequence).or_insert(Slot::new(
+                    counter,
+                    attempt.group,
+                    attempt.term?,
+                ));
                 let commit = slot.begin_write(attempt, mark.row, Some(mark));
                 attempt.depend_on(definition);
                 Next::Await(commit)
@@ -252,8 +280,15 @@ impl Counters {
 }
 
 impl Slot {
-    fn new(counter: SequenceCounter, term: Term) -> Slot {
-        Slot { counter: Some(counter), term, writing: None, has_failed: false, is_used: true }
+    fn new(counter: SequenceCounter, group: GroupId, term: Term) -> Slot {
+        Slot {
+            counter: Some(counter),
+            group,
+            term,
+            writing: None,
+            has_failed: false,
+            is_used: true,
+        }
     }
 
     fn is_current(&self, attempt: &Attempt<'_>, version: Timestamp) -> bool {
@@ -262,7 +297,7 @@ impl Slot {
         };
         self.counter.as_ref().is_some_and(has_version)
             && attempt.term.is_none_or(|term| term == self.term)
-            && attempt.reader.fence().is_none()
+            && attempt.group == self.group
     }
 
     /// `None`: the request waits for the commit that is under way, or needs the counter no more.
@@ -322,9 +357,6 @@ impl Slot {
 impl Attempt<'_> {
     /// `None`: it cannot be read now.
     fn row(&self) -> Option<Option<SequenceRow>> {
-        if self.reader.fence().is_some() {
-            return None;
-        }
         let value = self.reader.get(&self.key, self.reader.clock()).ok()?;
         value.map(SequenceRow::decode).transpose().ok()
     }
@@ -337,8 +369,8 @@ impl Attempt<'_> {
 }
 
 impl Writing {
-    async fn run(mut self, first: GroupId, commit: Commit) {
-        self.written = match self.host.write(first, Command::Commit(commit)).await {
+    async fn run(mut self, group: GroupId, commit: Commit) {
+        self.written = match self.host.write(group, Command::Commit(commit)).await {
             Ok(Outcome::Committed(at)) => Written::At(at),
             Ok(Outcome::Changed) => Written::Conflict,
             Ok(_) | Err(_) => Written::Failed,

@@ -1,6 +1,6 @@
 //! Sequences that count in memory: the part of the member whose sessions want numbers.
 //!
-//! One counter at the leader of the first group (`sequence_leader`) keeps the numbers of all
+//! One counter at the leader of the row's group (`sequence_leader`) keeps the numbers of all
 //! members in one order. Another member has one call under way, and collects the requests that
 //! arrive meanwhile for the next one. If no counter answers, the session uses the sequence's row.
 
@@ -8,7 +8,9 @@ use crate::latch::Latch;
 use crate::limits::{COUNTER_CALL, COUNTER_INTERVAL, COUNTER_TIMEOUT, REQUESTS_PER_CALL};
 use crate::{Tables, lock};
 use clocks::GroupId;
+use mutants::{Bug, planted};
 use sql_rows::Span;
+use sql_transactions::Route;
 use sql_transactions::{
     SequenceAction, SequenceAnswer, SequenceCall, SequenceReply, SequenceRequest, SequenceRow,
 };
@@ -16,7 +18,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use tasks::SharedHost;
 
-/// The requests of this member that wait for a call.
+/// The first byte of a call for a group other than the first. The group and the call follow.
+pub(crate) const KIND: u8 = 67;
+
+/// The requests of this member that wait for a call to one group.
 #[derive(Default)]
 pub(crate) struct Calls {
     waiting: VecDeque<Batch>,
@@ -34,7 +39,7 @@ struct Batch {
 type Answers = Vec<Option<SequenceAnswer>>;
 
 /// Lets the next request begin another task, if that of this one is dropped.
-struct Calling(Option<Arc<Tables>>);
+struct Calling(Option<Arc<Tables>>, GroupId);
 
 impl Tables {
     /// Has the counters answer these requests, in their order. All members must be of feature
@@ -46,7 +51,13 @@ impl Tables {
     ) -> Vec<SequenceAnswer> {
         let mut answers = Vec::with_capacity(requests.len());
         let give_up = host.now().after(COUNTER_TIMEOUT);
-        for some in requests.chunks(REQUESTS_PER_CALL) {
+        let are_together = |one: &SequenceRequest, other: &SequenceRequest| {
+            self.group_of(one.sequence) == self.group_of(other.sequence)
+        };
+        let of_groups: Vec<_> = requests.chunk_by(are_together).collect();
+        for some in
+            of_groups.into_iter().flat_map(|all| all.chunks(REQUESTS_PER_CALL)).collect::<Vec<_>>()
+        {
             let mut known = self.count_once(host, some).await;
             while known.contains(&None) && host.now() < give_up {
                 host.pause(COUNTER_INTERVAL).await;
@@ -69,17 +80,32 @@ impl Tables {
         self.count(host, &sequences.map(request).collect::<Vec<_>>()).await;
     }
 
+    /// The group that has the row of a sequence, as far as this member knows.
+    pub(crate) fn group_of(&self, sequence: u32) -> Option<GroupId> {
+        let Some(routes) = self.routes().filter(|routes| routes.groups().len() > 1) else {
+            return self.first();
+        };
+        let (Route::In(group) | Route::MovingTo(group)) = routes.of(&SequenceRow::key(sequence));
+        Some(group)
+    }
+
     async fn count_once(self: &Arc<Tables>, host: &SharedHost, all: &[SequenceRequest]) -> Answers {
-        let Some(first) = self.first() else {
+        let Some(group) = all.first().and_then(|request| self.group_of(request.sequence)) else {
             return vec![Some(SequenceAnswer::UseRow); all.len()];
         };
-        if host.leads(first).is_some() {
-            return match self.count_here(host, first, all).await {
+        if planted(Bug::OldHomeCounts)
+            && let [only] = all
+            && let Some(answer) = self.count_at_old_home(only)
+        {
+            return vec![Some(answer)];
+        }
+        if host.leads(group).is_some() {
+            return match self.count_here(host, group, all).await {
                 SequenceReply::Answers(answers) => answers,
                 SequenceReply::Elsewhere(_) => vec![None; all.len()],
             };
         }
-        let (answers, place) = self.enqueue(host, first, all);
+        let (answers, place) = self.enqueue(host, group, all);
         // Lost numbers leave a gap. Those that were given back may be with others by now.
         let after_loss = |request: &SequenceRequest| {
             matches!(request.action, SequenceAction::GiveBack(_)).then_some(SequenceAnswer::Done)
@@ -94,10 +120,11 @@ impl Tables {
     fn enqueue(
         self: &Arc<Tables>,
         host: &SharedHost,
-        first: GroupId,
+        group: GroupId,
         requests: &[SequenceRequest],
     ) -> (Arc<Latch<Option<Answers>>>, usize) {
-        let mut calls = lock(&self.sequence_calls);
+        let mut all = lock(&self.sequence_calls);
+        let calls = all.entry(group).or_default();
         let has_room = |batch: &Batch| batch.call.0.len() + requests.len() <= REQUESTS_PER_CALL;
         if !calls.waiting.back().is_some_and(has_room) {
             calls
@@ -108,9 +135,9 @@ impl Tables {
         let queued = (Arc::clone(&batch.answers), batch.call.0.len());
         batch.call.0.extend_from_slice(requests);
         let is_calling = std::mem::replace(&mut calls.is_calling, true);
-        drop(calls);
+        drop(all);
         if !is_calling {
-            host.spawn(Box::pin(Calling(Some(Arc::clone(self))).run(Arc::clone(host), first)));
+            host.spawn(Box::pin(Calling(Some(Arc::clone(self)), group).run(Arc::clone(host))));
         }
         queued
     }
@@ -119,36 +146,42 @@ impl Tables {
     async fn call_counters(
         &self,
         host: &SharedHost,
-        first: GroupId,
+        group: GroupId,
         call: &SequenceCall,
     ) -> Option<Answers> {
-        let Some(leader) = self.likely_leader(&**host, first) else {
+        let Some(leader) = self.likely_leader(&**host, group) else {
             return Some(vec![None; call.0.len()]);
         };
-        let reply = host.within(COUNTER_CALL, host.call(leader, call.encode())).await.flatten();
+        let content = match self.first() == Some(group) {
+            true => call.encode(),
+            false => [&[KIND][..], &group.0.to_be_bytes(), &call.encode()].concat().into(),
+        };
+        let reply = host.within(COUNTER_CALL, host.call(leader, content)).await.flatten();
         let (leader, answers) = match reply.and_then(|reply| SequenceReply::decode(reply).ok()) {
             Some(SequenceReply::Answers(answers)) => (Some(leader), Some(answers)),
             Some(SequenceReply::Elsewhere(other)) => (other, Some(vec![None; call.0.len()])),
             None => (None, None),
         };
-        self.note_leader(leader);
+        self.note_leader(group, leader);
         answers.filter(|answers| answers.len() == call.0.len())
     }
 }
 
 impl Calling {
     /// Sends calls until no request waits.
-    async fn run(mut self, host: SharedHost, first: GroupId) {
+    async fn run(mut self, host: SharedHost) {
+        let group = self.1;
         while let Some(tables) = self.0.clone() {
             let batch = {
-                let mut calls = lock(&tables.sequence_calls);
+                let mut all = lock(&tables.sequence_calls);
+                let calls = all.entry(group).or_default();
                 let Some(batch) = calls.waiting.pop_front() else {
                     (calls.is_calling, self.0) = (false, None);
                     return;
                 };
                 batch
             };
-            batch.answers.set(tables.call_counters(&host, first, &batch.call).await);
+            batch.answers.set(tables.call_counters(&host, group, &batch.call).await);
         }
     }
 }
@@ -156,7 +189,7 @@ impl Calling {
 impl Drop for Calling {
     fn drop(&mut self) {
         if let Some(tables) = &self.0 {
-            let unsent = std::mem::take(&mut *lock(&tables.sequence_calls));
+            let unsent = lock(&tables.sequence_calls).remove(&self.1);
             drop(unsent);
         }
     }

@@ -121,6 +121,12 @@ impl Delegations {
         Delegations { members: members.into_iter().map(unknown).collect(), ..Self::default() }
     }
 
+    /// For a keeper that follows so many others of the same member, perhaps in the same term.
+    #[must_use]
+    pub fn after_keepers(self, count: u32) -> Delegations {
+        Delegations { serial: u64::from(count) << 32, ..self }
+    }
+
     /// Must come before the member gets any of these locks.
     pub fn admit(&mut self, member: NodeId, locks: &[WantedLock]) -> Admission {
         let mut needs: BTreeMap<Scope, bool> = BTreeMap::new();

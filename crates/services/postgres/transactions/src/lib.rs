@@ -7,7 +7,9 @@
 mod bulk;
 mod co_written;
 mod delegations;
+mod home;
 mod large_value;
+mod load_balance;
 mod lock_call;
 mod lock_keeper;
 mod lock_names;
@@ -32,7 +34,11 @@ mod two_phase_commit;
 pub use bulk::{Bulk, KeyStream, SortedKeys};
 pub use co_written::{Changed, united};
 pub use delegations::{Admission, Delegation, Delegations, Extent, Grant, OwnDelegations, Recall};
+pub use home::{
+    DatabaseRows, Home, HomeState, LockSite, database_guard_key, database_guards, outbox_trace,
+};
 pub use large_value::{LargeValue, REFERENCE_BYTES};
+pub use load_balance::{DatabaseLoad, LoadBalance, Work};
 pub use lock_call::{
     CommitNotice, FreedLocks, GUARD_STORAGE, Given, GivenEnd, GrantTime, Handover, LockAnswer,
     LockAsk, LockCall, SessionReport, WaitPolicy, guard_key,

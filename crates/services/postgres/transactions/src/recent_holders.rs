@@ -14,9 +14,10 @@ use crate::{LockName, row_hash};
 /// A snapshot is renewed needlessly only if two other locks of a slot were committed since.
 const SLOTS: usize = 1 << 12;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct RecentHolders {
-    slots: Box<[Slot]>,
+    /// Empty until the first commit.
+    slots: Vec<Slot>,
     /// A holder of any lock may have committed until then.
     unnamed: Timestamp,
     /// The greatest of all timestamps.
@@ -34,13 +35,6 @@ struct Slot {
     evicted: Timestamp,
 }
 
-impl Default for RecentHolders {
-    fn default() -> RecentHolders {
-        let slots = vec![Slot::default(); SLOTS].into_boxed_slice();
-        RecentHolders { slots, unnamed: Timestamp(0), latest: Timestamp(0) }
-    }
-}
-
 impl RecentHolders {
     /// A holder of this lock has committed. A set of rows counts for all locks.
     pub fn note(&mut self, lock: &[u8], is_exclusive: bool, at: Timestamp) {
@@ -49,6 +43,7 @@ impl RecentHolders {
         }
         self.latest = self.latest.max(at);
         let fingerprint = row_hash(lock);
+        self.slots.resize(SLOTS, Slot::default());
         let slot = &mut self.slots[slot_of(fingerprint)];
         if slot.fingerprint != fingerprint {
             *slot = Slot { fingerprint, evicted: slot.evicted.max(slot.any), ..Slot::default() };
@@ -72,7 +67,7 @@ impl RecentHolders {
             return self.latest;
         }
         let fingerprint = row_hash(lock);
-        let slot = &self.slots[slot_of(fingerprint)];
+        let slot = self.slots.get(slot_of(fingerprint)).copied().unwrap_or_default();
         let own = match (slot.fingerprint == fingerprint, is_exclusive) {
             (false, _) => Timestamp(0),
             (true, true) => slot.any,

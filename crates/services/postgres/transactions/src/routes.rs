@@ -59,6 +59,17 @@ impl Routes {
         routes
     }
 
+    /// The rows that have arrived in a group other than the first. All others count as moving.
+    #[must_use]
+    pub fn of_arrivals(group: GroupId, table: &ShardTable) -> Routes {
+        let route = |(piece, place): (Span, _)| match place {
+            Some(Place::Here { .. }) => (piece.start, Route::In(group)),
+            _ => (piece.start, Route::MovingTo(group)),
+        };
+        let pieces = table.pieces(&Span { start: Bytes::new(), end: END });
+        Routes { groups: vec![group], pieces: pieces.into_iter().map(route).collect() }
+    }
+
     /// All groups with rows, the first one first.
     #[must_use]
     pub fn groups(&self) -> &[GroupId] {
@@ -71,6 +82,12 @@ impl Routes {
         let piece =
             self.pieces.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back();
         piece.map_or(Route::In(self.groups[0]), |(_, route)| *route)
+    }
+
+    /// Whether all rows of a span are in this group.
+    #[must_use]
+    pub fn are_in(&self, span: &Span, group: GroupId) -> bool {
+        self.cut(span).iter().all(|(_, route)| *route == Route::In(group))
     }
 
     /// How many pieces a group has.

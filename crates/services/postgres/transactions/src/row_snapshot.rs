@@ -37,6 +37,12 @@ pub trait RowSnapshot: Send + Sync {
         None
     }
 
+    /// Whether it has asked only one of several groups for its clock. It may then lack commits to
+    /// rows that belong to no database, such as those of the outbox.
+    fn is_of_home(&self) -> bool {
+        false
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready>;
 
     /// The first `limit` rows of `span` in this direction. Fewer mean that there are no more.

@@ -1,4 +1,4 @@
-//! Sequence Call: what a member asks of the counters at the leader of the first group with rows.
+//! Sequence Call: what a member asks of the counters at the leader of their group.
 //!
 //! One call carries the requests of all its waiting sessions. Nothing of this is logged.
 

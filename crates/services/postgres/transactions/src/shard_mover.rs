@@ -116,6 +116,9 @@ pub struct ShardMover {
 }
 
 impl ShardMover {
+    /// Why a move fails whose rows a group has refused.
+    pub const TAKEN: &str = TAKEN;
+
     /// No other move uses `id`, nor the numbers after it. `first` is the first group with rows.
     #[must_use]
     pub fn new(span: Span, first: GroupId, [from, to]: [GroupId; 2], id: u128) -> ShardMover {

@@ -5,6 +5,8 @@
 //! for each other are told apart by their age: the older one waits, the younger one lets go of all
 //! its parts first.
 
+use mutants::{Bug, planted};
+use sql_rows::{Write, is_movable, is_shared};
 use std::collections::{BTreeMap, BTreeSet};
 
 use clocks::GroupId;
@@ -46,7 +48,14 @@ impl TwoPhaseCommit {
     pub fn new(transaction: u128, parts: BTreeMap<GroupId, Commit>) -> TwoPhaseCommit {
         let writes =
             |part: &Commit| !part.writes.is_empty() || part.parts.is_some() || part.stage.is_some();
-        let writer = parts.iter().find(|(_, part)| writes(part));
+        let mut writers = parts.iter().filter(|(_, part)| writes(part));
+        // A snapshot of a database's home sees only the commits that the home knows to be decided.
+        // So the first group does not decide if it only gets the outbox's messages.
+        let is_of_database = |write: &Write| is_movable(&write.key) || is_shared(&write.key);
+        let lowest = writers.next();
+        let yields = lowest.is_some_and(|(_, part)| !part.writes.iter().any(is_of_database))
+            && !planted(Bug::FirstGroupDecides);
+        let writer = writers.next().filter(|_| yields).or(lowest);
         let (decided_in, _) = writer.or(parts.first_key_value()).expect("there is a part");
         TwoPhaseCommit {
             transaction,
@@ -162,6 +171,11 @@ impl TwoPhaseCommit {
         let untold = self.asked.iter().filter(|group| Some(**group) != decided);
         let transaction = self.transaction;
         untold.map(|group| (*group, Command::Resolve { transaction, at })).collect()
+    }
+
+    /// This participant knows the outcome, and needs no further resolution.
+    pub fn note_told(&mut self, group: GroupId) {
+        self.asked.remove(&group);
     }
 
     /// Ends the record of a committed transaction, once all participants were told.

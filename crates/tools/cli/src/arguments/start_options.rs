@@ -79,10 +79,14 @@ pub struct StartOptions {
     /// while they fit, so that reads need no other node's data [default: true].
     #[arg(long, value_name = "BOOL")]
     pub non_voting_copies: Option<bool>,
-    /// Rebalance tables: move rows out of a Raft group that has much more load or data than the
-    /// others [default: true].
+    /// Rebalance tables: move rows out of a Raft group that has much more data than the others
+    /// [default: true].
     #[arg(long, value_name = "BOOL")]
     pub spread_tables: Option<bool>,
+    /// Rebalance SQL databases by load, unless tables are not rebalanced at all [default: true if
+    /// no release before 0.8 has served SQL in this cluster].
+    #[arg(long, value_name = "BOOL")]
+    pub spread_databases: Option<bool>,
     /// Rebalance topics: after a join, move partitions until each node leads its share
     /// [default: true].
     #[arg(long, value_name = "BOOL")]

@@ -234,6 +234,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         temporal_ui: options.temporal_ui,
         non_voting_copies: options.non_voting_copies,
         spread_tables: options.spread_tables,
+        spread_databases: options.spread_databases,
         spread_partitions: options.spread_partitions,
         spread_mib: options.spread_mib,
         spread_seconds: options.spread_seconds,

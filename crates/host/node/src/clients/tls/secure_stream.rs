@@ -67,6 +67,13 @@ impl SecureStream {
         }
     }
 
+    /// Keeps a connection between members open although its other side takes nothing for long.
+    pub(crate) fn allow_slow_reader(&self) {
+        if let Err(error) = socket2::SockRef::from(self.tcp()).set_tcp_user_timeout(None) {
+            tracing::debug!(%error, "a socket could not be tuned");
+        }
+    }
+
     /// The address of the other side, unless the connection has broken.
     #[must_use]
     pub fn peer(&self) -> Option<SocketAddr> {

@@ -1,10 +1,10 @@
 //! Serves a member that reads from this one's state, or calls it.
 
 use super::OPENED_WITHIN;
-use crate::NodeHandle;
 use crate::clients::tls::SecureStream;
 use crate::runtime::boot_clock::real_monotonic_now;
 use crate::runtime::injected_faults::injected;
+use crate::{MemberStream, NodeHandle};
 use bytes::BytesMut;
 use clocks::{GroupId, LogIndex, NodeId};
 use peer::{Found, Read, ReadAnswer, ReadRequest, answer_read, decode_frame};
@@ -30,9 +30,27 @@ type Views = Arc<Mutex<BTreeMap<u64, Option<StateView>>>>;
 pub(super) async fn serve(
     node: NodeHandle,
     member: NodeId,
-    stream: SecureStream,
-    received: BytesMut,
+    mut stream: SecureStream,
+    mut received: BytesMut,
 ) {
+    // The first frame may ask for a face instead.
+    loop {
+        let mut rest = received.clone();
+        match decode_frame(&mut rest) {
+            Ok(Some(frame)) if peer::is_stream_request(&frame) => {
+                return node.shared.streams.hand_over(MemberStream {
+                    member,
+                    stream,
+                    received: rest,
+                });
+            }
+            Ok(None) if received.len() < peer::FRAME_HEADER_BYTES => {}
+            _ => break,
+        }
+        if !matches!(stream.read_buf(&mut received).await, Ok(1..)) {
+            return;
+        }
+    }
     let (reading, writing) = tokio::io::split(stream);
     let (answers, answered) = channel(ANSWERS_WAITING);
     let end = tokio::select! {

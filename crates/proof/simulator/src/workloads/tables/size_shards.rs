@@ -18,7 +18,12 @@ use std::time::Duration;
 use table_tasks::SpreadLimits;
 
 /// Rows move by themselves to other groups much sooner than in production.
-const LIMITS: SpreadLimits = SpreadLimits { interval: Duration::from_millis(400), large: 3_000 };
+const LIMITS: SpreadLimits = SpreadLimits {
+    interval: Duration::from_millis(400),
+    large: 3_000,
+    moves_databases: Some(false),
+    busy: 10,
+};
 
 /// How often exactly the same range may leave one group within this time. Writes, migrations and
 /// new placements may bring it back.

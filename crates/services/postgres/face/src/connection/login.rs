@@ -46,36 +46,16 @@ impl Connection {
             };
             self.set_caller(Some(self.node.proved(&startup.user, revision)));
         }
-        self.counted_as = match (&self.caller, self.stream.peer()) {
-            // Without accounts, anybody may use any name.
-            (None, Some(peer)) => format!("{} at {}", startup.user, peer.ip()).into(),
-            _ => startup.user.as_str().into(),
-        };
+        self.count_as_user();
         self.database.clone_from(&startup.database);
         self.connects_by_privilege = self.check_access(PermissionKind::Read).is_err();
         if let Err(error) = self.check_access(PermissionKind::Read) {
             return Err(self.dismiss(error.code, &error.message).await);
         }
         self.number_process().await?;
-        let random_key = match node::random_bytes() {
-            Ok(key) => key,
-            Err(error) => return Err(self.dismiss(state::IO_ERROR, &error.to_string()).await),
-        };
-        let login = Login {
-            user: startup.user,
-            database: startup.database,
-            process_id: self.registration.process_id,
-            session: self.registration.number,
-            random_key,
-        };
-        let mut session = match Session::new(&login, &startup.settings, runner.session_locks()) {
-            Ok(session) => session,
-            Err(error) => return Err(self.dismiss(error.code, &error.message).await),
-        };
-        session.set_clock(Box::new(now_micros));
-        self.attach(&mut session, login.user);
-        let Answered { session, result } =
-            runner.connect(self, Box::new(session), now_micros()).await?;
+        self.show_login();
+        let session = self.new_session(runner, &startup.settings).await?;
+        let Answered { session, result } = runner.connect(self, session, now_micros()).await?;
         if let Err(error) = result {
             return Err(self.dismiss(error.code, &error.message).await);
         }
@@ -93,8 +73,43 @@ impl Connection {
         Ok(session)
     }
 
+    /// Names who long statements are counted for.
+    pub(super) fn count_as_user(&mut self) {
+        self.counted_as = match (&self.caller, self.client()) {
+            // Without accounts, anybody may use any name.
+            (None, Some(peer)) => format!("{} at {}", self.user, peer.ip()).into(),
+            _ => self.user.as_str().into(),
+        };
+    }
+
+    /// A session for the user and the database of this connection, which has not opened that yet.
+    pub(super) async fn new_session(
+        &mut self,
+        runner: &SessionRunner,
+        settings: &[(String, String)],
+    ) -> Result<Box<Session>, Ended> {
+        let random_key = match node::random_bytes() {
+            Ok(key) => key,
+            Err(error) => return Err(self.dismiss(state::IO_ERROR, &error.to_string()).await),
+        };
+        let login = Login {
+            user: self.user.clone(),
+            database: self.database.clone(),
+            process_id: self.registration.process_id,
+            session: self.registration.number,
+            random_key,
+        };
+        let mut session = match Session::new(&login, settings, runner.session_locks()) {
+            Ok(session) => Box::new(session),
+            Err(error) => return Err(self.dismiss(error.code, &error.message).await),
+        };
+        session.set_clock(Box::new(now_micros));
+        self.attach(&mut session, login.user);
+        Ok(session)
+    }
+
     pub(super) fn actor(&self) -> Actor {
-        Actor::new("postgres", &self.user, self.stream.peer())
+        Actor::new("postgres", &self.user, self.client())
     }
 
     /// Writes an audit event if an error for the client is a denial.
@@ -119,15 +134,20 @@ impl Connection {
     /// Gives a new session the node's accounts, memory, files and snapshots.
     fn attach(&mut self, session: &mut Session, user: String) {
         let (node, caller) = (self.node.clone(), Arc::clone(&self.shared_caller));
-        let server =
-            Server { version: self.shared.version, has_tls: self.stream.cipher().is_some() };
+        let has_tls = self
+            .guest
+            .as_ref()
+            .map_or_else(|| self.stream.cipher().is_some(), |guest| guest.has_tls);
+        let server = Server { version: self.shared.version, has_tls };
         session.set_server(server, self.stream.local().map(|address| address.port()));
         session.set_accounts(Arc::new(NodeAccounts(self.node.clone())));
         self.shared.equip(&self.node, session);
         session.set_catalogs(Arc::clone(&self.shared.catalogs));
         session.set_statistics(Arc::clone(&self.shared.statistics));
         let shared = Arc::clone(&self.shared);
-        self.show_login(&user, session);
+        self.registration.show(|shown| {
+            shown.iter_mut().for_each(|shown| shown.progress = Some(session.progress()))
+        });
         let (number, inbox) = (self.registration.number, Arc::clone(&self.inbox));
         let runtime = tokio::runtime::Handle::current();
         let outside = OutsideTables { node, caller, shared, user, session: number, inbox, runtime };

@@ -22,12 +22,12 @@ fn encryption(stream: &SecureStream) -> Encryption {
 
 impl Connection {
     /// From now on the session is listed.
-    pub(super) fn show_login(&self, user: &str, session: &Session) {
+    pub(super) fn show_login(&self) {
         let now = now_micros();
         let activity = Activity {
             process_id: self.registration.process_id,
             number: self.registration.number,
-            user: user.to_owned(),
+            user: self.user.clone(),
             database: self.database.clone(),
             application: String::new(),
             client: self.stream.peer(),
@@ -39,7 +39,7 @@ impl Connection {
             state: "idle",
             waits: false,
             text: Arc::from(""),
-            progress: Some(session.progress()),
+            progress: None,
         };
         self.registration.show(|shown| *shown = Some(activity));
     }

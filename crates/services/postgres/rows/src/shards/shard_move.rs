@@ -128,7 +128,7 @@ impl RowMachine {
         };
         let pieces = self.shards.pieces(span);
         let has_room = self.shards.len() + pieces.len() + 2 < SHARDS_MAX;
-        if is_fixed(span) || !has_room || pieces.iter().any(is_taken) {
+        if is_fixed(span, batch.feature_level) || !has_room || pieces.iter().any(is_taken) {
             return Outcome::Elsewhere;
         }
         for (piece, before) in pieces {
@@ -210,7 +210,10 @@ impl RowMachine {
         if self.shards.departure(span, to).is_some() {
             return Outcome::Done;
         }
-        if is_fixed(span) || !self.shards.has(span) || self.shards.len() + 2 >= SHARDS_MAX {
+        if is_fixed(span, batch.feature_level)
+            || !self.shards.has(span)
+            || self.shards.len() + 2 >= SHARDS_MAX
+        {
             return Outcome::Elsewhere;
         }
         // Later than the arrival of the rows.
@@ -265,6 +268,9 @@ fn forget_past(batch: &mut Batch, key: &[u8]) -> Result<(), Stop> {
 }
 
 /// Whether some of these rows stay in the first group.
-fn is_fixed(span: &Span) -> bool {
+fn is_fixed(span: &Span, feature_level: u32) -> bool {
+    let sequences = Span::prefix(&limits::SEQUENCE_STORAGE.to_be_bytes());
+    let has_only_sequences = sequences.start <= span.start && span.end <= sequences.end;
     span.start[..] < FIXED_STORAGES.to_be_bytes()[..]
+        && !(has_only_sequences && feature_level >= limits::HOMES_LEVEL)
 }

@@ -12,6 +12,7 @@ use sql_transactions::{Check, Transaction};
 use sql_types::error::state;
 
 use super::collations::Locale;
+use super::number_blocks::NumberBlocks;
 use super::storage::{FIRST_STORAGE, Root, damaged, descriptor_key, encode, root_key};
 use crate::catalog::temporary;
 use crate::outcome::{Result, refuse};
@@ -178,15 +179,20 @@ pub(crate) fn refuse_if_renamed(transaction: &mut Transaction, oid: u32, name: &
     refuse(state::INVALID_DATABASE, "the database was renamed or dropped")
 }
 
-/// The numbers that no database has taken. `get` reads a committed row.
-pub(crate) fn unused_numbers(get: impl Fn(&[u8]) -> Result<Option<Bytes>>) -> Result<Range<u32>> {
+/// The numbers that no object has had. `get` reads a committed row.
+pub(crate) fn unused_numbers(
+    get: impl Fn(&[u8]) -> Result<Option<Bytes>>,
+) -> Result<Vec<Range<u32>>> {
     let databases = Databases::decode(get(&descriptor_key(SHARED, 0))?)?;
-    let mut first = databases.next_oid;
+    let (mut first, mut unused) = (databases.next_oid, Vec::new());
     for (database, _) in databases.all() {
         let root = Root::decode(get(&root_key(database))?, database)?;
         first = first.max(root.map_or(0, |root| root.next_oid));
+        unused.push(NumberBlocks::decode(get(&NumberBlocks::key(database))?)?.unused());
     }
-    Ok(first..temporary::NUMBERS.start)
+    unused.push(first..temporary::NUMBERS.start);
+    unused.retain(|numbers| !numbers.is_empty());
+    Ok(unused)
 }
 
 /// Takes as many numbers as `wanted` has, and no smaller ones.

@@ -91,7 +91,8 @@ impl TemporaryRows {
 
     /// The snapshot with the rows of this session.
     pub(crate) fn seen_with(&self, shared: Arc<dyn RowSnapshot>) -> Arc<dyn RowSnapshot> {
-        match self.rows.is_empty() {
+        // A snapshot of a home would look for these keys in the first group.
+        match self.rows.is_empty() && !shared.is_of_home() {
             true => shared,
             false => Arc::new(SessionSnapshot { shared, rows: self.rows.clone() }),
         }
@@ -102,8 +103,8 @@ impl TemporaryRows {
         let is_own = |write: &Write| is_key(&write.key);
         if commit.writes.iter().any(is_own) {
             (self.pending, commit.writes) = commit.writes.into_iter().partition(is_own);
-            commit.reads.retain(|read| !is_key(&read.span.start));
         }
+        commit.reads.retain(|read| !is_key(&read.span.start));
         commit
     }
 
@@ -205,6 +206,10 @@ impl RowSnapshot for SessionSnapshot {
         self.shared.feature_level()
     }
 
+    fn is_of_home(&self) -> bool {
+        self.shared.is_of_home()
+    }
+
     fn shared_since(&self) -> Option<Timestamp> {
         self.shared.shared_since()
     }
@@ -252,10 +257,17 @@ impl RowSnapshot for SessionSnapshot {
     }
 
     fn check_thread(&self, key: Option<&[u8]>) -> Result<(), Unready> {
-        self.shared.check_thread(key)
+        if key.is_some_and(is_key) { Ok(()) } else { self.shared.check_thread(key) }
+    }
+
+    fn piece_keys(&self, span: &Span, limit: usize) -> Result<Vec<Bytes>, Unready> {
+        if is_key(&span.start) { Ok(Vec::new()) } else { self.shared.piece_keys(span, limit) }
     }
 
     fn prefetch(&self, spans: &[Span], direction: Direction, limit: usize) {
+        if !spans.iter().any(|span| is_key(&span.start)) {
+            return self.shared.prefetch(spans, direction, limit);
+        }
         let shared: Vec<Span> = spans.iter().filter(|span| !is_key(&span.start)).cloned().collect();
         self.shared.prefetch(&shared, direction, limit);
     }

@@ -46,6 +46,7 @@ pub(crate) fn pending_copy(
     check: Check,
 ) -> Result<Option<PendingCopy>> {
     let damaged = |_| Error::new(state::IO_ERROR, "the copy of a changefeed is corrupt");
+    context.read_all_groups()?;
     let stored = context.get(&PendingCopy::key(feed), check)?;
     Ok(stored.map(PendingCopy::decode).transpose().map_err(damaged)?)
 }

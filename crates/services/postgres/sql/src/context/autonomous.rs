@@ -15,11 +15,13 @@ use sql_transactions::{
 use sql_types::error::{Error, state};
 
 use super::Context;
+use crate::catalog::number_blocks;
 use crate::catalog::{Relation, databases, descriptor_key, load_sequence};
 use crate::limits::SINGLE_SEQUENCE_READS;
 use crate::outcome::{Fail, Pause, Result};
 use crate::sequences::{LeftOver, Source, new_epoch, next_block, read_row, sequence_key};
 use crate::step::{Answer, Need, Outcome};
+use sql_rows::limits::HOMES_LEVEL;
 
 pub(crate) struct AutonomousTransaction {
     oid: u32,
@@ -49,7 +51,12 @@ enum Change {
     /// Changes nothing. Has the cluster numbers of the sequences, each with its start.
     Read(Vec<(u32, i64)>),
     /// Takes numbers for relations: these, or as many greater ones.
-    Catalog(Range<u32>),
+    Catalog {
+        numbers: Range<u32>,
+        /// Whose blocks they come from. `None`: they come from the cluster's counter.
+        database: Option<u32>,
+        is_for_copy: bool,
+    },
 }
 
 /// What an autonomous transaction has come to.
@@ -64,8 +71,10 @@ impl AutonomousTransaction {
     pub(crate) fn for_pause(pause: Pause, context: &Context) -> Result<Self, Need> {
         Ok(match pause {
             Pause::Host(need) => return Err(need),
-            Pause::Numbers { least, count } => {
-                Self::new(Change::Catalog(least..least.saturating_add(count)))
+            Pause::Numbers { least, count, is_for_copy } => {
+                let numbers = least..least.saturating_add(count);
+                let database = (!is_for_copy).then_some(context.known_catalog.database);
+                Self::new(Change::Catalog { numbers, database, is_for_copy })
             }
             Pause::Sequence { sequence, count } => Self::take_numbers(context, sequence, count),
             Pause::ReadSequence { oid, start } => Self::read_sequence(context, oid, start),
@@ -149,7 +158,7 @@ impl AutonomousTransaction {
 
     /// Whether it only counts on or back, which a transaction that runs again does not undo.
     fn takes_numbers(&self) -> bool {
-        matches!(self.change, Change::Take { .. } | Change::GiveBack(_) | Change::Catalog(_))
+        matches!(self.change, Change::Take { .. } | Change::GiveBack(_) | Change::Catalog { .. })
     }
 
     fn work(&mut self, snapshot: Arc<dyn RowSnapshot>) -> Result<Work> {
@@ -157,8 +166,12 @@ impl AutonomousTransaction {
         let stored =
             |transaction: &mut Transaction| read_row(transaction, self.number, Check::AtCommit);
         let next = match &mut self.change {
-            Change::Catalog(numbers) => {
-                *numbers = databases::take_numbers(&mut transaction, numbers)?;
+            Change::Catalog { numbers, database, .. } => {
+                database.take_if(|_| transaction.feature_level() < HOMES_LEVEL);
+                *numbers = match *database {
+                    Some(own) => number_blocks::take_numbers(&mut transaction, own, numbers)?,
+                    None => databases::take_numbers(&mut transaction, numbers)?,
+                };
                 return Ok(Work::Commit(transaction.commit()));
             }
             Change::Read(wanted) => {
@@ -280,7 +293,12 @@ impl AutonomousTransaction {
                 context.sequences.provide(self.oid, block, Source::Row);
             }
             Change::Set { next, .. } => context.sequences.note_set(self.oid, *next),
-            Change::Catalog(numbers) => context.provide_numbers(numbers.clone()),
+            Change::Catalog { numbers, is_for_copy: true, .. } => {
+                context.numbers.reserved = numbers.clone()
+            }
+            Change::Catalog { numbers, database, .. } => {
+                context.provide_numbers(numbers.clone(), database.is_none())
+            }
             Change::GiveBack(_) | Change::Read(_) => {}
         }
     }

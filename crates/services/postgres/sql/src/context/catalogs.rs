@@ -87,6 +87,16 @@ impl Context {
         Ok(())
     }
 
+    /// For a session that has logged in at another node. If its database was renamed or dropped,
+    /// its next statement finds that.
+    pub(crate) fn reopen_database(&mut self) -> Result<()> {
+        let database = self.known_catalog.database;
+        self.locale = Databases::load(self.transaction()?, Check::Never)?.locale(database);
+        self.reload_roles(true)?;
+        self.tally.reopen(database);
+        Ok(())
+    }
+
     /// For a session of the server itself, which needs no login and takes no settings.
     pub(crate) fn open_own_database(&mut self, oid: u32) -> Result<()> {
         let databases = Databases::load(self.transaction()?, Check::Never)?;

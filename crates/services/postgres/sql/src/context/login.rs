@@ -4,7 +4,6 @@ use sql_types::error::SqlState;
 
 use super::Context;
 use crate::outcome::{Result, refuse};
-use crate::outside::Reach;
 
 const TOO_MANY_CONNECTIONS: SqlState = SqlState("53300");
 
@@ -35,7 +34,7 @@ impl Context {
         if attributes.superuser || attributes.connection_limit.or(of_database).is_none() {
             return Ok(());
         }
-        let mut others = self.outside.activity(Reach::All);
+        let mut others = self.outside.logins();
         others.retain(|session| session.process_id != self.process_id);
         let of_user = others.iter().filter(|session| session.user == self.user).count();
         let here = others.iter().filter(|session| session.database == self.database).count();

@@ -1,7 +1,8 @@
 //! Numbers for what a schema change creates: relations, indexes, types and storages.
 //!
-//! All databases share one counter. A session takes a block of it in a transaction of its own, like
-//! the numbers of a sequence. So changes in different databases do not refuse each other.
+//! A session takes some of its database's numbers in a transaction of its own, like the numbers of
+//! a sequence. So schema changes do not refuse each other. Not here: the blocks of numbers that
+//! each database has (`catalog::number_blocks`).
 
 use std::ops::Range;
 
@@ -11,14 +12,17 @@ use sql_transactions::COUNTERS_LEVEL;
 use super::Context;
 use crate::catalog::Catalog;
 use crate::outcome::{Fail, Pause, Result};
+use sql_rows::limits::HOMES_LEVEL;
 
 #[derive(Default)]
 pub(super) struct Numbers {
     /// No other session has these. The catalog says how many of them are used.
     block: Range<u32>,
+    /// The block comes from the cluster's counter, as below feature level 8.
+    is_foreign: bool,
     /// How many the open transaction has asked for.
     pub(super) asked: u32,
-    /// Taken from the block for the copy of a database, until the transaction ends.
+    /// Taken for the copy of a database, until the transaction ends.
     pub(super) reserved: Range<u32>,
 }
 
@@ -29,6 +33,9 @@ impl Context {
         catalog: &mut Catalog,
         change: impl FnOnce(&mut Self, &mut Catalog) -> Result<T>,
     ) -> Result<T> {
+        if self.numbers.is_foreign && self.known_feature_level() >= Some(HOMES_LEVEL) {
+            self.numbers.block = 0..0;
+        }
         let before = catalog.next_oid;
         // Nothing in this catalog has a number from here on, so a run that takes too many is valid.
         let least = before.max(self.next_number_of_others());
@@ -46,7 +53,7 @@ impl Context {
             // The blocks of a transaction double, so that a long migration asks only a few times.
             let count = taken.max(self.numbers.asked);
             self.numbers.asked = self.numbers.asked.saturating_add(count);
-            return Err(Fail::Pause(Pause::Numbers { least, count }));
+            return Err(Fail::Pause(Pause::Numbers { least, count, is_for_copy: false }));
         }
         Ok(result)
     }
@@ -55,14 +62,9 @@ impl Context {
     /// Each run of the statement gets the same ones.
     pub(crate) fn reserve_numbers(&mut self, least: u32, count: u32) -> Result<u32> {
         let least = least.max(self.catalog()?.next_oid);
-        let Numbers { block, reserved, .. } = &mut self.numbers;
+        let reserved = &self.numbers.reserved;
         if reserved.start < least || reserved.end - reserved.start < count {
-            let first = least.max(block.start);
-            if first.saturating_add(count) > block.end {
-                return Err(Fail::Pause(Pause::Numbers { least, count }));
-            }
-            *reserved = first..first + count;
-            block.start = reserved.end;
+            return Err(Fail::Pause(Pause::Numbers { least, count, is_for_copy: true }));
         }
         Ok(reserved.start)
     }
@@ -78,9 +80,14 @@ impl Context {
         (rows.feature_level() >= COUNTERS_LEVEL).then(|| rows.timestamp())
     }
 
-    pub(crate) fn provide_numbers(&mut self, new: Range<u32>) {
+    pub(super) fn provide_numbers(&mut self, new: Range<u32>, is_foreign: bool) {
+        let was_foreign = std::mem::replace(&mut self.numbers.is_foreign, is_foreign);
         let block = &mut self.numbers.block;
-        let start = if block.end == new.start { block.start } else { new.start };
+        let start = if block.end == new.start && was_foreign == is_foreign {
+            block.start
+        } else {
+            new.start
+        };
         *block = start..new.end;
     }
 }

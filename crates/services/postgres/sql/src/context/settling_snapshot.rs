@@ -56,6 +56,10 @@ impl RowSnapshot for SettlingSnapshot {
         self.rows.feature_level()
     }
 
+    fn is_of_home(&self) -> bool {
+        self.rows.is_of_home()
+    }
+
     fn shared_since(&self) -> Option<Timestamp> {
         self.rows.shared_since()
     }

@@ -31,6 +31,8 @@ pub(super) type SharedThread = Arc<Mutex<Option<Arc<dyn StatementThread>>>>;
 
 #[derive(Default)]
 pub(crate) struct Waits {
+    /// The open transaction reads rows that do not belong to its database.
+    pub(crate) needs_all_groups: bool,
     /// `None` on a front end.
     thread: Option<Arc<dyn StatementThread>>,
     pub(super) shared_thread: SharedThread,
@@ -147,6 +149,7 @@ impl Waiter<'_> {
             continues_lock_wait,
             has_sql_privileges: self.has_sql_privileges,
             oldest_snapshot,
+            needs_all_groups: self.waits.needs_all_groups,
         }
     }
 
@@ -220,6 +223,21 @@ impl Context {
             true => self.wait_in_place(pause.into()),
             false => Err(Fail::Pause(pause.into())),
         }
+    }
+
+    /// Must come before reads of the outbox or of other databases, whose last commits a snapshot of
+    /// the database's home may lack. A statement that cannot restart reads on in that snapshot,
+    /// which is consistent, but may be some seconds old for those rows.
+    pub(crate) fn read_all_groups(&mut self) -> Result<()> {
+        let is_of_home =
+            self.transaction.rows.as_ref().is_some_and(|it| it.snapshot().is_of_home());
+        let has_asked = std::mem::replace(&mut self.waits.needs_all_groups, true);
+        let may_restart = self.transaction.may_renew_snapshot() && !self.waits.has_effects();
+        if is_of_home && may_restart && !has_asked {
+            self.transaction.forget_snapshot();
+            return Err(Need::Snapshot.into());
+        }
+        Ok(())
     }
 
     /// The same for a statement that would otherwise restart again and again.

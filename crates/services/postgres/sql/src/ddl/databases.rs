@@ -10,12 +10,20 @@ use super::{access, rebuild, skipping};
 use crate::access::Principal;
 use crate::catalog;
 use crate::catalog::databases::{DEFAULT_DATABASE, Databases};
+use crate::catalog::number_blocks::NumberBlocks;
 use crate::catalog::origin::TEMPLATES_LEVEL;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
+use sql_rows::limits::HOMES_LEVEL;
+use sql_transactions::Home;
 
 pub(super) fn run(context: &mut Context, change: &DatabaseChange) -> Result<()> {
     context.refuse_if_read_only(change.tag())?;
+    if let DatabaseChange::Move { name, to } = change {
+        let oid = require_owner(context, name)?;
+        return super::shards::move_database(context, oid, *to);
+    }
+    context.read_all_groups()?;
     context.transaction.changes_databases = true;
     if let DatabaseChange::Create { name, options } = change
         && let Some(source) = &options.template
@@ -40,6 +48,7 @@ pub(super) fn run(context: &mut Context, change: &DatabaseChange) -> Result<()> 
             let oid = require_owner(context, name)?;
             set_options(context, oid, options)?;
         }
+        DatabaseChange::Move { .. } => unreachable!("it changes no row of its own"),
         DatabaseChange::Rename { name, to } => {
             let oid = find(context, name)?;
             require_creator(context, "rename")?;
@@ -209,6 +218,11 @@ fn clear(context: &mut Context, database: u32) -> Result<()> {
     for sequence in catalog.relations.values().filter(|relation| relation.sequence.is_some()) {
         let number = catalog.cluster_number(sequence.oid);
         context.transaction()?.delete(crate::sequences::sequence_key(number));
+    }
+    NumberBlocks::remove(context.transaction()?, database);
+    let (transaction, home) = (context.transaction()?, Home::key(database));
+    if transaction.feature_level() >= HOMES_LEVEL {
+        transaction.delete(home);
     }
     catalog::clear(context.transaction()?, &catalog)
 }

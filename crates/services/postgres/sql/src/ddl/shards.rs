@@ -13,6 +13,7 @@ use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::outcome::{Result, refuse};
 use crate::step::{Need, ShardMove};
+use sql_rows::limits::HOMES_LEVEL;
 
 /// Returns once the host has moved the rows.
 pub(super) fn move_rows(context: &mut Context, statement: &MoveRows) -> Result<()> {
@@ -41,7 +42,17 @@ pub(super) fn move_rows(context: &mut Context, statement: &MoveRows) -> Result<(
             std::iter::once(rows).chain(others).collect()
         }
     };
-    Err(Need::Move(Box::new(ShardMove { spans, to: statement.to })).into())
+    let (database, spans) = (context.known_catalog.database, Some(spans));
+    Err(Need::Move(Box::new(ShardMove { database, spans, to: statement.to })).into())
+}
+
+/// Returns once the host has moved all rows of a database, and its home.
+pub(super) fn move_database(context: &mut Context, database: u32, to: Option<u32>) -> Result<()> {
+    if let Some(outcome) = context.statement.moved.take() {
+        return Ok(outcome?);
+    }
+    super::require_level(context, HOMES_LEVEL, "a move of a database")?;
+    Err(Need::Move(Box::new(ShardMove { database, spans: None, to })).into())
 }
 
 /// The key before which all rows with smaller values of the primary key are.

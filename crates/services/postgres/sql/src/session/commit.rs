@@ -127,7 +127,8 @@ impl Session {
             self.context.prepare_listens()?;
             self.context.locker().commit_table_locks()?;
             let is_lone = |one: &Block| !one.explicit && one.statements == 1;
-            self.context.locker().prepare_marks(self.block.as_ref().is_none_or(is_lone));
+            let database = self.database_number();
+            self.context.locker().prepare_marks(database, self.block.as_ref().is_none_or(is_lone));
             if self.keeps_commit() {
                 let (bulk, frees_space) = (self.context.take_bulk(), self.context.frees_space());
                 if let Some(commit) = self.take_commit(bulk.is_some()) {

@@ -13,6 +13,7 @@ use super::formats::Formats;
 use super::named_statements::NamedStatement;
 use super::portal::Portal;
 use super::{Session, Task, missing};
+use crate::context::Context;
 use crate::limits;
 use crate::outcome::{Result, refuse};
 use crate::plan::Plan;
@@ -58,16 +59,9 @@ impl Session {
             Request::Query { .. } | Request::CopyChangefeed(_) | Request::ResetWitnesses { .. } => {
                 Ok(true)
             }
-            Request::OpenDatabase { oid } => {
-                self.context.open_own_database(*oid)?;
-                self.end_transaction();
-                Ok(true)
-            }
-            Request::Connect => {
-                self.context.open_database()?;
-                self.end_transaction();
-                Ok(true)
-            }
+            Request::OpenDatabase { oid } => self.open_by(|it| it.open_own_database(*oid)),
+            Request::Resume => self.open_by(Context::reopen_database),
+            Request::Connect => self.open_by(Context::open_database),
             Request::Parse { statement, text, parameter_types } => {
                 self.parse(statement, text, parameter_types)
             }
@@ -118,6 +112,12 @@ impl Session {
                 Ok(true)
             }
         }
+    }
+
+    fn open_by(&mut self, open: impl FnOnce(&mut Context) -> Result<()>) -> Result<bool> {
+        open(&mut self.context)?;
+        self.end_transaction();
+        Ok(true)
     }
 
     fn parse(&mut self, name: &str, text: &str, declared: &[u32]) -> Result<bool> {

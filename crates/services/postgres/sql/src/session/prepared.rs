@@ -34,7 +34,7 @@ pub(crate) struct Parsed {
     /// The query that the statement stands in.
     pub(crate) text: Arc<str>,
     /// The types of parameters, as far as the client has declared them; unknown ones are inferred.
-    declared: Vec<DataType>,
+    pub(super) declared: Vec<DataType>,
     /// The beginning of the text, with a `?` for each literal.
     shown: OnceLock<Arc<str>>,
     query_id: OnceLock<i64>,

@@ -53,7 +53,7 @@ struct Entry {
 }
 
 /// How a text becomes a statement.
-#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(super) struct Syntax {
     /// `standard_conforming_strings` is off.
     pub(super) has_escapes: bool,
@@ -65,8 +65,8 @@ pub(super) struct Syntax {
 #[derive(Debug)]
 pub(crate) struct Source {
     pub(super) text: Arc<str>,
-    declared: Vec<DataType>,
-    syntax: Syntax,
+    pub(super) declared: Vec<DataType>,
+    pub(super) syntax: Syntax,
     hash: u64,
     _share: Share,
 }
@@ -106,6 +106,17 @@ impl StatementCache {
         let share = Share::new(pool.clone());
         let entries = Entries { by_hash: BTreeMap::new(), hand: 0, bytes: 0, share };
         Self { pool, entries: Mutex::new(entries) }
+    }
+
+    /// For a statement that another node has parsed. Its session counts the memory.
+    pub(super) fn source_of(
+        &self,
+        text: Arc<str>,
+        declared: Vec<DataType>,
+        syntax: Syntax,
+    ) -> Arc<Source> {
+        let (hash, _share) = (hash(&text, &declared, syntax), Share::new(self.pool.clone()));
+        Arc::new(Source { text, declared, syntax, hash, _share })
     }
 
     /// What its trees and plans take, about.

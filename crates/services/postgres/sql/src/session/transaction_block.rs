@@ -6,6 +6,7 @@ use sql_syntax::session::{IsolationLevel, TransactionMode, TransactionStatement}
 use sql_types::error::{Error, state};
 
 use super::Session;
+use super::checkpoint::LostBlock;
 use crate::catalog::Routine;
 use crate::context::Savepoint;
 use crate::outcome::{Result, refuse};
@@ -16,6 +17,8 @@ pub(super) struct Block {
     /// Opened by BEGIN, and ends with COMMIT or ROLLBACK only.
     pub(super) explicit: bool,
     pub(super) failed: bool,
+    /// It has failed by the loss of its node, and its client has got no error yet.
+    pub(super) is_loss_untold: bool,
     /// How many have begun in it.
     pub(super) statements: u32,
     /// One of them was a query or wrote rows.
@@ -24,7 +27,7 @@ pub(super) struct Block {
     pub(super) has_copied_in: bool,
     savepoints: Vec<NamedSavepoint>,
     /// What ROLLBACK returns to.
-    settings_before: Settings,
+    pub(super) settings_before: Settings,
     /// Functions that only the session knows.
     temporary_before: Arc<Vec<Arc<Routine>>>,
     /// What COMMIT keeps: all changes but those of SET LOCAL.
@@ -74,6 +77,7 @@ impl Session {
             Block {
                 explicit,
                 failed: false,
+                is_loss_untold: false,
                 statements: 0,
                 has_queried: false,
                 has_copied_in: false,
@@ -103,19 +107,7 @@ impl Session {
                 self.set_transaction_modes(modes)?;
                 tag
             }
-            TransactionStatement::Commit { chain } => {
-                let failed = self.block.as_ref().is_some_and(|block| block.failed);
-                if failed {
-                    self.roll_back();
-                } else {
-                    self.warn_if_none();
-                    if self.commit()? == End::Conflict {
-                        return Err(serialization_failure().into());
-                    }
-                }
-                self.chain(*chain);
-                if failed { "ROLLBACK" } else { "COMMIT" }
-            }
+            TransactionStatement::Commit { chain } => self.commit_block(*chain)?,
             TransactionStatement::RollbackTo(name) => {
                 self.roll_back_to_savepoint(&name.value)?;
                 "ROLLBACK"
@@ -159,7 +151,30 @@ impl Session {
         })
     }
 
+    fn commit_block(&mut self, chain: bool) -> Result<&'static str> {
+        let failed = self.block.as_ref().is_some_and(|block| block.failed);
+        if self.block.as_ref().is_some_and(|block| block.is_loss_untold) {
+            self.roll_back();
+            // The host knows nothing of this transaction, and must not repeat its COMMIT alone.
+            self.context.statements.forbid_retry();
+            return Err(LostBlock::error().into());
+        }
+        if failed {
+            self.roll_back();
+        } else {
+            self.warn_if_none();
+            if self.commit()? == End::Conflict {
+                return Err(serialization_failure().into());
+            }
+        }
+        self.chain(chain);
+        Ok(if failed { "ROLLBACK" } else { "COMMIT" })
+    }
+
     pub(super) fn refuse_if_failed(&self) -> Result<()> {
+        if self.block.as_ref().is_some_and(|block| block.is_loss_untold) {
+            return Err(LostBlock::error().into());
+        }
         if self.block.as_ref().is_some_and(|block| block.failed) {
             let message =
                 "current transaction is aborted, commands ignored until end of transaction block";
@@ -288,7 +303,7 @@ impl Session {
     /// The block can only be rolled back. What it has locked since its last savepoint is free.
     pub(super) fn fail_block(&mut self) {
         if let Some(block) = &mut self.block {
-            block.failed = true;
+            (block.failed, block.is_loss_untold) = (true, false);
             let depth = block.savepoints.len();
             self.context.locks.free_from(depth);
         }

@@ -38,3 +38,23 @@ impl PlanChoice {
         }
     }
 }
+
+/// The setting `quorate.route`: at which node a session runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SessionRoute {
+    /// At the leader of its database's home, unless that is the first group.
+    Auto,
+    Leader,
+    /// At the node that its client has reached.
+    Local,
+}
+
+impl SessionRoute {
+    pub(crate) fn named(name: &str) -> Self {
+        match name {
+            "leader" => Self::Leader,
+            "local" => Self::Local,
+            _ => Self::Auto,
+        }
+    }
+}

@@ -44,6 +44,13 @@ impl Tally {
         }
     }
 
+    /// The same for a session that another node has counted.
+    pub(crate) fn reopen(&mut self, database: u32) {
+        if self.database.replace(database).is_none() {
+            self.node.count(database, |it| it.counts.connected += 1);
+        }
+    }
+
     /// The counts of a table or index in the running attempt.
     pub(crate) fn of(&mut self, oid: u32) -> &mut RelationCounts {
         let place =

@@ -119,6 +119,8 @@ pub struct WaitTerms {
     pub has_sql_privileges: bool,
     /// See [`Session::oldest_snapshot`](crate::Session::oldest_snapshot).
     pub oldest_snapshot: Option<Timestamp>,
+    /// See [`Session::needs_all_groups`](crate::Session::needs_all_groups).
+    pub needs_all_groups: bool,
 }
 
 /// A need for which a statement waits in place.

@@ -77,7 +77,7 @@ pub fn table_integrity(snapshot: &Arc<dyn RowSnapshot>) -> Result<Vec<TableInteg
 ///
 /// # Errors
 /// One sentence.
-pub fn unused_storages(first: &Reader) -> Result<Range<u32>, String> {
+pub fn unused_storages(first: &Reader) -> Result<Vec<Range<u32>>, String> {
     let get =
         |key: &[u8]| first.get(key, first.clock()).map_err(|error| damaged(format!("{error:?}")));
     unused_numbers(get).map_err(|_| "the list of databases cannot be read".to_owned())

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use sql_transactions::{Check, OUTBOX_STORAGES, RowSnapshot, Transaction};
 
 use crate::catalog::databases::Databases;
+use crate::catalog::number_blocks;
 use crate::catalog::{Catalog, ConstraintKind, load};
 use crate::outcome::Result;
+use sql_transactions::DatabaseRows;
 
 /// A table with its indexes, and all tables that foreign keys connect with it: the numbers of their
 /// storages. With a changefeed, the outbox is among them, which stays in the first group.
@@ -16,6 +18,25 @@ pub type Family = BTreeSet<u32>;
 /// The tables of all databases. `None` if they cannot be read now.
 pub fn families(snapshot: Arc<dyn RowSnapshot>) -> Option<Vec<Family>> {
     all(&mut Transaction::new(snapshot)).ok()
+}
+
+/// The numbers of all databases. `None` if they cannot be read now.
+pub fn database_numbers(snapshot: Arc<dyn RowSnapshot>) -> Option<Vec<u32>> {
+    let databases = Databases::load(&mut Transaction::new(snapshot), Check::Never).ok()?;
+    Some(databases.all().map(|(database, _)| database).collect())
+}
+
+/// The rows of one database. `None` if its catalog cannot be read now.
+pub fn database_rows(snapshot: Arc<dyn RowSnapshot>, database: u32) -> Option<DatabaseRows> {
+    let mut transaction = Transaction::new(snapshot);
+    let catalog = load(&mut transaction, database).ok()?;
+    number_blocks::rows_of(&mut transaction, &catalog).ok()
+}
+
+/// The number of the database with this name. The outer `None`: it cannot be read now.
+pub fn database_named(snapshot: Arc<dyn RowSnapshot>, name: &str) -> Option<Option<u32>> {
+    let databases = Databases::load(&mut Transaction::new(snapshot), Check::Never).ok()?;
+    Some(databases.named(name))
 }
 
 fn all(transaction: &mut Transaction) -> Result<Vec<Family>> {

@@ -27,6 +27,7 @@ const READ_AT_ONCE: usize = 8;
 type Values = Vec<(&'static str, Datum)>;
 
 pub(super) fn rows(context: &mut Context, table: &mut Table) -> Result<()> {
+    context.read_all_groups()?;
     let databases = Databases::load(context.transaction()?, Check::Never)?;
     let databases: BTreeMap<u32, &str> = databases.all().collect();
     let (mut rest, mut shown_bytes) = (DeadLetter::span(), 0);

@@ -1,13 +1,14 @@
-//! `quorate_shards` and `quorate_shard_sizes`: which group has which rows of tables and indexes.
+//! `quorate_shards`, `quorate_shard_sizes` and `quorate_homes`: which group has which rows.
 
 use std::collections::BTreeMap;
 
 use sql_rows::Span;
-use sql_transactions::{Check, Direction};
+use sql_transactions::{Check, Direction, Home, HomeState};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::to_text;
 
 use super::{Table, number};
+use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, Relation, storage_prefix};
 use crate::context::Context;
 use crate::execute::stored_row;
@@ -64,6 +65,26 @@ pub(super) fn sizes(context: &mut Context, catalog: &Catalog, table: &mut Table)
                 ("bytes", Datum::Int(bytes as i64)),
             ]);
         }
+    }
+    Ok(())
+}
+
+/// The home of each database. Like `pg_database`, all roles see it.
+pub(super) fn homes(context: &mut Context, table: &mut Table) -> Result<()> {
+    let transaction = context.transaction()?;
+    let first = transaction.places(&Span::key(&Home::key(0)))?[0].1;
+    for (database, name) in Databases::load(transaction, Check::Never)?.all() {
+        let home = Home::read(&*transaction.snapshot(), database)?;
+        let state = match home.map_or(HomeState::Whole, |home| home.state) {
+            HomeState::Whole => "whole",
+            HomeState::Spread => "spread",
+            HomeState::MovingTo(_) => "moving",
+        };
+        table.add(&[
+            ("datname", Datum::text(name)),
+            ("groupid", number(home.map_or(first, |home| home.group.0))),
+            ("state", Datum::text(state)),
+        ]);
     }
     Ok(())
 }

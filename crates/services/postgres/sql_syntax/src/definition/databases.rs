@@ -20,6 +20,11 @@ pub enum DatabaseChange {
         name: String,
         if_exists: bool,
     },
+    /// Gives the database another home. `None`: the server chooses the group.
+    Move {
+        name: String,
+        to: Option<u32>,
+    },
     /// `None` stands for all roles or databases.
     Set {
         role: Option<RoleName>,
@@ -56,6 +61,7 @@ impl DatabaseChange {
             Self::Create { .. } => "CREATE DATABASE",
             Self::Set { database: Some(_), role: None, .. }
             | Self::Rename { .. }
+            | Self::Move { .. }
             | Self::Alter { .. } => "ALTER DATABASE",
             Self::Set { .. } => "ALTER ROLE",
             Self::Drop { .. } => "DROP DATABASE",

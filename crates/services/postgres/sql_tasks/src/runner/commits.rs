@@ -13,7 +13,7 @@ use crate::table_answers;
 use bytes::Bytes;
 use clocks::WallTime;
 use sql::{CommitKind, Error, Outcome, Session, state};
-use sql_rows::{Commit, Read, Span, Timestamp};
+use sql_rows::{Commit, Span, Timestamp};
 use sql_transactions::{LockMode, RowSnapshot, WaitPolicy, WantedLock};
 use std::sync::Arc;
 use table_tasks::{
@@ -164,13 +164,18 @@ impl SessionRunner {
         session: &mut Session,
         mut commit: Commit,
     ) -> Outcome {
-        if self.tables.routes().is_some_and(|routes| routes.groups().len() > 1)
-            && let Err(why) = Box::pin(self.follow_open_snapshots(&mut commit)).await
-        {
+        self.database().inspect(|database| database.note_commit());
+        let is_staged = session.commits_stage();
+        self.trace_outbox(&mut commit, is_staged);
+        let mut ready = Ok(());
+        if !self.watch_home(&mut commit, is_staged) && self.has_several_groups() {
+            ready = Box::pin(self.follow_open_snapshots(&mut commit, self.running.read_at)).await;
+        }
+        if let Err(why) = ready.and(self.check_gateway().await) {
             let refused = table_answers::outcome(Ending::Refused(Refused::Because(why)));
             return self.after_transaction(client, session, refused).await;
         }
-        let outcome = match session.commits_stage() {
+        let outcome = match is_staged {
             true => Box::pin(self.commit_staged(client, session, commit)).await,
             false => match self.announcement(session, &commit) {
                 Some(notice) => {
@@ -179,21 +184,10 @@ impl SessionRunner {
                 None => self.send(client, Some(session), commit).await,
             },
         };
-        self.after_transaction(client, session, outcome).await
-    }
-
-    /// Has a transaction commit after each snapshot that began before this request arrived. Such a
-    /// snapshot may have its timestamp from a group whose clock is ahead, and read this one later.
-    async fn follow_open_snapshots(&self, commit: &mut Commit) -> Result<(), String> {
-        let newest = match self.running.read_at {
-            Some(timestamp) => timestamp,
-            None => self.tables.read(&self.host, &self.wait_reason).await?.timestamp(),
-        };
-        if newest > commit.start() {
-            let nothing = Span { start: Bytes::new(), end: Bytes::new() };
-            commit.reads.push(Read { span: nothing, since: newest });
+        if matches!(&outcome, Outcome::Refused(error) if error.code == state::SNAPSHOT_TOO_OLD) {
+            Box::pin(self.advance_home()).await;
         }
-        Ok(())
+        self.after_transaction(client, session, outcome).await
     }
 
     /// For a transaction that has nothing left to do under its locks once it is committed.
@@ -262,6 +256,15 @@ impl SessionRunner {
                 Ok(ending) => return table_answers::outcome(ending),
                 Err(blocked) => *blocked,
             };
+            if by == Blocker::HomeChanged {
+                commit.reads.pop();
+                match Box::pin(self.follow_open_snapshots(&mut commit, None)).await {
+                    Ok(()) => continue,
+                    Err(why) => {
+                        return table_answers::outcome(Ending::Refused(Refused::Because(why)));
+                    }
+                }
+            }
             if let Blocker::Stage(stage) = by {
                 match Box::pin(self.outwait(client, WaitReason::Staged(stage))).await {
                     Ok(()) => continue,

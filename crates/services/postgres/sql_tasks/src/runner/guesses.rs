@@ -16,8 +16,8 @@ impl SessionRunner {
     /// Whether a statement that locks rows would have to ask another member for them.
     pub(super) fn gains_by_guess(&self) -> bool {
         self.running.thread != Some(Length::Long)
-            && self.tables.follows_locks(&*self.host)
-            && !self.locks.are_all_delegated()
+            && self.tables.follows_locks(&*self.host, self.database())
+            && !self.locks.are_all_delegated(self.number)
     }
 
     /// Answers a need for a snapshot without a barrier, if the session accepts that.

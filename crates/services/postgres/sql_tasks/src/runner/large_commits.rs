@@ -127,9 +127,13 @@ impl SessionRunner {
     }
 
     pub(super) fn interrupted(&self) -> Outcome {
+        Outcome::Refused(self.interruption().into())
+    }
+
+    pub(super) fn interruption(&self) -> Error {
         self.check_time();
         let cancelled =
             || Error::new(state::QUERY_CANCELED, "canceling statement due to user request");
-        Outcome::Refused(self.interrupter.check().err().unwrap_or_else(cancelled).into())
+        self.interrupter.check().err().unwrap_or_else(cancelled)
     }
 }

@@ -3,6 +3,7 @@
 
 use super::SessionRunner;
 use super::commits::Sender;
+use super::waits::Limits;
 use crate::client::{Client, Length, Right};
 use crate::table_answers::{self, NoSnapshot};
 use sql::{Answer, Error, MEMORY_PAUSE_MILLIS, Need, Session, ShardMove, SqlState, Wait};
@@ -150,13 +151,28 @@ impl SessionRunner {
     async fn move_rows(
         &self,
         client: &mut impl Client,
-        ShardMove { spans, to }: ShardMove,
+        ShardMove { database, spans, to }: ShardMove,
     ) -> Answer {
-        let moved = match self.check_right(client, Right::Write) {
-            Ok(()) => {
-                let moved = self.tables.move_rows(&*self.host, &spans, to).await;
-                moved.map_err(table_answers::not_moved)
-            }
+        // A move of a database takes room in a group that others share.
+        let right = if spans.is_some() { Right::Write } else { Right::WriteAllDatabases };
+        let moved = match self.check_right(client, right) {
+            Ok(()) => match spans {
+                Some(spans) => self
+                    .tables
+                    .move_rows_of(&self.host, &[database], &spans, to)
+                    .await
+                    .map_err(table_answers::not_moved),
+                None => {
+                    let moving = self.tables.move_database(&self.host, database, to);
+                    match self.wait_unseen(client, Limits::OF_WORK, moving).await {
+                        Some(moved) => moved.map_err(table_answers::not_moved),
+                        None => {
+                            let hint = "The move goes on: see quorate_homes.";
+                            Err(self.interruption().hint(hint))
+                        }
+                    }
+                }
+            },
             denied => denied,
         };
         Answer::Moved(moved.map_err(Box::new))

@@ -6,6 +6,8 @@ use crate::limits::{ASKS_IN_A_ROW, LOCK_WAIT};
 use bytes::Bytes;
 use clocks::Monotonic;
 use sql::{Error, GivenLocks, Guard, Interrupt, LockAnswer, LockRequest, SqlState};
+use sql_rows::limits::HOMES_LEVEL;
+use sql_transactions::{RowSnapshot, database_guard_key, is_advisory};
 use sql_transactions::{WaitPolicy, guard_key};
 use std::pin::pin;
 use std::time::Duration;
@@ -83,12 +85,23 @@ impl SessionRunner {
             let woken = self.locks.expect(self.number);
             read_index = None;
             match self.ask_leader(client, &mut wish).await {
-                Some(LockEnding::Given { taken, examined, held, guard, index, granted }) => {
+                Some(LockEnding::Given {
+                    taken,
+                    examined,
+                    held,
+                    guard,
+                    has_home,
+                    index,
+                    granted,
+                }) => {
                     given.granted = given.granted.max(granted);
                     read_index = index;
+                    if taken.iter().any(|(lock, _)| is_advisory(&lock.key)) {
+                        given.guards = self.guards(guard, has_home);
+                    }
                     given.taken.extend(taken);
                     (given.examined, given.held) = (given.examined + examined, held);
-                    given.guard = Some(self.guard(guard));
+
                     wish.locks.drain(..examined.min(wish.locks.len()));
                 }
                 Some(LockEnding::Deadlock { taken }) => {
@@ -144,9 +157,22 @@ impl SessionRunner {
         matches!(self.wait(client, limits, self.host.within(LOCK_WAIT, woken)).await, Some(Some(_)))
     }
 
-    fn guard(&self, value: u64) -> Guard {
-        let value = (value > 0).then(|| value.to_be_bytes().to_vec().into());
-        Guard { key: guard_key(self.host.member()), value }
+    /// A lock of the common keeper passes to the keeper of the database, once that has a home. So
+    /// it depends on both guards.
+    fn guards(&self, value: u64, has_home: bool) -> Vec<Guard> {
+        let (member, value) =
+            (self.host.member(), (value > 0).then(|| value.to_be_bytes().to_vec().into()));
+        let may_get_home =
+            self.snapshot.as_ref().is_some_and(|it| it.feature_level() >= HOMES_LEVEL);
+        let own = self.database().filter(|_| has_home || may_get_home);
+        let own = own.map(|database| database_guard_key(database.number(), member));
+        match (own, has_home) {
+            (Some(key), true) => vec![Guard { key, value }],
+            (own, _) => {
+                let own = own.map(|key| Guard { key, value: None });
+                [Guard { key: guard_key(member), value }].into_iter().chain(own).collect()
+            }
+        }
     }
 
     /// Waits for something, but no longer than the session may. `None`: it was interrupted.

@@ -9,7 +9,7 @@ use super::data_type::{DataType, array_of, element_of};
 /// The OID of a domain or of an array of one, or 0.
 ///
 /// All are equal, because values of a domain mix freely with those of its base type.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct DomainOid(u32);
 
 impl DomainOid {

@@ -145,7 +145,7 @@ impl ClusterSnapshot {
 
     /// Adds up what the groups have counted of a storage.
     pub(super) fn count_as(&self, storage: u32, count: Count) -> Result<RowCount, Unready> {
-        if !self.has_remote.load(Relaxed) {
+        if !self.opens_late() {
             let snapshots = self.snapshots()?;
             return self.sum(&snapshots, snapshots.groups(), storage);
         }

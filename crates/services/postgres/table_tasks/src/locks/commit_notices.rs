@@ -13,9 +13,9 @@ use crate::limits::LOCK_CALL;
 use crate::locks::lock_leader::{Leading, wake};
 use crate::{Tables, lock};
 use bytes::Bytes;
-use clocks::{GroupId, Term};
+use clocks::Term;
 use sql_rows::{Commit, Timestamp};
-use sql_transactions::{CommitNotice, FreedLocks, LockAnswer, LockAsk, LockCall, Wakes};
+use sql_transactions::{CommitNotice, FreedLocks, LockAnswer, LockAsk, LockCall, LockSite, Wakes};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tasks::join::first_of;
@@ -27,6 +27,7 @@ pub(crate) struct Notices(BTreeMap<u64, CommitNotice>);
 
 /// At the member: the notice of one commit.
 pub struct Announcement {
+    site: LockSite,
     notice: CommitNotice,
     /// The leader of this term has it.
     term: Mutex<Option<Term>>,
@@ -65,13 +66,17 @@ impl Tables {
         commit: &Commit,
         since: Timestamp,
     ) -> Option<Announcement> {
-        if !self.locks.has_any(session) || !self.follows_locks(host) {
-            return None;
-        }
+        let group = self
+            .first()
+            .filter(|first| self.locks.has_any(session) && self.follows(host, *first))?;
         let first = self.first_group(host)?;
         let rows = commit.writes.iter().map(|write| &write.key).filter(|row| first.has(row));
-        let (freed, row) = self.locks.announce(session, rows)?;
-        Some(Announcement { notice: CommitNotice { freed, row, since }, term: Mutex::default() })
+        let (site, freed, row) = self.locks.announce(session, group, rows)?;
+        Some(Announcement {
+            site,
+            notice: CommitNotice { freed, row, since },
+            term: Mutex::default(),
+        })
     }
 
     /// Sends the notice while the commit is under way. The commit does not wait for it.
@@ -83,8 +88,8 @@ impl Tables {
     ) -> T {
         let announce = async {
             let call = LockCall::FreeWithCommit(announcement.notice.clone());
-            if let Some(first) = self.first()
-                && let Some(LockAnswer::Freed(term)) = self.call_leader(host, first, &call).await
+            if let Some(LockAnswer::Freed(term)) =
+                self.call_leader(host, announcement.site, &call).await
             {
                 *lock(&announcement.term) = Some(term);
             }
@@ -101,7 +106,7 @@ impl Tables {
         if let Some(term) = term
             && self.first_group(host).is_some_and(|first| first.is_committed_after(&row, since))
         {
-            self.locks.free_announced(term, freed);
+            self.locks.free_announced((announcement.site, term), freed);
         }
     }
 }
@@ -111,42 +116,45 @@ impl Tables {
     pub(crate) fn on_notice(
         self: &Arc<Tables>,
         host: &SharedHost,
+        site: LockSite,
         new: CommitNotice,
     ) -> LockAnswer {
         let session = new.freed.session;
-        let kept = self.keep(&**host, |leading| {
+        let kept = self.keep(&**host, site, |leading| {
             if !leading.locks.is_latest(&new.freed) {
                 return None;
             }
             let is_awaited = leading.locks.is_awaited(&new.freed.keys);
             leading.notices.0.insert(session, new);
-            Some((leading.term, is_awaited))
+            Some((leading.name.term, is_awaited))
         });
-        match (kept, self.first()) {
-            (Ok(Some((term, is_awaited))), Some(first)) => {
+        match kept {
+            Ok(Some((term, is_awaited))) => {
                 if is_awaited {
                     let (tables, watching) = (Arc::clone(self), Arc::clone(host));
                     host.spawn(Box::pin(async move {
-                        let watch = tables.watch_commit(&watching, first, session);
+                        let watch = tables.watch_commit(&watching, site, session);
                         watching.within(LOCK_CALL, watch).await;
                     }));
                 }
                 LockAnswer::Freed(term)
             }
-            (Ok(_), _) => LockAnswer::Later,
-            (Err(answer), _) => answer,
+            Ok(None) => LockAnswer::Later,
+            Err(answer) => answer,
         }
     }
 
     /// Returns once the session has no notice here.
-    async fn watch_commit(&self, host: &SharedHost, first: GroupId, session: u64) {
+    async fn watch_commit(&self, host: &SharedHost, site: LockSite, session: u64) {
         loop {
-            let seen = host.visible(first);
-            self.free_committed(host, |one| one == session);
-            if self.keep(&**host, |leading| leading.notices.0.contains_key(&session)) != Ok(true) {
+            let seen = host.visible(site.group);
+            self.free_committed(host, site, |one| one == session);
+            if self.keep(&**host, site, |leading| leading.notices.0.contains_key(&session))
+                != Ok(true)
+            {
                 return;
             }
-            host.applied_beyond(first, seen).await;
+            host.applied_beyond(site.group, seen).await;
         }
     }
 
@@ -155,25 +163,28 @@ impl Tables {
     pub(crate) async fn free_committed_for(
         &self,
         host: &SharedHost,
+        site: LockSite,
         ask: &LockAsk,
     ) -> Result<(), LockAnswer> {
-        let may_be_outdated = self.keep(&**host, |leading| {
+        let may_be_outdated = self.keep(&**host, site, |leading| {
             let may_be = leading.may_be_outdated(ask);
             if may_be {
                 leading.locks.expect(ask);
             }
             may_be
         })?;
-        let Some(first) = self.first().filter(|_| may_be_outdated) else { return Ok(()) };
-        host.barrier_within(first, LOCK_CALL).await.map_err(|_| LockAnswer::Later)?;
-        self.free_committed(host, |_| true);
+        if !may_be_outdated {
+            return Ok(());
+        }
+        host.barrier_within(site.group, LOCK_CALL).await.map_err(|_| LockAnswer::Later)?;
+        self.free_committed(host, site, |_| true);
         // A request that has waited is void if its session has ended meanwhile.
-        let is_wanted = self.keep(&**host, |leading| leading.locks.knows(ask.session))?;
+        let is_wanted = self.keep(&**host, site, |leading| leading.locks.knows(ask.session))?;
         if is_wanted { Ok(()) } else { Err(LockAnswer::Later) }
     }
 
-    fn free_committed(&self, host: &SharedHost, is_meant: impl Fn(u64) -> bool) {
-        let signs = self.keep(&**host, |leading| -> Vec<(u64, u64, Bytes, Timestamp)> {
+    fn free_committed(&self, host: &SharedHost, site: LockSite, is_meant: impl Fn(u64) -> bool) {
+        let signs = self.keep(&**host, site, |leading| -> Vec<(u64, u64, Bytes, Timestamp)> {
             let notices = leading.notices.0.iter().filter(|(session, _)| is_meant(**session));
             notices.map(|(at, it)| (*at, it.freed.turn, it.row.clone(), it.since)).collect()
         });
@@ -181,7 +192,7 @@ impl Tables {
         // Other requests do not wait for these reads.
         signs.retain(|(_, _, row, since)| first.is_committed_after(row, *since));
         let mut wakes = Wakes::new();
-        let _ = self.keep(&**host, |leading| {
+        let _ = self.keep(&**host, site, |leading| {
             for (session, turn, ..) in signs {
                 let is_same = |notice: &CommitNotice| notice.freed.turn == turn;
                 if leading.notices.0.get(&session).is_some_and(is_same)

@@ -1,46 +1,46 @@
-//! Locks that all nodes know: the part of the leader of the first group, which keeps them.
+//! Locks that all nodes know: the part of the leader that keeps them, for one site.
 //!
-//! A new leader first learns from all members what their sessions have. A member that stays silent
+//! A new keeper first learns from all members what their sessions have. A member that stays silent
 //! loses its locks. Others can have a row then: if the first session goes on after all, the check
-//! at commit refuses one of both. No row protects who depends on an advisory lock. So before its
-//! locks are given up, the leader changes a row, the member's guard, that its sessions depend on.
-//! Not here: taking back the locks that members give by themselves (`lock_recalls`), and
-//! locks that end with a commit (`commit_notices`).
+//! at commit refuses one of both. Advisory locks need a guard for that (`guards`). Not here: when a
+//! keeper runs (`keepers`), taking back the locks that members give by themselves (`lock_recalls`),
+//! and locks that end with a commit (`commit_notices`).
 
 use crate::limits::{
-    LEAD_INTERVAL, LISTENING_INTERVAL, LOCK_CALL, LOCK_INTERVAL, LOCK_SILENCE, LOCKS_LEVEL,
-    RECALL_WAIT, REFUSED_CALLS,
+    DATABASE_IDLE, LISTENING_INTERVAL, LOCK_CALL, LOCK_INTERVAL, LOCK_SILENCE, RECALL_WAIT,
+    REFUSED_CALLS,
 };
-use crate::locks::call_member;
 use crate::locks::commit_notices::Notices;
+use crate::locks::guards::Guards;
+use crate::locks::keepers::KeeperName;
 use crate::locks::lock_recalls::Recalls;
+use crate::locks::{call_about, call_member};
 use crate::snapshots::Own;
 use crate::waiting::remote_changes;
-use crate::{CaughtUp, Tables, lock};
+use crate::{CaughtUp, LocalGroup, Tables};
 use bytes::Bytes;
-use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
+use clocks::{LogIndex, Monotonic, NodeId, Term};
 use mutants::{Bug, planted};
+use sql_rows::Timestamp;
 use sql_rows::limits::LOCK_MARKS_LEVEL;
-use sql_rows::{Command, Commit, Direction, Outcome, Read, Reader, Span, Timestamp, Write};
 use sql_transactions::{
-    Admission, Delegations, FreedLocks, GUARD_STORAGE, Given, GivenEnd, Grant, GrantTime,
-    LockAnswer, LockAsk, LockCall, LockKeeper, LockName, Locked, OpenChanges, Route, Scope,
-    SessionReport, WaitPolicy, Wakes, WantedLock, guard_key,
+    Admission, Delegations, FreedLocks, Given, GivenEnd, Grant, GrantTime, LockAnswer, LockAsk,
+    LockCall, LockKeeper, LockName, LockSite, Locked, OpenChanges, Route, Scope, SessionReport,
+    WaitPolicy, Wakes, WantedLock,
 };
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 use tasks::join::all;
 use tasks::{Host, Pending, SharedHost};
 
-#[derive(Default)]
-pub(crate) struct Keeper(Mutex<Option<Leading>>);
-
 /// Locks are given once the members were asked.
-pub(crate) struct Leading {
-    pub(crate) term: Term,
+pub(super) struct Leading {
+    pub(super) name: KeeperName,
+    /// When it has last given a lock.
+    used_at: Monotonic,
     pub(crate) locks: LockKeeper,
     pub(crate) delegations: Delegations,
     pub(crate) recalls: Recalls,
@@ -120,46 +120,33 @@ impl Leading {
     }
 }
 
-/// Keeps the locks whenever this member leads, until it is dropped.
-pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
-    loop {
-        let change = tables.next_change(&*host);
-        // A node whose engine fails stops by itself.
-        let first = tables.find_first(&*host).ok().flatten();
-        if let Some(first) = first
-            && let Some(term) = host.leads(first)
-            && host.cluster().is_ok_and(|core| core.feature_level() >= LOCKS_LEVEL)
-        {
-            if let Err(why) = lead(&host, &tables, (first, term)).await {
-                tracing::debug!("locks are given later: {why}");
-            }
-            *lock(&tables.keeper.0) = None;
-        }
-        host.pause(LEAD_INTERVAL).await;
-        tables.idle_unless_leading(&*host, change).await;
-    }
-}
-
-async fn lead(
+/// Keeps the locks of a site, until this member has no reason to any more.
+pub(super) async fn lead(
     host: &SharedHost,
     tables: &Arc<Tables>,
-    (first, term): (GroupId, Term),
+    name: KeeperName,
 ) -> Result<(), String> {
-    // From now on, this member knows where the rows are.
-    tables.look_again(&**host).await?;
-    let (_, mut guards) = read_guards(&**host, first)?;
+    let KeeperName { site, term, number } = name;
+    let shared_since =
+        || tables.newest_head(&**host, site.group).map(|(head, _)| head.shared_since);
+    let mut checked = shared_since();
+    if site.is_common() {
+        // From now on, this member knows where the rows are.
+        tables.look_again(&**host).await?;
+    }
+    let (_, mut guards) = tables.read_guards(host, site).await?;
     let members = host.cluster().and_then(|core| core.members());
     let members = members.map_err(|error| error.to_string())?.into_iter().map(|member| member.id);
-    let mut delegations = Delegations::new(members.clone());
+    let mut delegations = Delegations::new(members.clone()).after_keepers(number);
     let give_up = host.now().after(LOCK_CALL);
     let ask = async |member| {
         let guard = guards.get(&member).copied().unwrap_or_default();
-        (member, report_of(&**host, (member, guard), (term, true), give_up).await.ok())
+        (member, report_of(&**host, (member, guard), (name, true), give_up).await.ok())
     };
     let reports = all(members.map(ask)).await;
     let silent = reports.iter().filter(|(_, report)| report.is_none());
     let silent: Vec<NodeId> = silent.map(|(member, _)| *member).collect();
-    raise_guards(&**host, first, &mut guards, &silent).await?;
+    tables.raise_guards(host, site, &mut guards, &silent).await?;
     let mut locks = LockKeeper::default();
     for (member, report) in reports {
         locks.restore(member, &report.unwrap_or_default());
@@ -168,14 +155,32 @@ async fn lead(
         silent.iter().for_each(|member| delegations.give_up(*member));
     }
     let (recalls, notices) = Default::default();
-    let mut leading = Leading { term, locks, delegations, recalls, notices, guards };
+    let mut leading =
+        Leading { name, used_at: host.now(), locks, delegations, recalls, notices, guards };
     leading.note_uses();
-    *lock(&tables.keeper.0) = Some(leading);
+    tables.keepers.open(name, leading);
     let mut heard = BTreeMap::new();
-    while host.leads(first) == Some(term) {
+    while host.leads(site.group) == Some(term) && tables.keepers.has(name) {
         host.pause(LISTENING_INTERVAL).await;
-        tables.look_after_delegations(host, term);
-        tables.look_after_members(host, (first, term), &mut heard).await?;
+        tables.look_after_delegations(host, name);
+        tables.look_after_members(host, name, &mut heard).await?;
+        if site.is_common() {
+            continue;
+        }
+        // The database may have moved, or a repair may have taken its guards back.
+        let now = shared_since();
+        let guards = match std::mem::replace(&mut checked, now) == now {
+            true => None,
+            false => Some(tables.read_guards(host, site).await?.1),
+        };
+        let is_needed = |it: &mut Leading| {
+            let is_idle =
+                host.now().since(it.used_at) > DATABASE_IDLE && it.locks.members().is_empty();
+            !is_idle && guards.is_none_or(|guards| guards == it.guards)
+        };
+        if tables.keep_as(&**host, name, is_needed) != Some(true) {
+            break;
+        }
     }
     Ok(())
 }
@@ -184,13 +189,13 @@ async fn lead(
 async fn report_of(
     host: &dyn Host,
     (member, guard): (NodeId, u64),
-    (term, is_whole): (Term, bool),
+    (KeeperName { site, term, .. }, is_whole): (KeeperName, bool),
     give_up: Monotonic,
 ) -> Result<Vec<SessionReport>, Reach> {
     let (call, mut reach) = (LockCall::Report { term, guard, is_whole }, Reach::new(host.now()));
     loop {
         let called = host.now();
-        if let Some(LockAnswer::Report(report)) = call_member(host, member, &call).await {
+        if let Some(LockAnswer::Report(report)) = call_about(host, site, member, &call).await {
             return Ok(report);
         }
         reach.note_failure(called, host.now());
@@ -201,111 +206,39 @@ async fn report_of(
     }
 }
 
-type Guards = BTreeMap<NodeId, u64>;
-
-/// The guards of all members that have one, as of this timestamp.
-fn read_guards(host: &dyn Host, first: GroupId) -> Result<(Timestamp, Guards), String> {
-    let reader = Reader::open(&host.engine(), first).map_err(|error| error.to_string())?;
-    let all = Span::prefix(&GUARD_STORAGE.to_be_bytes());
-    let rows = reader.scan(&all, Direction::Ascending, usize::MAX, reader.clock());
-    let number = |bytes: &[u8]| bytes.last_chunk().map_or(0, |number| u64::from_be_bytes(*number));
-    let rows = rows.map_err(|error| match error {
-        sql_rows::ReadError::Failed(failure) => failure.to_string(),
-        _ => "the guards cannot be read now".to_owned(),
-    })?;
-    let guards = rows.iter().map(|(key, value)| (NodeId(number(key)), number(value)));
-    Ok((reader.clock(), guards.collect()))
-}
-
-/// Has all commits refused that depend on advisory locks of these members.
-async fn raise_guards(
-    host: &dyn Host,
-    first: GroupId,
-    guards: &mut Guards,
-    members: &[NodeId],
-) -> Result<(), String> {
-    if members.is_empty() {
-        return Ok(());
-    }
-    // A leader that was deposed changes nothing more.
-    let since;
-    (since, *guards) = read_guards(host, first)?;
-    let read = |member: &NodeId| Read { span: Span::key(&guard_key(*member)), since };
-    let reads = members.iter().map(read).collect();
-    let write = |member: &NodeId| {
-        let guard = guards.get(member).copied().unwrap_or_default() + 1;
-        Write { key: guard_key(*member), value: Some(guard.to_be_bytes().to_vec().into()) }
-    };
-    let writes = members.iter().map(write).collect();
-    let commit = Commit { reads, writes, ..Commit::default() };
-    match host.write(first, Command::Commit(commit)).await {
-        Ok(Outcome::Committed(_)) => {
-            members.iter().for_each(|member| *guards.entry(*member).or_default() += 1);
-            Ok(())
-        }
-        Ok(_) => Err("the change of the guards was refused".to_owned()),
-        Err(error) => Err(error.to_string()),
-    }
-}
-
 impl Tables {
-    /// Does something with the locks, if this member leads and knows them.
-    pub(crate) fn keep<T>(
-        &self,
-        host: &dyn Host,
-        work: impl FnOnce(&mut Leading) -> T,
-    ) -> Result<T, LockAnswer> {
-        let Some(first) = self.first() else { return Err(LockAnswer::Elsewhere(None)) };
-        let Some(term) = host.leads(first) else {
-            return Err(LockAnswer::Elsewhere(host.leader(first)));
-        };
-        let mut leading = lock(&self.keeper.0);
-        let leading = leading.as_mut().filter(|leading| leading.term == term);
-        leading.map(work).ok_or(LockAnswer::Later)
-    }
-
-    /// The same, unless the leadership of this term has ended.
-    pub(crate) fn keep_in<T>(
-        &self,
-        host: &dyn Host,
-        term: Term,
-        work: impl FnOnce(&mut Leading) -> T,
-    ) -> Option<T> {
-        self.keep(host, |leading| (leading.term == term).then(|| work(leading))).ok().flatten()
-    }
-
     /// Lets old uses of scopes lapse, and calls the members that were given up.
-    fn look_after_delegations(self: &Arc<Tables>, host: &SharedHost, term: Term) {
+    fn look_after_delegations(self: &Arc<Tables>, host: &SharedHost, name: KeeperName) {
         let has_left = |id| {
             let members = host.cluster().and_then(|core| core.members());
             members.is_ok_and(|members| members.iter().all(|member| member.id != id))
         };
-        let absent = self.keep_in(&**host, term, |leading| {
+        let absent = self.keep_as(&**host, name, |leading| {
             let absent = leading.delegations.begin_round(has_left);
             leading.note_uses();
             leading.forget_old_notices();
             absent
         });
-        self.recall_from(host, term, absent.unwrap_or_default());
+        self.recall_from(host, name, absent.unwrap_or_default());
     }
 
     /// Hears from the members with locks, and gives up the silent ones.
     async fn look_after_members(
-        &self,
+        self: &Arc<Tables>,
         host: &SharedHost,
-        (first, term): (GroupId, Term),
+        name: KeeperName,
         heard: &mut BTreeMap<NodeId, Monotonic>,
     ) -> Result<(), String> {
-        let begun = self.keep(&**host, |leading| {
+        let begun = self.keep_as(&**host, name, |leading| {
             let members = leading.locks.members().into_iter();
             let members: Vec<_> = members.map(|member| (member, leading.guard(member))).collect();
             (leading.locks.begin_round(), members)
         });
-        let Ok((round, members)) = begun else { return Ok(()) };
+        let Some((round, members)) = begun else { return Ok(()) };
         heard.retain(|member, _| members.iter().any(|(known, _)| known == member));
         let ask = async |(member, guard)| {
             let now = host.now();
-            (member, report_of(&**host, (member, guard), (term, false), now).await)
+            (member, report_of(&**host, (member, guard), (name, false), now).await)
         };
         let (mut wakes, mut silent) = (Wakes::new(), Vec::new());
         for (member, report) in all(members.into_iter().map(ask)).await {
@@ -313,7 +246,7 @@ impl Tables {
             match report {
                 Ok(report) => {
                     heard.insert(member, now);
-                    let _ = self.keep(&**host, |leading| {
+                    self.keep_as(&**host, name, |leading| {
                         leading.locks.on_report(member, round, &report, &mut wakes);
                     });
                 }
@@ -321,17 +254,18 @@ impl Tables {
                     silent.push(member);
                 }
                 Err(reach) if reach.is_down() && self.delegates_locks(&**host) => {
-                    let _ =
-                        self.keep(&**host, |leading| leading.locks.end_scoped(member, &mut wakes));
+                    self.keep_as(&**host, name, |leading| {
+                        leading.locks.end_scoped(member, &mut wakes)
+                    });
                 }
                 Err(_) => {}
             }
         }
         if !silent.is_empty() {
-            let guards = self.keep(&**host, |leading| leading.guards.clone());
-            let Ok(mut guards) = guards else { return Ok(()) };
-            raise_guards(&**host, first, &mut guards, &silent).await?;
-            let _ = self.keep(&**host, |leading| {
+            let guards = self.keep_as(&**host, name, |leading| leading.guards.clone());
+            let Some(mut guards) = guards else { return Ok(()) };
+            self.raise_guards(host, name.site, &mut guards, &silent).await?;
+            self.keep_as(&**host, name, |leading| {
                 leading.guards = guards;
                 for member in silent {
                     leading.locks.end_member(member, &mut wakes);
@@ -349,11 +283,13 @@ impl Tables {
     pub(crate) fn on_ask(
         self: &Arc<Tables>,
         host: SharedHost,
+        site: LockSite,
         ask: LockAsk,
     ) -> Pending<Option<Bytes>> {
         let tables = Arc::clone(self);
         Box::pin(async move {
-            let answer = tables.give(&host, &ask).await.map_or_else(|why| why, LockAnswer::Given);
+            let answer =
+                tables.give(&host, site, &ask).await.map_or_else(|why| why, LockAnswer::Given);
             Some(answer.encode())
         })
     }
@@ -361,18 +297,19 @@ impl Tables {
     async fn give(
         self: &Arc<Tables>,
         host: &SharedHost,
+        site: LockSite,
         ask: &LockAsk,
     ) -> Result<Given, LockAnswer> {
         let early = self.first().filter(|_| ask.wants_index && planted(Bug::IndexBeforeGrant));
         let early = early.map(|first| host.visible(first));
-        self.free_committed_for(host, ask).await?;
+        self.free_committed_for(host, site, ask).await?;
         let mut changes = None;
         loop {
-            match self.after_recalls(host, ask, changes.as_ref()).await? {
+            match self.after_recalls(host, site, ask, changes.as_ref()).await? {
                 Admitted::HeldRows(held) => changes = Some(open_changes(&**host, held).await),
                 Admitted::Locks { term, guard, grant, locked } => {
                     let Examined { taken, examined, end, index, granted } =
-                        self.examine(host, ask, locked).await?;
+                        self.examine(host, site, ask, locked).await?;
                     let index = early.or(index);
                     let is_understood = self.has_level(&**host, LOCK_MARKS_LEVEL);
                     let granted = if is_understood { granted } else { GrantTime::Unknown };
@@ -385,17 +322,19 @@ impl Tables {
     async fn after_recalls(
         self: &Arc<Tables>,
         host: &SharedHost,
+        site: LockSite,
         ask: &LockAsk,
         changes: Option<&OpenChanges>,
     ) -> Result<Admitted, LockAnswer> {
         // A request that has waited is void if its session has ended meanwhile.
-        let resume =
-            |waker: &Waker| match self.keep(&**host, |leading| leading.locks.knows(ask.session)) {
-                Ok(true) => self.admit(host, ask, changes, waker),
-                _ => Poll::Ready(Err(LockAnswer::Later)),
-            };
+        let resume = |waker: &Waker| match self
+            .keep(&**host, site, |leading| leading.locks.knows(ask.session))
+        {
+            Ok(true) => self.admit(host, site, ask, changes, waker),
+            _ => Poll::Ready(Err(LockAnswer::Later)),
+        };
         let first = match changes {
-            None => self.admit(host, ask, None, Waker::noop()),
+            None => self.admit(host, site, ask, None, Waker::noop()),
             Some(_) => resume(Waker::noop()),
         };
         if let Poll::Ready(admitted) = first {
@@ -409,20 +348,22 @@ impl Tables {
     fn admit(
         self: &Arc<Tables>,
         host: &SharedHost,
+        site: LockSite,
         ask: &LockAsk,
         changes: Option<&OpenChanges>,
         waker: &Waker,
     ) -> Poll<Result<Admitted, LockAnswer>> {
-        let (mut wakes, mut to_call) = (Wakes::new(), None);
-        let admitted = self.keep(&**host, |leading| {
+        let (mut wakes, mut to_call, now) = (Wakes::new(), None, host.now());
+        let admitted = self.keep(&**host, site, |leading| {
             let locks = if ask.delegates { &ask.locks[..] } else { &[] };
-            let (term, guard) = (leading.term, leading.guard(ask.member));
+            let (name, guard) = (leading.name, leading.guard(ask.member));
+            leading.used_at = now;
             let grant = match leading.delegations.admit(ask.member, locks) {
                 Admission::Open(grant) => grant,
                 Admission::Blocked(members) => {
                     leading.locks.expect(ask);
                     leading.recalls.blocked.insert(ask.session, waker.clone());
-                    to_call = Some((term, members));
+                    to_call = Some((name, members));
                     return None;
                 }
             };
@@ -433,11 +374,11 @@ impl Tables {
             }
             let wanted = (0, ask.enough as usize);
             let locked = leading.locks.ask(ask, wanted, changes.unwrap_or(&none), &mut wakes);
-            locked.map(|locked| Admitted::Locks { term, guard, grant, locked })
+            locked.map(|locked| Admitted::Locks { term: name.term, guard, grant, locked })
         });
         wake(host, wakes);
-        if let Some((term, members)) = to_call {
-            self.recall_from(host, term, members);
+        if let Some((name, members)) = to_call {
+            self.recall_from(host, name, members);
             return Poll::Pending;
         }
         // Without locks, the session does not wait for this answer any more.
@@ -449,6 +390,7 @@ impl Tables {
     async fn examine(
         &self,
         host: &SharedHost,
+        site: LockSite,
         ask: &LockAsk,
         mut locked: Locked,
     ) -> Result<Examined, LockAnswer> {
@@ -460,10 +402,10 @@ impl Tables {
             let reads_next = locked.end == GivenEnd::Whole || ask.wait_policy != WaitPolicy::Waits;
             let has_scope = |lock: &WantedLock| Scope::of(&lock.key).is_some();
             let wants_index = ask.wants_index && reads_next && ask.locks.iter().any(has_scope);
-            let Some(changes) = self.changed(&**host, &keys, wants_index).await else {
+            let Some(changes) = self.changed(&**host, site, &keys, wants_index).await else {
                 let (session, turn) = (ask.session, ask.turn + 1);
                 let keys = ask.locks.iter().flat_map(WantedLock::names).collect();
-                let _ = self.free_now(host, &[FreedLocks { session, turn, keys }]);
+                let _ = self.free_now(host, site, &[FreedLocks { session, turn, keys }]);
                 return Err(LockAnswer::Later);
             };
             let Changes { changed, index, .. } = changes;
@@ -485,7 +427,7 @@ impl Tables {
             // The turn after the session's own frees only what it has got in this one.
             let freed = FreedLocks { session: ask.session, turn: ask.turn + 1, keys: stale };
             let examined = locked.examined;
-            let more = self.keep(&**host, |leading| {
+            let more = self.keep(&**host, site, |leading| {
                 let mut wakes = Wakes::new();
                 leading.locks.give_back(&freed, &mut wakes);
                 (
@@ -504,25 +446,31 @@ impl Tables {
     async fn changed(
         &self,
         host: &dyn Host,
+        site: LockSite,
         keys: &[&Bytes],
         wants_index: bool,
     ) -> Option<Changes> {
-        let mut rows = keys.iter().filter_map(|key| row_of(key));
-        if !wants_index && rows.clone().next().is_none() {
+        if !wants_index && keys.iter().all(|key| row_of(key).is_none()) {
             let changed = vec![Timestamp::default(); keys.len()];
             return Some(Changes { changed, index: None, granted: GrantTime::default() });
         }
-        // Rows of the first group need no word from the others.
-        if self.first_group(host).is_some_and(|first| rows.clone().all(|row| first.has(row))) {
-            let group = self.first()?;
-            host.barrier_within(group, LOCK_CALL).await.ok()?;
-            let index = host.visible(group);
-            if let Some(first) = self.first_group(host)
-                && rows.all(|row| first.has(row))
-            {
-                let changed = |key: &&Bytes| row_of(key).map(|row| first.changed_at(row));
+        // Rows of this group need no word from the others. A whole database has all its sequences
+        // here, so the lock of a table that lies elsewhere stands for no row.
+        let is_whole =
+            || !site.is_common() && self.database(site.database).whole_in() == Some(site.group);
+        let has_all = |local: &LocalGroup| {
+            keys.iter().all(|key| {
+                row_of(key).is_none_or(|row| local.has(row))
+                    || (matches!(LockName::of(key), LockName::Table(_)) && is_whole())
+            })
+        };
+        if self.local_group(host, site.group).filter(has_all).is_some() {
+            host.barrier_within(site.group, LOCK_CALL).await.ok()?;
+            let index = host.visible(site.group);
+            if let Some(local) = self.local_group(host, site.group).filter(has_all) {
+                let changed = |key: &&Bytes| row_of(key).map(|row| local.changed_at(row));
                 let changed = keys.iter().map(changed).map(Option::unwrap_or_default);
-                let granted = first.last_decided().map_or(GrantTime::Unknown, GrantTime::At);
+                let granted = local.last_decided().map_or(GrantTime::Unknown, GrantTime::At);
                 return Some(Changes { changed: changed.collect(), index: Some(index), granted });
             }
         }
@@ -568,20 +516,30 @@ impl Tables {
     }
 
     /// Frees locks, if this member keeps them.
-    pub(crate) fn on_free(&self, host: &SharedHost, freed: &[FreedLocks]) -> LockAnswer {
-        match self.free_now(host, freed) {
+    pub(crate) fn on_free(
+        &self,
+        host: &SharedHost,
+        site: LockSite,
+        freed: &[FreedLocks],
+    ) -> LockAnswer {
+        match self.free_now(host, site, freed) {
             Ok(term) => LockAnswer::Freed(term),
             Err(answer) => answer,
         }
     }
 
-    fn free_now(&self, host: &SharedHost, freed: &[FreedLocks]) -> Result<Term, LockAnswer> {
+    fn free_now(
+        &self,
+        host: &SharedHost,
+        site: LockSite,
+        freed: &[FreedLocks],
+    ) -> Result<Term, LockAnswer> {
         let mut wakes = Wakes::new();
-        let term = self.keep(&**host, |leading| {
+        let term = self.keep(&**host, site, |leading| {
             freed.iter().for_each(|freed| leading.locks.free(freed, &mut wakes));
             freed.iter().for_each(|freed| leading.notices.note_freed(freed));
             leading.recalls.note_freed(freed);
-            leading.term
+            leading.name.term
         })?;
         wake(host, wakes);
         Ok(term)

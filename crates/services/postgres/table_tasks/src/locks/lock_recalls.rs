@@ -6,9 +6,10 @@
 
 use crate::Tables;
 use crate::limits::{LOCK_INTERVAL, LOCK_SILENCE};
-use crate::locks::call_member;
+use crate::locks::call_about;
+use crate::locks::keepers::KeeperName;
 use crate::locks::lock_leader::{Leading, Reach, wake};
-use clocks::{NodeId, Term};
+use clocks::NodeId;
 use sql_transactions::{FreedLocks, Handover, LockAnswer, LockCall, Recall, Wakes};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -62,30 +63,36 @@ impl Leading {
 
 impl Tables {
     /// Begins the recalls that the delegations have asked for.
-    pub(crate) fn recall_from(self: &Arc<Tables>, host: &SharedHost, term: Term, all: Vec<NodeId>) {
+    pub(super) fn recall_from(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        name: KeeperName,
+        all: Vec<NodeId>,
+    ) {
         for member in all {
-            host.spawn(Box::pin(Arc::clone(self).recall(Arc::clone(host), term, member)));
+            host.spawn(Box::pin(Arc::clone(self).recall(Arc::clone(host), name, member)));
         }
     }
 
-    async fn recall(self: Arc<Tables>, host: SharedHost, term: Term, member: NodeId) {
+    async fn recall(self: Arc<Tables>, host: SharedHost, name: KeeperName, member: NodeId) {
         let mut reach = Reach::new(host.now());
         while let Some((recall, guard)) =
-            self.keep_in(&*host, term, |leading| leading.begin_recall(member)).flatten()
+            self.keep_as(&*host, name, |leading| leading.begin_recall(member)).flatten()
         {
             let (call, called) =
-                (LockCall::Recall { term, guard, recall: recall.clone() }, host.now());
-            if let Some(LockAnswer::HandedOver(handover)) = call_member(&*host, member, &call).await
+                (LockCall::Recall { term: name.term, guard, recall: recall.clone() }, host.now());
+            if let Some(LockAnswer::HandedOver(handover)) =
+                call_about(&*host, name.site, member, &call).await
             {
                 let take_over =
                     |leading: &mut Leading| leading.take_over(member, &recall, &handover);
-                wake(&host, self.keep_in(&*host, term, take_over).unwrap_or_default());
+                wake(&host, self.keep_as(&*host, name, take_over).unwrap_or_default());
                 reach = Reach::new(host.now());
                 continue;
             }
             reach.note_failure(called, host.now());
             let is_lost = reach.is_down() || reach.silence(host.now()) >= LOCK_SILENCE;
-            self.keep_in(&*host, term, |leading| {
+            self.keep_as(&*host, name, |leading| {
                 leading.recalls.freed.remove(&member);
                 if is_lost || leading.delegations.is_absent(member) {
                     leading.give_up(member);

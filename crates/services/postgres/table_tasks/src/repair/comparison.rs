@@ -4,8 +4,10 @@
 //! Timestamps order all transactions, so the state at the last timestamp that each torn group has
 //! completely is consistent. It can be restored if, for each row, a group still has that version.
 
+use super::cuts::Databases;
 use super::plan::{Assignment, Plan};
 use super::{RepairOptions, TornTransactions};
+use crate::DatabaseCatalog;
 use crate::recovery::ABANDONED;
 use crate::silent_groups::COMMITS_UNHEARD_MAX;
 use bytes::Bytes;
@@ -14,7 +16,10 @@ use mutants::{Bug, planted};
 use sql_rows::{LostTail, Place, Reader, ShardTable, Span, Timestamp};
 use sql_transactions::{Route, Routes};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use store::Engine;
 use store::StoreFailure;
 
 /// More than the lost end of a log has added to a clock, with its leaps over silent groups.
@@ -43,10 +48,12 @@ struct Piece {
 /// `groups` begins with the first group. `earlier` is a plan whose report was not delivered, or
 /// that another loss has interrupted.
 pub(super) fn plan(
-    groups: &[(GroupId, Reader)],
-    options: &RepairOptions,
+    engine: &Arc<dyn Engine>,
+    groups: &[GroupId],
+    (options, catalog): (&RepairOptions, Option<DatabaseCatalog>),
     earlier: Option<Plan>,
 ) -> Result<Plan, StoreFailure> {
+    let groups = &super::open(engine, groups)?[..];
     let earlier = earlier.unwrap_or_default();
     let (first, first_reader) = &groups[0];
     let mut pieces = pieces(groups)?;
@@ -59,8 +66,18 @@ pub(super) fn plan(
     let begun = earlier.until.filter(|_| !earlier.is_applied);
     let needed = torn.iter().map(|tail| tail.complete_until).chain(begun).min();
     let rolls_back = options.torn != TornTransactions::Keep || begun.is_some();
-    let until = needed.filter(|_| rolls_back).and_then(|needed| last_restorable(&pieces, needed));
-    let assignments: Vec<_> = pieces.iter().filter_map(|piece| piece.assign(until)).collect();
+    // A rollback that was interrupted has left its databases between two states.
+    let mut databases = match catalog.filter(|_| rolls_back && begun.is_none()) {
+        Some(catalog) => Databases::read(catalog, Reader::open(engine, *first)?, groups, &torn)?,
+        None => Databases::default(),
+    };
+    let own_pieces = own_pieces(&mut databases, &pieces);
+    let common: Vec<&Piece> =
+        pieces.iter().filter(|piece| !own_pieces.contains_key(&piece.span)).collect();
+    let until = needed.filter(|_| rolls_back).and_then(|needed| last_restorable(&common, needed));
+    let until_of = |piece: &Piece| until.and(own_pieces.get(&piece.span).copied().unwrap_or(until));
+    let assignments: Vec<_> =
+        pieces.iter().filter_map(|piece| piece.assign(until_of(piece))).collect();
 
     let mut findings = earlier.findings;
     let lost = assignments.iter().filter(|one| one.is_lost);
@@ -80,24 +97,53 @@ pub(super) fn plan(
         used.len() > 1 && (until.is_some() || tails.iter().any(|tail| tail.group == *first));
     let clock = groups.iter().map(|(_, reader)| reader.clock()).fold(earlier.at, Timestamp::max);
     let fences = groups.iter().filter_map(|(group, reader)| Some((*group, reader.fence()?.id)));
-    let torn_first = torn.iter().find(|tail| tail.group == *first);
+    let definitions_until =
+        torn.iter().find(|tail| tail.group == *first).map(|it| it.complete_until);
     Ok(Plan {
         at: Timestamp(clock.0 + TIMESTAMPS_SKIPPED),
         fences: fences.collect(),
         groups: used,
         until,
-        definitions_until: torn_first.map(|tail| tail.complete_until),
+        definitions_until,
+        cuts: until.map(|common| databases.cuts(definitions_until, common)).unwrap_or_default(),
         assignments,
         is_applied: false,
         findings,
     })
 }
 
+/// Keeps the databases whose homes have their rows as of their own cuts. Returns the pieces that
+/// have only such rows, with those cuts.
+fn own_pieces(databases: &mut Databases, pieces: &[Piece]) -> BTreeMap<Span, Option<Timestamp>> {
+    let mut own_pieces = BTreeMap::new();
+    for own in std::mem::take(&mut databases.whole) {
+        let spans = own.rows.spans();
+        let met = || pieces.iter().filter(|piece| spans.iter().any(|span| span.meets(&piece.span)));
+        let has_versions = |piece: &Piece| {
+            let last = &piece.claims[0];
+            (last.group, last.to) == (own.home, None)
+                && own.until.is_none_or(|until| {
+                    last.since <= until && piece.source_at(until) == Some(own.home)
+                })
+        };
+        if !met().all(has_versions) {
+            databases.others.push(own.rows);
+            continue;
+        }
+        let is_inside = |piece: &&Piece| {
+            spans.iter().any(|span| span.start <= piece.span.start && piece.span.end <= span.end)
+        };
+        own_pieces.extend(met().filter(is_inside).map(|piece| (piece.span.clone(), own.until)));
+        databases.whole.push(own);
+    }
+    own_pieces
+}
+
 /// The last timestamp up to `needed` whose versions exist of all rows.
 ///
 /// A new group has none from before it came into use. Its rows may still have a copy from before
 /// they went there.
-fn last_restorable(pieces: &[Piece], needed: Timestamp) -> Option<Timestamp> {
+fn last_restorable(pieces: &[&Piece], needed: Timestamp) -> Option<Timestamp> {
     let mut until = needed;
     while let Some(piece) = pieces.iter().find(|piece| piece.source_at(until).is_none()) {
         let moves = piece.claims.iter().map(|claim| claim.since).filter(|since| *since <= until);

@@ -56,7 +56,8 @@ impl Repair<'_> {
         }
         let (own, groups, options) =
             (Arc::clone(engine), progress.groups.clone(), self.options.clone());
-        let plan = self.read(move |_| comparison::plan(&open(&own, &groups)?, &options, None));
+        let catalog = self.catalog;
+        let plan = self.read(move |_| comparison::plan(&own, &groups, (&options, catalog), None));
         self.forecast_of(engine, &progress, &plan.await?).await.map(Some)
     }
 
@@ -67,19 +68,23 @@ impl Repair<'_> {
         plan: &Plan,
     ) -> Repaired<Forecast> {
         let mut forecast = Forecast { findings: plan.findings.clone(), ..Forecast::default() };
-        let Some(until) = plan.until else { return Ok(forecast) };
+        if plan.until.is_none() {
+            return Ok(forecast);
+        }
         let is_revived =
             |group: &GroupId| progress.fences.get(group).is_some_and(|it| it.is_revived);
         let (revived, healthy): (Vec<_>, Vec<_>) =
             progress.groups.iter().copied().partition(is_revived);
         let mut joint = self.joint_commits(&healthy, &revived).await;
-        let (engine, groups, end) = (Arc::clone(engine), progress.groups.clone(), plan.at);
+        let (engine, groups, plan) = (Arc::clone(engine), progress.groups.clone(), plan.clone());
         let count = move |_: &_| {
             let mut discarded = Discarded::default();
             for (group, reader) in open(&engine, &groups)? {
                 let joint = joint.remove(&group).unwrap_or_default();
                 let is_healthy = |at| healthy.contains(&group) && !joint.contains(&at);
-                discarded.add(&reader, (until, end), &is_healthy)?;
+                for until in plan.untils() {
+                    discarded.add(&reader, (&plan, until), &is_healthy)?;
+                }
             }
             Ok(discarded)
         };
@@ -138,16 +143,18 @@ fn command_of(entry: ToApply) -> Option<Command> {
 }
 
 impl Discarded {
-    /// Counts the commits of a group between two timestamps.
+    /// Counts the commits of a group whose rows are taken back to this timestamp.
     fn add(
         &mut self,
         reader: &Reader,
-        (until, end): (Timestamp, Timestamp),
+        (plan, until): (&Plan, Timestamp),
         is_healthy: &dyn Fn(Timestamp) -> bool,
     ) -> Result<(), StoreFailure> {
         let (shards, mut rollback) =
-            (reader.shards()?, Rollback::new(until.max(reader.horizon()), end));
-        let is_chosen = |key: &Bytes| is_shared(key) || is_own_row(&shards, key);
+            (reader.shards()?, Rollback::new(until.max(reader.horizon()), plan.at));
+        let is_chosen = |key: &Bytes| {
+            (is_shared(key) || is_own_row(&shards, key)) && plan.until_of(key) == Some(until)
+        };
         while !rollback.is_done() {
             for list in rollback.advance(reader, &is_chosen)?.0 {
                 self.all.add(&list);
@@ -159,6 +166,7 @@ impl Discarded {
         for stage in reader.stages()? {
             if let StageState::Committed(at) = stage.state
                 && at > until
+                && plan.until == Some(until)
             {
                 self.all.commits.insert(at);
                 self.healthy.commits.extend(is_healthy(at).then_some(at));

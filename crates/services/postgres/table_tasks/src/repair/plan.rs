@@ -1,10 +1,12 @@
 //! Plan: what a repair has decided. The first group stores it, since the first steps change the
 //! evidence that it was made from.
 
+use super::cuts::Cut;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use sql_rows::{Span, Timestamp};
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use store::DecodeError;
 use store::codec::{get_bytes, get_flags, get_u32, get_u64, get_u128, put_bytes, put_count};
 
@@ -45,6 +47,8 @@ pub(super) struct Plan {
     pub(super) until: Option<Timestamp>,
     /// The first group lacks later definitions, so the others must not obey later drops.
     pub(super) definitions_until: Option<Timestamp>,
+    /// The exceptions to `until`. Stored only if there are any, from feature level 8.
+    pub(super) cuts: Vec<Cut>,
     pub(super) assignments: Vec<Assignment>,
     /// Only the fences are left to be lifted.
     pub(super) is_applied: bool,
@@ -87,6 +91,16 @@ impl Plan {
         self.until.is_some() && !self.is_applied
     }
 
+    /// The timestamp that a row is taken back to, if any.
+    pub(super) fn until_of(&self, key: &[u8]) -> Option<Timestamp> {
+        self.cuts.iter().find(|cut| cut.span.contains(key)).map_or(self.until, |cut| cut.until)
+    }
+
+    /// All timestamps that rows are taken back to.
+    pub(super) fn untils(&self) -> BTreeSet<Timestamp> {
+        self.cuts.iter().filter_map(|cut| cut.until).chain(self.until).collect()
+    }
+
     pub(super) fn decode(mut record: Bytes) -> Decoded<Plan> {
         let input = &mut record;
         Ok(Plan {
@@ -107,6 +121,12 @@ impl Plan {
                 lost_rows: get_all(input, get_span)?,
                 discarded_commits: get_u64(input)?,
                 discarded_writes: get_all(input, |input| Ok((get_u32(input)?, get_u64(input)?)))?,
+            },
+            cuts: match input.is_empty() {
+                true => Vec::new(),
+                false => get_all(input, |input| {
+                    Ok(Cut { span: get_span(input)?, until: get_limit(input)? })
+                })?,
             },
         })
     }
@@ -139,6 +159,13 @@ impl Plan {
         for (storage, writes) in &findings.discarded_writes {
             out.put_u32(*storage);
             out.put_u64(*writes);
+        }
+        if !self.cuts.is_empty() {
+            put_count(&mut out, self.cuts.len());
+            for Cut { span, until } in &self.cuts {
+                put_span(&mut out, span);
+                out.put_u64(until.map_or(0, |until| until.0 + 1));
+            }
         }
         out.freeze()
     }

@@ -11,6 +11,8 @@ use sql_rows::{
     Write, is_shared,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
 
 /// More timestamps than the entries of one repair take.
 const REPAIR_TIMESTAMPS: u64 = 1 << 32;
@@ -28,7 +30,9 @@ impl Tally {
     pub(super) fn add(&mut self, ChangeList { at, keys }: &ChangeList) {
         // A sequence advances in a commit of its own.
         let rows = keys.iter().filter(|key| !sql_rows::is_piece(key));
-        for storage in rows.map(storage_of).filter(|one| *one != SEQUENCE_STORAGE) {
+        for storage in
+            rows.map(storage_of).filter(|one| ![SEQUENCE_STORAGE, FIXED_STORAGES].contains(one))
+        {
             *self.writes.entry(storage).or_default() += 1;
             if self.commits.len() < COUNTED_COMMITS_MAX {
                 self.commits.insert(*at);
@@ -71,7 +75,12 @@ impl Repair<'_> {
         let mut tally = Tally::default();
         for group in plan.fences.keys() {
             let of_definitions = plan.definitions_until.filter(|_| *group != plan.groups[0]);
-            if let Some(until) = plan.until.or(of_definitions) {
+            let untils = if plan.until.is_some() {
+                plan.untils()
+            } else {
+                of_definitions.into_iter().collect()
+            };
+            for until in untils {
                 self.roll_back(plan, *group, until, &mut tally).await?;
             }
         }
@@ -171,13 +180,19 @@ impl Repair<'_> {
             return Err(RepairError::Superseded);
         }
         let mut rollback = Rollback::new(until.max(horizon), plan.at);
-        let has_rows = plan.until.is_some();
+        let (has_rows, cuts) = (plan.until.is_some(), Arc::new(plan.clone()));
         while !rollback.is_done() {
+            let cuts = Arc::clone(&cuts);
             let read = self.read(move |engine| {
                 let reader = Reader::open(engine, group)?;
                 let shards = reader.shards()?;
-                let is_chosen =
-                    |key: &Bytes| is_shared(key) || (has_rows && is_own_row(&shards, key));
+                let is_chosen = |key: &Bytes| match has_rows {
+                    true => {
+                        (is_shared(key) || is_own_row(&shards, key))
+                            && cuts.until_of(key) == Some(until)
+                    }
+                    false => is_shared(key),
+                };
                 Ok((rollback.advance(&reader, &is_chosen)?, rollback))
             });
             let (lists, writes);
@@ -199,10 +214,14 @@ impl Repair<'_> {
         let unused = self.read(move |engine| Ok(unused_storages(&Reader::open(engine, first)?)));
         let unused = unused.await?.map_err(RepairError::Because)?;
         let key_of = |storage: u32| Bytes::copy_from_slice(&storage.to_be_bytes());
-        let unused = Span { start: key_of(unused.start), end: key_of(unused.end) };
+        let span_of =
+            |numbers: Range<u32>| Span { start: key_of(numbers.start), end: key_of(numbers.end) };
+        let unused: Vec<Span> = unused.into_iter().map(span_of).collect();
         for &group in plan.fences.keys() {
             let shards = self.read(move |engine| Reader::open(engine, group)?.shards()).await?;
-            for (span, place) in shards.pieces(&unused) {
+            for (span, place) in
+                unused.iter().flat_map(|span| shards.pieces(span)).collect::<Vec<_>>()
+            {
                 if matches!(place, Some(Place::Here { .. })) {
                     self.delete_rows(plan, group, span).await?;
                 }

@@ -1,10 +1,11 @@
 //! Balancer: moves rows to other groups when some members keep much more than others.
 //!
-//! It works at the leader of the first group. Load is no reason to move rows: a statement asks all
-//! groups for their clocks, so each further group makes the busiest node busier. Not here: which
-//! rows move (`size_balancer`).
+//! It works at the leader of the first group. Load is no reason to move single tables: a statement
+//! of a spread database asks all groups for their clocks, which makes the busiest node busier.
+//! Not here: which rows move (`size_balancer`), and moves of whole databases (`homes`).
 
 use crate::Tables;
+use crate::limits::BUSY_NODE;
 use crate::limits::SPREAD_INTERVAL;
 use crate::settlement::LastWaitReason;
 use crate::sharding::shard_moves::older_members;
@@ -25,11 +26,21 @@ pub struct SpreadLimits {
     pub interval: Duration,
     /// Bytes from which tables spread by size.
     pub large: u64,
+    /// Whether whole databases move because of their load. `None`: only in a cluster that has begun
+    /// with homes, since the sessions of a moved database do not survive their leader.
+    pub moves_databases: Option<bool>,
+    /// The work per second from which they move away from a node: see [`sql_transactions::Work`].
+    pub busy: u64,
 }
 
 impl Default for SpreadLimits {
     fn default() -> SpreadLimits {
-        SpreadLimits { interval: SPREAD_INTERVAL, large: 1 << 30 }
+        SpreadLimits {
+            interval: SPREAD_INTERVAL,
+            large: 1 << 30,
+            moves_databases: None,
+            busy: BUSY_NODE,
+        }
     }
 }
 

@@ -5,9 +5,11 @@ use crate::waiting;
 use crate::{Tables, found_groups, unread};
 use clocks::GroupId;
 use sql_rows::limits::MOVES_LEVEL;
+use sql_rows::{Command, ShardCommand};
 use sql_rows::{Reader, Span};
 use sql_transactions::{Action, Route, Routes, ShardMover};
 use std::collections::BTreeSet;
+use std::future::ready;
 use std::sync::Arc;
 use store::{Engine, StoreFailure};
 use tasks::Host;
@@ -30,6 +32,16 @@ impl std::fmt::Display for NotMoved {
     }
 }
 
+impl NotMoved {
+    /// Whether a group has refused the rows. Other reasons pass by themselves.
+    pub(crate) fn is_refusal(&self) -> bool {
+        match self {
+            NotMoved::NoGroup(_) => true,
+            NotMoved::Because(why) => why == ShardMover::TAKEN,
+        }
+    }
+}
+
 impl From<String> for NotMoved {
     fn from(why: String) -> NotMoved {
         NotMoved::Because(why)
@@ -48,15 +60,22 @@ impl Tables {
         spans: &[Span],
         to: Option<u32>,
     ) -> Result<(), NotMoved> {
+        self.move_spans(host, spans, to, &|| ready(Ok(()))).await
+    }
+
+    /// The same. Rows depart only after `permit` has succeeded, while their new group expects them.
+    pub(crate) async fn move_spans<Permit: Future<Output = Result<(), String>>>(
+        &self,
+        host: &dyn Host,
+        spans: &[Span],
+        to: Option<u32>,
+        permit: &(impl Fn() -> Permit + Sync),
+    ) -> Result<(), NotMoved> {
         let missing = self.catch_up(host).await?.missing;
         let opened = self.open_soon(host, &missing).await;
         let routes = opened.map_err(|error| error.to_string())?.routes;
         let to = match to {
-            Some(number) => {
-                let known = found_groups(host, 1).await?;
-                let group = known.into_iter().find(|group| group.0 == number);
-                group.ok_or(NotMoved::NoGroup(number))?
-            }
+            Some(number) => group_numbered(host, number).await?,
             None => another(host, &routes, spans).await?,
         };
         follows_rules(host, to).await?;
@@ -64,7 +83,7 @@ impl Tables {
             for (piece, route) in routes.cut(span) {
                 match route {
                     Route::In(from) if from == to => {}
-                    Route::In(from) => self.move_span(host, piece, [from, to]).await?,
+                    Route::In(from) => self.move_span(host, piece, [from, to], permit).await?,
                     Route::MovingTo(_) => {
                         return Err("the rows are moving already".to_owned().into());
                     }
@@ -92,11 +111,12 @@ impl Tables {
     }
 
     /// Moves the rows of one span.
-    pub(crate) async fn move_span(
+    pub(crate) async fn move_span<Permit: Future<Output = Result<(), String>>>(
         &self,
         host: &dyn Host,
         span: Span,
         [from, to]: [GroupId; 2],
+        permit: &(impl Fn() -> Permit + Sync),
     ) -> Result<(), String> {
         let first = self.first().ok_or("there are no tables")?;
         // This member may just be opening it.
@@ -125,6 +145,12 @@ impl Tables {
                         true => Ok(()),
                         false => Err(why.to_owned()),
                     };
+                }
+                Ok(action @ Action::Send(_, Command::Shard(ShardCommand::Depart { .. })))
+                    if !mover.is_awaited() =>
+                {
+                    permit().await?;
+                    self.work(host, &mut mover, action).await
                 }
                 Ok(action) => self.work(host, &mut mover, action).await,
                 Err(failure) => Err(failure.to_string()),
@@ -167,6 +193,12 @@ impl Tables {
             Action::Done | Action::Failed(_) => unreachable!("the move has ended"),
         }
     }
+}
+
+/// The group for tables that has this number.
+pub(crate) async fn group_numbered(host: &dyn Host, number: u32) -> Result<GroupId, NotMoved> {
+    let known = found_groups(host, 1).await?;
+    known.into_iter().find(|group| group.0 == number).ok_or(NotMoved::NoGroup(number))
 }
 
 /// The group with the fewest shards that does not have these rows, or of all if each has some.

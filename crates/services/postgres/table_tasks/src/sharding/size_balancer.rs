@@ -102,7 +102,9 @@ impl SizeBalancer {
             return Ok(false);
         };
         tracing::info!(%from, %to, ?kind, "rows move because of their size");
-        tables.move_rows(&**host, &spans, Some(to.0)).await.map_err(|why| why.to_string())?;
+        let owners = tables.owners_of(host, spans.clone()).await?;
+        let moved = tables.move_rows_of(host, &owners, &spans, Some(to.0)).await;
+        moved.map_err(|why| why.to_string())?;
         // The next step must see the counts after this one.
         tables.catch_up(&**host).await.map(|_| true)
     }

@@ -14,6 +14,7 @@ use crate::{ClusterSnapshot, LastWaitReason, Tables, lock, unread};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, LogIndex};
 use mutants::{Bug, planted};
+use sql_rows::limits::HOMES_LEVEL;
 use sql_rows::{Reader, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,22 +32,28 @@ pub(crate) struct Head {
     pub(crate) index: LogIndex,
     pub(crate) clock: Timestamp,
     horizon: Timestamp,
-    shared_since: Timestamp,
+    pub(crate) shared_since: Timestamp,
     /// See [`Reader::places`].
     places: u32,
     /// How many further groups the first one lists. The list only grows.
-    others: u32,
-    feature_level: u32,
-    is_fenced: bool,
+    pub(crate) others: u32,
+    pub(crate) feature_level: u32,
+    pub(crate) is_fenced: bool,
+    /// See [`Reader::holds_shared_rows`]. False below feature level 8.
+    holds_shared_rows: bool,
 }
 
 impl Head {
     fn of(reader: &Reader) -> Result<Head, StoreFailure> {
+        let holds = reader.holds_shared_rows()?;
+        let holds =
+            holds && !(reader.groups().is_empty() && planted(Bug::PreparedDefinitionIgnored));
         Ok(Head {
             index: reader.applied().index,
             clock: reader.clock(),
             horizon: reader.horizon(),
-            shared_since: reader.shared_since()?,
+            shared_since: if holds { reader.clock() } else { reader.last_shared_commit() },
+            holds_shared_rows: holds && reader.feature_level() >= HOMES_LEVEL,
             places: reader.places(),
             others: reader.groups().len() as u32,
             feature_level: reader.feature_level(),
@@ -62,12 +69,13 @@ impl Head {
         for number in [self.places, self.others, self.feature_level] {
             out.put_u32(number);
         }
-        out.put_u8(self.is_fenced.into());
+        out.put_u8(u8::from(self.is_fenced) | u8::from(self.holds_shared_rows) << 1);
         out.freeze()
     }
 
     fn decode(mut answer: Bytes) -> Result<Head, DecodeError> {
         let input = &mut answer;
+        let flags = get_flags(&mut input.split_off(input.len().saturating_sub(1)), 3)?;
         Ok(Head {
             index: get_u64(input)?,
             clock: Timestamp(get_u64(input)?),
@@ -76,7 +84,8 @@ impl Head {
             places: get_u32(input)?,
             others: get_u32(input)?,
             feature_level: get_u32(input)?,
-            is_fenced: get_flags(input, 1)? == 1,
+            is_fenced: flags & 1 != 0,
+            holds_shared_rows: flags & 2 != 0,
         })
     }
 }
@@ -184,6 +193,55 @@ impl Tables {
         Ok(Some(ClusterSnapshot::at(host, self, moment, (snapshots, [].into()), wait_reason)))
     }
 
+    /// A snapshot with the clock of one group, if its head `holds`. `None`: all groups have to be
+    /// asked.
+    pub(crate) async fn read_home(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        group: GroupId,
+        holds: impl Fn(&Head) -> bool,
+        wait_reason: &LastWaitReason,
+    ) -> Result<Option<ClusterSnapshot>, String> {
+        let is_first = self.first() == Some(group);
+        let found = if !is_first && self.is_silent(group) {
+            None
+        } else if host.engine().holds(group) {
+            self.own_head(&**host, group, is_first).await?
+        } else if host.leader(group).is_some() {
+            self.remote_head(host, group).await.map(|head| (head, None))
+        } else {
+            None
+        };
+        let Some((head, reader)) = found.filter(|(head, _)| holds(head)) else { return Ok(None) };
+        Ok(self.snapshot_of_home(host, (group, head, reader), wait_reason))
+    }
+
+    /// All other groups are opened only if they are read.
+    pub(crate) fn snapshot_of_home(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        (home, head, reader): (GroupId, Head, Option<Arc<Reader>>),
+        wait_reason: &LastWaitReason,
+    ) -> Option<ClusterSnapshot> {
+        let known =
+            self.routes.known().filter(|known| known.places.contains(&(home, head.places)))?;
+        if head.is_fenced || head.holds_shared_rows || head.feature_level < HOMES_LEVEL {
+            return None;
+        }
+        let unopened = known.places.iter().filter(|(group, _)| *group != home || reader.is_none());
+        let late = unopened
+            .map(|&(group, places)| LateGroup::new(group, places, (group == home).then_some(head)));
+        let (late, readers) = (late.collect(), Vec::from_iter(reader.map(|reader| (home, reader))));
+        let moment = Moment {
+            timestamp: head.clock,
+            shared_at: head.shared_since,
+            shared_since: Some(head.shared_since),
+            feature_level: head.feature_level,
+        };
+        let snapshots = Snapshots { readers, late, routes: Arc::clone(&known.routes) };
+        Some(ClusterSnapshot::of_home(host, self, moment, (snapshots, home), wait_reason))
+    }
+
     async fn own_head(
         &self,
         host: &dyn Host,
@@ -199,7 +257,11 @@ impl Tables {
     }
 
     /// `None` if this member has no copy, or cannot read it.
-    fn newest_head(&self, host: &dyn Host, group: GroupId) -> Option<(Head, Arc<Reader>)> {
+    pub(crate) fn newest_head(
+        &self,
+        host: &dyn Host,
+        group: GroupId,
+    ) -> Option<(Head, Arc<Reader>)> {
         let reader =
             host.engine().holds(group).then(|| self.newest.own_or_new(host, group))?.ok()?;
         Some((Head::of(&reader).ok()?, reader))
@@ -238,7 +300,7 @@ impl Tables {
         })
     }
 
-    fn is_of_tables(&self, host: &dyn Host, group: GroupId) -> bool {
+    pub(crate) fn is_of_tables(&self, host: &dyn Host, group: GroupId) -> bool {
         let is_listed = || {
             let groups = host.cluster().and_then(|core| core.groups()).unwrap_or_default();
             groups.get(&group).is_some_and(|listed| listed.kind == sql_rows::CODE)

@@ -12,7 +12,8 @@ use table_tasks::{Ending, Families, SpreadLimits, leader_tasks};
 
 const APART: Families = |_| Some([20, 30, 40].map(|storage| [storage].into()).to_vec());
 const RELATED: Families = |_| Some(vec![[20, 30].into(), [40].into()]);
-const LARGE: SpreadLimits = SpreadLimits { interval: SECOND, large: 100_000 };
+const LARGE: SpreadLimits =
+    SpreadLimits { interval: SECOND, large: 100_000, moves_databases: None, busy: u64::MAX };
 
 /// Has a client add to these rows, one after the other, with pauses of this length.
 fn begin_adding(cluster: &mut Cluster, rows: Vec<Vec<Bytes>>, pause: Duration) {

@@ -79,7 +79,7 @@ fn a_snapshot_from_the_index_of_a_grant_has_all_that_was_committed_before() {
     let ending = cluster.run(tables.lock(host, &wish));
     let LockEnding::Given { index: Some(index), .. } = ending else { panic!("{ending:?}") };
     cluster.silence(crate::cluster::FIRST);
-    let snapshot = cluster.run(tables.read_from(host, index, &LastWaitReason::default()));
+    let snapshot = cluster.run(tables.read_from(host, (None, index), &LastWaitReason::default()));
     assert_eq!(snapshot.map(|snapshot| snapshot.timestamp()), Some(committed));
 }
 

@@ -5,6 +5,7 @@ use crate::cluster::{Cluster, SECOND};
 use bytes::Bytes;
 use clocks::Term;
 use sql_rows::Timestamp;
+use sql_transactions::LockSite;
 use sql_transactions::{
     Grant, LockMode, Recall, RowSnapshot, SessionLock, WaitPolicy, WantedLock, guard_key,
 };
@@ -27,9 +28,9 @@ impl LockOwners for Ended {
         self.0.lock().expect("no test panics").insert(session);
     }
 
-    fn accept(&self, _: Term, _: &Grant, _: Timestamp) {}
+    fn accept(&self, _: (LockSite, Term), _: &Grant, _: Timestamp) {}
 
-    fn hand_over(&self, _: Term, _: &Recall, note: &mut dyn FnMut(Vec<SessionLock>)) {
+    fn hand_over(&self, _: (LockSite, Term), _: &Recall, note: &mut dyn FnMut(Vec<SessionLock>)) {
         note(self.1.lock().expect("no test panics").clone());
     }
 

@@ -83,7 +83,7 @@ fn a_read_goes_on_at_another_member_when_the_first_one_is_lost() {
     let reading = cluster.begin(async move { reader.read_in(&snapshot, &read).await });
     cluster.pass(SECOND);
     // What it changed while the member was lost counts as changed.
-    assert!(client.tables.is_written_after(&*client.host, &rows[1], Timestamp(u64::MAX - 1)));
+    assert!(client.tables.is_written_after(&*client.host, None, &rows[1], Timestamp(u64::MAX - 1)));
     cluster.run(Client::of(&cluster, 0).add(&rows));
     cluster.lose_copies(false);
     let found = cluster.run(reading).expect("older versions are still there");
@@ -102,7 +102,7 @@ fn no_snapshot_stays_open_for_long() {
     assert_eq!(cluster.open_snapshots(0), before);
     // This one is used again until the group changes.
     let is_written =
-        || client.tables.is_written_after(&*client.host, &rows[1], snapshot.0.timestamp());
+        || client.tables.is_written_after(&*client.host, None, &rows[1], snapshot.0.timestamp());
     assert!(!is_written() && !is_written());
     assert_eq!(cluster.open_snapshots(0), before + 1);
     cluster.run(Client::of(&cluster, 0).add(&rows));

@@ -59,7 +59,8 @@ fn coordinator(client: &Client, torn: TornTransactions) -> Repair<'_> {
     Repair {
         host: &*client.host,
         options: RepairOptions { torn, ..RepairOptions::default() },
-        unused_storages: |_| Ok(UNUSED..u32::MAX),
+        unused_storages: |_| Ok(std::iter::once(UNUSED..u32::MAX).collect()),
+        catalog: None,
         end_sessions: &|| Box::pin(async { Ok(()) }),
         read_log: &|_, _| Box::pin(async { Vec::new() }),
     }

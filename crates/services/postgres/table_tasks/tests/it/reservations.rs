@@ -91,7 +91,7 @@ fn a_statement_that_has_a_write_conflict_before_each_commit_reserves_its_rows_to
             let numbers = client.read(&rows).await;
             pause(&client, THOUGHT).await;
             let changed =
-                |row: &Bytes| client.tables.is_written_after(&*client.host, row, numbers.0);
+                |row: &Bytes| client.tables.is_written_after(&*client.host, None, row, numbers.0);
             if rows.iter().any(changed) {
                 attempts.on_write_conflicts(&rows);
                 continue;

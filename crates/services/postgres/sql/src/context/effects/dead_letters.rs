@@ -67,6 +67,7 @@ impl Context {
     ) -> Result<Option<VisibleLetter>> {
         self.refuse_if_read_only(function)?;
         self.refuse_lent_rights(function, |_| Ok(()))?;
+        self.read_all_groups()?;
         let key = DeadLetter::key(id);
         let Some(value) = self.get(&key, Check::AtCommit)? else { return Ok(None) };
         let letter = self.visible_letter(key.clone(), value)?;

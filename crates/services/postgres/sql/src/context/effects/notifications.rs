@@ -86,6 +86,10 @@ impl Context {
         Ok(key)
     }
 
+    pub(crate) fn is_listening(&self) -> bool {
+        !self.notifications.channels.is_empty()
+    }
+
     pub(crate) fn listen(&mut self, channel: String) {
         self.notifications.changes.push(Change::Listen(channel));
     }
@@ -107,6 +111,7 @@ impl Context {
     /// Learns what is committed before the transaction is. The session hears of what comes later.
     pub(crate) fn prepare_listens(&mut self) -> Result<()> {
         if !self.notifications.changes.is_empty() {
+            self.read_all_groups()?;
             let (oid, name) = (self.known_catalog.database, self.database.clone());
             refuse_if_renamed(self.transaction()?, oid, &name)?;
             self.notifications.since = self.transaction()?.timestamp();

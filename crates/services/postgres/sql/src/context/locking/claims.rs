@@ -23,7 +23,7 @@ use crate::step::{Answer, Need};
 #[derive(Default)]
 pub(super) struct Claims {
     taken: BTreeMap<Bytes, Taken>,
-    guard: Option<Guard>,
+    guards: Vec<Guard>,
 }
 
 #[derive(Default)]
@@ -178,15 +178,15 @@ impl LockManager {
         }
         // The names of advisory locks come first.
         if !self.claims.taken.keys().next().is_some_and(|key| is_advisory(key)) {
-            self.claims.guard = None;
+            self.claims.guards.clear();
         }
     }
 
     fn note_given(&mut self, request: LockRequest, given: GivenLocks) {
-        let GivenLocks { taken, examined, held, guard, granted, .. } = given;
+        let GivenLocks { taken, examined, held, guards, granted, .. } = given;
         // What was taken first is lost first.
-        if self.claims.guard.is_none() && taken.iter().any(|(lock, _)| is_advisory(&lock.key)) {
-            self.claims.guard = guard;
+        if self.claims.guards.is_empty() && taken.iter().any(|(lock, _)| is_advisory(&lock.key)) {
+            self.claims.guards = guards;
         }
         for (lock, written) in taken {
             if lock.mode == LockMode::WaitOnly {
@@ -468,14 +468,16 @@ impl Locker<'_> {
     /// Has the commit refused if the session has lost its advisory locks by then: its node was
     /// silent for too long, and others may have them.
     pub(crate) fn check_guard(&mut self) -> Result<()> {
-        let Some(Guard { key, value }) = &self.locks.claims.guard else { return Ok(()) };
-        if !self.transaction.has_writes()
-            || self.transaction.current()?.get(key, Check::AtCommit)? == *value
-        {
+        if !self.transaction.has_writes() {
             return Ok(());
         }
-        let message = "terminating connection: it has lost its advisory locks";
-        Err(Error::new(state::ADMIN_SHUTDOWN, message).into())
+        for Guard { key, value } in &self.locks.claims.guards {
+            if self.transaction.current()?.get(key, Check::AtCommit)? != *value {
+                let message = "terminating connection: it has lost its advisory locks";
+                return Err(Error::new(state::ADMIN_SHUTDOWN, message).into());
+            }
+        }
+        Ok(())
     }
 }
 

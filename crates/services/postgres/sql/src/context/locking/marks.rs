@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use mutants::{Bug, planted};
-use sql_rows::limits::{FIXED_STORAGES, LOCK_MARKS_LEVEL, STAGED_BYTES};
+use sql_rows::limits::{DATABASE_PREFIX, LOCK_MARKS_LEVEL, STAGED_BYTES};
 use sql_rows::{Commit, LockMark, Read, Span, Timestamp, Write};
 use sql_transactions::{LockName, RowSet, Transaction, is_advisory};
 
@@ -43,8 +43,6 @@ const SET_ROWS_MAX: usize = 2_000;
 
 /// So many locks have room for their marks in any order, unless their keys are very long.
 const FEW_LOCKS: usize = 100;
-/// No table has this storage.
-const ADVISORY_STORAGE: u32 = FIXED_STORAGES;
 
 /// Of one transaction.
 #[derive(Default)]
@@ -127,7 +125,7 @@ impl LockManager {
 impl Locker<'_> {
     /// Must come before the transaction gives up its bulk. `is_lone_statement` says that it is one
     /// statement outside a block.
-    pub(crate) fn prepare_marks(&mut self, is_lone_statement: bool) {
+    pub(crate) fn prepare_marks(&mut self, database: u32, is_lone_statement: bool) {
         let Some(rows) = self.transaction.rows.as_ref().filter(|rows| rows.has_writes()) else {
             return;
         };
@@ -143,7 +141,7 @@ impl Locker<'_> {
         };
         marks.prepare(held.of_rows(), &tables, later_reads, rows);
         for (name, is_exclusive, since) in advisory {
-            let row = [&ADVISORY_STORAGE.to_be_bytes()[..], &name].concat();
+            let row = [&DATABASE_PREFIX[..], &database.to_be_bytes(), &name].concat();
             let (marks, row) = (&mut marks.prepared, LockName::Row(&row));
             match is_exclusive {
                 true => marks.add_exclusive(row, since, LaterReads::Possible, rows),

@@ -158,6 +158,7 @@ fn of_database(change: &DatabaseChange) -> Option<String> {
             text.extend(options.is_template.map(|is_on| format!(" IS_TEMPLATE {is_on}")));
             text
         }
+        DatabaseChange::Move { name, .. } => format!("{} MOVE", quoted(name)),
         DatabaseChange::Rename { name, to } => format!("{} RENAME TO {}", quoted(name), quoted(to)),
         DatabaseChange::Set { role: name, database, change } => {
             let whose = match (name, database) {

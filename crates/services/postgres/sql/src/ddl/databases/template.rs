@@ -22,6 +22,7 @@ use super::{first_owner, refuse_if_taken, set_first_owner, set_options};
 use crate::access::missing_role;
 use crate::catalog::collations::Locale;
 use crate::catalog::databases::Databases;
+use crate::catalog::number_blocks::NumberBlocks;
 use crate::catalog::origin::{Origin, TEMPLATES_LEVEL};
 use crate::catalog::{self, Catalog, Relation, Root, root_key, storage_prefix};
 use crate::context::Context;
@@ -73,6 +74,7 @@ pub(super) fn create(
     let oid = context.reserve_numbers(original.next_oid, count)?;
     let (mut copy, storages) = renumbered(&original, oid);
     copy.next_oid = oid + count;
+    NumberBlocks::of_copy(oid..oid + count).save(context.transaction()?, oid);
     copy_sequences(context, &original, &copy)?;
     copy_rows(context, &original, &storages)?;
     catalog::save_copy(context.transaction()?, &mut copy)?;

@@ -240,7 +240,10 @@ impl Context {
             true => plan.description().clone(),
             false => Arc::new(Description { parameters: plan.parameters.clone(), columns: None }),
         });
-        self.statements.insert(name, NamedStatement::new(prepared, from_sql, self.now));
+        self.statements.insert(
+            name,
+            NamedStatement::new(prepared, from_sql, (self.now, self.syntax().has_escapes)),
+        );
         Ok(())
     }
 }

@@ -98,7 +98,14 @@ impl SharedLocks {
             false => GrantTime::At(Timestamp(store.clock)),
         };
         let examined = locked.examined;
-        LockAnswer::Given(GivenLocks { taken, examined, held, has_waited, granted, guard })
+        LockAnswer::Given(GivenLocks {
+            taken,
+            examined,
+            held,
+            has_waited,
+            granted,
+            guards: Vec::from_iter(guard),
+        })
     }
 }
 

@@ -27,6 +27,9 @@ pub(super) fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
         return Err(parser.unsupported("This form of ALTER DATABASE"));
     } else if let Some(to) = ident_after(parser, &["rename", "to"])? {
         DatabaseChange::Rename { name, to: to.value }
+    } else if parser.take("move") {
+        let to = parser.take_all(&["to", "group"]).then(|| parser.unsigned()).transpose()?;
+        DatabaseChange::Move { name, to }
     } else if matches!(parser.word(), "set" | "reset") {
         DatabaseChange::Set { role: None, database: Some(name), change: setting(parser)? }
     } else {

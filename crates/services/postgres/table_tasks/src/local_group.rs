@@ -1,35 +1,34 @@
-//! First Group: reads of this member's own copy of the group whose leader keeps the locks.
+//! Local Group: reads of this member's own copy of a group whose leader keeps locks or counters.
 //!
-//! A statement at a follower finds its locks in a *stale snapshot* of that copy, without a barrier.
-//! The leader confirms a read index after it has given the locks, and sends it with them. While the
-//! first group is the only one, that index replaces the barrier of the statement's real snapshot.
-//! With several groups, the leader would have to ask the others, which takes as long as the
-//! barrier.
+//! A statement at a follower of the first group finds its locks in a *stale snapshot* of that copy,
+//! without a barrier. The leader confirms a read index after it has given the locks, and sends it
+//! with them. If the first group has all rows of the database, that index replaces the barrier of
+//! the statement's real snapshot. Other homes need none of this: their sessions run at the leader.
 
 use crate::limits::{CLUSTER_TIMEOUT, READ_INDEX_LEVEL};
-use crate::{ClusterSnapshot, LastWaitReason, Tables, lock};
+use crate::{ClusterSnapshot, Database, LastWaitReason, Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex};
 use sql_rows::{PackedRows, ReadError, Reader, RowCount, ShardTable, Span, Timestamp};
 use sql_transactions::{Direction, Route, Routes, Row, RowSnapshot, Unready};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, Weak};
 use tasks::join::first_of;
 use tasks::{Host, SharedHost};
 
-/// Which rows have left the first group, with what its table of shards had counted then.
+/// Which rows each group has, with what its table of shards had counted then.
 #[derive(Default)]
-pub(crate) struct FirstRoutes(Mutex<Option<(u32, Arc<Routes>)>>);
+pub(crate) struct LocalRoutes(Mutex<BTreeMap<GroupId, (u32, Arc<Routes>)>>);
 
-/// The first group as this member has it now.
-pub struct FirstGroup {
+/// A group as this member has it now.
+pub struct LocalGroup {
     group: GroupId,
     reader: Arc<Reader>,
     /// They do not say where rows are that have left.
     routes: Arc<Routes>,
 }
 
-/// The rows of a [`FirstGroup`], until that is dropped. Reads of other rows fail.
+/// The rows of a [`LocalGroup`], until that is dropped. Reads of other rows fail.
 struct StaleSnapshot {
     tables: Arc<Tables>,
     group: GroupId,
@@ -43,27 +42,46 @@ struct StaleSnapshot {
 impl Tables {
     /// Whether this member follows the leader of the locks with a copy, and grants bring it read
     /// indexes.
-    pub fn follows_locks(&self, host: &dyn Host) -> bool {
-        self.first().is_some_and(|first| host.leads(first).is_none() && host.engine().holds(first))
+    pub fn follows_locks(&self, host: &dyn Host, database: Option<&Database>) -> bool {
+        let home = database.and_then(Database::home).map(|home| home.group);
+        self.first()
+            .is_some_and(|first| home.is_none_or(|home| home == first) && self.follows(host, first))
+    }
+
+    pub(crate) fn follows(&self, host: &dyn Host, group: GroupId) -> bool {
+        host.leads(group).is_none()
+            && host.engine().holds(group)
             && self.has_level(host, READ_INDEX_LEVEL)
     }
 
     /// `None` if this member has no copy that can be read.
-    pub fn first_group(&self, host: &dyn Host) -> Option<FirstGroup> {
-        let group = self.first().filter(|first| host.engine().holds(*first))?;
+    pub fn first_group(&self, host: &dyn Host) -> Option<LocalGroup> {
+        self.local_group(host, self.first()?)
+    }
+
+    /// The same for any group.
+    pub(crate) fn local_group(&self, host: &dyn Host, group: GroupId) -> Option<LocalGroup> {
+        host.engine().holds(group).then_some(())?;
         let reader = self.newest.own_or_new(host, group).ok().filter(|it| it.fence().is_none())?;
-        let known = lock(&self.first_routes.0).clone();
+        let known = lock(&self.local_routes.0).get(&group).cloned();
         let routes = match known.filter(|(places, _)| *places == reader.places()) {
             Some((_, routes)) => routes,
             None => {
-                let mut tables = vec![(group, reader.shards().ok()?)];
-                tables.extend(reader.groups().iter().map(|other| (*other, ShardTable::default())));
-                let routes = Arc::new(Routes::new(&tables));
-                *lock(&self.first_routes.0) = Some((reader.places(), Arc::clone(&routes)));
+                let routes = Arc::new(match self.first() == Some(group) {
+                    true => {
+                        let mut tables = vec![(group, reader.shards().ok()?)];
+                        tables.extend(
+                            reader.groups().iter().map(|other| (*other, ShardTable::default())),
+                        );
+                        Routes::new(&tables)
+                    }
+                    false => Routes::of_arrivals(group, &reader.shards().ok()?),
+                });
+                lock(&self.local_routes.0).insert(group, (reader.places(), Arc::clone(&routes)));
                 routes
             }
         };
-        Some(FirstGroup { group, reader, routes })
+        Some(LocalGroup { group, reader, routes })
     }
 
     /// As [`Tables::read`], as of the moment at which the leader has confirmed this index of the
@@ -71,11 +89,13 @@ impl Tables {
     pub async fn read_from(
         self: &Arc<Tables>,
         host: &SharedHost,
-        index: LogIndex,
+        (database, index): (Option<&Database>, LogIndex),
         wait_reason: &LastWaitReason,
     ) -> Option<ClusterSnapshot> {
         let only_group = || self.first_group(&**host).filter(|it| it.reader.groups().is_empty());
-        let group = only_group()?.group;
+        let whole =
+            database.filter(|it| it.whole_in().is_some_and(|home| self.first() == Some(home)));
+        let group = if whole.is_some() { self.first_group(&**host) } else { only_group() }?.group;
         if host.visible(group) < index {
             // The barrier ends the wait if this member loses its copy or its leader.
             let barrier = async { host.barrier_within(group, CLUSTER_TIMEOUT).await.is_ok() };
@@ -85,7 +105,10 @@ impl Tables {
             };
             Box::pin(first_of(applied, barrier)).await.then_some(())?;
         }
-        self.snapshot_of_only_group(host, (group, only_group()?.reader), wait_reason)
+        match whole {
+            Some(database) => self.read_first_as_home(host, database, wait_reason),
+            None => self.snapshot_of_only_group(host, (group, only_group()?.reader), wait_reason),
+        }
     }
 
     fn snapshot_of_only_group(
@@ -100,11 +123,11 @@ impl Tables {
     }
 }
 
-impl FirstGroup {
+impl LocalGroup {
     /// It may lack acknowledged transactions. `None` below the feature level of read indexes.
     #[must_use]
     pub fn stale_snapshot(&self, tables: &Arc<Tables>) -> Option<Arc<dyn RowSnapshot>> {
-        let FirstGroup { group, reader, routes } = self;
+        let LocalGroup { group, reader, routes } = self;
         let snapshot = StaleSnapshot {
             tables: Arc::clone(tables),
             group: *group,
@@ -115,6 +138,10 @@ impl FirstGroup {
             shared_since: reader.shared_since().ok(),
         };
         (snapshot.feature_level >= READ_INDEX_LEVEL).then(|| Arc::new(snapshot) as _)
+    }
+
+    pub(crate) fn reader(&self) -> &Reader {
+        &self.reader
     }
 
     pub(crate) fn has(&self, row: &[u8]) -> bool {
@@ -152,8 +179,7 @@ impl StaleSnapshot {
     }
 
     fn has_all(&self, span: &Span) -> bool {
-        self.routes.groups().len() == 1
-            || self.routes.cut(span).iter().all(|(_, route)| *route == Route::In(self.group))
+        self.routes.groups().len() == 1 || self.routes.are_in(span, self.group)
     }
 }
 

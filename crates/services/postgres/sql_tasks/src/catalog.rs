@@ -1,0 +1,7 @@
+//! Catalog: lets the work on groups (`table_tasks`) read what SQL stores about databases.
+
+use table_tasks::DatabaseCatalog;
+
+/// For [`table_tasks::Tables::with_databases`], and for repairs.
+pub const DATABASES: DatabaseCatalog =
+    DatabaseCatalog { numbers: sql::database_numbers, rows: sql::database_rows };

@@ -1,0 +1,345 @@
+//! Homes: what a member knows of each database's home (`sql_transactions`), and the snapshots that
+//! involve only that group.
+//!
+//! A snapshot of a whole database takes one read barrier, at its home, and has that group's clock
+//! as its timestamp. It contains every acknowledged transaction of the database, because the home
+//! decides them all. The exception is a change of shared rows, which the first group decides. So
+//! while such a change is prepared, and once after it, a snapshot asks all groups.
+//!
+//! Invariant: no snapshot of a whole database is later than the clock of its home. So its commits
+//! need not ask other groups for their clocks. Not here: moves (`home_moves`, `reconciler`).
+
+pub(crate) mod home_moves;
+pub(crate) mod load_balancer;
+pub(crate) mod reconciler;
+pub(crate) mod relays;
+
+use crate::limits::{CLUSTER_TIMEOUT, DATABASE_IDLE};
+use crate::snapshots::group_heads::Head;
+use crate::{ClusterSnapshot, LastWaitReason, Tables, lock};
+use clocks::{GroupId, Monotonic};
+use sql_rows::Timestamp;
+use sql_rows::limits::HOMES_LEVEL;
+use sql_transactions::{DatabaseRows, Home, HomeState, LockSite, RowSnapshot};
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex};
+use tasks::{Host, SharedHost};
+
+/// Reads what SQL stores about databases. Each function returns `None` if a read fails.
+#[derive(Clone, Copy)]
+pub struct DatabaseCatalog {
+    pub numbers: fn(Arc<dyn RowSnapshot>) -> Option<Vec<u32>>,
+    pub rows: fn(Arc<dyn RowSnapshot>, u32) -> Option<DatabaseRows>,
+}
+
+/// Whose commits a snapshot has to contain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Groups {
+    /// Those of its database. Without a database, those of shared rows.
+    Home,
+    All,
+}
+
+#[derive(Default)]
+pub(crate) struct Databases {
+    /// Without it, no database gets a home.
+    pub(crate) catalog: Option<DatabaseCatalog>,
+    known: Mutex<BTreeMap<u32, Listed>>,
+}
+
+struct Listed {
+    database: Arc<Database>,
+    /// Since when no session has had it open.
+    idle_since: Option<Monotonic>,
+}
+
+/// What the sessions of one database share at a member.
+pub struct Database {
+    number: u32,
+    /// Spares the lock below in a cluster with one group.
+    has_home: AtomicBool,
+    verified: Mutex<Verified>,
+    /// Since the balancer has asked last.
+    snapshots: AtomicU64,
+    commits: AtomicU64,
+}
+
+/// The database has had this home at all timestamps from `since` to `until`.
+#[derive(Clone, Copy, Default)]
+struct Verified {
+    home: Option<Home>,
+    since: Timestamp,
+    until: Timestamp,
+}
+
+impl Verified {
+    fn whole_in(self) -> Option<GroupId> {
+        self.home.filter(|home| home.state == HomeState::Whole).map(|home| home.group)
+    }
+
+    /// Whether it still holds in a group with this head.
+    fn holds_at(self, head: &Head) -> bool {
+        head.shared_since <= self.until && self.since <= head.clock
+    }
+}
+
+impl Database {
+    #[must_use]
+    pub fn number(&self) -> u32 {
+        self.number
+    }
+
+    /// As far as this member knows. `None`: the cluster has only one group of tables.
+    #[must_use]
+    pub fn home(&self) -> Option<Home> {
+        self.verified()?.home
+    }
+
+    /// The group that has all its rows, as far as this member knows.
+    pub(crate) fn whole_in(&self) -> Option<GroupId> {
+        self.verified()?.whole_in()
+    }
+
+    /// Counts a commit for the balancer.
+    pub fn note_commit(&self) {
+        self.commits.fetch_add(1, Relaxed);
+    }
+
+    fn verified(&self) -> Option<Verified> {
+        self.has_home.load(Relaxed).then(|| *lock(&self.verified))
+    }
+}
+
+impl Tables {
+    /// The same tables, whose databases get homes.
+    #[must_use]
+    pub fn with_databases(mut self, catalog: DatabaseCatalog) -> Tables {
+        self.databases.catalog = Some(catalog);
+        self
+    }
+
+    /// For a session that has opened this database. Its locks belong to that until
+    /// [`Tables::end_locks`].
+    ///
+    /// # Errors
+    /// As for [`Tables::read`].
+    pub async fn open_database(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        session: u64,
+        number: u32,
+    ) -> Result<Arc<Database>, String> {
+        let database = self.database(number);
+        self.locks.open_session(session, number);
+        // The session may ask for a lock before its first snapshot.
+        if self.has_homes() {
+            Box::pin(self.verify_home(host, number)).await?;
+        }
+        Ok(database)
+    }
+
+    /// As [`Tables::read`], for a session of this database.
+    ///
+    /// # Errors
+    /// One sentence: why the tables cannot be read now.
+    pub async fn read_for(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        database: Option<&Database>,
+        groups: Groups,
+        wait_reason: &LastWaitReason,
+    ) -> Result<Arc<ClusterSnapshot>, String> {
+        database.inspect(|database| _ = database.snapshots.fetch_add(1, Relaxed));
+        let verified = database.and_then(Database::verified);
+        let home = match (groups, database) {
+            (Groups::All, _) => None,
+            (Groups::Home, Some(_)) => verified.and_then(Verified::whole_in),
+            (Groups::Home, None) => self.first().filter(|_| self.has_homes()),
+        };
+        if let Some(home) = home {
+            let holds = |head: &Head| verified.is_none_or(|verified| verified.holds_at(head));
+            if let Some(found) = Box::pin(self.read_home(host, home, holds, wait_reason)).await? {
+                return Ok(Arc::new(found));
+            }
+        }
+        let snapshot = Arc::new(self.read(host, wait_reason).await?);
+        if let Some(database) = database.filter(|_| self.may_have_homes(&snapshot)) {
+            Box::pin(self.follow_home(&**host, database, groups, &snapshot)).await?;
+        }
+        Ok(snapshot)
+    }
+
+    /// The home of a database, by this member's copy of the first group if it has one.
+    ///
+    /// # Errors
+    /// As for [`Tables::read`].
+    pub async fn find_home(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        find: impl Fn(Arc<dyn RowSnapshot>) -> Option<Option<u32>> + Send + Sync + 'static,
+    ) -> Result<Option<Home>, String> {
+        let home = move |rows: Arc<dyn RowSnapshot>| match find(Arc::clone(&rows))? {
+            Some(database) => Home::read(&*rows, database).ok(),
+            None => Some(None),
+        };
+        if self.find_first(&**host).map_err(|failure| failure.to_string())?.is_none() {
+            return Ok(None);
+        }
+        let local = self.first_group(&**host);
+        match local.as_ref().and_then(|first| home(first.stale_snapshot(self)?)) {
+            Some(found) => Ok(found),
+            None => {
+                let snapshot = self.read_for(host, None, Groups::Home, &Default::default()).await?;
+                self.read_settled(&**host, &snapshot, home).await
+            }
+        }
+    }
+
+    /// Whether all members can run the sessions of others.
+    pub fn relays_sessions(&self, host: &dyn Host) -> bool {
+        self.has_level(host, HOMES_LEVEL)
+    }
+
+    /// Forgets all homes and their keepers. A repair may take the last moves back.
+    pub fn forget_homes(&self) {
+        for (number, Listed { database, .. }) in lock(&self.databases.known).iter() {
+            *lock(&database.verified) = Verified::default();
+            self.forget_site(*number);
+        }
+    }
+
+    /// Forgets the databases that have had no session for long. Call it from time to time.
+    pub(crate) fn forget_idle_databases(&self, now: Monotonic) {
+        lock(&self.databases.known).retain(|number, Listed { database, idle_since }| {
+            let is_used = Arc::strong_count(database) > 1;
+            *idle_since = (!is_used).then(|| idle_since.unwrap_or(now));
+            let is_kept = idle_since.is_none_or(|since| now.since(since) < DATABASE_IDLE);
+            if !is_kept {
+                self.forget_site(*number);
+            }
+            is_kept
+        });
+    }
+
+    pub(crate) fn database(&self, number: u32) -> Arc<Database> {
+        let mut known = lock(&self.databases.known);
+        let listed = known.entry(number).or_insert_with(|| {
+            let (has_home, verified, snapshots, commits) = Default::default();
+            let database = Database { number, has_home, verified, snapshots, commits };
+            Listed { database: Arc::new(database), idle_since: None }
+        });
+        listed.idle_since = None;
+        Arc::clone(&listed.database)
+    }
+
+    /// Has this member learn where a database is now. Returns a snapshot of it.
+    pub(crate) async fn verify_home(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        database: u32,
+    ) -> Result<Arc<ClusterSnapshot>, String> {
+        let (database, wait_reason) = (self.database(database), LastWaitReason::default());
+        self.read_for(host, Some(&database), Groups::Home, &wait_reason).await
+    }
+
+    /// As [`Tables::read_for`], if this member's copy of the first group shows a current state of
+    /// a database that is whole there.
+    pub(crate) fn read_first_as_home(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        database: &Database,
+        wait_reason: &LastWaitReason,
+    ) -> Option<ClusterSnapshot> {
+        let verified = database.verified()?;
+        let first = self.first().filter(|first| verified.whole_in() == Some(*first))?;
+        let (head, reader) = self.newest_head(&**host, first)?;
+        verified.holds_at(&head).then_some(())?;
+        self.snapshot_of_home(host, (first, head, Some(reader)), wait_reason)
+    }
+
+    /// Runs reads of a snapshot on a thread that may wait, and again until nothing blocks them.
+    pub(crate) async fn read_settled<T: Send + 'static>(
+        &self,
+        host: &dyn Host,
+        snapshot: &Arc<ClusterSnapshot>,
+        read: impl Fn(Arc<dyn RowSnapshot>) -> Option<T> + Send + Sync + 'static,
+    ) -> Result<T, String> {
+        let (read, give_up) = (Arc::new(read), host.now().after(CLUSTER_TIMEOUT));
+        loop {
+            let (rows, reading) = (Arc::clone(snapshot), Arc::clone(&read));
+            let found = host.read(move |_| reading(rows)).await.ok_or("the node stops")?;
+            match (found, snapshot.take_wait_reason()) {
+                (Some(found), _) => return Ok(found),
+                (None, Some(met)) if host.now() < give_up => self.settle(host, met).await?,
+                (None, _) => return Err("the list of databases cannot be read now".to_owned()),
+            }
+        }
+    }
+
+    /// Whether databases can have homes, as far as this member knows.
+    fn has_homes(&self) -> bool {
+        self.databases.catalog.is_some()
+            && self.routes.feature_level() >= HOMES_LEVEL
+            && self.routes().is_some_and(|routes| routes.groups().len() > 1)
+    }
+
+    fn may_have_homes(&self, snapshot: &ClusterSnapshot) -> bool {
+        !snapshot.is_of_one_group()
+            && snapshot.feature_level() >= HOMES_LEVEL
+            && self.databases.catalog.is_some()
+    }
+
+    /// Learns the database's home from a snapshot of all groups, and keeps the invariant.
+    async fn follow_home(
+        &self,
+        host: &dyn Host,
+        database: &Database,
+        groups: Groups,
+        snapshot: &Arc<ClusterSnapshot>,
+    ) -> Result<(), String> {
+        let (number, until) = (database.number, snapshot.timestamp());
+        let since = snapshot.shared_since().unwrap_or(until);
+        let mut verified = *lock(&database.verified);
+        if since > verified.until {
+            let read = move |rows: Arc<dyn RowSnapshot>| Home::read(&*rows, number).ok();
+            let home = self.read_settled(host, snapshot, read).await?;
+            home.inspect(|home| self.adopt_site(home.lock_site(number)));
+            verified = Verified { home, since, until };
+        }
+        {
+            let mut known = lock(&database.verified);
+            if until > known.until {
+                *known = Verified { until, ..verified };
+                database.has_home.store(known.home.is_some(), Relaxed);
+            }
+        }
+        let Some(home) = verified.whole_in() else { return Ok(()) };
+        // Notifications are committed in the first group, and a listener needs later timestamps.
+        let first = self.first().filter(|first| groups == Groups::All && *first != home);
+        let behind = [home].into_iter().chain(first).filter(|group| snapshot.is_ahead_of(*group));
+        for group in behind.collect::<Vec<_>>() {
+            self.advance(host, group, until).await?;
+            snapshot.rest();
+        }
+        Ok(())
+    }
+
+    /// Has the locks of a database go to this keeper, unless a later one is known.
+    pub(crate) fn adopt_site(&self, site: LockSite) {
+        if site.is_common() {
+            return;
+        }
+        // The entry has the site forgotten in the end.
+        drop(self.database(site.database));
+        if self.locks.adopt(site) {
+            self.keepers.end_others(site);
+        }
+    }
+
+    fn forget_site(&self, database: u32) {
+        self.locks.forget(database);
+        self.keepers.end(database);
+    }
+}

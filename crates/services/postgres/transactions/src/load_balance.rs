@@ -1,0 +1,190 @@
+//! Load Balance: which databases move to other homes, so that the busiest node has less to do.
+//!
+//! The sessions of a database that has moved run at its home's leader. Those of the first group run
+//! where their clients connect, which spreads their reads. So a move can also do harm, and the
+//! model below decides. It plans greedily, and keeps the plan only if the busiest node gains
+//! enough.
+//!
+//! Not here: counting the work, and the moves (`table_tasks`).
+
+use clocks::{GroupId, NodeId};
+use std::collections::BTreeMap;
+
+/// Moves in one plan.
+const MOVES_MAX: usize = 16;
+/// The busiest node must lose this part of its load.
+const LEAST_GAIN_PART: u64 = 10;
+
+/// What the sessions of one database have done at one node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Work {
+    pub snapshots: u64,
+    pub commits: u64,
+}
+
+/// The work of one database.
+#[derive(Clone, Debug)]
+pub struct DatabaseLoad {
+    pub home: GroupId,
+    /// Only whole databases move.
+    pub is_whole: bool,
+    pub work: BTreeMap<NodeId, Work>,
+}
+
+/// What a cluster has done in one period.
+#[derive(Clone, Debug)]
+pub struct LoadBalance {
+    pub first: GroupId,
+    pub leaders: BTreeMap<GroupId, NodeId>,
+    pub databases: BTreeMap<u32, DatabaseLoad>,
+}
+
+type Loads = BTreeMap<NodeId, u64>;
+
+/// Costs are relative CPU times, rounded from measurements of point reads and updates.
+impl Work {
+    /// The cost of one snapshot at the leader.
+    pub const UNIT: u64 = 2;
+
+    /// For the leader, if the session runs there.
+    fn at_leader(self) -> u64 {
+        Work::UNIT * self.snapshots + 4 * self.commits
+    }
+
+    /// For the leader and for the session's node, if they differ.
+    fn apart(self) -> (u64, u64) {
+        (self.snapshots + 4 * self.commits, 3 * self.snapshots + 2 * self.commits)
+    }
+}
+
+impl LoadBalance {
+    /// The load of the busiest node, in the [units](Work::UNIT) of its work.
+    #[must_use]
+    pub fn busiest(&self) -> u64 {
+        self.loads().into_values().max().unwrap_or(0)
+    }
+
+    /// Databases with their new homes. Empty unless that relieves the busiest node.
+    #[must_use]
+    pub fn plan(mut self) -> BTreeMap<u32, GroupId> {
+        let before = self.busiest();
+        let (mut moves, mut best) = (BTreeMap::new(), (before, BTreeMap::new()));
+        while moves.len() < MOVES_MAX
+            && let Some((database, to)) = self.best_move(&moves)
+        {
+            let load = self.databases.get_mut(&database).expect("the move is one of them");
+            *load = moved(load, to, self.leaders[&to]);
+            moves.insert(database, to);
+            // Several nodes may be equally busy, so only a later move shows the gain.
+            if self.busiest() < best.0 {
+                best = (self.busiest(), moves.clone());
+            }
+        }
+        if best.0 <= before - before / LEAST_GAIN_PART { best.1 } else { BTreeMap::new() }
+    }
+
+    /// The move that evens the loads out most, if any does.
+    fn best_move(&self, planned: &BTreeMap<u32, GroupId>) -> Option<(u32, GroupId)> {
+        let loads = self.loads();
+        let descending = |loads: Loads| {
+            let mut loads: Vec<u64> = loads.into_values().collect();
+            loads.sort_unstable_by(|one, other| other.cmp(one));
+            loads
+        };
+        let (mut least, mut best) = (descending(loads.clone()), None);
+        let movable = self.databases.iter().filter(|(_, load)| load.is_whole);
+        for (database, load) in movable.filter(|(database, _)| !planned.contains_key(database)) {
+            let mut without = loads.clone();
+            self.costs(load).for_each(|(node, cost)| *without.entry(node).or_default() -= cost);
+            for (to, leader) in self.leaders.iter().filter(|(to, _)| **to != self.first) {
+                let (mut after, there) = (without.clone(), moved(load, *to, *leader));
+                self.costs(&there).for_each(|(node, cost)| *after.entry(node).or_default() += cost);
+                let after = descending(after);
+                if after < least && *to != load.home {
+                    (least, best) = (after, Some((*database, *to)));
+                }
+            }
+        }
+        best
+    }
+
+    fn loads(&self) -> Loads {
+        let mut loads: Loads = self.leaders.values().map(|leader| (*leader, 0)).collect();
+        for (node, cost) in self.databases.values().flat_map(|load| self.costs(load)) {
+            *loads.entry(node).or_default() += cost;
+        }
+        loads
+    }
+
+    /// What a database costs each node. A node may come several times.
+    fn costs(&self, load: &DatabaseLoad) -> impl Iterator<Item = (NodeId, u64)> {
+        let leader = self.leaders.get(&load.home).copied();
+        load.work.iter().flat_map(move |(node, work)| match leader.filter(|it| it != node) {
+            Some(leader) => [(leader, work.apart().0), (*node, work.apart().1)],
+            None => [(*node, work.at_leader()), (*node, 0)],
+        })
+    }
+}
+
+/// The same work, with all sessions at the leader of another home.
+fn moved(load: &DatabaseLoad, home: GroupId, leader: NodeId) -> DatabaseLoad {
+    let snapshots = load.work.values().map(|work| work.snapshots).sum();
+    let commits = load.work.values().map(|work| work.commits).sum();
+    DatabaseLoad { home, is_whole: true, work: [(leader, Work { snapshots, commits })].into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WRITES: Work = Work { snapshots: 1_000, commits: 1_000 };
+    const READS: Work = Work { snapshots: 1_000, commits: 0 };
+
+    /// Node n leads group n. All databases are in the first one, with this work at three nodes.
+    fn cluster(nodes: u32, databases: u32, work: Work) -> LoadBalance {
+        let work = (1..=3).map(|node| (NodeId(node), work)).collect();
+        let load = DatabaseLoad { home: GroupId(1), is_whole: true, work };
+        LoadBalance {
+            first: GroupId(1),
+            leaders: (1..=nodes).map(|node| (GroupId(node), NodeId(node.into()))).collect(),
+            databases: (0..databases).map(|database| (database, load.clone())).collect(),
+        }
+    }
+
+    fn after_plan(mut balance: LoadBalance) -> LoadBalance {
+        for (database, to) in balance.clone().plan() {
+            let there = moved(&balance.databases[&database], to, balance.leaders[&to]);
+            balance.databases.insert(database, there);
+        }
+        balance
+    }
+
+    #[test]
+    fn a_single_database_stays_since_no_move_relieves_anything() {
+        assert_eq!(cluster(3, 1, WRITES).plan(), BTreeMap::new());
+        assert_eq!(cluster(9, 1, READS).plan(), BTreeMap::new());
+    }
+
+    #[test]
+    fn tenants_spread_and_then_stay() {
+        let before = cluster(3, 9, WRITES);
+        let after = after_plan(before.clone());
+        assert!(2 * after.busiest() <= before.busiest(), "{after:?}");
+        assert_eq!(after.plan(), BTreeMap::new());
+    }
+
+    #[test]
+    fn new_nodes_get_databases_although_no_single_move_lowers_the_maximum() {
+        let mut balance = after_plan(cluster(3, 9, WRITES));
+        let before = balance.busiest();
+        balance.leaders = cluster(6, 0, WRITES).leaders;
+        assert!(4 * after_plan(balance).busiest() <= 3 * before);
+    }
+
+    #[test]
+    fn spread_databases_stay() {
+        let mut balance = cluster(3, 9, WRITES);
+        balance.databases.values_mut().for_each(|load| load.is_whole = false);
+        assert_eq!(balance.plan(), BTreeMap::new());
+    }
+}
