@@ -76,6 +76,16 @@ pub(super) fn sql(context: &Context, tally: &mut Tally) {
     many_with(context, tally, &worlds);
 }
 
+/// Databases and sessions move, beside changefeeds, templates, sharded tables and backups.
+pub(super) fn homes(context: &Context, tally: &mut Tally) {
+    let worlds = [
+        ("Sql,Homes,Changefeeds,Sequences,Archive", 100),
+        ("Sql,Homes,Changefeeds,Routes,Probes,Archive,PointInTime", 100),
+        ("Sql,Homes,Changefeeds,Routes,Periods,SqlShards", 100),
+    ];
+    many_with(context, tally, &worlds);
+}
+
 pub(super) fn documents(context: &Context, tally: &mut Tally) {
     let worlds = [
         ("Available,Resumption,Documents", 200),

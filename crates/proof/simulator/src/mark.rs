@@ -139,6 +139,14 @@ marks! {
     SqlConstraintViolated,
     /// A process stood still during a migration, for longer than its locks last.
     MigrationStalled,
+    /// `alter database … move` was acknowledged.
+    DatabaseMoved,
+    /// A copy of a template had the rows of its template.
+    TemplateCopied,
+    /// A session went on at another member.
+    SessionMoved,
+    /// The member of a moved session was lost.
+    SessionLost,
     /// `create changefeed` was acknowledged.
     ChangefeedCreated,
     /// The topic of a changefeed was replayed, and equalled its table.

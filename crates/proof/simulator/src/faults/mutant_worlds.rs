@@ -270,6 +270,25 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
             swarm.faults.clear();
             often(swarm, &[(FaultKind::Pause, 20_000)]);
         }
+        other => shape_for_homes(other, swarm),
+    }
+}
+
+fn shape_for_homes(bug: Bug, swarm: &mut Swarm) {
+    match bug {
+        Bug::FirstGroupDecides
+        | Bug::PreparedDefinitionIgnored
+        | Bug::WholeDatabaseSplit
+        | Bug::OldHomeCounts
+        | Bug::CheckpointLacksRole
+        | Bug::PinnedSessionMoves => {
+            swarm.faults.clear();
+            swarm.nodes = 3;
+        }
+        Bug::CommitResent | Bug::FailedBlockAutocommits => {
+            swarm.faults.clear();
+            often(swarm, &[(FaultKind::Kill, 2_500)]);
+        }
         _ => {
             swarm.faults.insert(FaultKind::Kill, 5 * SECOND);
         }

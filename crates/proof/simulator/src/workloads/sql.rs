@@ -10,10 +10,13 @@ mod contention;
 mod feed_judge;
 mod feeds;
 mod handover;
+mod homes;
 mod ledger;
+mod local_session;
 mod migrations;
 mod periods;
 mod probes;
+mod relay;
 mod sequences;
 mod sql_client;
 mod writes;
@@ -51,12 +54,16 @@ impl Feature {
     pub const PERIODS: Feature = Feature::new(196, "Periods", 50).late();
     /// Further posters keep their shared locks for seconds, so a failover often meets a holder.
     pub const SLOW_POSTERS: Feature = Feature::new(197, "SlowPosters", 20).late();
+    /// Whole databases move between groups, and their sessions follow them.
+    pub const HOMES: Feature = Feature::new(198, "Homes", 50).late();
+    /// Each session draws where it runs (`quorate.route`).
+    pub const ROUTES: Feature = Feature::new(199, "Routes", 50).late();
 }
 
 /// How long members keep replaced versions. A migration that was stalled can still commit.
 const RETENTION: Duration = Duration::from_secs(30);
 
-const ROLES: [(Feature, Role, usize); 12] = [
+const ROLES: [(Feature, Role, usize); 14] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
     (Feature::CONCURRENT_MIGRATIONS, Role::Migrator, 1),
@@ -69,6 +76,8 @@ const ROLES: [(Feature, Role, usize); 12] = [
     (Feature::PERIODS, Role::Poster, 4),
     (Feature::PERIODS, Role::Closer, 2),
     (Feature::SLOW_POSTERS, Role::SlowPoster, 3),
+    (Feature::HOMES, Role::DatabaseMover, 1),
+    (Feature::HOMES, Role::TenantVisitor, 4),
 ];
 
 pub(super) struct Sql;
@@ -85,6 +94,8 @@ impl Workload for Sql {
             Feature::PROBES,
             Feature::PERIODS,
             Feature::SLOW_POSTERS,
+            Feature::HOMES,
+            Feature::ROUTES,
         ]
     }
 
@@ -146,6 +157,14 @@ pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
             &[Feature::SQL, Feature::PERIODS, Feature::SLOW_POSTERS, Feature::STALLED_MIGRATIONS]
         }
         Bug::EarlierHolderMissed => &[Feature::SQL, Feature::PERIODS],
+        Bug::FirstGroupDecides => &[Feature::SQL, Feature::HOMES, Feature::CHANGEFEEDS],
+        Bug::WholeDatabaseSplit => &[Feature::SQL, Feature::HOMES, Feature::SQL_SHARDS],
+        Bug::OldHomeCounts => &[Feature::SQL, Feature::HOMES, Feature::ROUTES, Feature::SEQUENCES],
+        Bug::PreparedDefinitionIgnored
+        | Bug::CommitResent
+        | Bug::CheckpointLacksRole
+        | Bug::PinnedSessionMoves
+        | Bug::FailedBlockAutocommits => &[Feature::SQL, Feature::HOMES],
         _ => &[],
     }
 }

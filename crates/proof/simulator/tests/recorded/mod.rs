@@ -111,7 +111,7 @@ macro_rules! recorded {
             fn a_commit_sent_again_as_another_is_caught() =
                 Mutant::Core(Bug::CommitRepeated), 0, SERIALIZABLE;
             fn a_decision_forgotten_too_early_is_caught() =
-                Mutant::Core(Bug::DecisionForgotten), 68, SUM;
+                Mutant::Core(Bug::DecisionForgotten), 5, INDEX;
             fn spans_that_are_not_checked_are_caught() =
                 Mutant::Core(Bug::SpansUnchecked), 0, SUM;
             fn a_check_that_misses_the_next_commit_is_caught() =
@@ -123,7 +123,7 @@ macro_rules! recorded {
             fn reads_that_count_from_a_later_snapshot_are_caught() =
                 Mutant::Core(Bug::ReadsRenewed), 0, SUM;
             fn a_group_that_learns_of_a_commit_and_keeps_its_clock_is_caught() =
-                Mutant::Core(Bug::ResolvedWithoutClock), 10, INDEX;
+                Mutant::Core(Bug::ResolvedWithoutClock), 24, INDEX;
             fn a_member_that_left_and_still_votes_is_caught() =
                 Mutant::Core(Bug::LeaverVotes), 10, KEPT;
             fn a_copy_that_is_read_however_old_is_caught() =
@@ -273,26 +273,43 @@ macro_rules! recorded {
             fn a_commit_that_is_not_checked_again_is_caught() =
                 Mutant::Core(Bug::CommitNotRechecked), 3, "without a fault, READ COMMITTED commits";
             fn a_function_that_misses_an_earlier_holder_is_caught() =
-                Mutant::Core(Bug::EarlierHolderMissed), 15,
+                Mutant::Core(Bug::EarlierHolderMissed), 0,
                 "a closed round has the postings that were counted";
-            fn shared_locks_without_marks_are_caught() = Mutant::Core(Bug::SharedLocksUnmarked), 2,
+            fn shared_locks_without_marks_are_caught() = Mutant::Core(Bug::SharedLocksUnmarked), 0,
                 "a closed round has the postings that were counted";
+            fn an_outbox_that_decides_is_caught() = Mutant::Core(Bug::FirstGroupDecides), 0,
+                "what SQL acknowledges is there once";
+            fn a_home_that_ignores_a_prepared_schema_change_is_caught() =
+                Mutant::Core(Bug::PreparedDefinitionIgnored), 0,
+                "a session sees an acknowledged schema change";
+            fn rows_that_leave_a_whole_database_are_caught() =
+                Mutant::Core(Bug::WholeDatabaseSplit), 0, "what SQL acknowledges is there once";
+            fn a_counter_at_the_old_home_is_caught() = Mutant::Core(Bug::OldHomeCounts), 0,
+                "the numbers of a sequence follow real time";
+            fn a_commit_that_a_gateway_resends_is_caught() = Mutant::Core(Bug::CommitResent), 0,
+                "what SQL acknowledges is there once";
+            fn a_checkpoint_without_the_role_is_caught() =
+                Mutant::Core(Bug::CheckpointLacksRole), 0, "a session keeps its state";
+            fn a_pinned_session_that_moves_is_caught() = Mutant::Core(Bug::PinnedSessionMoves), 0,
+                "a session keeps its state";
+            fn the_rest_of_a_lost_block_in_autocommit_is_caught() =
+                Mutant::Core(Bug::FailedBlockAutocommits), 0, INDEX;
             fn a_read_index_from_before_the_grant_is_caught() =
                 Mutant::Core(Bug::IndexBeforeGrant), 0, "a write sees what was acknowledged";
             fn a_writer_that_ignores_the_mark_is_caught() =
                 Mutant::Core(Bug::FeedMarkUnchecked), 0, CHAIN;
             fn a_copier_that_does_not_check_its_rows_is_caught() =
-                Mutant::Core(Bug::FeedCopyUnchecked), 2, CHAIN;
+                Mutant::Core(Bug::FeedCopyUnchecked), 0, CHAIN;
             fn a_change_of_an_uncopied_row_is_caught() =
                 Mutant::Core(Bug::UncopiedRowsSend), 0, CHAIN;
             fn a_mark_that_commits_before_its_records_is_caught() =
-                Mutant::Core(Bug::FeedMarkCommitsApart), 6, CHAIN;
+                Mutant::Core(Bug::FeedMarkCommitsApart), 3, CHAIN;
             fn a_delivery_that_counts_twice_is_caught() =
                 Mutant::Core(Bug::DeliveryRepeated), 2, "a request is applied once";
             fn a_feed_that_skips_effects_is_caught() =
                 Mutant::Core(Bug::FeedSkipsRows), 0, "effects take place once";
             fn a_group_read_before_it_is_ready_is_caught() =
-                Mutant::Core(Bug::GroupsReadBehind), 5, INDEX;
+                Mutant::Core(Bug::GroupsReadBehind), 2, INDEX;
             fn a_view_at_the_clock_of_one_group_is_caught() =
                 Mutant::Core(Bug::FirstClockRead), 0, "a snapshot holds what was committed";
             fn a_stale_reader_that_is_used_again_is_caught() =

@@ -109,7 +109,7 @@ fn transactions_over_rows_are_serializable() {
 fn transactions_over_groups_are_serializable() {
     let features = Some([Feature::TABLES, Feature::SHARDS].into_iter().collect());
     let plan = Plan { safety: 20 * SECOND, liveness: 10 * SECOND, settle: 30 * SECOND };
-    let totals = run_seeds(0..1, &Options { features, plan, ..Options::default() }, |report| {
+    let totals = run_seeds(4..5, &Options { features, plan, ..Options::default() }, |report| {
         println!("{report}");
         assert!(report.violation.is_none(), "seed {} failed", report.seed);
     });

@@ -35,13 +35,14 @@ struct Closing {
     handover: Handover,
     contention: Contention,
     may_move: bool,
+    has_homes: bool,
 }
 
 #[derive(Default)]
 struct Progress {
     /// The next one is the last.
     migrations: Vec<Migration>,
-    /// Members that were not audited yet, and one for changefeeds that were not judged.
+    /// Members that were not audited yet, and one each for changefeeds and the tenant.
     audits: usize,
     /// Of a migration or an audit.
     last_failure: String,
@@ -90,6 +91,7 @@ fn begin(world: &mut World) {
         handover: Handover::default(),
         contention: Contention::default(),
         may_move: world.swarm.features.contains(&Feature::SQL_SHARDS),
+        has_homes: world.swarm.features.contains(&Feature::HOMES),
     };
     world.plan.settle = deadline.0 + CONVERGENCE;
     let visitor = |world: &mut World, slot, client| Visitor {
@@ -109,6 +111,11 @@ fn begin(world: &mut World) {
         closing.progress().audits += 1;
         let judge = visitor(world, slot, 2);
         world.begin_background(slot, Box::pin(closing.clone().audit(judge, Work::JudgeFeeds)));
+    }
+    if closing.has_homes {
+        closing.progress().audits += 1;
+        let judge = visitor(world, slot, 3);
+        world.begin_background(slot, Box::pin(closing.clone().audit(judge, Work::AuditTenant)));
     }
     *world.workloads.of() = Some(closing);
 }
@@ -166,6 +173,7 @@ impl Closing {
         for _ in 0..TRANSACTIONS {
             let step = match visitor.rng.chance(DISTURBANCES) {
                 false => Step::Write,
+                true if self.has_homes && visitor.rng.flip() => Step::MoveDatabase,
                 true if self.may_move && visitor.rng.flip() => Step::Move,
                 true => Step::TransferLeadership,
             };

@@ -1,30 +1,33 @@
-//! Connections: SQL sessions at a simulated member. They take the place of PostgreSQL's protocol:
-//! a query goes in as text, and its rows come out as text.
+//! Connections: what a client of SQL has at the simulated member that it has reached.
+//!
+//! Its session runs there (`local_session`), or at another member (`relay`). As in the PostgreSQL
+//! face, `sql_tasks` decides when it moves, and what becomes of it if that member is lost.
 
 use super::feeds::FreeTopics;
+use super::ledger::SharedLedger;
+use super::local_session::{Answer, LocalSession, ended};
+use super::relay::{self, Guests, Relay, Wires};
 use super::{RETENTION, has_feeds};
 use crate::cluster::network::Slot;
 use crate::cluster::world::World;
 use crate::feature::Feature;
-use clocks::Monotonic;
+use crate::mark::Mark;
 use determinism::Chance;
-use lock_step::{LockStep, Owner, Stop};
 use sql::{
-    Error, Interrupt, Interrupter, Login, Request, Session, SharedCatalogs, StatementCache,
-    StatementThread, Step, TransactionStatus, Wait, state,
+    Checkpoint, Error, Interrupt, Interrupter, Login, LostBlock, Request, Session, SharedCatalogs,
+    StatementCache, TransactionStatus,
 };
-use sql_tasks::{
-    Answered, Apart, Client, FeedCopier, Length, Right, SessionList, SessionRunner, SharedLocks,
-    Turn,
-};
+use sql_tasks::{FeedCopier, Loss, SessionList, SessionRunner, SharedLocks};
 use std::collections::BTreeMap;
-use std::convert::Infallible;
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
-use table_tasks::{HoldLimits, Tables};
+use table_tasks::{HoldLimits, SpreadLimits, Tables};
 use tasks::SharedHost;
 
+/// The database of most clients.
+pub(super) const MAIN: &str = "postgres";
+/// The values of `quorate.route`.
+const ROUTES: [&str; 3] = ["auto", "leader", "local"];
 /// How often a process logs most migrations in parts, and their size.
 const IN_PARTS: Chance = Chance::percent(15);
 const PART_BYTES: usize = 1 << 10;
@@ -38,7 +41,12 @@ pub(crate) struct Member {
     catalogs: Arc<SharedCatalogs>,
     statements: Arc<StatementCache>,
     /// The connection of each client that has been here, with its plans and its old catalog.
-    idle: Mutex<BTreeMap<usize, Connection>>,
+    idle: Mutex<BTreeMap<(usize, String), Connection>>,
+    /// Whether each session draws its `quorate.route`.
+    draws_routes: bool,
+    ledger: SharedLedger,
+    pub(super) wires: Wires,
+    pub(super) guests: Guests,
 }
 
 /// The sessions of a process, in the order of their process ids.
@@ -48,37 +56,27 @@ struct Sessions(Mutex<Vec<(u64, Interrupter)>>);
 /// A session and its client.
 pub(crate) struct Connection {
     pub(super) host: SharedHost,
-    runner: SessionRunner,
-    /// `None` once it was told to end.
-    session: Option<Box<Session>>,
-    output: Output,
+    member: Weak<Member>,
+    database: String,
+    place: Place,
+    /// What its client has had the session keep.
+    pub(super) habits: super::homes::Habits,
 }
 
-/// The answer to a query. Values are SQL literals, as long as they are numbers or NULL.
-#[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct Answer {
-    pub(crate) rows: Vec<Vec<String>>,
-    /// The command tag of its last statement.
-    pub(super) tag: String,
+enum Place {
+    Here(Box<LocalSession>),
+    Away(Box<Relay>),
+    Ended,
 }
-
-/// Holds back the whole answer.
-struct Output {
-    host: SharedHost,
-    answer: Answer,
-    /// The turn whose statement waits in place.
-    waiting: Option<LockStep<Wait, sql::Answer, EndedTurn>>,
-}
-
-/// The answer goes to the thread and back.
-type EndedTurn = (Box<Session>, Turn, Answer);
-
-/// A statement's thread works only while the simulation waits for it.
-struct SteppedThread(Arc<Owner<Wait, sql::Answer>>);
 
 /// Begins what a member does for sessions, its own and those of others.
 pub(super) fn begin_member(world: &mut World, slot: Slot) {
     let spread = crate::workloads::tables::spread_limits(world, Feature::SQL_SHARDS);
+    let has_homes = world.swarm.features.contains(&Feature::HOMES);
+    let spread = spread.map(|limits| SpreadLimits { moves_databases: Some(has_homes), ..limits });
+    let draws_routes = world.swarm.features.contains(&Feature::ROUTES);
+    let ledger = world.judges.of::<SharedLedger>().clone();
+    let wires = world.workloads.of::<Wires>().clone();
     let (id, has_feeds) = (world.nodes[slot].id, has_feeds(&world.swarm.features));
     let is_counted = world.swarm.features.contains(&Feature::COUNTED_TRIPS);
     let process = world.process(slot);
@@ -87,15 +85,14 @@ pub(super) fn begin_member(world: &mut World, slot: Slot) {
         false => Tables::default(),
     };
     let limits = HoldLimits { retention: RETENTION, ..HoldLimits::default() };
-    let tables = Arc::new(tables.with_holds(limits));
+    let tables = Arc::new(tables.with_holds(limits).with_databases(sql_tasks::DATABASES));
     let sessions = Arc::<Sessions>::default();
     let locks = Arc::new(SharedLocks::new(sessions.clone()));
     tables.set_lock_owners(locks.clone());
-    let called = Arc::clone(&tables);
-    process.tasks.answer_calls(id, move |host, content| called.on_call(host, content));
+
     let host = process.tasks.host();
-    let mut tasks = table_tasks::leader_tasks(&host, &tables, sql::families, spread);
-    let member = Member {
+
+    let member = Arc::new(Member {
         host,
         tables,
         locks,
@@ -103,7 +100,17 @@ pub(super) fn begin_member(world: &mut World, slot: Slot) {
         catalogs: Arc::default(),
         statements: Arc::default(),
         idle: Mutex::default(),
-    };
+        draws_routes,
+        ledger,
+        wires,
+        guests: Guests::default(),
+    });
+    let (tables, called) = (Arc::clone(&member.tables), Arc::downgrade(&member));
+    process.tasks.answer_calls(id, move |host, content| match relay::is_call(&content) {
+        true => Box::pin(relay::answer(called.clone(), content)),
+        false => tables.on_call(host, content),
+    });
+    let mut tasks = table_tasks::leader_tasks(&member.host, &member.tables, sql::families, spread);
     if has_feeds {
         let copier = FeedCopier {
             host: Arc::clone(&member.host),
@@ -114,13 +121,13 @@ pub(super) fn begin_member(world: &mut World, slot: Slot) {
         };
         tasks.extend(copier.into_tasks());
     }
-    *process.workloads.of::<Option<Arc<Member>>>() = Some(Arc::new(member));
+    *process.workloads.of::<Option<Arc<Member>>>() = Some(member);
     for task in tasks {
         world.begin_background(slot, task);
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -131,28 +138,56 @@ impl Member {
     }
 
     /// The connection that the client has left here, or a new one.
-    pub(crate) async fn connection_of(&self, client: usize) -> Result<Connection, Error> {
-        let kept = lock(&self.idle).remove(&client);
+    pub(crate) async fn connection_of(
+        self: &Arc<Member>,
+        client: usize,
+    ) -> Result<Connection, Error> {
+        self.connection_to(client, MAIN).await
+    }
+
+    pub(super) async fn connection_to(
+        self: &Arc<Member>,
+        client: usize,
+        database: &str,
+    ) -> Result<Connection, Error> {
+        let kept = lock(&self.idle).remove(&(client, database.to_owned()));
         match kept {
             Some(connection) => Ok(connection),
-            None => self.connect().await,
+            None => self.connect(database).await,
         }
     }
 
     /// Keeps a connection without an open transaction for the client's next call.
     pub(crate) fn keep(&self, client: usize, connection: Connection) {
-        if connection.session.is_some() {
-            lock(&self.idle).insert(client, connection);
+        if !matches!(connection.place, Place::Ended) {
+            lock(&self.idle).insert((client, connection.database.clone()), connection);
         }
     }
 
-    async fn connect(&self) -> Result<Connection, Error> {
+    pub(super) async fn connect(self: &Arc<Member>, database: &str) -> Result<Connection, Error> {
+        let place = Place::Here(Box::new(self.open(database, None).await?));
+        let (host, member) = (Arc::clone(&self.host), Arc::downgrade(self));
+        let (database, habits) = (database.to_owned(), Default::default());
+        let mut connection = Connection { host, member, database, place, habits };
+        if self.draws_routes {
+            let route = ROUTES[self.host.random() as usize % ROUTES.len()];
+            connection.query(&format!("set quorate.route = '{route}'")).await?;
+        }
+        Ok(connection)
+    }
+
+    /// Begins a session, or continues that of a checkpoint, which a gateway may keep.
+    pub(super) async fn open(
+        &self,
+        database: &str,
+        restored: Option<(Checkpoint, bool)>,
+    ) -> Result<LocalSession, Error> {
         let (host, number) = (Arc::clone(&self.host), self.host.random() as u64);
         let (tables, locks) = (Arc::clone(&self.tables), Arc::clone(&self.locks));
-        let mut runner = SessionRunner::new(Arc::clone(&host), tables, locks, number);
+        let runner = SessionRunner::new(Arc::clone(&host), tables, locks, number);
         let login = Login {
             user: "postgres".to_owned(),
-            database: "postgres".to_owned(),
+            database: database.to_owned(),
             process_id: i32::try_from(lock(&self.sessions.0).len()).expect("a run is short"),
             session: number,
             random_key: u128::from(number).to_be_bytes(),
@@ -162,12 +197,11 @@ impl Member {
         session.set_catalogs(Arc::clone(&self.catalogs));
         session.set_statement_cache(Arc::clone(&self.statements));
         lock(&self.sessions.0).push((number, session.interrupter()));
-        let mut output =
-            Output { host: Arc::clone(&host), answer: Answer::default(), waiting: None };
-        let now = host.wall_ms().saturating_mul(1_000);
-        let Ok(Answered { session, result }) = runner.connect(&mut output, session, now).await;
-        result.map_err(|error| *error)?;
-        Ok(Connection { host, runner, session: Some(session), output })
+        let is_restored = restored.is_some();
+        if let Some((checkpoint, has_gateway)) = restored {
+            session.restore(checkpoint, has_gateway);
+        }
+        LocalSession::open(host, runner, session, is_restored).await
     }
 }
 
@@ -182,34 +216,88 @@ impl SessionList for Sessions {
 impl Connection {
     /// Sends any number of statements.
     pub(crate) async fn query(&mut self, text: &str) -> Result<Answer, Error> {
-        let ended = || Error::new(state::ADMIN_SHUTDOWN, "the connection has ended");
-        let session = self.session.take().ok_or_else(ended)?;
-        let request = Request::Query { text: text.to_owned() };
-        let now = self.host.wall_ms().saturating_mul(1_000);
-        let Ok(Answered { session, result }) =
-            self.runner.answer(&mut self.output, session, request, now).await;
-        if result.as_ref().is_err_and(|error| error.code == state::ADMIN_SHUTDOWN) {
-            return Err(ended());
+        let member = self.member.upgrade().expect("its process runs");
+        loop {
+            let answer = match std::mem::replace(&mut self.place, Place::Ended) {
+                Place::Here(here) => self.query_here(&member, here, text).await,
+                Place::Away(relay) => self.query_away(&member, relay, text).await,
+                Place::Ended => Some(Err(ended())),
+            };
+            if let Some(answer) = answer {
+                return answer.map_err(|error| error.hint(format!("It was sent: {text}")));
+            }
         }
-        let status = session.transaction_status();
-        self.runner.get_ready(status).await;
-        if status == TransactionStatus::Idle {
-            self.runner.drop_snapshot();
+    }
+
+    /// `None`: the session has moved instead.
+    async fn query_here(
+        &mut self,
+        member: &Member,
+        here: Box<LocalSession>,
+        text: &str,
+    ) -> Option<Result<Answer, Error>> {
+        if let Some(gateway) = here.runner.gateway(&here.session)
+            && let Some(relay) = Relay::open(member, gateway, &self.database).await
+        {
+            member.ledger.reach(Mark::SessionMoved);
+            self.place = Place::Away(Box::new(relay));
+            return None;
         }
-        self.session = Some(session);
-        match result {
-            Ok(()) => Ok(std::mem::take(&mut self.output.answer)),
-            Err(error) => Err((*error).hint(format!("It was sent: {text}"))),
+        let (here, answer) = here.query(text).await;
+        self.place = here.map_or(Place::Ended, |here| Place::Here(Box::new(here)));
+        Some(answer)
+    }
+
+    /// `None`: the session has come back instead.
+    async fn query_away(
+        &mut self,
+        member: &Member,
+        mut relay: Box<Relay>,
+        text: &str,
+    ) -> Option<Result<Answer, Error>> {
+        let loss = if relay.gateway.should_leave(&*self.host) {
+            relay.leave().await;
+            relay.gateway.on_loss(&[], false)
+        } else if let Some((answer, goes_on)) = relay.query(text).await {
+            self.place = if goes_on { Place::Away(relay) } else { Place::Ended };
+            return Some(answer);
+        } else {
+            member.ledger.reach(Mark::SessionLost);
+            relay.gateway.on_loss(&[Request::Query { text: text.to_owned() }], false)
+        };
+        let checkpoint = relay.into_checkpoint();
+        match loss {
+            Loss::Ends(error) => Some(Err(error)),
+            Loss::Resends(block) => self.come_back(member, checkpoint, block).await.err().map(Err),
+            Loss::Answers(mut answers, block) => {
+                // If that fails, the next query finds the connection ended.
+                drop(self.come_back(member, checkpoint, block).await);
+                Some(Err(answers.remove(0).error))
+            }
         }
+    }
+
+    async fn come_back(
+        &mut self,
+        member: &Member,
+        checkpoint: Checkpoint,
+        block: Option<LostBlock>,
+    ) -> Result<(), Error> {
+        let mut here = member.open(&self.database, Some((checkpoint, false))).await?;
+        block.into_iter().for_each(|block| here.session.enter_lost_block(block));
+        self.place = Place::Here(Box::new(here));
+        Ok(())
     }
 
     /// Ends the transaction, if one is open.
     pub(super) async fn roll_back(&mut self) {
-        let status = self.session.as_ref().map(|session| session.transaction_status());
-        if status.is_some_and(|status| status != TransactionStatus::Idle)
-            && self.query("rollback").await.is_err()
-        {
-            self.session = None;
+        let status = match &self.place {
+            Place::Here(here) => here.session.transaction_status(),
+            Place::Away(relay) => relay.status,
+            Place::Ended => return,
+        };
+        if status != TransactionStatus::Idle && self.query("rollback").await.is_err() {
+            self.place = Place::Ended;
         }
     }
 
@@ -217,117 +305,4 @@ impl Connection {
     pub(super) async fn pause(&mut self, nanos: u64) {
         self.host.pause(Duration::from_nanos(nanos)).await;
     }
-}
-
-impl StatementThread for SteppedThread {
-    fn wait(&self, wait: Wait) -> sql::Answer {
-        let ended = || Error::new(state::ADMIN_SHUTDOWN, "the connection has ended");
-        self.0.ask(wait).unwrap_or_else(|| sql::Answer::Refused(ended().into()))
-    }
-}
-
-impl Answer {
-    fn take_turn(&mut self, session: &mut Session, now: i64) -> Turn {
-        let text = |value: Option<&[u8]>| String::from_utf8_lossy(value.unwrap_or(b"null")).into();
-        loop {
-            match session.next(now) {
-                Step::Need(need) => return Turn::Need(need),
-                Step::Done => return Turn::Done,
-                Step::Failed(error) => return Turn::Failed(error),
-                Step::Row(row) => self.rows.push(row.values().map(text).collect()),
-                Step::Complete(tag) => self.tag = tag,
-                _ => {}
-            }
-        }
-    }
-}
-
-impl Output {
-    fn stopped(&mut self, stop: Stop<Wait, sql::Answer, EndedTurn>) -> Apart {
-        match stop {
-            Stop::Asks(wait, thread) => {
-                self.waiting = Some(thread);
-                Apart::Waits(wait)
-            }
-            Stop::Ended((session, turn, answer)) => {
-                self.answer = answer;
-                Apart::Ended(session, Some(turn))
-            }
-        }
-    }
-}
-
-impl Client for Output {
-    type Ended = Infallible;
-
-    async fn begin_answer(&mut self, _: TransactionStatus) -> Result<(), Infallible> {
-        self.answer = Answer::default();
-        Ok(())
-    }
-
-    fn take_turn(&mut self, session: &mut Session, now: i64) -> Turn {
-        self.answer.take_turn(session, now)
-    }
-
-    async fn take_turn_apart(
-        &mut self,
-        mut session: Box<Session>,
-        length: Length,
-        _: Option<Monotonic>,
-        now: i64,
-    ) -> Result<Apart, Infallible> {
-        // Others go on while it waits for its thread.
-        self.host.work(Box::new(|| ())).await;
-        let mut answer = std::mem::take(&mut self.answer);
-        Ok(self.stopped(LockStep::start(move |owner| {
-            session.begin_turn_apart(Arc::new(SteppedThread(owner)), length.work_limit());
-            let turn = answer.take_turn(&mut session, now);
-            session.end_turn();
-            (session, turn, answer)
-        })))
-    }
-
-    async fn resume_turn(
-        &mut self,
-        answer: sql::Answer,
-        _: Length,
-        _: Option<Monotonic>,
-    ) -> Result<Apart, Infallible> {
-        self.host.work(Box::new(|| ())).await;
-        let thread = self.waiting.take().expect("a statement waits");
-        Ok(self.stopped(thread.answer(answer)))
-    }
-
-    fn hash_answer(&mut self, error: Option<&Error>) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        (&self.answer, error.map(|error| &error.message)).hash(&mut hasher);
-        hasher.finish()
-    }
-
-    fn discard_answer(&mut self) {
-        self.answer = Answer::default();
-    }
-
-    async fn send_answer(&mut self, _: Option<Monotonic>) -> Result<(), Infallible> {
-        unreachable!("no turn ends for a long answer or a notice, and no client copies")
-    }
-
-    async fn receive_copy(
-        &mut self,
-        _: &mut Session,
-        _: Option<Monotonic>,
-    ) -> Result<(), Infallible> {
-        unreachable!("no client copies")
-    }
-
-    fn check_right(&self, _: Right) -> Result<(), Error> {
-        Ok(())
-    }
-
-    /// A client that leaves takes its task with it.
-    async fn interrupted(&mut self, _: &Interrupter) {
-        std::future::pending().await
-    }
-
-    fn show_waiting(&self, _: bool) {}
 }

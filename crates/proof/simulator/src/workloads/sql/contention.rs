@@ -68,6 +68,7 @@ pub(super) enum Step {
     Create,
     Write,
     Move,
+    MoveDatabase,
     TransferLeadership,
 }
 
@@ -107,6 +108,10 @@ impl Contention {
             (Step::Move, Some(schema)) => {
                 connection.query(&rng.pick(&MOVES).replace('@', &schema)).await?;
                 ledger.reach(Mark::RowsMoved);
+            }
+            (Step::MoveDatabase, _) => {
+                connection.query("alter database postgres move").await?;
+                ledger.reach(Mark::DatabaseMoved);
             }
             (Step::TransferLeadership, _) => {
                 let (group, ask) = (member.tables.first(), Ask::TransferLeadership { to: None });

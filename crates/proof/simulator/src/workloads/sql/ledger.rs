@@ -4,6 +4,7 @@
 //! Clients note that from within their tasks, which can end at any wait.
 
 use super::feeds::FeedLedger;
+use super::homes::Tenant;
 use super::periods::Periods;
 use super::probes::Probes;
 use super::sequences::SequenceLedger;
@@ -40,6 +41,7 @@ pub(super) struct Ledger {
     pub(super) sequence: SequenceLedger,
     pub(super) probes: Probes,
     pub(super) periods: Periods,
+    pub(super) tenant: Tenant,
     marks: Marks,
     violation: Option<Violation>,
 }

@@ -1,11 +1,12 @@
 //! Clients of SQL: each call is one transaction, in the client's session at its member.
 
 use super::audits::audit;
-use super::connection::{Connection, Member};
+use super::connection::{Connection, MAIN, Member};
 use super::contention::{Contention, Step};
 use super::feed_judge::judge_feeds;
 use super::feeds::{create_items, manage_feeds, write_items};
 use super::handover::Handover;
+use super::homes::{TENANT, audit_tenant, copy_tenant, create_tenant, move_database, visit};
 use super::ledger::{SharedLedger, Stop};
 use super::migrations::{Migration, create_tables, move_rows};
 use super::periods::{audit_periods, close, post, post_slowly};
@@ -32,6 +33,8 @@ const TIMEOUT: u64 = 21 * SECOND;
 /// How often a migration is a copy, beside its share. Only the table's lock protects what it reads.
 const COPIES: Chance = Chance::percent(20);
 
+/// How often a mover of databases copies a template instead.
+const TEMPLATES: Chance = Chance::percent(25);
 /// How often a probe follows the last one at once, while members may still lack that.
 const AT_ONCE: Chance = Chance::percent(80);
 
@@ -55,6 +58,8 @@ pub(super) enum Role {
     Poster,
     SlowPoster,
     Closer,
+    DatabaseMover,
+    TenantVisitor,
 }
 
 /// One transaction.
@@ -74,6 +79,11 @@ pub(super) enum Work {
     Post,
     PostSlowly,
     Close,
+    CreateTenant,
+    MoveDatabase,
+    CopyTenant,
+    Visit { has_feeds: bool },
+    AuditTenant,
 }
 
 /// A client within its member.
@@ -116,6 +126,9 @@ impl Client for SqlClient {
             Role::Poster => Work::Post,
             Role::SlowPoster => Work::PostSlowly,
             Role::Closer => Work::Close,
+            Role::DatabaseMover if self.rng.chance(TEMPLATES) => Work::CopyTenant,
+            Role::DatabaseMover => Work::MoveDatabase,
+            Role::TenantVisitor => Work::Visit { has_feeds: false },
         };
         let call = SqlCall { work, rng: Seed(self.rng.bits()).stream("transaction", 0) };
         Request { group: GroupId::CONSISTENT_CORE, caller: None, action: Action::call(call) }
@@ -135,12 +148,12 @@ impl Client for SqlClient {
         }
         self.rng.exponential(match self.role {
             Role::SequenceUser => return sequences::pause(now, &mut self.rng),
-            Role::FeedWriter => 60 * MILLISECOND,
+            Role::FeedWriter | Role::TenantVisitor => 60 * MILLISECOND,
             Role::FeedManager => 900 * MILLISECOND,
             Role::Writer | Role::Prober | Role::Poster | Role::SlowPoster => 150 * MILLISECOND,
             Role::Closer => 300 * MILLISECOND,
             Role::Auditor => 700 * MILLISECOND,
-            Role::Migrator | Role::Mover => 1_500 * MILLISECOND,
+            Role::Migrator | Role::Mover | Role::DatabaseMover => 1_500 * MILLISECOND,
         })
     }
 }
@@ -155,8 +168,20 @@ impl Call for SqlCall {
         if let Work::ManageFeeds { may_move } = &mut work {
             *may_move = world.swarm.features.contains(&Feature::SQL_SHARDS);
         }
-        // Lost locks are noticed only at the newest feature level.
-        if matches!(work, Work::Post | Work::PostSlowly | Work::Close) && !world.is_level_used() {
+        if let Work::Visit { has_feeds } = &mut work {
+            *has_feeds = super::has_feeds(&world.swarm.features);
+        }
+        // Only at the newest feature level are lost locks noticed, and do databases move.
+        let is_new = matches!(
+            work,
+            Work::Post
+                | Work::PostSlowly
+                | Work::Close
+                | Work::MoveDatabase
+                | Work::CopyTenant
+                | Work::Visit { .. }
+        );
+        if is_new && !world.is_level_used() {
             work = Work::Write;
         }
         let ledger = world.judges.of::<SharedLedger>().clone();
@@ -199,7 +224,14 @@ fn stall(world: &mut World, slot: Slot) {
 impl Visitor {
     /// Runs a transaction, and tells the ledger why it has not succeeded. The error says so too.
     pub(super) async fn run(&mut self, work: Work) -> Result<(), String> {
-        let mut connection = match self.member.connection_of(self.client).await {
+        let (work, database) = match work {
+            Work::Visit { .. } | Work::AuditTenant if !self.ledger.lock().tenant.exists => {
+                (Work::CreateTenant, MAIN)
+            }
+            Work::Visit { .. } | Work::AuditTenant => (work, TENANT),
+            _ => (work, MAIN),
+        };
+        let mut connection = match self.member.connection_to(self.client, database).await {
             Ok(connection) => connection,
             Err(error) => return Err(self.note(error.into())),
         };
@@ -211,7 +243,9 @@ impl Visitor {
 
     async fn work(&mut self, connection: &mut Connection, work: Work) -> Result<(), Stop> {
         let Visitor { member, ledger, rng, .. } = self;
-        create_tables(connection, ledger).await?;
+        if !matches!(work, Work::Visit { .. } | Work::AuditTenant) {
+            create_tables(connection, ledger).await?;
+        }
         if matches!(work, Work::WriteItems | Work::ManageFeeds { .. } | Work::JudgeFeeds) {
             create_items(connection, ledger).await?;
         }
@@ -235,6 +269,11 @@ impl Visitor {
             Work::Post => post(connection, ledger, rng).await,
             Work::PostSlowly => post_slowly(connection, ledger, rng).await,
             Work::Close => close(connection, ledger, rng).await,
+            Work::CreateTenant => create_tenant(connection, ledger).await,
+            Work::MoveDatabase => move_database(connection, ledger, rng).await,
+            Work::CopyTenant => copy_tenant((member, connection), ledger, rng).await,
+            Work::Visit { has_feeds } => visit(connection, ledger, rng, has_feeds).await,
+            Work::AuditTenant => audit_tenant(connection, ledger).await,
         }
     }
 
