@@ -97,6 +97,13 @@ class Node:
         with urllib.request.urlopen(f"http://{self.at['etcd']}/readyz", timeout=5) as answer:
             return answer.status == 200
 
+    def passes(self, check: str) -> bool:
+        """Whether one check of `/readyz` succeeds."""
+        with contextlib.suppress(OSError):
+            urllib.request.urlopen(f"http://{self.at['etcd']}/readyz/{check}", timeout=5).close()
+            return True
+        return False
+
     def has_caught_up(self):
         self.check_runs()
         url = f"http://{self.at['admin']}/readyz/caught_up"

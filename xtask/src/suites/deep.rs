@@ -53,6 +53,7 @@ pub(super) const SQL_SEEDS: &[Step] = &[
     ("spilled-check", simulation_steps::spilled_check),
     ("missed-recheck", simulation_steps::missed_recheck),
     ("seeds", simulation_steps::sql),
+    ("homes", simulation_steps::homes),
 ];
 
 /// Simulated clusters with shared documents.
@@ -217,6 +218,7 @@ pub(super) const GROWTH: &[Step] = &[
     ("replicas", |context, tally| client_suites::archive::run(context, tally, "replicas", "2100")),
     ("revive", healing_steps::revive),
     ("spreading", healing_steps::spreading),
+    ("homes", healing_steps::homes),
     ("copies", shop_steps::growth),
     ("standby", |context, tally| client_suites::archive::run(context, tally, "standby", "1900")),
     ("second-faults", |context, tally| {
