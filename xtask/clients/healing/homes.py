@@ -1,7 +1,7 @@
 """Databases move between home groups, and their sessions follow them.
 
-Usage: homes.py CHECK QUORATE DIRECTORY FIRST_PORT. CHECK is sessions, pauses, tenants, backup,
-revive or revive-first. Needs haproxy. Prints `ok <name>` or `FAIL <name>: <why>`.
+Usage: homes.py CHECK QUORATE DIRECTORY FIRST_PORT. CHECK is sessions, pauses, tenants, load,
+backup, revive or revive-first. Needs haproxy and pgbench. Prints `ok <name>` or `FAIL <name>: <why>`.
 """
 
 import contextlib
@@ -334,6 +334,34 @@ def nine_tenants_lose_nothing_while_the_cluster_grows_and_nodes_die() -> None:
             audit(node, tenant, *(of_database(writers, tenant, it) for it in ("committed", "unknown")))
 
 
+def busy_databases_move_apart_by_themselves() -> None:
+    tenants = ["one", "two", "three"]
+    with Cluster(*PLACE, 3, "--spread-seconds=3") as cluster:
+        first = cluster.nodes[0]
+        create(first, tenants)
+        stop = threading.Event()
+
+        def load(node: Node, tenant: str) -> int:
+            """Returns the number of orders. pgbench fails if one does."""
+            url, orders = f"postgresql://root@{node.at['postgres']}/{tenant}", 0
+            while not stop.is_set():
+                command = ["pgbench", "-n", "-f", "-", "-M", "prepared", "-c", "4", "-t", "500", url]
+                script = "insert into orders (token) values (1);"
+                subprocess.run(command, input=script, text=True, check=True, capture_output=True)
+                orders += 2_000
+            return orders
+
+        with ThreadPoolExecutor() as pool:
+            loads = [pool.submit(load, *pair) for pair in zip(cluster.nodes, tenants)]
+            try:
+                homes = "select distinct groupid from quorate_homes where state = 'whole' and datname <> 'postgres'"
+                until(lambda: len(ask(first, homes)) > 1, TIMEOUT, "no database moves")
+            finally:
+                stop.set()
+        for tenant, done in zip(tenants, loads):
+            equal(ask(first, "select count(*) from orders", tenant), [(done.result(),)])
+
+
 def run_ahead(node: Node, database: str) -> None:
     """Each commit advances the clock of the database's home."""
     with connect(node.at["postgres"], database) as session:
@@ -428,6 +456,7 @@ CHECKS = {
     "sessions": a_moved_session_behaves_as_one_session,
     "pauses": a_paused_node_commits_nothing_late_and_keeps_no_locks,
     "tenants": nine_tenants_lose_nothing_while_the_cluster_grows_and_nodes_die,
+    "load": busy_databases_move_apart_by_themselves,
     "backup": a_backup_has_each_database_at_one_instant,
     "revive": revive_rolls_back_only_the_database_with_a_torn_transaction,
     "revive-first": a_revived_first_group_costs_other_homes_nothing,

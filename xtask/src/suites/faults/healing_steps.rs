@@ -50,7 +50,7 @@ pub(in crate::suites) fn revive(context: &Context, tally: &mut Tally) {
 
 /// Databases move between groups, under load and faults, and are restored and revived.
 pub(in crate::suites) fn homes(context: &Context, tally: &mut Tally) {
-    for check in ["sessions", "pauses", "tenants", "backup", "revive", "revive-first"] {
+    for check in ["sessions", "pauses", "tenants", "load", "backup", "revive", "revive-first"] {
         let name = format!("homes-{check}");
         if let Err(why) = run_program(context, tally, "homes.py", &name, check.as_ref()) {
             tally.fail(&format!("healing: {name} runs to its end"), &why);
