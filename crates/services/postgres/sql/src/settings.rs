@@ -26,6 +26,7 @@ pub(crate) use self::choices::{Isolation, PlanChoice};
 use self::known::BY_NAME;
 pub(crate) use self::known::Known;
 pub use self::server::{PostgresVersion, Server};
+use crate::SqlState;
 use crate::catalog::collations::Locale;
 
 const SEARCH_LANGUAGE: &str = "default_text_search_config";
@@ -244,6 +245,10 @@ impl Settings {
                 let value = checked(known, value, self.get(name).unwrap_or_default())?;
                 refuse_unbuilt(known, &value)?;
                 value
+            }
+            None if key == "is_superuser" => {
+                let message = "parameter \"is_superuser\" cannot be changed";
+                return Err(Error::new(SqlState("55P02"), message));
             }
             None if key.contains('.') || self.initial.contains_key(&key) => value.to_owned(),
             None => return Err(unknown(name)),

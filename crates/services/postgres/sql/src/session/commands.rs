@@ -233,8 +233,11 @@ impl Session {
             }
             "role" | "session_authorization" => {
                 let principal = self.context.roles.principal(&self.context.settings.role);
-                let shown = if principal.attributes.superuser { "on" } else { "off" };
-                self.change_setting("is_superuser", Some(shown.to_owned()), local)?;
+                let is_superuser = principal.attributes.superuser;
+                self.context.settings.show_superuser(is_superuser);
+                if !local && let Some(block) = &mut self.block {
+                    block.lasting_settings.show_superuser(is_superuser);
+                }
             }
             "transaction_read_only" => {
                 self.context.transaction.read_only = self.context.settings.get(name) == Some("on");
