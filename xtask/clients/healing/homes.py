@@ -156,6 +156,12 @@ def a_moved_session_behaves_as_one_session() -> None:
         session = sessions[gateway]
         check_identity(cluster, session)
         check_copy(session)
+        equal(code_of(session, "set is_superuser = on"), "55P02")
+        with connect(gateway.at["postgres"], "shop") as listener:
+            late = "begin isolation level repeatable read; table totals; listen orders; commit"
+            equal(code_of(listener, late, prepare=False), "0A000")
+            rows(listener, "begin; table totals; listen orders; commit")
+            rows(listener, "do 'begin listen others; end'")
 
         rows(sessions[other], "begin; update totals set orders = 1")
         leader.kill()

@@ -6,10 +6,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use outbox::Notification;
-use sql_rows::Timestamp;
+use outbox::{NOTIFICATION_STORAGE, Notification};
+use sql_rows::{Span, Timestamp};
+use sql_transactions::database_guards;
 use sql_types::error::state;
 
+use crate::Error;
 use crate::catalog::databases::refuse_if_renamed;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
@@ -111,12 +113,37 @@ impl Context {
     /// Learns what is committed before the transaction is. The session hears of what comes later.
     pub(crate) fn prepare_listens(&mut self) -> Result<()> {
         if !self.notifications.changes.is_empty() {
+            let is_first = !self.waits.needs_all_groups;
             self.read_all_groups()?;
+            // The last statement is over, so its effects do not stand in the way of a new snapshot.
+            if is_first && self.transaction()?.snapshot().is_of_home() {
+                self.renew_snapshot_to_commit();
+            }
+            self.refuse_late_listen()?;
             let (oid, name) = (self.known_catalog.database, self.database.clone());
             refuse_if_renamed(self.transaction()?, oid, &name)?;
             self.notifications.since = self.transaction()?.timestamp();
         }
         Ok(())
+    }
+
+    /// The timestamp of a moved database's snapshot does not say which notifications preceded it.
+    fn refuse_late_listen(&mut self) -> Result<()> {
+        let listens = self.notifications.changes.iter().any(|it| matches!(it, Change::Listen(_)));
+        let (home, snapshot) =
+            (database_guards(self.known_catalog.database), self.transaction()?.snapshot());
+        if !listens || !snapshot.is_of_home() {
+            return Ok(());
+        }
+        let first = Span::prefix(&NOTIFICATION_STORAGE.to_be_bytes());
+        let group =
+            |span| snapshot.places(span).map(|places| places.first().map(|(_, group)| *group));
+        if group(&home)? == group(&first)? {
+            return Ok(());
+        }
+        let error =
+            Error::unsupported("LISTEN after other work in a transaction of a moved database");
+        Err(error.hint("Run LISTEN in a transaction of its own.").into())
     }
 
     /// The transaction has ended.
