@@ -15,6 +15,10 @@ const MOVES_MAX: usize = 16;
 /// The busiest node must lose this part of its load.
 const LEAST_GAIN_PART: u64 = 10;
 
+/// A move costs sessions their transparent failover, so a database with less than this part of the
+/// busiest load stays.
+const LEAST_LOAD_PART: u64 = 100;
+
 /// What the sessions of one database have done at one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Work {
@@ -92,7 +96,9 @@ impl LoadBalance {
             loads
         };
         let (mut least, mut best) = (descending(loads.clone()), None);
-        let movable = self.databases.iter().filter(|(_, load)| load.is_whole);
+        let least_load = least.first().map_or(0, |busiest| busiest / LEAST_LOAD_PART);
+        let is_busy = |load| self.costs(load).map(|(_, cost)| cost).sum::<u64>() >= least_load;
+        let movable = self.databases.iter().filter(|(_, load)| load.is_whole && is_busy(load));
         for (database, load) in movable.filter(|(database, _)| !planned.contains_key(database)) {
             let mut without = loads.clone();
             self.costs(load).for_each(|(node, cost)| *without.entry(node).or_default() -= cost);
@@ -179,6 +185,15 @@ mod tests {
         let before = balance.busiest();
         balance.leaders = cluster(6, 0, WRITES).leaders;
         assert!(4 * after_plan(balance).busiest() <= 3 * before);
+    }
+
+    #[test]
+    fn a_nearly_idle_database_stays_while_busy_ones_move() {
+        let mut balance = cluster(3, 9, WRITES);
+        let work = [(NodeId(2), Work { snapshots: 10, commits: 0 })].into();
+        balance.databases.insert(99, DatabaseLoad { home: GroupId(1), is_whole: true, work });
+        let plan = balance.plan();
+        assert!(!plan.is_empty() && !plan.contains_key(&99), "{plan:?}");
     }
 
     #[test]
