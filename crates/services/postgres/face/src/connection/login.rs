@@ -76,7 +76,7 @@ impl Connection {
     /// Names who long statements are counted for.
     pub(super) fn count_as_user(&mut self) {
         self.counted_as = match (&self.caller, self.client()) {
-            // Without accounts, anybody may use any name.
+            // A user name is not authenticated without accounts, so the address counts too.
             (None, Some(peer)) => format!("{} at {}", self.user, peer.ip()).into(),
             _ => self.user.as_str().into(),
         };
