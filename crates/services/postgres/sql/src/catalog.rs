@@ -5,13 +5,14 @@
 //! needs no read while its snapshots say that no shared row has changed.
 
 mod cache;
+mod change_log;
 mod changefeed;
 pub(crate) mod collations;
 pub(crate) mod databases;
 pub(crate) mod declarations;
 pub(crate) mod definition;
 mod descriptor;
-mod differences;
+
 pub(crate) mod extensions;
 pub(crate) mod footprint;
 pub(crate) mod index_methods;
@@ -21,8 +22,9 @@ pub(crate) mod number_blocks;
 pub(crate) mod operator_classes;
 pub(crate) mod origin;
 pub(crate) mod partition;
+mod persistent_map;
 pub(crate) mod precedence;
-mod relation_names;
+mod relations;
 pub(crate) mod routine;
 pub(crate) mod routine_text;
 mod stale_rows;
@@ -33,24 +35,26 @@ pub(crate) mod system_views;
 pub(crate) mod temporary;
 mod visibility;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
-use sql_types::value::data_type::DataType;
+use sql_types::value::data_type::{DataType, row_type};
 
 pub(crate) use cache::CatalogCache;
 pub use cache::SharedCatalogs;
+pub(crate) use change_log::put_final_root;
 pub(crate) use changefeed::Changefeed;
 pub(crate) use descriptor::{
     Check, Column, Constraint, ConstraintKind, Deferral, Domain, DomainCheck, Enum, Extension,
     ForeignKey, Identity, Index, IndexKey, KeyRule, Label, OnCommit, ReferentialAction, Relation,
     RelationKind, Schema, Sequence, Structure,
 };
-pub(crate) use differences::{Difference, differences};
 pub(crate) use partition::{
     Bound, Edge, Partition, PartitionKey, Partitioning, StoredValue, Strategy,
 };
+pub(crate) use persistent_map::{Descriptors, Difference, differences};
+pub(crate) use relations::Link;
 pub(crate) use routine::{Language, Parameter, Routine, Trigger, TriggerEvent, Volatility};
 pub(crate) use storage::{
     ABANDONED_STORAGE, FIRST_STORAGE, KnownRoot, Root, changed_descriptors, clear, create, damaged,
@@ -58,7 +62,7 @@ pub(crate) use storage::{
     reload, root_key, save, save_copy, storage_prefix,
 };
 
-use self::relation_names::RelationNames;
+use self::relations::Relations;
 use crate::access::DefaultPrivileges;
 use crate::settings::PostgresVersion;
 
@@ -85,18 +89,16 @@ pub(crate) struct Catalog {
     pub(crate) next_temporary: u32,
     /// See `stale_rows`.
     stale_storages: Vec<u32>,
-    pub(crate) schemas: BTreeMap<u32, Schema>,
-    pub(crate) relations: BTreeMap<u32, Arc<Relation>>,
-    pub(crate) enums: BTreeMap<u32, Arc<Enum>>,
-    pub(crate) domains: BTreeMap<u32, Arc<Domain>>,
-    pub(crate) collations: BTreeMap<u32, Arc<collations::Collation>>,
-    pub(crate) routines: BTreeMap<u32, Arc<Routine>>,
+    pub(crate) schemas: Descriptors<Schema>,
+    pub(crate) relations: Relations,
+    pub(crate) enums: Descriptors<Enum>,
+    pub(crate) domains: Descriptors<Domain>,
+    pub(crate) collations: Descriptors<collations::Collation>,
+    pub(crate) routines: Descriptors<Routine>,
     pub(crate) extensions: BTreeMap<u32, Extension>,
     pub(crate) default_privileges: BTreeMap<u32, DefaultPrivileges>,
     /// Of a database that is a copy.
     pub(crate) origin: Option<Arc<origin::Origin>>,
-    /// Shared with the catalog before, unless a name has changed.
-    names: Arc<RelationNames>,
 }
 
 impl Catalog {
@@ -137,18 +139,18 @@ impl Catalog {
     }
 
     pub(crate) fn relation_in(&self, schema: u32, name: &str) -> Option<&Arc<Relation>> {
-        self.relations.get(self.names.relations.get(&(schema, name.to_owned()))?)
+        self.relations.named(schema, name)
     }
 
     /// The index and the table that it belongs to.
     pub(crate) fn index_in(&self, schema: u32, name: &str) -> Option<(&Arc<Relation>, &Index)> {
-        let table = self.relations.get(self.names.indexes.get(&(schema, name.to_owned()))?)?;
+        let table = self.relations.with_index_named(schema, name)?;
         Some((table, table.indexes.iter().find(|index| index.name == name)?))
     }
 
     /// As [`Self::index_in`], by its number.
     pub(crate) fn index(&self, oid: u32) -> Option<(&Arc<Relation>, &Index)> {
-        let table = self.relations.get(self.names.index_numbers.get(&oid)?)?;
+        let table = self.relations.with_index(oid)?;
         Some((table, table.indexes.iter().find(|index| index.oid == oid)?))
     }
 
@@ -172,33 +174,58 @@ impl Catalog {
     }
 
     pub(crate) fn put_relation(&mut self, relation: Relation) {
-        self.put_shared_relation(Arc::new(relation));
-    }
-
-    fn put_shared_relation(&mut self, relation: Arc<Relation>) {
-        let before = self.relations.insert(relation.oid, relation.clone());
-        if before.as_ref().is_some_and(|before| RelationNames::are_same(before, &relation)) {
-            return;
-        }
-        let names = Arc::make_mut(&mut self.names);
-        if let Some(before) = before {
-            names.remove(&before);
-        }
-        names.add(&relation);
+        self.relations.put(Arc::new(relation));
     }
 
     pub(crate) fn remove_relation(&mut self, oid: u32) {
-        if let Some(relation) = self.relations.remove(&oid) {
-            Arc::make_mut(&mut self.names).remove(&relation);
-        }
+        self.relations.remove(oid);
     }
 
-    /// In no order.
+    /// In the order of their numbers.
     pub(crate) fn partitions_of(&self, table: u32) -> impl Iterator<Item = Arc<Relation>> {
-        let is_part = move |relation: &&Arc<Relation>| {
-            relation.partition.as_ref().is_some_and(|partition| partition.parent == table)
+        self.relations.with(Link::PartitionOf(table)).cloned()
+    }
+
+    /// The sequences that are dropped with a table.
+    pub(crate) fn sequences_of(&self, table: u32) -> impl Iterator<Item = &Arc<Relation>> {
+        self.relations.with(Link::SequenceOf(table))
+    }
+
+    /// Whether a column, domain or function has the type of a relation's rows.
+    pub(crate) fn is_used_as_type(&self, relation: u32) -> bool {
+        let kinds = [0, 1].map(|array| row_type(relation) + array);
+        self.relations.with(Link::HasType(kinds[0])).next().is_some()
+            || self.routines_with_rows_of(relation).next().is_some()
+            || self.domains.values().any(|domain| kinds.contains(&domain.base.oid))
+    }
+
+    /// The table whose rows lie in a storage.
+    pub(crate) fn stored_in(&self, storage: u32) -> Option<&Arc<Relation>> {
+        self.relations.with(Link::Storage(storage)).next()
+    }
+
+    /// The relations whose stored texts may name an object in one of these schemas, in the order of
+    /// their numbers. `None` stands for an object that any text may use.
+    pub(crate) fn naming(
+        &self,
+        schemas: impl IntoIterator<Item = Option<u32>>,
+    ) -> Vec<&Arc<Relation>> {
+        let links_of = |schema: Option<u32>| {
+            let schema = schema.filter(|oid| *oid >= FIRST_STORAGE || *oid == temporary::SCHEMA)?;
+            let name = self.schema_name(schema);
+            let alias = if schema == temporary::SCHEMA { TEMPORARY_SCHEMA } else { name };
+            Some([
+                Link::InSchema(schema),
+                relations::qualifier(name)?,
+                relations::qualifier(alias)?,
+            ])
         };
-        self.relations.values().filter(is_part).cloned()
+        match schemas.into_iter().map(links_of).collect::<Option<BTreeSet<_>>>() {
+            Some(links) => {
+                self.relations.with_any(links.into_iter().flatten().chain([Link::HasOldTexts]))
+            }
+            None => self.relations.values().collect(),
+        }
     }
 
     /// Foreign keys of other tables, and of this one, that refer to `table`.
@@ -209,7 +236,7 @@ impl Catalog {
             ConstraintKind::Check(_) => false,
         };
         let mut found = Vec::new();
-        for relation in self.relations.values() {
+        for relation in self.relations.with(Link::RefersTo(table)) {
             let constraints = relation.constraints.iter().filter(refers);
             found.extend(constraints.map(|constraint| (relation.clone(), constraint.clone())));
         }

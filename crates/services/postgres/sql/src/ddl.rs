@@ -286,7 +286,9 @@ fn any_target(
     }
     let oid = temporary::SCHEMA;
     let name = format!("{TEMPORARY_SCHEMA}_{}", context.process_id);
-    catalog.schemas.entry(oid).or_insert(Schema { oid, name, ..Schema::default() });
+    if !catalog.schemas.contains_key(&oid) {
+        catalog.schemas.insert(oid, Schema { oid, name, ..Schema::default() }.into());
+    }
     Ok((oid, plain))
 }
 

@@ -211,6 +211,9 @@ fn rows(
 
 fn schemas(catalog: &Catalog, table: &mut Table) {
     for schema in catalog.schemas.values() {
+        if !table.wanted.has_object(schema.oid, &schema.name) {
+            continue;
+        }
         table.add(&[
             ("oid", number(schema.oid)),
             ("nspname", Datum::text(&schema.name)),

@@ -1,9 +1,10 @@
 //! Securable: an object of a catalog that has an owner and privileges, whatever its kind.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Access, ObjectKind};
+use crate::catalog::Descriptors;
 use crate::catalog::{Catalog, Relation, RelationKind, Routine};
 
 #[derive(Clone, Copy)]
@@ -81,13 +82,16 @@ impl Catalog {
 
     /// Those that are new or have another descriptor.
     pub(crate) fn changed_securables(&self, before: &Self) -> Vec<u32> {
-        fn changed<T>(before: &BTreeMap<u32, Arc<T>>, after: &BTreeMap<u32, Arc<T>>) -> Vec<u32> {
+        fn changed<T>(before: &Descriptors<T>, after: &Descriptors<T>) -> Vec<u32> {
             let all = crate::catalog::differences(before, after).into_iter();
             all.filter(|one| one.new.is_some()).map(|one| one.oid).collect()
         }
-        let schemas = self.schemas.values().filter(|one| before.schemas.get(&one.oid) != Some(one));
+        let schemas = crate::catalog::differences(&before.schemas, &self.schemas).into_iter();
         [
-            schemas.map(|schema| schema.oid).collect(),
+            schemas
+                .filter(|one| one.new.is_some() && one.new != one.old)
+                .map(|one| one.oid)
+                .collect(),
             changed(&before.collations, &self.collations),
             changed(&before.enums, &self.enums),
             changed(&before.domains, &self.domains),
@@ -105,10 +109,10 @@ impl Catalog {
         if access == *object.access {
             return;
         }
-        if let Some(relation) = self.relations.get_mut(&oid) {
-            Arc::make_mut(relation).access = access;
+        if self.relations.contains_key(&oid) {
+            self.relations.change(oid, |relation| relation.access = access);
         } else if let Some(schema) = self.schemas.get_mut(&oid) {
-            schema.access = access;
+            Arc::make_mut(schema).access = access;
         } else if let Some(entry) = self.enums.get_mut(&oid) {
             Arc::make_mut(entry).access = access;
         } else if let Some(domain) = self.domains.get_mut(&oid) {

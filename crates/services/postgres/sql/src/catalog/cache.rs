@@ -1,20 +1,25 @@
 //! Catalog cache: the sessions of a node share the committed catalog of each database.
 //!
-//! A catalog is built from its stored descriptors. One whose bytes are known is not parsed again.
-//! Catalogs are told apart by those bytes and never by their versions, which a rollback repeats.
+//! A catalog is built from the one before and the descriptors that have changed, which the root's
+//! log names (`change_log`). Without that log, all descriptors are read, and those whose bytes are
+//! known are not parsed again. Catalogs are never told apart by their versions, which a rollback
+//! repeats.
 //!
-//! Invariant: a catalog with uncommitted or temporary objects belongs to one session. It has copies
-//! of the relations that cache bound expressions, since these depend on other descriptors.
+//! Invariant: a catalog with uncommitted or temporary objects belongs to one session.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use sql_rows::Timestamp;
-use sql_transactions::Transaction;
+use sql_transactions::{Check, RowSnapshot, Transaction};
 
+use super::change_log::{ChangeLog, Mark};
+use super::memo::Memo;
+use super::persistent_map::PersistentMap;
+use super::storage::{all_descriptors, descriptors, number_of};
 use crate::access::DirectoryCache;
-use crate::catalog::{Catalog, Root, root_key};
+use crate::catalog::{Catalog, PUBLIC, Root, descriptor_key, root_key};
 use crate::outcome::Result;
 use crate::settings::PostgresVersion;
 
@@ -26,6 +31,8 @@ const UNUSED_CATALOGS: usize = 16;
 pub struct SharedCatalogs {
     newest: Mutex<BTreeMap<u32, Newest>>,
     pub(crate) directory: DirectoryCache,
+    /// The planner's samples of all databases.
+    pub(crate) samples: Memo,
 }
 
 #[derive(Clone)]
@@ -41,7 +48,9 @@ struct Newest {
 struct Parsed {
     catalog: Arc<Catalog>,
     root: Root,
-    stored: BTreeMap<u32, Bytes>,
+    /// `None` if it is not committed, or its root has no log.
+    mark: Option<Mark>,
+    stored: PersistentMap<u32, Bytes>,
 }
 
 /// One session's access to catalogs.
@@ -50,8 +59,7 @@ pub(crate) struct CatalogCache {
     pub(crate) shared: Arc<SharedCatalogs>,
     /// The last one that was read with uncommitted changes.
     own: Option<Arc<Parsed>>,
-    /// Other sessions may have the catalog that this one knows.
-    pub(crate) is_shared: bool,
+
     /// The same in all sessions of a node.
     pub(crate) postgres_version: PostgresVersion,
 }
@@ -62,52 +70,85 @@ impl SharedCatalogs {
     }
 
     /// Returns the catalog to use: another session may have read the same one meanwhile.
-    fn offer(&self, database: u32, mut read: Newest) -> Arc<Catalog> {
+    fn offer(&self, database: u32, mut read: Newest) -> Arc<Parsed> {
         let mut all = self.all();
         if let Some(known) = all.get(&database) {
-            if known.parsed.is(read.parsed.root, &read.parsed.stored) {
+            if known.parsed.is(&read.parsed) {
                 read.parsed = known.parsed.clone();
             }
             if known.at > read.at {
-                return read.parsed.catalog.clone();
+                return read.parsed;
             }
         }
         let is_unused = |known: &Newest| Arc::strong_count(&known.parsed.catalog) == 1;
         if all.values().filter(|known| is_unused(known)).count() > UNUSED_CATALOGS {
             all.retain(|_, known| !is_unused(known));
         }
-        let catalog = read.parsed.catalog.clone();
+        let parsed = read.parsed.clone();
         all.insert(database, read);
-        catalog
+        parsed
     }
 }
 
+/// A descriptor's number, and its bytes unless it is gone.
+type Change = (u32, Option<Bytes>);
+
 impl Parsed {
-    fn is(&self, root: Root, stored: &BTreeMap<u32, Bytes>) -> bool {
-        self.root == root && self.stored == *stored
+    fn is(&self, other: &Self) -> bool {
+        (self.root, self.mark) == (other.root, other.mark)
+            && (self.mark.is_some() || self.stored.iter().eq(other.stored.iter()))
     }
 
-    /// Fills an empty catalog. Parses the descriptors that none of `known` has in the same form.
-    fn new(
-        mut catalog: Catalog,
-        root: Root,
-        mut stored: BTreeMap<u32, Bytes>,
-        known: &[&Arc<Parsed>],
+    /// What a snapshot has in the place of these descriptors.
+    fn changes(&self, snapshot: &dyn RowSnapshot, log: &ChangeLog) -> Result<Vec<Change>> {
+        let database = self.catalog.database;
+        if let Some(changed) = log.changed_since(self.mark) {
+            let read = |oid| Ok((oid, snapshot.get(&descriptor_key(database, oid))?));
+            return changed.into_iter().map(read).collect();
+        }
+        let all = all_descriptors(snapshot, database)?;
+        let gone = self.stored.keys().filter(|oid| !all.contains_key(oid)).map(|oid| (*oid, None));
+        let gone: Vec<Change> = gone.collect();
+        Ok(all.into_iter().map(|(oid, value)| (oid, Some(value))).chain(gone).collect())
+    }
+
+    /// This catalog after some changes. It takes a descriptor from `known` if that has the same.
+    fn changed(
+        self: &Arc<Self>,
+        (root, mark): (Root, Option<Mark>),
+        mut changes: Vec<Change>,
+        known: Option<&Self>,
     ) -> Result<Arc<Self>> {
-        for (oid, value) in &mut stored {
-            match known.iter().find(|known| known.stored.get(oid) == Some(value)) {
-                Some(known) => {
-                    catalog.add_from(&known.catalog, *oid);
-                    *value = known.stored[oid].clone();
-                }
-                None => {
-                    catalog.add_stored(value)?;
-                    // The engine's bytes may be a part of a large block.
-                    *value = Bytes::copy_from_slice(value);
-                }
+        changes.retain(|(oid, value)| self.stored.get(oid) != value.as_ref());
+        if changes.is_empty() && (self.root, self.mark) == (root, mark) {
+            return Ok(self.clone());
+        }
+        let (mut catalog, mut stored) = (Catalog::clone(&self.catalog), self.stored.clone());
+        (catalog.version, catalog.next_oid) = (root.version, root.next_oid);
+        // All go first, since two relations may exchange their names.
+        for (oid, _) in &changes {
+            catalog.remove(*oid);
+            stored.remove(oid);
+        }
+        for (oid, value) in changes.iter().filter_map(|(oid, it)| Some((*oid, it.as_ref()?))) {
+            match known.filter(|known| known.stored.get(&oid) == Some(value)) {
+                Some(known) => catalog.add_from(&known.catalog, oid),
+                None => catalog.add_stored(value)?,
+            }
+            // The engine's bytes may be a part of a large block.
+            stored.insert(oid, Bytes::copy_from_slice(value));
+        }
+        if root.lacks_public {
+            catalog.schemas.remove(&PUBLIC);
+        }
+        // A schema that every database begins with has a descriptor only once it has changed.
+        for (oid, schema) in Catalog::empty(catalog.database, root).schemas.iter() {
+            if !catalog.schemas.contains_key(oid) {
+                catalog.schemas.insert(*oid, schema.clone());
             }
         }
-        Ok(Arc::new(Self { catalog: Arc::new(catalog), root, stored }))
+        catalog.unbind_indexes(&self.catalog);
+        Ok(Arc::new(Self { catalog: Arc::new(catalog), root, mark, stored }))
     }
 }
 
@@ -119,33 +160,36 @@ impl CatalogCache {
         database: u32,
         root: Root,
     ) -> Result<Arc<Catalog>> {
-        let newest = self.shared.all().get(&database).cloned();
-        let is_committed = !transaction.writes(&root_key(database));
-        let (at, since) = (transaction.timestamp(), transaction.shared_since());
-        if let Some(newest) = &newest
-            && is_committed
-            && since.is_some()
-            && newest.since == since
-        {
-            (self.own, self.is_shared) = (None, true);
-            return Ok(newest.parsed.catalog.clone());
+        let committed = self.committed(&*transaction.snapshot(), database)?;
+        if !transaction.writes(&root_key(database)) {
+            self.own = None;
+            return Ok(committed.catalog.clone());
         }
-        let stored = Catalog::stored_descriptors(transaction, database)?;
-        let newest = newest.map(|newest| newest.parsed);
-        let parsed = match &newest {
-            Some(same) if is_committed && same.is(root, &stored) => same.clone(),
-            _ => {
-                let known: Vec<_> = newest.iter().chain(&self.own).collect();
-                let mut empty = Catalog::empty(database, root);
-                empty.postgres_version = self.postgres_version;
-                Parsed::new(empty, root, stored, &known)?
-            }
-        };
-        (self.own, self.is_shared) = ((!is_committed).then(|| parsed.clone()), is_committed);
-        Ok(match is_committed {
-            true => self.shared.offer(database, Newest { parsed, at, since }),
-            false => parsed.catalog.clone(),
-        })
+        let mut changes = Vec::new();
+        for key in transaction.written_keys(&descriptors(database), usize::MAX) {
+            changes.push((number_of(&key)?, transaction.get(&key, Check::Never)?));
+        }
+        let own = committed.changed((root, None), changes, self.own.as_deref())?;
+        Ok(self.own.insert(own).catalog.clone())
+    }
+
+    fn committed(&self, snapshot: &dyn RowSnapshot, database: u32) -> Result<Arc<Parsed>> {
+        let newest = self.shared.all().get(&database).cloned();
+        let (at, since) = (snapshot.timestamp(), snapshot.shared_since());
+        if let Some(newest) = newest.as_ref().filter(|it| since.is_some() && it.since == since) {
+            return Ok(newest.parsed.clone());
+        }
+        let root = Root::of(snapshot, database)?.unwrap_or_default();
+        let known = newest.map(|newest| newest.parsed).unwrap_or_else(|| {
+            let mut empty = Catalog::empty(database, root);
+            empty.postgres_version = self.postgres_version;
+            let stored = PersistentMap::default();
+            Arc::new(Parsed { catalog: Arc::new(empty), root, mark: None, stored })
+        });
+        let log = ChangeLog::of(snapshot, database)?;
+        let changes = known.changes(snapshot, &log)?;
+        let parsed = known.changed((root, log.last()), changes, self.own.as_deref())?;
+        Ok(self.shared.offer(database, Newest { parsed, at, since }))
     }
 
     /// The transaction that has changed the catalog is committed.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::Link;
 use super::{Catalog, Relation};
 
 /// A part of its table's descriptor.
@@ -42,7 +43,7 @@ impl Changefeed {
 impl Catalog {
     /// All changefeeds, also those of partitions, with their tables.
     pub(crate) fn changefeeds(&self) -> impl Iterator<Item = (&Arc<Relation>, &Changefeed)> {
-        let tables = self.relations.values();
+        let tables = self.relations.with(Link::HasChangefeed);
         tables.flat_map(|table| table.changefeeds.iter().map(move |feed| (table, feed)))
     }
 

@@ -65,7 +65,8 @@ pub(crate) struct Relation {
     pub(crate) checksum_columns: Option<Vec<usize>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) indexes: Vec<Index>,
-    /// Some of the indexes once more, in the order of a language: see `ddl::collations::collated`.
+    /// Some of the indexes once more, in the order of a language, or as the cells of an exclusion
+    /// constraint: see `ddl::collations::collated`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) collated_copies: Vec<Index>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -212,6 +213,12 @@ pub(crate) enum Structure {
     Inverted,
     /// An inverted index in `inverted::Format::Words`. From feature level 7.
     Words,
+    /// See `inverted::cells`. Each key that is a range or a shape has its bit. From feature level
+    /// 8.
+    Cells {
+        ranges: u32,
+        shapes: u32,
+    },
     /// A tree over some keys of an exclusion constraint. Only its check reads it.
     Exclusion,
     /// Only the definition is stored.
@@ -379,7 +386,10 @@ impl Index {
     /// Whether it has an entry for each element of a row's values.
     pub(crate) fn is_inverted(&self) -> bool {
         self.method == crate::inverted::METHOD
-            || matches!(self.structure, Some(Structure::Inverted | Structure::Words))
+            || matches!(
+                self.structure,
+                Some(Structure::Inverted | Structure::Words | Structure::Cells { .. })
+            )
     }
 
     /// Whether queries can find rows by it.

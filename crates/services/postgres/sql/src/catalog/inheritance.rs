@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::Link;
 use super::{Catalog, Relation};
 
 impl Catalog {
@@ -18,7 +19,7 @@ impl Catalog {
         let (mut next, mut visited) = (Some((table.oid, table.has_children)), 0);
         while let Some((parent, has_children)) = next {
             if has_children {
-                let children = self.relations.values().filter(|one| one.parents.contains(&parent));
+                let children = self.relations.with(Link::ChildOf(parent));
                 found.extend(children.filter(|child| seen.insert(child.oid)).cloned());
             }
             next = found.get(visited).map(|one| (one.oid, one.has_children));
@@ -43,7 +44,7 @@ impl Catalog {
     pub(crate) fn renew_parents(&mut self, parents: &[u32]) {
         for oid in parents {
             let Some(parent) = self.relation(*oid) else { continue };
-            let has_children = self.relations.values().any(|one| one.parents.contains(oid));
+            let has_children = self.relations.with(Link::ChildOf(*oid)).next().is_some();
             self.put_relation(Relation { has_children, ..Relation::clone(parent) });
         }
     }

@@ -25,6 +25,11 @@ impl Memo {
         let _ = self.0.set(value.map(|value| Arc::new(value) as _));
     }
 
+    pub(crate) fn get_or_default<T: Any + Send + Sync + Default>(&self) -> &T {
+        let value = self.0.get_or_init(|| Some(Arc::new(T::default())));
+        value.as_ref().and_then(|value| value.downcast_ref()).expect("a memo has one type")
+    }
+
     pub(crate) fn get<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
         let value = self.0.get()?.clone()?;
         Some(value.downcast().expect("a memo is read with the type that it was set with"))

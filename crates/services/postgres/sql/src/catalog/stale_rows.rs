@@ -4,6 +4,7 @@
 use sql_types::error::state;
 use sql_types::value::composite::relation_within;
 
+use super::temporary;
 use super::{Catalog, Relation};
 use crate::outcome::{Result, refuse};
 
@@ -16,7 +17,8 @@ impl Catalog {
                 || (known.relation(table.oid).is_some_and(|old| old.storage == table.storage)
                     && kinds.any(|kind| self.has_other_fields(known, kind)))
         };
-        let tables = self.relations.values().filter(|one| one.is_temporary() && is_stale(one));
+        let own = self.relations.range(temporary::NUMBERS).map(|(_, table)| table);
+        let tables = own.filter(|one| is_stale(one));
         self.stale_storages = tables.map(|table| table.storage).collect();
     }
 

@@ -11,15 +11,16 @@ use sql_rows::{Span, Timestamp};
 use sql_transactions::{Check, Direction, Row, RowSnapshot, Transaction};
 use sql_types::error::{Error, state};
 use sql_types::value::bits::is_bits;
-use sql_types::value::data_type::{element_of, oid};
+use sql_types::value::data_type::{element_of, oid, row_type};
 use sql_types::value::range;
 
+use super::change_log::ChangeLog;
 use super::collations::{Collation, keep_byte_order_in};
 use super::databases::{DEFAULT_DATABASE, TEMPLATE_DATABASE};
 use super::origin::Origin;
 use super::{
-    Catalog, CatalogCache, Domain, Enum, Extension, Index, PUBLIC, Relation, RelationKind, Routine,
-    Schema, differences,
+    Catalog, CatalogCache, Descriptors, Difference, Domain, Enum, Extension, Index, Link, PUBLIC,
+    Relation, RelationKind, Routine, Schema, differences,
 };
 use crate::access::{Access, DefaultPrivileges};
 use crate::catalog::temporary;
@@ -224,12 +225,14 @@ pub(crate) fn reload(
     if own.version == 0 {
         return cache.read(transaction, known.database, root);
     }
-    let temporary = read_span(transaction, temporary::descriptors())?;
-    let mut catalog = cache.read(transaction, known.database, root)?.unshared();
+    let temporary = read_span(temporary::descriptors(), |span, limit| {
+        Ok(transaction.scan(span, Direction::Ascending, limit, Check::Never)?)
+    })?;
+    let mut catalog = Catalog::clone(&*cache.read(transaction, known.database, root)?);
     (catalog.temporary_version, catalog.next_temporary) = (own.version, own.next_oid);
     temporary.iter().try_for_each(|(_, value)| catalog.add_stored(value))?;
     catalog.note_stale_rows(known);
-    cache.is_shared = false;
+
     Ok(Arc::new(catalog))
 }
 
@@ -242,22 +245,10 @@ impl Catalog {
             let comment = Some("standard public schema".to_owned());
             let access = Access::of_public_schema();
             let public = Schema { oid: PUBLIC, name: "public".to_owned(), access, comment };
-            catalog.schemas.insert(PUBLIC, public);
+            catalog.schemas.insert(PUBLIC, Arc::new(public));
         }
         super::system::add_schemas(&mut catalog);
         catalog
-    }
-
-    /// The descriptors of a database as the transaction sees them, by their numbers.
-    pub(crate) fn stored_descriptors(
-        transaction: &mut Transaction,
-        database: u32,
-    ) -> Result<BTreeMap<u32, Bytes>> {
-        let numbered = |(key, value): Row| match key.last_chunk() {
-            Some(number) => Ok((u32::from_be_bytes(*number), value)),
-            None => Err(damaged("its key is too short")),
-        };
-        read_span(transaction, descriptors(database))?.into_iter().map(numbered).collect()
     }
 
     pub(crate) fn add_stored(&mut self, descriptor: &[u8]) -> Result<()> {
@@ -266,7 +257,7 @@ impl Catalog {
                 if schema.oid == PUBLIC && schema.access.is_unset() {
                     schema.access = Access::of_public_schema();
                 }
-                self.schemas.insert(schema.oid, schema);
+                self.schemas.insert(schema.oid, Arc::new(schema));
             }
             Descriptor::DefaultPrivileges(one) => _ = self.default_privileges.insert(one.oid, one),
             Descriptor::Origin(origin) => self.origin = Some(Arc::new(origin)),
@@ -285,11 +276,11 @@ impl Catalog {
 
     /// Adds what has this number in another catalog.
     pub(crate) fn add_from(&mut self, other: &Self, oid: u32) {
-        fn add<T: Clone>(to: &mut BTreeMap<u32, T>, from: &BTreeMap<u32, T>, oid: u32) {
+        fn add<T>(to: &mut Descriptors<T>, from: &Descriptors<T>, oid: u32) {
             to.extend(from.get(&oid).map(|entry| (oid, entry.clone())));
         }
         if let Some(relation) = other.relations.get(&oid) {
-            return self.put_shared_relation(unbound(relation));
+            return self.relations.put(unbound(relation));
         }
         if oid == self.database {
             self.origin.clone_from(&other.origin);
@@ -297,17 +288,48 @@ impl Catalog {
         add(&mut self.schemas, &other.schemas, oid);
         add(&mut self.enums, &other.enums, oid);
         add(&mut self.routines, &other.routines, oid);
-        add(&mut self.extensions, &other.extensions, oid);
+
         add(&mut self.domains, &other.domains, oid);
         add(&mut self.collations, &other.collations, oid);
-        add(&mut self.default_privileges, &other.default_privileges, oid);
+        self.extensions.extend(other.extensions.get(&oid).map(|one| (oid, one.clone())));
+        let defaults = other.default_privileges.get(&oid);
+        self.default_privileges.extend(defaults.map(|one| (oid, one.clone())));
     }
 
-    /// A copy that shares no bound expressions with this one.
-    pub(crate) fn unshared(&self) -> Self {
-        let mut copy = self.clone();
-        copy.relations.values_mut().for_each(|relation| *relation = unbound(relation));
-        copy
+    /// Removes what has this number.
+    pub(super) fn remove(&mut self, oid: u32) {
+        self.relations.remove(oid);
+        self.origin.take_if(|origin| origin.oid == oid);
+        self.schemas.remove(&oid);
+        self.enums.remove(&oid);
+        self.routines.remove(&oid);
+        self.extensions.remove(&oid);
+        self.domains.remove(&oid);
+        self.collations.remove(&oid);
+        self.default_privileges.remove(&oid);
+    }
+
+    /// Must follow each change. Indexes cache their bound expressions, and catalogs share these as
+    /// long as they agree in all functions and types that both have.
+    pub(crate) fn unbind_indexes(&mut self, before: &Self) {
+        fn is_replaced<T>(before: &Descriptors<T>, after: &Descriptors<T>) -> bool {
+            differences(before, after).iter().any(|one| one.old.is_some())
+        }
+        let is_type = |relation: &Arc<Relation>| {
+            relation.kind == RelationKind::Composite
+                || before.relations.with(Link::HasType(row_type(relation.oid))).next().is_some()
+        };
+        let is_outdated = is_replaced(&before.routines, &self.routines)
+            || is_replaced(&before.enums, &self.enums)
+            || is_replaced(&before.domains, &self.domains)
+            || is_replaced(&before.collations, &self.collations)
+            || before.extensions != self.extensions
+            || (differences(&before.relations, &self.relations).iter())
+                .any(|one| one.old.is_some_and(is_type));
+        if is_outdated {
+            let tables: Vec<_> = self.relations.with(Link::HasBoundIndex).map(unbound).collect();
+            tables.into_iter().for_each(|table| self.relations.put(table));
+        }
     }
 }
 
@@ -332,23 +354,40 @@ pub(crate) fn load_sequence(
     }
 }
 
-fn descriptors(database: u32) -> Span {
+pub(super) fn descriptors(database: u32) -> Span {
     Span { start: descriptor_key(database, 1), end: descriptor_key(database + 1, 0) }
 }
 
-/// The descriptors that only one of two snapshots has, or that it has in another form.
+pub(super) fn number_of(descriptor_key: &[u8]) -> Result<u32> {
+    let number = descriptor_key.last_chunk().ok_or_else(|| damaged("its key is too short"))?;
+    Ok(u32::from_be_bytes(*number))
+}
+
+/// The committed descriptors of a database, by their numbers.
+pub(super) fn all_descriptors(
+    snapshot: &dyn RowSnapshot,
+    database: u32,
+) -> Result<BTreeMap<u32, Bytes>> {
+    let scan = |span: &Span, limit| Ok(snapshot.scan(span, Direction::Ascending, limit)?);
+    let rows = read_span(descriptors(database), scan)?.into_iter();
+    rows.map(|(key, value)| Ok((number_of(&key)?, value))).collect()
+}
+
+/// The descriptors that only one of two snapshots has, or that it has in another form. The earlier
+/// snapshot comes first.
 pub(crate) fn differing_descriptors(
     snapshots: [&Arc<dyn RowSnapshot>; 2],
     database: u32,
 ) -> Result<Vec<Bytes>> {
+    let earlier = ChangeLog::of(&**snapshots[0], database)?.last();
+    let changed = ChangeLog::of(&**snapshots[1], database)?.changed_since(earlier);
     let mut all = [BTreeSet::new(), BTreeSet::new()];
     for (snapshot, found) in snapshots.into_iter().zip(&mut all) {
-        let mut span = descriptors(database);
-        while let Some(rows) = Some(snapshot.scan(&span, Direction::Ascending, LOAD_CHUNK)?)
-            && let Some((last, _)) = rows.last()
-        {
-            span.start = Span::key(last).end;
-            found.extend(rows.into_iter().map(|(_, value)| value));
+        if changed.is_none() {
+            found.extend(all_descriptors(&**snapshot, database)?.into_values());
+        }
+        for oid in changed.iter().flatten() {
+            found.extend(snapshot.get(&descriptor_key(database, *oid))?);
         }
     }
     Ok(all[0].symmetric_difference(&all[1]).cloned().collect())
@@ -361,10 +400,13 @@ pub(crate) fn changed_descriptors(before: &Catalog, after: &Catalog) -> Vec<Byte
     shared.filter_map(|(_, descriptor)| descriptor.as_ref().map(encode)).collect()
 }
 
-fn read_span(transaction: &mut Transaction, mut span: Span) -> Result<Vec<Row>> {
+fn read_span(
+    mut span: Span,
+    mut scan: impl FnMut(&Span, usize) -> Result<Vec<Row>>,
+) -> Result<Vec<Row>> {
     let (chunk, mut all) = (Threshold::CatalogChunk.of(LOAD_CHUNK), Vec::new());
     loop {
-        let rows = transaction.scan(&span, Direction::Ascending, chunk, Check::Never)?;
+        let rows = scan(&span, chunk)?;
         let is_full = Threshold::CatalogChunk.crossed_if(rows.len() == chunk);
         all.extend(rows);
         match all.last() {
@@ -423,14 +465,13 @@ pub(crate) fn next_temporary_root(catalog: &Catalog) -> Bytes {
 fn changes(before: &Catalog, after: &Catalog) -> Vec<(u32, Option<Descriptor>)> {
     fn add_shared<T>(
         changes: &mut Vec<(u32, Option<Descriptor>)>,
-        [before, after]: [&BTreeMap<u32, Arc<T>>; 2],
+        [before, after]: [&Descriptors<T>; 2],
         descriptor: fn(&T) -> Descriptor,
     ) {
         let found = differences(before, after).into_iter();
         changes.extend(found.map(|one| (one.oid, one.new.map(|new| descriptor(new)))));
     }
     let gone = [
-        Vec::from_iter(before.schemas.keys().filter(|oid| !after.schemas.contains_key(oid))),
         Vec::from_iter(before.extensions.keys().filter(|oid| !after.extensions.contains_key(oid))),
         Vec::from_iter(
             before
@@ -440,12 +481,12 @@ fn changes(before: &Catalog, after: &Catalog) -> Vec<(u32, Option<Descriptor>)> 
         ),
     ];
     let mut changes = Vec::from_iter(gone.into_iter().flatten().map(|oid| (*oid, None)));
-    for (oid, schema) in &after.schemas {
-        if before.schemas.get(oid) != Some(schema) {
-            changes.push((*oid, Some(Descriptor::Schema(schema.clone()))));
+    for Difference { oid, old, new } in differences(&before.schemas, &after.schemas) {
+        if old != new {
+            changes.push((oid, new.map(|new| Descriptor::Schema(Schema::clone(new)))));
         }
     }
-    add_shared(&mut changes, [&before.relations, &after.relations], |relation| {
+    add_shared(&mut changes, [&*before.relations, &*after.relations], |relation| {
         Descriptor::Relation(Box::new(relation.clone()))
     });
     add_shared(&mut changes, [&before.enums, &after.enums], |one| Descriptor::Enum(one.clone()));

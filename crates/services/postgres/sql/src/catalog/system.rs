@@ -133,7 +133,7 @@ pub(crate) fn is_table(oid: u32) -> bool {
 /// The columns by which the rows of a relation can be asked for, the best first.
 pub(crate) fn key_columns(relation: &SystemRelation) -> &'static [&'static str] {
     match relation.name.as_str() {
-        "pg_class" => &["oid", "relname", "reltype"],
+        "pg_class" => &["oid", "relname", "reltype", "relnamespace"],
         "pg_attribute" => &["attrelid"],
         "pg_attrdef" => &["adrelid"],
         "pg_index" => &["indexrelid", "indrelid"],
@@ -144,6 +144,7 @@ pub(crate) fn key_columns(relation: &SystemRelation) -> &'static [&'static str] 
         "pg_type" => &["oid", "typname"],
         "pg_proc" => &["oid", "proname"],
         "pg_collation" => &["oid"],
+        "pg_namespace" => &["oid", "nspname"],
         _ => &[],
     }
 }
@@ -164,7 +165,8 @@ pub(crate) fn behind(function: &str) -> Option<&'static str> {
 
 pub(crate) fn add_schemas(catalog: &mut Catalog) {
     for (oid, name) in [(PG_CATALOG, "pg_catalog"), (INFORMATION_SCHEMA, "information_schema")] {
-        catalog.schemas.insert(oid, Schema { oid, name: name.to_owned(), ..Schema::default() });
+        let schema = Schema { oid, name: name.to_owned(), ..Schema::default() };
+        catalog.schemas.insert(oid, schema.into());
     }
 }
 

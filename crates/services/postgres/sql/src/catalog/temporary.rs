@@ -159,10 +159,7 @@ impl TemporaryRows {
             return;
         }
         self.remove(&descriptor_key(table.oid));
-        let owned = catalog.relations.values().filter(|relation| {
-            let owner = relation.sequence.as_ref().and_then(|sequence| sequence.owner);
-            owner.is_some_and(|(owner, _)| owner == table.oid)
-        });
+        let owned = catalog.sequences_of(table.oid);
         owned.for_each(|sequence| self.remove(&descriptor_key(sequence.oid)));
         // So that the session reads its descriptors again.
         self.put(root_key(), next_temporary_root(catalog));

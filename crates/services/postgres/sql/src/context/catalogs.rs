@@ -48,7 +48,9 @@ impl Context {
         let mut settings = Settings::new(&self.user);
         // Old expressions name the functions of users without a schema.
         let schema = self.catalog()?.schema_name(table.schema).to_owned();
-        settings.search_path = Arc::from(["public".to_owned(), schema]);
+        // A temporary table of one session must not hide a type from all.
+        settings.search_path =
+            Arc::from(["public", &schema, catalog::TEMPORARY_SCHEMA].map(str::to_owned));
         let own = std::mem::replace(&mut self.settings, settings);
         let defines = std::mem::take(&mut self.roles.defines);
         let bound = bind(self);
@@ -113,15 +115,12 @@ impl Context {
         change: impl FnOnce(&mut Self, &mut Catalog) -> Result<T>,
     ) -> Result<T> {
         self.refuse_if_read_only("DDL")?;
-        let mut before = self.catalog()?;
+        let before = self.catalog()?;
         if before.database == TEMPLATE_DATABASE {
             let error = Error::unsupported("Changing the database template1");
             return Err(error.hint("Run this statement in each new database.").into());
         }
-        if std::mem::take(&mut self.catalog_cache.is_shared) {
-            before = Arc::new(before.unshared());
-            self.known_catalog = before.clone();
-        }
+
         let mut after = (*before).clone();
         let result = self.with_numbers(&mut after, |context, after| {
             let result = change(context, after)?;
@@ -146,6 +145,7 @@ impl Context {
         self.transaction.changes_shared_catalog |= self.writes_root();
         self.note_drops(&before, &after);
         crate::ddl::access::note_access_changes(self, &before, &after);
+        after.unbind_indexes(&before);
         self.known_catalog = Arc::new(after);
         crate::ddl::follow_type_changes(self, &before)?;
         Ok(result)

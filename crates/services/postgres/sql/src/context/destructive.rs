@@ -33,8 +33,8 @@ impl Context {
 
     /// Compares the catalogs, so that cascades count too. The context still knows the one before.
     pub(super) fn note_drops(&mut self, before: &Catalog, after: &Catalog) {
-        for (oid, schema) in &before.schemas {
-            if !after.schemas.contains_key(oid) && *oid != temporary::SCHEMA {
+        for Difference { oid, old, new } in differences(&before.schemas, &after.schemas) {
+            if let Some(schema) = old.filter(|_| new.is_none() && oid != temporary::SCHEMA) {
                 let (name, database) = (&schema.name, &self.database);
                 self.note_destructive(format!("DROP SCHEMA {name} in database {database}"));
             }

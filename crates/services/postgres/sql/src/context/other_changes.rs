@@ -131,15 +131,22 @@ impl Context {
             self.renew_snapshot_to_commit();
         }
         let catalog = self.catalog()?;
-        let Some(Base { since, newer, .. }) = self.transaction.base else { return Ok(()) };
+        let Some(Base { since, newer, ref snapshot, .. }) = self.transaction.base else {
+            return Ok(());
+        };
+        let (base, mut root) = (snapshot.clone(), Root::of_catalog(&catalog));
         let transaction = self.transaction()?;
         transaction.depend_on(Span::key(&root_key(catalog.database)), since);
         if let Some(newer) = newer {
             // Sessions tell catalogs apart by their versions.
-            let version = catalog.version.max(newer.version) + 1;
-            let next_oid = catalog.next_oid.max(newer.next_oid);
-            Root { version, next_oid, ..Root::of_catalog(&catalog) }
-                .put(transaction, catalog.database);
+            root.version = root.version.max(newer.version) + 1;
+            root.next_oid = root.next_oid.max(newer.next_oid);
+        }
+        // Without a base, the commit is refused.
+        if let Some(base) = base {
+            catalog::put_final_root(transaction, catalog.database, root, (&*base, since))?;
+        }
+        if newer.is_some() {
             self.forget_changed_catalog();
         }
         Ok(())

@@ -39,6 +39,8 @@ pub(crate) struct Run {
     pub(crate) lookups: Lookups,
     pub(crate) grants: GrantLog,
     pub(crate) meter: Meter,
+    /// Its rows are fetched through a cursor, which may be closed early.
+    pub(crate) is_cursor: bool,
     /// Parts of the statement write: no part sees that.
     pub(crate) sees_earlier: bool,
     /// It reads in a snapshot of its own, which the transaction's later writes do not change.

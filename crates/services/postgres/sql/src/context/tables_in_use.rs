@@ -6,6 +6,7 @@ use std::sync::Arc;
 use sql_types::error::state;
 
 use super::Context;
+use crate::catalog::differences;
 use crate::catalog::{Catalog, Relation};
 use crate::outcome::{Result, refuse};
 use crate::partitions::ancestors;
@@ -50,10 +51,9 @@ impl Context {
             return Ok(());
         }
         for (one, other) in [(before, after), (after, before)] {
-            for table in one.relations.values() {
-                let is_same = |same: &Arc<Relation>| {
-                    Arc::ptr_eq(table, same) || written_form(table) == written_form(same)
-                };
+            let changed = differences(&one.relations, &other.relations).into_iter();
+            for table in changed.filter_map(|changed| changed.old) {
+                let is_same = |same: &Arc<Relation>| written_form(table) == written_form(same);
                 if other.relation(table.oid).is_some_and(is_same) {
                     continue;
                 }

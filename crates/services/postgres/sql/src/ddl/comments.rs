@@ -54,7 +54,9 @@ fn of_named(
         ObjectKind::Schema => context.change_catalog(|_, catalog| {
             let name = parts(name).join(".");
             let oid = catalog.schema_named(&name).ok_or_else(|| Catalog::schema_missing(&name))?;
-            catalog.schemas.entry(oid).and_modify(|schema| schema.comment = comment);
+            if let Some(schema) = catalog.schemas.get_mut(&oid) {
+                std::sync::Arc::make_mut(schema).comment = comment;
+            }
             Ok(())
         }),
         ObjectKind::Type | ObjectKind::Domain => user_types::comment(context, name, comment),

@@ -6,7 +6,7 @@ pub(super) mod alter_index;
 pub(super) mod comment;
 pub(super) mod deferral;
 mod exclusion;
-mod methods;
+pub(super) mod methods;
 
 use std::collections::BTreeMap;
 

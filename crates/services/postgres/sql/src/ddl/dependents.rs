@@ -16,6 +16,7 @@ use super::rebuild::Work;
 use super::user_types::domains;
 use super::{drops, rebuild};
 use crate::bind::definitions::{Object, Part, User, users_of};
+use crate::catalog::Descriptors;
 use crate::catalog::definition::constraint_oid;
 use crate::catalog::{Catalog, Relation, differences, temporary};
 use crate::context::Context;
@@ -230,18 +231,17 @@ fn dropped(before: &Catalog, after: &Catalog) -> impl Iterator<Item = Object> {
         let key = |table: &Relation| table.declared_primary_key().map(constraint_oid);
         gone.extend(key(old).filter(|old| key(new) != Some(*old)).map(|it| Object::Key(oid, it)));
     }
-    fn missing<'a, T>(
-        before: &'a std::collections::BTreeMap<u32, T>,
-        after: &'a std::collections::BTreeMap<u32, T>,
-    ) -> impl Iterator<Item = u32> {
-        before.keys().copied().filter(|oid| !after.contains_key(oid))
+    fn missing<T>(before: &Descriptors<T>, after: &Descriptors<T>) -> std::vec::IntoIter<u32> {
+        let gone = differences(before, after).into_iter().filter(|one| one.new.is_none());
+        Vec::from_iter(gone.map(|one| one.oid)).into_iter()
     }
     let types =
         missing(&before.enums, &after.enums).chain(missing(&before.domains, &after.domains));
     gone.extend(types.map(Object::Type));
     gone.extend(missing(&before.routines, &after.routines).map(Object::Routine));
     gone.extend(missing(&before.collations, &after.collations).map(Object::Collation));
-    gone.extend(missing(&before.extensions, &after.extensions).map(Object::Extension));
+    let extensions = before.extensions.keys().filter(|oid| !after.extensions.contains_key(oid));
+    gone.extend(extensions.copied().map(Object::Extension));
     gone.into_iter()
 }
 

@@ -13,6 +13,7 @@ use super::inheritance::children;
 use super::{changefeeds, collations};
 use super::{dependents, find_in, rebuild, sequences, skipping};
 use crate::bind::definitions::{Object, views_of, views_of_column};
+use crate::catalog::Link;
 use crate::catalog::temporary;
 use crate::catalog::{
     Catalog, Constraint, ConstraintKind, Relation, RelationKind, Routine, storage_prefix,
@@ -403,7 +404,7 @@ pub(super) fn drop_owned_sequences(catalog: &mut Catalog, table: u32, column: Op
 }
 
 fn owned_sequences(catalog: &Catalog, table: u32, column: Option<usize>) -> Vec<Arc<Relation>> {
-    let owned = catalog.relations.values().filter(|relation| {
+    let owned = catalog.sequences_of(table).filter(|relation| {
         let owner = relation.sequence.as_ref().and_then(|sequence| sequence.owner);
         owner.is_some_and(|(owner, of)| owner == table && column.is_none_or(|column| column == of))
     });
@@ -504,18 +505,14 @@ fn drop_index(
     let parts = names::parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     let found = catalog.find_relation(&parts, &context.settings.search_path);
-    let table = found.and_then(|oid| {
-        let has_index = |table: &&Arc<Relation>| table.indexes.iter().any(|index| index.oid == oid);
-        catalog.relations.values().find(has_index).cloned().zip(Some(oid))
-    });
+    let table = found.and_then(|oid| Some((catalog.index(oid)?.0.clone(), oid)));
     let Some((table, oid)) = table else {
         let message = format!("index \"{}\" does not exist", parts.join("."));
         return refuse(state::UNDEFINED_OBJECT, message);
     };
     let Some(index) = table.indexes.iter().find(|index| index.oid == oid) else { return Ok(()) };
     let what = format!("index {}", index.name);
-    let mut all = catalog.relations.values().flat_map(|table| &table.indexes);
-    let above = index.parent.and_then(|parent| all.find(|one| one.oid == parent));
+    let above = index.parent.and_then(|parent| Some(catalog.index(parent)?.1));
     let owner = match above {
         Some(above) => Some(format!("index {}", above.name)),
         None if index.constraint => {
@@ -580,8 +577,7 @@ fn drop_schema(
             format!("schema \"{name}\" cannot be dropped"),
         );
     }
-    let inside: Vec<Arc<Relation>> =
-        catalog.relations.values().filter(|relation| relation.schema == oid).cloned().collect();
+    let inside: Vec<Arc<Relation>> = catalog.relations.with(Link::InSchema(oid)).cloned().collect();
     let types: Vec<u32> =
         catalog.enums.values().filter(|entry| entry.schema == oid).map(|entry| entry.oid).collect();
     let path = context.settings.search_path.clone();
@@ -714,12 +710,10 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
     remove_rows(context, &tables)?;
     // Writers come to the tables first, and so does the lock.
     if truncate.restarts_identity {
-        for relation in catalog.relations.values() {
+        for relation in catalog.relations.with_any(tables.iter().map(|it| Link::SequenceOf(it.oid)))
+        {
             let Some(sequence) = &relation.sequence else { continue };
-            let owner = sequence.owner.map(|(owner, _)| owner);
-            if tables.iter().any(|table| Some(table.oid) == owner) {
-                sequences::restart_at(context, relation.oid, sequence.start)?;
-            }
+            sequences::restart_at(context, relation.oid, sequence.start)?;
         }
     }
     for table in &tables {

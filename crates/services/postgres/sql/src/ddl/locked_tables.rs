@@ -11,6 +11,7 @@ use sql_syntax::session::{Lock, LockMode};
 
 use crate::bind::definitions::relations_of_view;
 use crate::bind::is_writable;
+use crate::catalog::differences;
 use crate::catalog::{Catalog, Constraint, ConstraintKind, Relation};
 use crate::context::{Context, TableLock, TableMode, TableUse, not_available};
 use crate::outcome::Result;
@@ -20,9 +21,9 @@ use crate::partitions::ancestors;
 /// refer to. The context still knows the catalog before.
 pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Catalog) -> Result<()> {
     let (mut changed, mut parents) = (Vec::new(), BTreeSet::new());
-    for (oid, old) in &before.relations {
-        let mode = match after.relation(*oid) {
-            Some(new) if Arc::ptr_eq(old, new) => continue,
+    let differences = differences(&before.relations, &after.relations);
+    for (old, new) in differences.iter().filter_map(|one| Some((one.old?, one.new))) {
+        let mode = match new {
             // Its numbers stay unique whatever its name and owner are.
             new if old.sequence.is_some() && !counts_otherwise(old, new) => continue,
             Some(new) if has_same_rows(old, new) => TableMode::Share,
@@ -30,11 +31,7 @@ pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Cata
         };
         changed.push(TableLock { table: old.clone(), mode });
     }
-    for (oid, new) in &after.relations {
-        let old = before.relation(*oid);
-        if old.is_some_and(|old| Arc::ptr_eq(old, new)) {
-            continue;
-        }
+    for (old, new) in differences.iter().filter_map(|one| Some((one.old, one.new?))) {
         let known = old.map_or(&[][..], |old| &old.constraints);
         let added = new.constraints.iter().filter(|one| known.iter().all(|old| old.oid != one.oid));
         let dropped =

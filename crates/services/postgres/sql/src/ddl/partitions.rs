@@ -497,10 +497,9 @@ pub(super) fn attach_index(
             let parts = crate::names::parts(name);
             let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
             let oid = catalog.find_relation(&parts, &context.settings.search_path);
-            let has_it =
-                |table: &&Arc<Relation>| table.indexes.iter().any(|index| Some(index.oid) == oid);
+
             let message = format!("relation \"{}\" does not exist", parts.join("."));
-            let table = catalog.relations.values().find(has_it).cloned();
+            let table = oid.and_then(|oid| Some(catalog.index(oid)?.0.clone()));
             table.zip(oid).ok_or_else(|| Error::new(state::UNDEFINED_TABLE, message))
         };
         let ((above, index), (table, part)) = (find(index)?, find(part)?);

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_types::value::data_type::{DataType, oid, row_type};
+use sql_types::value::data_type::{DataType, oid};
 
 use crate::bind::definitions::{CALLEES_LEVEL, Definition, Site};
 use crate::catalog::stored_text::{has_call, may_hold_name};
@@ -57,6 +57,8 @@ struct Changes<'a> {
     functions: Vec<String>,
     /// Objects whose own definitions all have to follow.
     owners: BTreeSet<u32>,
+    /// The schemas of all these objects. `None` if a text can use one without naming its schema.
+    schemas: BTreeSet<Option<u32>>,
     /// Enums with other labels.
     relabeled: Vec<u32>,
 }
@@ -68,6 +70,7 @@ impl<'a> Changes<'a> {
             let Some((old, new)) = before.securable(oid).zip(after.securable(oid)) else {
                 continue;
             };
+            let known = (changes.renamed.len(), changes.reshaped.len());
             if (old.name, old.schema) != (new.name, new.schema) {
                 changes.renamed.push(old.name.to_owned());
             }
@@ -80,6 +83,9 @@ impl<'a> Changes<'a> {
             } else if let Some((old, new)) = before.enums.get(&oid).zip(after.enums.get(&oid)) {
                 changes.add_labels(old, new);
             }
+            if known != (changes.renamed.len(), changes.reshaped.len()) {
+                changes.schemas.insert(old.schema);
+            }
         }
         changes
     }
@@ -89,8 +95,10 @@ impl<'a> Changes<'a> {
             let is_same = |new: &Routine| {
                 changed.old.is_some_and(|old| (old.schema, &old.name) == (new.schema, &new.name))
             };
-            self.functions
-                .extend(changed.new.filter(|new| !is_same(new)).map(|it| it.name.clone()));
+            if let Some(new) = changed.new.filter(|new| !is_same(new)) {
+                self.functions.push(new.name.clone());
+                self.schemas.insert(Some(new.schema));
+            }
         }
     }
 
@@ -119,7 +127,8 @@ impl<'a> Changes<'a> {
             self.owners.insert(old.oid);
         }
         // A definition can have the columns of a row type without naming the type.
-        if !has_same_columns && is_used_as_type(before, old) {
+        if !has_same_columns && before.is_used_as_type(old.oid) {
+            self.schemas.insert(None);
             self.renamed.extend(renamed);
             self.renamed.extend(added.iter().map(|column| column.name.clone()));
         } else if !renamed.is_empty() {
@@ -140,6 +149,7 @@ impl<'a> Changes<'a> {
         let former = old.labels.iter().flat_map(|label| &label.former);
         self.renamed.extend(former.cloned().chain(renamed));
         self.relabeled.push(old.oid);
+        self.schemas.insert(None);
     }
 
     fn is_empty(&self) -> bool {
@@ -169,14 +179,6 @@ impl<'a> Changes<'a> {
     }
 }
 
-fn is_used_as_type(catalog: &Catalog, relation: &Relation) -> bool {
-    let kinds = [0, 1].map(|array| row_type(relation.oid) + array);
-    let mut columns = catalog.relations.values().flat_map(|one| &one.columns);
-    catalog.routines_with_rows_of(relation.oid).next().is_some()
-        || catalog.domains.values().any(|domain| kinds.contains(&domain.base.oid))
-        || columns.any(|column| kinds.contains(&column.data_type.oid))
-}
-
 struct Follower<'a> {
     context: &'a mut Context,
     changes: &'a Changes<'a>,
@@ -197,8 +199,10 @@ impl Follower<'_> {
     fn relations(&mut self) -> Result<Vec<Relation>> {
         let (before, after, changes) = (self.before, self.after, self.changes);
         let mut changed = Vec::new();
-        for known in after.relations.values().filter(|one| changes.affect(one)) {
-            let Some(old) = before.relation(known.oid) else { continue };
+        for old in before.naming(changes.schemas.iter().copied()) {
+            let Some(known) = after.relation(old.oid).filter(|it| changes.affect(it)) else {
+                continue;
+            };
             let mut new = Relation::clone(known);
             if self.expressions(old, &mut new)?
                 | self.query(old, &mut new)?

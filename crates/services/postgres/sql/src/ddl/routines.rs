@@ -50,7 +50,8 @@ pub(super) fn create(context: &mut Context, create: &CreateRoutine) -> Result<()
                 && (is_same(known, &routine)
                     || (by_base && known.base_input_types() == routine.base_input_types()))
         };
-        match catalog.routines.values().find(is_same) {
+        let known = catalog.routines.values().find(is_same);
+        match known {
             Some(known) => {
                 replace(known, &mut routine, create.replaces)?;
                 context.require_on_schema(Privileges::CREATE, known.schema)?;

@@ -3,11 +3,12 @@
 use sql_syntax::definition::CreateSchema;
 use sql_syntax::tree::{Ident, Name};
 use sql_types::error::{Error, state};
+use std::sync::Arc;
 
 use super::{access, find_table, skipping};
 use crate::access::Access;
 use crate::catalog::temporary;
-use crate::catalog::{Catalog, INFORMATION_SCHEMA, PUBLIC, Relation, Schema};
+use crate::catalog::{Catalog, INFORMATION_SCHEMA, PUBLIC, Schema};
 use crate::context::Context;
 use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
@@ -31,7 +32,8 @@ pub(super) fn create(context: &mut Context, create: &CreateSchema) -> Result<Str
         }
         refuse_reserved(&name)?;
         let oid = catalog.take_oid();
-        catalog.schemas.insert(oid, Schema { oid, name: name.clone(), access, comment: None });
+        let schema = Schema { oid, name: name.clone(), access, comment: None };
+        catalog.schemas.insert(oid, Arc::new(schema));
         Ok(name)
     })
 }
@@ -57,7 +59,7 @@ pub(super) fn rename(context: &mut Context, from: &Ident, to: &Ident) -> Result<
         let Some(schema) = catalog.schemas.get_mut(&oid).filter(|_| is_own) else {
             return Err(Error::unsupported("Another name for this schema").into());
         };
-        schema.name.clone_from(&to);
+        Arc::make_mut(schema).name.clone_from(&to);
         Ok(())
     })
 }
@@ -90,12 +92,8 @@ pub(super) fn move_relation(
             let message = "system catalogs cannot be changed";
             return refuse(state::INSUFFICIENT_PRIVILEGE, message);
         }
-        let belongs = |other: &Relation| {
-            let owner = other.sequence.as_ref().and_then(|sequence| sequence.owner);
-            other.oid == relation.oid || owner.is_some_and(|(table, _)| table == relation.oid)
-        };
-        let moved: Vec<_> =
-            catalog.relations.values().filter(|other| belongs(other)).cloned().collect();
+        let own = catalog.relation(relation.oid).into_iter();
+        let moved: Vec<_> = own.chain(catalog.sequences_of(relation.oid)).cloned().collect();
         for relation in moved {
             let indexes = relation.indexes.iter().map(|index| &index.name);
             for name in std::iter::once(&relation.name).chain(indexes) {

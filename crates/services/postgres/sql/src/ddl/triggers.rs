@@ -11,6 +11,7 @@ use super::{find_in, require_level_6, skipping};
 use crate::access::Privileges;
 use crate::bind::definitions::{Site, stored_expression};
 use crate::bind::{column_of, trigger_condition};
+use crate::catalog::Link;
 use crate::catalog::routine::TriggerConstraint;
 use crate::catalog::{
     Catalog, ConstraintKind, Deferral, Relation, RelationKind, Trigger, TriggerEvent,
@@ -133,7 +134,8 @@ fn constraint(
 /// Drops the constraint triggers that name a table after FROM.
 pub(super) fn drop_referencing(catalog: &mut Catalog, dropped: u32) {
     let names_it = |one: &Trigger| one.constraint.is_some_and(|it| it.referenced == Some(dropped));
-    let tables = catalog.relations.values().filter(|table| table.triggers.iter().any(names_it));
+    let tables = catalog.relations.with(Link::RefersTo(dropped));
+    let tables = tables.filter(|table| table.triggers.iter().any(names_it));
     for mut table in tables.map(|table| Relation::clone(table)).collect::<Vec<_>>() {
         table.triggers.retain(|trigger| !names_it(trigger));
         catalog.put_relation(table);
@@ -356,7 +358,7 @@ pub(super) fn switch_references(
 /// Triggers that run a function, with their tables.
 pub(super) fn running(catalog: &Catalog, function: u32) -> Vec<(Arc<Relation>, String)> {
     let mut found = Vec::new();
-    for table in catalog.relations.values() {
+    for table in catalog.relations.with(Link::Runs(function)) {
         let triggers = table.triggers.iter().filter(|trigger| trigger.function == function);
         found.extend(triggers.map(|trigger| (table.clone(), trigger.name.clone())));
     }

@@ -13,6 +13,7 @@ use crate::plan::{Estimate, Expr, Node};
 const KEYED_ROWS: f64 = 10.0;
 /// The columns of the catalog itself are about so many.
 const ATTRIBUTE_ROWS: f64 = 2000.0;
+const COLUMNS_PER_RELATION: f64 = 5.0;
 
 impl Planner<'_> {
     pub(super) fn plan_system_scan(
@@ -25,7 +26,12 @@ impl Planner<'_> {
             Some((*name, values_for(column, &conditions)?.1))
         });
         let key = key.filter(|_| self.random().is_none_or(|random| random < 0.8));
-        let all = if relation.name == "pg_attribute" { ATTRIBUTE_ROWS } else { UNKNOWN_ROWS };
+        let relations = self.context.known_catalog.relations.len() as f64;
+        let all = match relation.name.as_str() {
+            "pg_attribute" => ATTRIBUTE_ROWS.max(COLUMNS_PER_RELATION * relations),
+            "pg_class" => UNKNOWN_ROWS.max(relations),
+            _ => UNKNOWN_ROWS,
+        };
         let rows = if key.is_some() { KEYED_ROWS } else { all };
         let estimate = Estimate { rows, ..Estimate::default() }.with_work(1.0 + ROW_WORK);
         let node = Arc::new(Node::SystemScan { relation, key });

@@ -1,7 +1,5 @@
 //! pg_class, pg_attribute and what hangs on them.
 
-use std::cell::LazyCell;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_rows::RowCount;
@@ -30,6 +28,7 @@ pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Tabl
     for relation in system::relations(table.version) {
         if !table.wanted.has_object(relation.oid, &relation.name)
             || !table.wanted.has("reltype", data_type::row_type(relation.oid))
+            || !table.wanted.has("relnamespace", relation.schema)
         {
             continue;
         }
@@ -47,16 +46,13 @@ pub(super) fn classes(context: &mut Context, catalog: &Catalog, table: &mut Tabl
             ("relnatts", int(relation.columns.len())),
         ]);
     }
-    let constraints = catalog.relations.values().flat_map(|relation| &relation.constraints);
-    let referred = constraints.filter_map(|constraint| match &constraint.kind {
-        ConstraintKind::ForeignKey(key) if !constraint.is_inherited => Some(key.table),
-        _ => None,
-    });
-    let referred = LazyCell::new(|| referred.collect::<BTreeSet<u32>>());
+
     for relation in table.wanted.relations(catalog) {
         if table.wanted.has_object(relation.oid, &relation.name) {
-            let (is_referred, rows) =
-                (referred.contains(&relation.oid), tuples(&*snapshot, catalog, relation));
+            let (is_referred, rows) = (
+                !catalog.referring(relation.oid).is_empty(),
+                tuples(&*snapshot, catalog, relation),
+            );
             class(catalog, relation, is_referred, rows, &forms, table);
         }
         for index in &relation.indexes {

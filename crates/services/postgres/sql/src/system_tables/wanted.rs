@@ -9,6 +9,7 @@ use sql_types::value::data_type::relation_of_rows;
 use sql_types::value::datum::Datum;
 
 use super::number;
+use crate::catalog::Link;
 use crate::catalog::stored_text::may_hold_name;
 use crate::catalog::{Catalog, Relation};
 
@@ -40,7 +41,7 @@ impl Wanted {
         self.column != column || self.values.binary_search(&number(oid)).is_ok()
     }
 
-    /// For pg_class, pg_type and pg_proc.
+    /// For pg_namespace, pg_class, pg_type and pg_proc.
     pub(super) fn has_object(&self, oid: u32, name: &str) -> bool {
         let is_named = || self.values.binary_search_by(|one| one.as_text().cmp(name)).is_ok();
         self.has("oid", oid) && (!self.is_by_name() || is_named())
@@ -61,6 +62,10 @@ impl Wanted {
         // Indexes and sequences have the row type 0.
         if self.is_all() || (self.column == "reltype" && self.has("reltype", 0)) {
             return catalog.relations.values().collect();
+        }
+        if self.column == "relnamespace" {
+            let schemas = self.values.iter().filter_map(|oid| u32::try_from(oid.as_int()?).ok());
+            return catalog.relations.with_any(schemas.map(Link::InSchema));
         }
         let mut found = Vec::new();
         for value in &self.values {
@@ -100,6 +105,6 @@ impl Wanted {
     }
 
     fn is_by_name(&self) -> bool {
-        matches!(self.column, "relname" | "typname" | "proname")
+        matches!(self.column, "nspname" | "relname" | "typname" | "proname")
     }
 }

@@ -4,4 +4,5 @@ pub(crate) mod migration_reads;
 pub(crate) mod migrations;
 pub(crate) mod other_changes;
 pub(crate) mod storages;
+mod tenants;
 pub(crate) mod validation;

@@ -9,6 +9,7 @@ use sql_types::value::data_type::{DataType, element_of, oid};
 
 use super::notes::{Constant, Named};
 use super::{Definition, Site};
+use crate::access::Securable;
 use crate::catalog::extensions::of_type;
 use crate::catalog::stored_text::may_hold_name;
 use crate::catalog::{Catalog, ConstraintKind, Domain, Relation, Routine};
@@ -61,7 +62,12 @@ pub(crate) struct Stored<'a> {
 
 impl<'a> Stored<'a> {
     pub(crate) fn all(catalog: &'a Catalog) -> impl Iterator<Item = Self> {
-        let relations = catalog.relations.values().flat_map(|one| Self::of_relation(one));
+        Self::naming(catalog, BTreeSet::from([None]))
+    }
+
+    /// All that may name an object in one of these schemas: see [`Catalog::naming`].
+    fn naming(catalog: &'a Catalog, schemas: BTreeSet<Option<u32>>) -> impl Iterator<Item = Self> {
+        let relations = catalog.naming(schemas).into_iter().flat_map(|one| Self::of_relation(one));
         let domains = catalog.domains.values().flat_map(|one| Self::of_domain(one));
         relations
             .chain(domains)
@@ -170,7 +176,10 @@ pub(crate) fn users_of(
             || objects.iter().any(|object| object.may_be_field(stored.text, &catalog))
     };
     let mut users = Vec::new();
-    for stored in Stored::all(&catalog).filter(may_use).filter(|stored| stored.is_in(changed)) {
+    let schemas = objects.iter().map(|object| object.schema(&catalog)).collect();
+    for stored in
+        Stored::naming(&catalog, schemas).filter(may_use).filter(|stored| stored.is_in(changed))
+    {
         let (uses, Stored { owner, part, .. }) = (stored.uses(context)?, stored);
         let object = objects.iter().copied().find(|object| uses.contains(object));
         if users.last().is_none_or(|last: &User| (last.owner, last.part) != (owner, part)) {
@@ -183,15 +192,25 @@ pub(crate) fn users_of(
 impl Object {
     /// A name that the text of each user has. Operators have none of their extension.
     fn name(self, catalog: &Catalog) -> Option<&str> {
-        let found = match self {
+        self.securable(catalog).map(|found| found.name)
+    }
+
+    /// A schema that the text of each user names or lies in. A field of a value has none.
+    fn schema(self, catalog: &Catalog) -> Option<u32> {
+        let found = self.securable(catalog)?;
+        let is_field = matches!(self, Self::Column(..)) && catalog.is_used_as_type(found.oid);
+        found.schema.filter(|_| !is_field)
+    }
+
+    fn securable(self, catalog: &Catalog) -> Option<Securable<'_>> {
+        match self {
             Self::Column(oid, _) | Self::Key(oid, _) => catalog.securable(oid),
             Self::Relation(oid) | Self::Routine(oid) | Self::Collation(oid) => {
                 catalog.securable(oid)
             }
             Self::Type(kind) => catalog.securable_of_type(kind),
             Self::Extension(_) => None,
-        };
-        found.map(|found| found.name)
+        }
     }
 
     /// `(value).field` does not name the relation whose column that is.

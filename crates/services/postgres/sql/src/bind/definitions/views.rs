@@ -23,6 +23,17 @@ fn may_read(view: &Relation, relation: u32, catalog: &Catalog) -> bool {
     catalog.relation(relation).is_none_or(|relation| may_hold_name(query, &relation.name))
 }
 
+/// The views that lie in the schema of one of these relations, or name it.
+fn views_near<'a>(
+    context: &Context,
+    catalog: &'a Catalog,
+    relations: &[u32],
+) -> Vec<&'a Arc<Relation>> {
+    let known = &context.known_catalog;
+    let schemas = relations.iter().map(|oid| known.relation(*oid).map(|found| found.schema));
+    catalog.naming(schemas).into_iter().filter(|view| view.is_view()).collect()
+}
+
 /// All views that read one of these relations.
 pub(crate) fn views_of(
     context: &mut Context,
@@ -30,7 +41,7 @@ pub(crate) fn views_of(
     relations: &[u32],
 ) -> Result<Vec<Arc<Relation>>> {
     let mut found = Vec::new();
-    for view in catalog.relations.values().filter(|view| view.is_view()) {
+    for view in views_near(context, catalog, relations) {
         if relations.iter().any(|oid| may_read(view, *oid, &context.known_catalog))
             && relations_of_view(context, view)?.iter().any(|oid| relations.contains(oid))
         {
@@ -48,7 +59,7 @@ pub(crate) fn views_of_column(
     position: usize,
 ) -> Result<Vec<Arc<Relation>>> {
     let mut found = Vec::new();
-    for view in catalog.relations.values().filter(|view| view.is_view()) {
+    for view in views_near(context, catalog, &[table]) {
         if may_read(view, table, &context.known_catalog)
             && read(context, view)?
                 .is_some_and(|it| it.uses(catalog).contains(&Object::Column(table, position)))

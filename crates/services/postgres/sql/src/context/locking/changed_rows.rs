@@ -163,7 +163,8 @@ impl Locker<'_> {
         }
         rows.cover_keys();
         let (locks, wanted) = (&self.locks.tables, &mut self.locks.statement.tables.wanted);
-        for table in self.catalog.relations.values().filter(|table| table.has_rows()) {
+        let stored_in = |storage: &[u8; 4]| self.catalog.stored_in(u32::from_be_bytes(*storage));
+        for table in rows.spans.keys().filter_map(stored_in).collect::<Vec<_>>() {
             let storage = table.storage.to_be_bytes();
             let Some(span) = rows.spans.remove(&storage) else { continue };
             if !locks.is_own(table.oid) && !table.is_temporary() {

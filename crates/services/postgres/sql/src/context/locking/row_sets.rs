@@ -363,8 +363,7 @@ impl Locker<'_> {
     }
 
     fn has_table_alone(&self, storage: u32) -> bool {
-        let mut tables = self.catalog.relations.values();
-        tables.find(|table| table.has_rows() && table.storage == storage).is_some_and(|table| {
+        self.catalog.stored_in(storage).is_some_and(|table| {
             self.locks.tables.created.contains(&table.oid)
                 || self.holds_table(table.oid, TableMode::Exclusive)
         })

@@ -41,9 +41,7 @@ pub(crate) fn settle(context: &mut Context, before: &Catalog, after: &mut Catalo
         if old.is_none() {
             let access = initial_access(before, after, new, &principal);
             after.change_access(oid, |own| *own = access);
-            if let Some(relation) = after.relations.get_mut(&oid) {
-                Arc::make_mut(relation).row_security = Default::default();
-            }
+            after.relations.change(oid, |relation| relation.row_security = Default::default());
         } else if is_other_code(before, after, oid)
             && (new.access.owner.is_none() || !principal.owns(new.access))
         {

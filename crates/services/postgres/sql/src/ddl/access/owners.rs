@@ -88,7 +88,7 @@ pub(super) fn table_of_sequence(relation: &Relation) -> Option<u32> {
 
 /// The sequences of a table follow it.
 pub(super) fn set_owner(catalog: &mut Catalog, oid: u32, owner: &str) {
-    let linked = catalog.relations.values().filter(|one| table_of_sequence(one) == Some(oid));
+    let linked = catalog.sequences_of(oid);
     for oid in linked.map(|one| one.oid).chain([oid]).collect::<Vec<_>>() {
         catalog.change_access(oid, |access| access.set_owner(owner));
     }
@@ -248,11 +248,13 @@ fn remove_grantee(catalog: &mut Catalog, role: &str, principal: &Principal) {
     let objects = catalog.securables().filter(|object| principal.may_alter(*object));
     for oid in objects.map(|object| object.oid).collect::<Vec<_>>() {
         catalog.change_access(oid, |access| access.remove_grantee(role));
-        let Some(table) = catalog.relations.get_mut(&oid) else { continue };
+        let Some(table) = catalog.relation(oid) else { continue };
         if table.row_security.policies.iter().flat_map(|one| &one.roles).any(|name| name == role) {
-            Arc::make_mut(table).row_security.policies.retain_mut(|policy| {
-                policy.roles.retain(|name| name != role);
-                !policy.roles.is_empty()
+            catalog.relations.change(oid, |table| {
+                table.row_security.policies.retain_mut(|policy| {
+                    policy.roles.retain(|name| name != role);
+                    !policy.roles.is_empty()
+                })
             });
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sql_transactions::Check;
 
 use crate::access::Securable;
+use crate::catalog::Relation;
 use crate::catalog::databases::Databases;
 use crate::catalog::{self, Catalog, root_key};
 use crate::context::Context;
@@ -98,11 +99,13 @@ fn rename_in(catalog: &mut Catalog, old: &str, new: &str) {
     for oid in catalog.securable_oids().collect::<Vec<_>>() {
         catalog.change_access(oid, |access| access.replace_role(old, new));
     }
-    for table in catalog.relations.values_mut() {
-        if table.row_security.policies.iter().flat_map(|one| &one.roles).any(|name| name == old) {
-            let policies = &mut Arc::make_mut(table).row_security.policies;
-            policies.iter_mut().flat_map(|policy| &mut policy.roles).for_each(rename);
-        }
+    let is_named = |table: &&Arc<Relation>| {
+        table.row_security.policies.iter().flat_map(|one| &one.roles).any(|name| name == old)
+    };
+    for oid in Vec::from_iter(catalog.relations.values().filter(is_named).map(|table| table.oid)) {
+        catalog.relations.change(oid, |table| {
+            table.row_security.policies.iter_mut().flat_map(|one| &mut one.roles).for_each(rename);
+        });
     }
     for defaults in catalog.default_privileges.values_mut() {
         rename(&mut defaults.role);

@@ -69,7 +69,7 @@ pub(in crate::ddl) fn follow_type(catalog: &mut Catalog, table: &Relation, place
 }
 
 fn sequence_of(catalog: &Catalog, table: &Relation, place: usize) -> Option<Relation> {
-    let found = catalog.relations.values().find(|relation| {
+    let found = catalog.sequences_of(table.oid).find(|relation| {
         let owner = relation.sequence.as_ref().and_then(|sequence| sequence.owner);
         owner == Some((table.oid, place))
     });

@@ -4,6 +4,9 @@
 //! copy*, which is keyed by sort keys and gives the order. It enforces nothing, unless
 //! the index is unique and a collation is nondeterministic.
 //!
+//! An exclusion constraint over ranges or shapes has a copy too, whose entries are cells
+//! (`inverted::cells`). Queries search that one.
+//!
 //! Invariant: a copy gets a new storage whenever its index does. It has that index's number, so
 //! what fills the one fills the other.
 
@@ -19,8 +22,11 @@ use sql_types::value::derivation::Derivation;
 use crate::bind::definitions::typed_stored;
 use crate::bind::warn_of_ignored_collation;
 use crate::bind::{Binder, Typed};
+use crate::catalog::Structure;
+use crate::catalog::differences;
 use crate::catalog::{Catalog, Index, Relation, Strategy};
 use crate::context::Context;
+use crate::ddl::constraints::methods::cells_of;
 use crate::ddl::{has_level_6, rebuild};
 use crate::outcome::{Result, refuse};
 use crate::plan::Expr;
@@ -38,17 +44,19 @@ pub(crate) fn settle_collations(
     for oid in after.changed_securables(before) {
         if !stores {
             remove_collations(context, after, oid);
-        } else if let Some(mut table) = after.relations.remove(&oid) {
+        } else if let Some(mut table) = after.relation(oid).map(|table| Relation::clone(table)) {
             check_columns(&table)?;
             check_partition_keys(context, &table, before.relation(oid).is_none())?;
             let old = before.relation(oid).map_or(&[][..], |old| &old.indexes);
-            settle_indexes(context, after, old, Arc::make_mut(&mut table))?;
-            after.relations.insert(oid, table);
+            settle_indexes(context, after, old, &mut table)?;
+            after.put_relation(table);
         }
     }
     check_composite_keys(after)?;
+    let changed = differences(&before.relations, &after.relations);
     let storages = |catalog: &Catalog| -> BTreeSet<u32> {
-        let copies = catalog.relations.values().flat_map(|table| &table.collated_copies);
+        let tables = changed.iter().filter_map(|changed| catalog.relation(changed.oid));
+        let copies = tables.flat_map(|table| &table.collated_copies);
         copies.map(|copy| copy.storage).collect()
     };
     let unused = &storages(before) - &storages(after);
@@ -67,7 +75,8 @@ pub(in crate::ddl) fn follow_type(table: &mut Relation, column: usize, new: Data
 fn remove_collations(context: &mut Context, catalog: &mut Catalog, oid: u32) {
     let (known, mut removed) = (context.known_catalog.clone(), Vec::new());
     let mut texts = Vec::new();
-    if let Some(relation) = catalog.relations.get_mut(&oid).map(Arc::make_mut) {
+    let mut relation = catalog.relation(oid).map(|known| Relation::clone(known));
+    if let Some(relation) = &mut relation {
         for column in &mut relation.columns {
             let collation = std::mem::take(&mut column.data_type.collation);
             removed.extend(collation.oid().and_then(|oid| known.collation(oid)));
@@ -82,6 +91,7 @@ fn remove_collations(context: &mut Context, catalog: &mut Catalog, oid: u32) {
         removed.extend(known.collations_of(text));
         *text = crate::catalog::stored_text::in_byte_order(text);
     }
+    relation.into_iter().for_each(|relation| catalog.put_relation(relation));
     removed.iter().for_each(|one| warn_of_ignored_collation(context, &one.name));
 }
 
@@ -161,9 +171,11 @@ fn settle_indexes(
         if let Some(known) = copies.iter().find(|copy| copy.copy_of == Some(index.storage)) {
             let locales = known.keys.iter().map(|key| key.locale.clone()).collect();
             let copy = copy_of(index, known.storage, locales);
-            table
-                .collated_copies
-                .push(Index { collation_version: known.collation_version, ..copy });
+            table.collated_copies.push(Index {
+                collation_version: known.collation_version,
+                structure: known.structure,
+                ..copy
+            });
         } else if old.iter().all(|old| old.storage != index.storage) {
             let (locales, compares) = orders_in(context, table, index)?;
             if locales.iter().any(Option::is_some) {
@@ -171,7 +183,30 @@ fn settle_indexes(
                 table.collated_copies.push(copy_of(index, storage, locales));
             }
             table.indexes[position].collation_version = compares.then_some(VERSION);
+            settle_cells(context, catalog, table, position)?;
         }
+    }
+    Ok(())
+}
+
+/// For an index with a new storage. So REINDEX builds one that an earlier release has only defined.
+fn settle_cells(
+    context: &mut Context,
+    catalog: &mut Catalog,
+    table: &mut Relation,
+    position: usize,
+) -> Result<()> {
+    let cells = cells_of(context, table, &table.indexes[position])?;
+    let index = &mut table.indexes[position];
+    if index.has_cells() || index.structure == Some(Structure::Nothing) {
+        index.structure = cells.or(Some(Structure::Nothing));
+    } else if cells.is_some() && index.rule.is_some() {
+        let copy = copy_of(index, catalog.take_oid_in(table.schema), Vec::new());
+        table.collated_copies.push(Index {
+            structure: cells,
+            collation_version: index.collation_version,
+            ..copy
+        });
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Methods: what is built for `USING gist` and the others that have no structure of their own.
+//! Methods: what is built for `USING gist` and the other methods besides B-trees and GIN.
 //!
 //! Invariant: the entries of such an index have a bounded size, so it never rejects a row.
 
@@ -12,6 +12,7 @@ use crate::catalog::{
 use crate::context::Context;
 use crate::ddl::indexes::inverted::{self, key_type};
 use crate::ddl::{has_level_6, require_level_6};
+use crate::inverted::cells::{CELLS_LEVEL, KeyKind};
 use crate::inverted::{LEXEME_CLASS, METHOD as GIN};
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
@@ -73,9 +74,41 @@ pub(super) fn settle(
     };
     index.structure = Some(structure);
     index.take_newest_format(context.transaction()?.feature_level());
+    if let Some(cells) = cells_of(context, table, index)? {
+        index.structure = Some(cells);
+        return Ok(());
+    }
     let message = format!("{} index \"{}\" {built}", index.method, index.name);
     context.notice("NOTICE", Error::new(state::SUCCESS, message));
     Ok(())
+}
+
+/// The structure of a new storage for a GiST or SP-GiST index with ranges or shapes among its keys.
+pub(in crate::ddl) fn cells_of(
+    context: &mut Context,
+    table: &Relation,
+    index: &Index,
+) -> Result<Option<Structure>> {
+    if !matches!(index.method.as_str(), "gist" | "spgist")
+        || context.transaction()?.feature_level() < CELLS_LEVEL
+    {
+        return Ok(None);
+    }
+    let mut kinds = Vec::new();
+    for key in &index.keys {
+        let Some(data_type) =
+            context.bind_for_all(table, |context| key_type(context, table, key))?
+        else {
+            return Ok(None);
+        };
+        let is_scalar = stored(key, data_type) <= Stored::Hash;
+        let Some(kind) = KeyKind::of_area(data_type).or(is_scalar.then_some(KeyKind::Scalar))
+        else {
+            return Ok(None);
+        };
+        kinds.push(kind);
+    }
+    Ok(Structure::of_cells(&kinds))
 }
 
 pub(super) fn refuse_missing(catalog: &Catalog, method: &str) -> Result<()> {

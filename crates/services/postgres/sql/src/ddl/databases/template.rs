@@ -216,15 +216,17 @@ fn renumbered(original: &Catalog, database: u32) -> (Catalog, BTreeMap<u32, u32>
     let old = of_tables.chain(other_storages(original));
     let storages: BTreeMap<u32, u32> = old.zip(&mut numbers).filter(|(old, _)| *old != 0).collect();
     let renew = |storage: &mut u32| *storage = storages.get(storage).copied().unwrap_or(0);
-    for relation in copy.relations.values_mut() {
+    for relation in original.relations.values() {
+        let mut relation = Relation::clone(relation);
         let Relation { storage, witness, indexes, collated_copies, changefeeds, .. } =
-            Arc::make_mut(relation);
+            &mut relation;
         // A second writer would repeat the records of the topic.
         changefeeds.clear();
         witness.iter_mut().chain([storage]).for_each(renew);
         for index in indexes.iter_mut().chain(collated_copies) {
             index.copy_of.iter_mut().chain([&mut index.storage]).for_each(renew);
         }
+        copy.put_relation(relation);
     }
     (copy, storages)
 }

@@ -24,6 +24,7 @@ use sql_transactions::{Check, Direction, Phase};
 use sql_types::error::{Error, state};
 
 use super::reindex;
+use crate::catalog::differences;
 use crate::catalog::{Catalog, Index, Relation, storage_prefix};
 use crate::context::{Context, TableUse};
 use crate::ddl::constraints::create_index;
@@ -282,7 +283,8 @@ impl Target {
 /// The building indexes that only `after` has.
 fn added_targets(before: &Catalog, after: &Catalog) -> Vec<Target> {
     let mut targets = Vec::new();
-    for table in after.relations.values() {
+    let changed = differences(&before.relations, &after.relations).into_iter();
+    for table in changed.filter_map(|changed| changed.new) {
         let building = table.indexes.iter().filter(|index| index.building);
         targets.extend(building.map(|index| Target::new(table, index)));
     }

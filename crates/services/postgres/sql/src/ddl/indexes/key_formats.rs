@@ -4,8 +4,6 @@
 //! So CREATE INDEX, REINDEX, TRUNCATE and each rewrite of a table convert. An index whose keys are
 //! the same in all formats is not marked.
 
-use std::sync::Arc;
-
 use sql_types::value::key_encoding::KeyFormat;
 
 use crate::catalog::{Catalog, Index, Relation, differences};
@@ -34,8 +32,7 @@ pub(crate) fn settle_key_formats(
         }
     }
     for (table, position, format) in changed {
-        let table = after.relations.get_mut(&table).expect("it was just seen");
-        Arc::make_mut(table).indexes[position].key_format = format;
+        after.relations.change(table, |table| table.indexes[position].key_format = format);
     }
     Ok(())
 }

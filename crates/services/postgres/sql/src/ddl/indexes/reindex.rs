@@ -161,7 +161,7 @@ pub(in crate::ddl) fn index_named<'a>(
     let parts = parts(name);
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     let index = catalog.find_relation(&parts, &context.settings.search_path)?;
-    catalog.relations.keys().find_map(|&table| IndexId { table, index }.find(catalog))
+    catalog.index(index)
 }
 
 fn find_index<'a>(

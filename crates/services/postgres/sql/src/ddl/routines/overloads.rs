@@ -25,7 +25,7 @@ pub(in crate::ddl) fn refuse_if_called(
     catalog: &Catalog,
     routine: &Routine,
 ) -> Result<()> {
-    for table in catalog.relations.values() {
+    for table in catalog.naming([Some(routine.schema)]) {
         for text in rules_of(table).filter(|text| has_call(text, &routine.name)) {
             let mut bound = match bind_stored(context, table, text, DataType::plain(oid::ANY)) {
                 Err(Fail::Error(_)) => continue,

@@ -13,6 +13,7 @@ use sql_types::value::composite::relation_within;
 use sql_types::value::data_type::{element_of, relation_of_rows};
 use sql_types::value::range::{bound_type, range_of};
 
+use crate::catalog::Link;
 use crate::catalog::extensions::of_type;
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
@@ -28,7 +29,7 @@ pub(crate) fn follow_type_changes(context: &mut Context, before: &Catalog) -> Re
     if !has_level_6(context)? && has_new_type(&after) {
         return require_level_6(context, "a geometric, vector or ltree type");
     }
-    for table in after.relations.values().filter(|table| table.has_rows()) {
+    for table in after.relations.with(Link::HasRowType).filter(|table| table.has_rows()) {
         let mut work = Work { rewrite: true, ..Work::default() };
         for (place, column) in table.live_columns() {
             if relation_within(column.data_type.oid).is_some()
@@ -56,7 +57,7 @@ pub(in crate::ddl) fn stored_columns(
     catalog: &Catalog,
     is_meant: impl Fn(&Relation) -> bool,
 ) -> impl Iterator<Item = (&Relation, usize)> {
-    let tables = catalog.relations.values().filter(|table| table.has_rows());
+    let tables = catalog.relations.with(Link::HasRowType).filter(|table| table.has_rows());
     let all =
         tables.flat_map(|table| table.live_columns().map(move |(place, _)| (&**table, place)));
     all.filter(move |(table, place)| {

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use sql_types::error::Error;
+use sql_types::value::data_type::oid;
 use sql_types::value::data_type::{DataType, element_of, relation_of_rows, row_type};
 use sql_types::value::range::{bound_type, multirange_of, range_of};
 
 use crate::bind::definitions::Object;
+use crate::catalog::Link;
 use crate::catalog::{Catalog, Relation, RelationKind, Routine, extensions};
 use crate::context::Context;
 use crate::ddl::alter_table::drop_column;
@@ -133,7 +135,12 @@ impl Users {
                     self.collect(context, catalog, &[other.oid], is_exempt)?;
                 }
             }
-            for relation in catalog.relations.values() {
+            // Only the types of users have links.
+            let relations = match kind >= oid::FIRST_USER {
+                true => catalog.relations.with_any([Link::HasType(kind)]),
+                false => catalog.relations.values().collect(),
+            };
+            for relation in relations {
                 for (_, column) in relation.live_columns() {
                     let used = column.domain.unwrap_or(column.data_type.oid);
                     if is_it(used) && !is_exempt(relation) {

@@ -17,10 +17,11 @@ fn one_session_of_a_node_reads_the_descriptors() {
     let mut host = MemoryHost::default();
     let [mut admin, mut first, mut second] = [(); 3].map(|()| host.connect());
     setup(&mut admin, &["create table t (a int)", "create table u (a int)"]);
+    assert_eq!(descriptors_read(&mut first, "table u"), 2);
+    assert_eq!(descriptors_read(&mut second, "table u"), 0);
     for change in ["truncate t", "alter table u add b int"] {
         setup(&mut admin, &[change]);
-        assert_eq!(descriptors_read(&mut first, "table u"), 2);
-        assert_eq!(descriptors_read(&mut second, "table u"), 0);
+        assert_eq!(descriptors_read(&mut first, "table u"), 0, "the root lists what has changed");
     }
     assert_eq!(second.query("table u", ""), "a|b\n");
 }
