@@ -41,7 +41,7 @@ use sql_types::value::data_type::{DataType, oid};
 pub(crate) use self::aggregation::window_frame::check_offset;
 pub(crate) use self::collations::warn_of_ignored_collation;
 pub(crate) use self::dependence::{Dependence, holds_times};
-pub(crate) use self::from::partitioned::partition_rows;
+pub(crate) use self::from::partitioned::{partition_input, partition_rows};
 pub(crate) use self::function_call::is_descending;
 pub(crate) use self::indexed::{bind_indexes, typed_over};
 pub(crate) use self::open_types::is_open;

@@ -5,6 +5,7 @@
 
 pub(crate) mod hash;
 mod layout;
+mod set;
 
 use std::sync::Arc;
 
@@ -13,14 +14,9 @@ use sql_types::value::key_encoding::KeyFormat;
 
 pub(crate) use self::hash::{can_hash, of_bytes as hash_of_bytes};
 pub(crate) use self::layout::Layout;
+pub(crate) use self::set::{Part, PartitionSet, has_before_triggers};
 
 use crate::catalog::{Bound, Catalog, Constraint, Edge, Relation};
-
-#[derive(Clone, Debug)]
-pub(crate) struct Part {
-    pub(crate) table: Arc<Relation>,
-    pub(crate) bound: Limits,
-}
 
 /// A bound with values that can be compared. Its order is that of the partitions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,16 +91,6 @@ pub(crate) fn is_empty(bound: &Bound) -> bool {
     matches!(Limits::of(bound), Limits::Range { from, to } if from >= to)
 }
 
-pub(crate) fn parts_of(catalog: &Catalog, table: u32) -> Vec<Part> {
-    let part = |table: Arc<Relation>| {
-        let bound = Limits::of(&table.partition.as_ref()?.bound);
-        Some(Part { table, bound })
-    };
-    let mut parts: Vec<Part> = catalog.partitions_of(table).filter_map(part).collect();
-    parts.sort_by(|one, other| one.bound.cmp(&other.bound));
-    parts
-}
-
 /// Whether an index has the entries of all rows. One that is being built lacks some, and one made
 /// with ON ONLY lacks the parts of the partitions at first.
 pub(crate) fn is_complete(catalog: &Catalog, table: &Relation, index: u32) -> bool {
@@ -122,8 +108,8 @@ pub(crate) fn leaves(catalog: &Catalog, table: &Arc<Relation>) -> Vec<Arc<Relati
     if table.partitioning.is_none() {
         return vec![table.clone()];
     }
-    let parts = parts_of(catalog, table.oid).into_iter();
-    parts.flat_map(|part| leaves(catalog, &part.table)).collect()
+    let set = PartitionSet::of(catalog, table.oid);
+    set.parts.iter().flat_map(|part| leaves(catalog, &part.table)).collect()
 }
 
 /// A table and all its partitions, also those that are divided again.

@@ -8,20 +8,31 @@ use sql_types::value::datum::Datum;
 
 use super::sort::order;
 use super::{Cursor, Demand, Row, keys_of, open_for};
+use crate::bind::partition_input;
 use crate::context::Context;
 use crate::outcome::Result;
-use crate::plan::{Node, SortKey};
+use crate::plan::{self, Node, SortKey};
 
-pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result<Box<dyn Cursor>> {
-    let Node::Append { table, router, inputs, restrictions, order } = node else {
-        unreachable!("the node is an append")
-    };
+pub(super) fn open(
+    append: &plan::Append,
+    demand: Demand,
+    context: &mut Context,
+) -> Result<Box<dyn Cursor>> {
+    let plan::Append { table, router, places, inputs, restrictions, order, .. } = append;
     if context.look() == Check::AtCommit {
         // A partition may be added.
         context.depend_on(table)?;
     }
-    let wanted = router.wanted(restrictions, context)?;
-    let waiting: VecDeque<_> = wanted.into_iter().map(|place| inputs[place].clone()).collect();
+    let mut waiting = VecDeque::new();
+    for place in router.wanted(restrictions, context)? {
+        match places {
+            // As in PostgreSQL, what a stable function has ruled out when the run began stays out.
+            Some(places) => {
+                waiting.extend(places.binary_search(&place).map(|at| inputs[at].clone()))
+            }
+            None => waiting.push_back(partition_input(context, append, place)?),
+        }
+    }
     if order.is_empty() || waiting.len() < 2 {
         return Ok(Box::new(Append { waiting, current: None, demand }));
     }

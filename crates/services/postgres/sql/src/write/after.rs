@@ -8,6 +8,7 @@ use sql_types::value::datum::Row;
 
 use super::Queue;
 use super::event::Event;
+use crate::catalog::Link;
 use crate::catalog::{Catalog, ConstraintKind, ReferentialAction, TriggerEvent};
 use crate::context::Context;
 use crate::execute::RowSpool;
@@ -111,7 +112,9 @@ fn is_cascading_key(catalog: &Catalog, index: u32) -> bool {
     let indexes: Vec<u32> = std::iter::successors(Some(index), parent).collect();
     let acts =
         |action| !matches!(action, ReferentialAction::NoAction | ReferentialAction::Restrict);
-    catalog.relations.values().flat_map(|table| &table.constraints).any(|one| {
+    let tables = indexes.iter().filter_map(|index| catalog.relation_or_indexed(*index));
+    let referring = catalog.relations.with_any(tables.map(|table| Link::RefersTo(table.oid)));
+    referring.into_iter().flat_map(|table| &table.constraints).any(|one| {
         matches!(&one.kind, ConstraintKind::ForeignKey(key)
             if indexes.contains(&key.index) && (acts(key.on_delete) || acts(key.on_update)))
     })

@@ -1,6 +1,5 @@
 //! Writing through a partitioned table: each row goes to the partition that takes it.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -14,7 +13,7 @@ use crate::catalog::Relation;
 use crate::catalog::stored_text::key_in_message;
 use crate::context::{Context, TableUse};
 use crate::outcome::Result;
-use crate::partitions::{Layout, ancestors, leaves};
+use crate::partitions::{Layout, ancestors, has_before_triggers};
 use crate::planner::router::Router;
 
 /// The partitions of a table, and how its rows get there.
@@ -24,9 +23,7 @@ pub(super) struct Parts {
     router: Router,
     /// In the router's order; made when they are needed first.
     writers: Vec<OnceLock<Box<TableWriter>>>,
-    layouts: Vec<Layout>,
-    /// The place of the partition that has this storage, or one below it.
-    by_storage: BTreeMap<u32, usize>,
+
     /// Triggers fire for single rows before they are changed.
     pub(super) precede_updates: bool,
 }
@@ -38,33 +35,25 @@ impl Parts {
             return Ok(None);
         }
         let router = Router::new(context, table, table)?;
-        let catalog = context.catalog()?;
-        let precedes = |table: &Relation| {
-            let mut triggers = table.triggers.iter();
-            triggers.any(|one| one.is_before && one.per_row && !one.disabled)
-        };
-        let mut precede_updates = precedes(table);
-        let mut by_storage = BTreeMap::new();
-        for (place, part) in router.parts.iter().enumerate() {
-            let leaves = leaves(&catalog, &part.table);
-            precede_updates |= leaves.iter().any(|leaf| {
-                precedes(leaf) || ancestors(&catalog, leaf).iter().any(|above| precedes(above))
-            });
-            by_storage.extend(leaves.iter().map(|leaf| (leaf.storage, place)));
-        }
-        let layouts = router.parts.iter().map(|part| Layout::new(table, &part.table)).collect();
-        let writers = router.parts.iter().map(|_| OnceLock::new()).collect();
+        let above = ancestors(&*context.catalog()?, table);
+        let precede_updates = router.set.has_before_triggers
+            || above.iter().chain([table]).any(|table| has_before_triggers(table));
+        let writers = router.set.parts.iter().map(|_| OnceLock::new()).collect();
         let table = table.clone();
-        Ok(Some(Self { table, router, writers, layouts, by_storage, precede_updates }))
+        Ok(Some(Self { table, router, writers, precede_updates }))
     }
 
     fn writer(&self, place: usize, context: &mut Context) -> Result<&TableWriter> {
-        context.use_table(self.router.parts[place].table.oid, TableUse::Write)?;
+        context.use_table(self.router.set.parts[place].table.oid, TableUse::Write)?;
         if let Some(writer) = self.writers[place].get() {
             return Ok(writer);
         }
-        let writer = TableWriter::new(context, &self.router.parts[place].table)?;
+        let writer = TableWriter::new(context, &self.router.set.parts[place].table)?;
         Ok(self.writers[place].get_or_init(|| Box::new(writer)))
+    }
+
+    fn layout(&self, place: usize) -> &Layout {
+        &self.router.set.parts[place].layout
     }
 
     /// The partition that takes a row.
@@ -99,7 +88,7 @@ impl Parts {
 
     fn place_of_key(&self, key: &Bytes) -> usize {
         let storage = key.first_chunk().map_or(0, |first| u32::from_be_bytes(*first));
-        self.by_storage.get(&storage).copied().unwrap_or(0)
+        self.router.set.place_of_storage(storage).unwrap_or(0)
     }
 
     pub(super) fn writer_of_key(&self, key: &Bytes, context: &mut Context) -> Result<&TableWriter> {
@@ -108,7 +97,7 @@ impl Parts {
 
     pub(super) fn prepared(&self, row: Row, context: &mut Context) -> Result<Option<Row>> {
         let place = self.place(&row, context)?;
-        let layout = &self.layouts[place];
+        let layout = self.layout(place);
         let row = self.writer(place, context)?.prepared(layout.for_partition(row), context)?;
         Ok(row.map(|row| layout.for_table(row)))
     }
@@ -120,7 +109,7 @@ impl Parts {
         context: &mut Context,
     ) -> Result<Row> {
         let place = self.place(&row, context)?;
-        let layout = &self.layouts[place];
+        let layout = self.layout(place);
         let row = layout.for_partition(row);
         Ok(layout.for_table(self.writer(place, context)?.insert_prepared(row, version, context)?))
     }
@@ -132,7 +121,7 @@ impl Parts {
         context: &mut Context,
     ) -> Result<Option<(Bytes, Row)>> {
         let place = self.place(row, context)?;
-        let (layout, writer) = (&self.layouts[place], self.writer(place, context)?);
+        let (layout, writer) = (self.layout(place), self.writer(place, context)?);
         let is_wanted = |index: &&crate::catalog::Index| {
             index.parent.is_some_and(|parent| indexes.contains(&parent))
         };
@@ -152,7 +141,7 @@ impl Parts {
         context: &mut Context,
     ) -> Result<Option<Change>> {
         let place = self.place_of_key(&change.key);
-        let layout = &self.layouts[place];
+        let layout = self.layout(place);
         let (change, set) = (layout.change_for_partition(change), layout.set_columns(set));
         let change = self.writer(place, context)?.before_update(change, &set, context)?;
         Ok(change.map(|change| layout.change_for_table(change)))
@@ -166,7 +155,7 @@ impl Parts {
             let is_deleted = self.remove(&change.key, &change.old, Some(&change.new), context)?;
             return Ok(is_deleted.then_some(Change { leaves: true, version, ..change }));
         }
-        let layout = &self.layouts[place];
+        let layout = self.layout(place);
         let change = layout.change_for_partition(change);
         let change = self.writer(place, context)?.settled(change, context)?;
         Ok(change.map(|change| layout.change_for_table(change)))
@@ -180,7 +169,7 @@ impl Parts {
         context: &mut Context,
     ) -> Result<()> {
         let place = self.place_of_key(&change.key);
-        let layout = &self.layouts[place];
+        let layout = self.layout(place);
         let (change, set) = (layout.change_for_partition(change.clone()), layout.set_columns(set));
         self.writer(place, context)?.pass(pass, &change, &set, context)
     }
@@ -193,7 +182,7 @@ impl Parts {
         context: &mut Context,
     ) -> Result<bool> {
         let place = self.place_of_key(key);
-        let layout = &self.layouts[place];
+        let layout = self.layout(place);
         let row = layout.for_partition(row.to_vec());
         let moved = moved.map(|moved| layout.for_partition(moved.to_vec()));
         self.writer(place, context)?.remove(key, &row, moved.as_deref(), context)
@@ -230,7 +219,7 @@ impl Belonging {
         let (mut routers, mut below) = (Vec::new(), table.oid);
         for parent in ancestors(&catalog, table) {
             let router = Router::new(context, &parent, table)?;
-            let place = router.parts.iter().position(|part| part.table.oid == below);
+            let place = router.set.place_of(below);
             routers.extend(place.map(|place| (router, place)));
             below = parent.oid;
         }

@@ -12,8 +12,8 @@ use crate::bind::system_columns::{TABLE_OID, scanned_columns, system_column};
 use crate::catalog::Relation;
 use crate::context::Context;
 use crate::outcome::Result;
-use crate::partitions::Layout;
-use crate::plan::{Expr, Node, Scan, SystemColumns};
+use crate::partitions::Part;
+use crate::plan::{Append, Expr, Node, Scan, SystemColumns};
 use crate::planner::router::Router;
 
 impl Binder<'_> {
@@ -38,7 +38,7 @@ pub(in crate::bind) fn without_children(table: Arc<Relation>) -> Arc<Relation> {
 }
 
 /// All rows of a partitioned table: its columns, these system columns, and the number of the
-/// partition.
+/// partition. No partition is bound yet.
 pub(crate) fn partition_rows(
     context: &mut Context,
     table: &Arc<Relation>,
@@ -48,32 +48,33 @@ pub(crate) fn partition_rows(
         true => Router::of_family(&*context.catalog()?, table),
         false => Router::new(context, table, table)?,
     };
-    let mut inputs = Vec::with_capacity(router.parts.len());
-    for part in &router.parts {
-        let part = &part.table;
-        let width = part.columns.len();
-        let (input, number) = match part.partitioning {
-            Some(_) => {
-                let number = Expr::Column(width + system_columns.count());
-                (partition_rows(context, part, system_columns)?, number)
-            }
-            None => {
-                crate::bind::bind_indexes(context, part)?;
-                crate::bind::indexed::report_unused(context, part);
-                let scan = Scan::with(part, system_columns);
-                (Node::Scan(scan), Expr::Constant(Datum::Int(i64::from(part.oid))))
-            }
-        };
-        let layout = Layout::new(table, part);
-        let value = |place: &Option<usize>| match place {
-            Some(place) => Expr::Column(*place),
-            None => Expr::Constant(Datum::Null),
-        };
-        let mut values: Vec<Expr> = layout.places().iter().map(value).collect();
-        values.extend((width..width + system_columns.count()).map(Expr::Column));
-        values.push(number);
-        inputs.push(Arc::new(Node::Project { input: Arc::new(input), values }));
-    }
-    let (table, router) = (table.clone(), Arc::new(router));
-    Ok(Node::Append { table, router, inputs, restrictions: Vec::new(), order: Vec::new() })
+    Ok(Node::Append(Append::new(table, router, system_columns)))
+}
+
+/// The rows of the partition at this place, with the columns of its table.
+pub(crate) fn partition_input(
+    context: &mut Context,
+    append: &Append,
+    place: usize,
+) -> Result<Arc<Node>> {
+    let (Part { table, layout, .. }, system_columns) =
+        (&append.router.set.parts[place], append.system_columns);
+    let width = table.columns.len();
+    let (input, number) = match table.partitioning {
+        Some(_) => {
+            let number = Expr::Column(width + system_columns.count());
+            (partition_rows(context, table, system_columns)?, number)
+        }
+        None => {
+            crate::bind::bind_indexes(context, table)?;
+            crate::bind::indexed::report_unused(context, table);
+            let scan = Scan::with(table, system_columns);
+            (Node::Scan(scan), Expr::Constant(Datum::Int(i64::from(table.oid))))
+        }
+    };
+    let value = |place: &Option<usize>| place.map_or(Expr::Constant(Datum::Null), Expr::Column);
+    let mut values: Vec<Expr> = layout.places().iter().map(value).collect();
+    values.extend((width..width + system_columns.count()).map(Expr::Column));
+    values.push(number);
+    Ok(Arc::new(Node::Project { input: Arc::new(input), values }))
 }

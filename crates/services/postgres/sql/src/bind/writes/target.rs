@@ -266,7 +266,7 @@ fn keeps_rows(node: &Node) -> bool {
         Node::Project { input, .. } | Node::Filter { input, .. } | Node::Sort { input, .. } => {
             keeps_rows(input)
         }
-        Node::Scan(_) | Node::Append { .. } => true,
+        Node::Scan(_) | Node::Append(_) => true,
         _ => false,
     }
 }
