@@ -158,7 +158,7 @@ impl Database {
         let tables = catalog.relations.values();
         let existing =
             tables.flat_map(|it| it.indexes.iter().map(|index| index.oid).chain([it.oid]));
-        if self.relations.len() > SPARE_COUNTS
+        if self.relations.len() > SPARE_COUNTS + 2 * catalog.relations.len()
             && self.relations.len() > 2 * existing.clone().count() + SPARE_COUNTS
         {
             let old = std::mem::take(&mut self.relations);

@@ -32,6 +32,9 @@ pub(super) const UNKNOWN_ELEMENTS: f64 = 10.0;
 /// plan stays good while a small table grows.
 pub(super) const INDEX_PREFERENCE: f64 = 1000.0;
 
+/// The cost from which a plan is dear.
+pub(super) const DEAR_COST: f64 = 5000.0;
+
 /// Shares of the rows that conditions keep.
 pub(super) const EQUAL_SHARE: f64 = 0.1;
 pub(super) const RANGE_SHARE: f64 = 1.0 / 3.0;
@@ -78,6 +81,11 @@ impl Goal {
         let below = self.translated(|key| through_projection(key, values));
         let is_whole = below.order.len() == self.order.len();
         Self { skipped: if is_whole { self.skipped } else { 0.0 }, ..below }
+    }
+
+    /// Whether only the first rows in some order are wanted.
+    pub(super) fn is_page(&self) -> bool {
+        self.rows.is_some() && !self.order.is_empty()
     }
 
     /// Whether the rows are read only until there are enough.

@@ -14,6 +14,7 @@ use super::access_paths::{any_of, compared};
 use super::rewrites::{branches_of, conjuncts_of, rejects_null};
 use crate::catalog::Relation;
 use crate::limits::ORDERED_TABLES;
+use crate::partitions::{Part, PartitionSet};
 use crate::plan::{Comparison, Expr, Join, JoinKind, Node};
 
 /// A set of members, as bits by their places.
@@ -69,7 +70,7 @@ pub(super) struct JoinGraph {
 
 /// The column of a table that a column of a node has the values of.
 pub(super) struct Origin<'a> {
-    pub(super) table: &'a Relation,
+    pub(super) table: &'a Arc<Relation>,
     pub(super) column: usize,
     /// The table is one of so many partitions.
     pub(super) partitions: usize,
@@ -265,7 +266,7 @@ impl JoinGraph {
         let is_name = |column: &usize| {
             let member = &self.members[self.member_of(*column)];
             let leaf = leaf_of(&member.node, column - member.offset);
-            let Some((Node::SystemScan { relation, .. }, own, _)) = leaf else { return false };
+            let Some((Node::SystemScan { relation, .. }, own)) = leaf else { return false };
             !member.is_optional && relation.columns.get(own).is_some_and(|it| it.1.oid == oid::NAME)
         };
         let pairs = self.open.iter().filter_map(equated_columns);
@@ -364,18 +365,29 @@ pub(super) fn kind_of(table: &Relation, column: usize) -> Option<u32> {
 }
 
 pub(super) fn origin(node: &Node, column: usize) -> Option<Origin<'_>> {
-    let (Node::Scan(scan), column, partitions) = leaf_of(node, column)? else { return None };
-    Some(Origin { table: &scan.table, column, partitions })
+    match leaf_of(node, column)? {
+        (Node::Scan(scan), column) => Some(Origin { table: &scan.table, column, partitions: 1 }),
+        (Node::Append(append), column) => in_partition(&append.router.set, column),
+        _ => None,
+    }
 }
 
-/// The scan whose values a column has, its column, and of how many partitions it is one.
-fn leaf_of(node: &Node, column: usize) -> Option<(&Node, usize, usize)> {
+/// The first partition stands for all.
+fn in_partition(set: &PartitionSet, column: usize) -> Option<Origin<'_>> {
+    let Part { table, layout, below, .. } = set.parts.first()?;
+    let own = Origin { table, column: layout.place(column)?, partitions: 1 };
+    let found = if let Some(below) = below { in_partition(below, own.column)? } else { own };
+    Some(Origin { partitions: found.partitions * set.parts.len(), ..found })
+}
+
+/// The table whose values a column has, and its column.
+fn leaf_of(node: &Node, column: usize) -> Option<(&Node, usize)> {
     let source = |values: &[Expr]| match values.get(column) {
         Some(Expr::Column(source)) => Some(*source),
         _ => None,
     };
     match node {
-        Node::Scan(_) | Node::SystemScan { .. } => Some((node, column, 1)),
+        Node::Scan(_) | Node::SystemScan { .. } | Node::Append(_) => Some((node, column)),
         Node::Filter { input, .. }
         | Node::Sort { input, .. }
         | Node::Distinct { input, .. }
@@ -384,10 +396,7 @@ fn leaf_of(node: &Node, column: usize) -> Option<(&Node, usize, usize)> {
         Node::Project { input, values } | Node::Aggregate { input, groups: values, .. } => {
             leaf_of(input, source(values)?)
         }
-        Node::Append { inputs, .. } => {
-            let (first, column, partitions) = leaf_of(inputs.first()?, column)?;
-            Some((first, column, partitions * inputs.len()))
-        }
+
         Node::Join(join) => match column.checked_sub(join.left_width) {
             Some(column) => leaf_of(&join.right, column),
             None => leaf_of(&join.left, column),

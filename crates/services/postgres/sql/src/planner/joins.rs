@@ -5,15 +5,15 @@
 //! with the wanted order pays only for the rows that LIMIT takes. For n members that makes 12 n²
 //! steps, which share their plans.
 //!
-//! A join that still looks dear is planned once more, with samples of its tables. That search keeps
-//! several partial orders at each step (a beam), since a cheap step can lead to dear ones.
+//! A join that still looks dear is planned once more. That search keeps several partial orders at
+//! each step (a beam), since a cheap step can lead to dear ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use super::costs::{Goal, ROW_WORK, UNKNOWN_VALUES, selectivity_of_all};
-use super::join_graph::{JoinGraph, Members, Origin};
+use super::costs::{Goal, ROW_WORK, selectivity_of_all};
+use super::join_graph::{JoinGraph, Members};
 use super::lookups::{is_hint, map_cost};
 use super::rewrites::{conjunction, conjuncts_of};
 use super::{Planned, Planner};
@@ -27,6 +27,8 @@ const LATER_COST: f64 = 5.0;
 /// The written order stays unless another one costs less than this share of it.
 const WORTHWHILE_SHARE: f64 = 0.75;
 
+/// An order with a list of keys counts with this share of its cost.
+const LIST_SHARE: f64 = 0.5;
 /// The cost from which a join is planned once more.
 const DEAR_JOIN_COST: f64 = 10_000.0;
 /// Partial orders that its search keeps, if it has no more members than starts are tried.
@@ -68,6 +70,8 @@ struct Chain {
     /// Each with the number of its left rows.
     steps: Vec<(Rc<Edge>, f64)>,
     rows: f64,
+    /// Its start has a list of keys, so its cost depends little on the estimates.
+    has_list: bool,
 }
 
 /// Some of the members in one order.
@@ -79,10 +83,10 @@ struct Partial {
     products: usize,
 }
 
-struct Search<'a> {
-    graph: &'a JoinGraph,
+pub(super) struct Search<'a> {
+    pub(super) graph: &'a JoinGraph,
     /// All rows of each member that meet its own conditions.
-    all: Vec<Planned>,
+    pub(super) all: Vec<Planned>,
     edges: BTreeMap<(usize, Vec<Tie>), Rc<Edge>>,
 }
 
@@ -110,7 +114,8 @@ impl Chain {
         let share = wanted.map_or(1.0, |rows| (rows / self.rows).min(1.0));
         let first = self.first.estimate.limited(Some(self.first.estimate.rows * share)).total;
         let joins: f64 = self.steps.iter().map(|(edge, rows)| edge.cost(rows * share)).sum();
-        first + joins + goal.cost(Estimate { rows: self.rows, ..Estimate::default() }, sorted)
+        let sort = goal.cost(Estimate { rows: self.rows, ..Estimate::default() }, sorted);
+        (first + joins + sort) * if self.has_list { LIST_SHARE } else { 1.0 }
     }
 }
 
@@ -178,7 +183,8 @@ impl Planner<'_> {
         }
         let Partial { steps, rows, .. } =
             beam.pop().expect("a member needs only those that are written before it");
-        let mut chain = Chain { start: first, first: search.all[first].clone(), steps, rows };
+        let mut chain =
+            Chain { start: first, first: search.all[first].clone(), steps, rows, has_list: false };
         let is_own = |key: &&Expr| graph.members_of(key) == 1 << first;
         let mut own =
             goal.translated(|key| Some(graph.localized(Some(key).filter(is_own)?, first)));
@@ -186,8 +192,43 @@ impl Planner<'_> {
         if (own.rows.is_some() || !own.order.is_empty()) && self.may_compare() {
             let member = &graph.members[first];
             chain.first = self.plan(&member.node, member.conditions.clone(), &own)?;
+            if own.is_page()
+                && let Some(listed) = self.with_list(search, &chain, own, goal)?
+            {
+                return Ok(listed);
+            }
         }
         Ok(chain)
+    }
+
+    /// The same order with a start that returns only rows with a partner (`key_lists`), if that is
+    /// better. `own` is the goal of the start.
+    fn with_list(
+        &mut self,
+        search: &Search<'_>,
+        chain: &Chain,
+        mut own: Goal,
+        goal: &Goal,
+    ) -> Result<Option<Chain>> {
+        let Some((partner, list)) = self.list_of_partner(search, chain.start)? else {
+            return Ok(None);
+        };
+        let member = &search.graph.members[chain.start];
+        let conditions = [&member.conditions[..], &[list]].concat();
+        let rows = self.plan(&member.node, conditions.clone(), &Goal::ALL)?.estimate.rows;
+        let share = (rows / search.all[chain.start].estimate.rows).min(1.0);
+        own.rows = goal.rows.map(|wanted| (wanted * rows / chain.rows).max(wanted.min(rows)));
+        let mut first = self.plan(&member.node, conditions, &own)?;
+        first.estimate.startup += search.all[partner].estimate.total;
+        first.estimate.total += search.all[partner].estimate.total;
+        let mut steps = chain.steps.clone();
+        let last = steps.iter().position(|(edge, _)| edge.member == partner).unwrap_or(0);
+        steps[..=last].iter_mut().for_each(|(_, rows)| *rows = (*rows * share).max(1.0));
+        let listed = Chain { first, steps, has_list: true, ..*chain };
+        // Without the list, an ordered start reads all rows if few have a partner.
+        let is_better = chain.first.sorted > 0 || listed.cost(goal) < chain.cost(goal);
+        let is_better = self.random().map_or(is_better, |random| random < 0.7);
+        Ok((listed.first.sorted > 0 && is_better).then_some(listed))
     }
 
     /// The best `width` orders that have one more member than these, each with other members. Only
@@ -238,7 +279,7 @@ impl Planner<'_> {
         let own = &graph.members[member];
         let (mut lookup, mut on, mut after) = (Lookup::default(), Vec::new(), Vec::new());
         // How many different values each key has.
-        let mut counts = Vec::new();
+        let (mut counts, mut skew) = (Vec::new(), 1.0_f64);
         for tie in &name.1 {
             let (condition, count) = match *tie {
                 Tie::Class { class, own, other } => {
@@ -259,29 +300,38 @@ impl Planner<'_> {
                 on.push(condition);
                 continue;
             };
-            counts.push(match count {
+            let count = match count {
                 Some(count) => count,
                 None => self.values_in(search, &[key.columns(), value.columns()].concat())?,
-            });
+            };
+            if let (&Expr::Column(key), &Expr::Column(value)) = (key, value)
+                && count > 1.0
+            {
+                skew = skew.max(self.skew_of(search, [key, value], count)?);
+            }
+            counts.push(count);
             lookup.keys.push(graph.localized(key, member));
             lookup.values.push(value.clone());
         }
         // Several keys together have no more values than their table has rows.
         let most = counts.iter().copied().fold(self.rows_behind(search, member)?, f64::max);
-        let candidates = all.rows / counts.iter().product::<f64>().min(most);
+        // Keys that are common one by one are seldom common together.
+        let skew = if counts.iter().filter(|count| **count > 1.0).count() > 1 { 1.0 } else { skew };
+        let candidates = skew * all.rows / counts.iter().product::<f64>().min(most);
         let fanout = (candidates * selectivity_of_all(&on)).max(f64::from(own.is_optional));
         let (probe_cost, map_cost) = ((1.0 + candidates) * ROW_WORK, Some(map_cost(all)));
         let mut edge =
             Edge { member, lookup, on, after, fanout, index_cost: None, probe_cost, map_cost };
         match own.lateral {
             Some(_) => (edge.index_cost, edge.map_cost) = (Some(all.total), None),
-            None => self.add_index(search, &mut edge)?,
+            None => self.add_index(search, &mut edge, skew)?,
         }
         Ok(search.edges.entry(name).or_insert(Rc::new(edge)).clone())
     }
 
-    /// Lets an edge search by index, if there is a good one.
-    fn add_index(&mut self, search: &Search<'_>, edge: &mut Edge) -> Result<()> {
+    /// Lets an edge search by index, if there is a good one. Its keys have `skew` times the mean
+    /// number of rows.
+    fn add_index(&mut self, search: &Search<'_>, edge: &mut Edge, skew: f64) -> Result<()> {
         let (graph, member) = (search.graph, &search.graph.members[edge.member]);
         let mut values = edge.lookup.values.clone();
         let mut hints: Vec<Expr> = edge.on.iter().filter(|one| is_hint(one)).cloned().collect();
@@ -301,7 +351,7 @@ impl Planner<'_> {
         let has_index = |node: &Node| match node {
             Node::Scan(scan) => !scan.table.indexes.is_empty() || scan.system_columns.count() > 0,
             Node::SystemScan { relation, .. } => !key_columns(relation).is_empty(),
-            node => matches!(node, Node::Append { .. }),
+            node => matches!(node, Node::Append(_)),
         };
         let may_plan = has_index(&member.node) || self.may_compare();
         if values.is_empty()
@@ -319,47 +369,13 @@ impl Planner<'_> {
             &edge.lookup.keys,
         ) {
             (edge.lookup.values, edge.lookup.by_index) = (values, Some(found.node));
-            edge.index_cost = Some(found.estimate.total);
+            let Estimate { startup, total, .. } = found.estimate;
+            edge.index_cost = Some(startup + (total - startup) * skew);
             if edge.lookup.keys.is_empty() {
                 edge.lookup.map_search_cost = edge.probe_cost as u64;
             }
         }
         Ok(())
-    }
-
-    /// How many different values equal columns have: as many as the smallest table has rows in
-    /// which one is unique, or else as many as an index shows.
-    fn values_in(&mut self, search: &Search<'_>, columns: &[usize]) -> Result<f64> {
-        let (mut unique, mut sampled, mut fewest) = (f64::INFINITY, None::<f64>, f64::INFINITY);
-        for &column in columns {
-            fewest = fewest.min(search.all[search.graph.member_of(column)].estimate.rows);
-            let Some(Origin { table, column, partitions }) = search.graph.origin(column) else {
-                continue;
-            };
-            let rows = self.rows_in(table.storage)?;
-            for (position, index) in table.indexes.iter().enumerate() {
-                let is_readable = index.is_plain() && !index.is_inverted() && index.is_searchable();
-                if !is_readable || index.keys[0].column != Some(column) {
-                    continue;
-                }
-                if index.unique && index.keys.len() == 1 {
-                    unique = unique.min(rows * partitions as f64);
-                } else if self.is_worth_probing(table)?
-                    && let Some(each) = self.rows_per_key(table, position, 1)?
-                {
-                    sampled = Some(sampled.unwrap_or(1.0).max(rows / each));
-                }
-            }
-        }
-        Ok(if unique.is_finite() { unique } else { sampled.unwrap_or(fewest.max(UNKNOWN_VALUES)) })
-    }
-
-    /// The rows of a member before its own conditions.
-    fn rows_behind(&mut self, search: &Search<'_>, member: usize) -> Result<f64> {
-        match &*search.graph.members[member].node {
-            Node::Scan(scan) => self.rows_in(scan.table.storage),
-            _ => Ok(search.all[member].estimate.rows),
-        }
     }
 
     /// The nodes of a chain, with the columns in the graph's order.

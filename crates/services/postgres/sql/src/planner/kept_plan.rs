@@ -6,14 +6,19 @@
 //!   it, and the next values may be rare.
 //! - Nor is one that has inlined a function with a literal such as `'now'`.
 //! - A plan that has left out a branch of a condition serves only runs that rule it out too.
+//! - The same holds for partitions. Once the new plans for other partitions have cost about as
+//!   much as one for all of them, that one is made.
+//! - ANALYZE outdates all plans of its node.
 //! - A transaction that the host repeats keeps its plans, so that its rows come in the same order.
 //!   Other sessions may replace the kept plan meanwhile, so it remembers those that it has used.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::Planner;
+use super::costs::DEAR_COST;
 use super::fixed_conditions::Assumption;
+use super::partitions::Pruning;
+use super::{Planner, plan_with_samples};
 use crate::context::Context;
 use crate::limits::UNWATCHED_READS;
 use crate::outcome::Result;
@@ -23,8 +28,7 @@ use crate::settings::PlanChoice;
 
 /// A run may read so many times its estimate.
 const TOLERANCE: f64 = 10.0;
-/// The cost from which a plan is dear.
-const DEAR_COST: f64 = 5000.0;
+
 /// Statements of one transaction whose plans it remembers.
 const USED_PLANS_MAX: usize = 64;
 
@@ -34,8 +38,16 @@ pub(crate) struct ChosenPlan {
     choice: PlanChoice,
     /// Rows and index entries that a run may read.
     reads_max: u64,
+    /// The most that a dear run has read. The next plan may read as much for its samples.
+    most_reads: AtomicU64,
     is_outdated: AtomicBool,
+    is_for_cursor: bool,
+    /// See `SampleCache::analyses`.
+    analyses: u64,
     assumptions: Vec<Assumption>,
+    prunings: Vec<Pruning>,
+    /// So many plans in a row were replaced because they lacked a partition.
+    misses: usize,
     inlined: Vec<Inlined>,
 }
 
@@ -45,30 +57,54 @@ impl ChosenPlan {
         if reads > self.reads_max {
             self.is_outdated.store(true, Ordering::Relaxed);
         }
+        if reads > DEAR_COST as u64 {
+            self.most_reads.fetch_max(reads, Ordering::Relaxed);
+        }
     }
 
-    fn new(bound: &PlanKind, context: &mut Context) -> Result<Self> {
-        let choice = context.settings.plan_choice;
-        if choice == PlanChoice::Plain {
-            let (kind, is_outdated) = (bound.clone(), AtomicBool::new(false));
-            return Ok(Self {
-                kind,
-                choice,
-                reads_max: u64::MAX,
-                is_outdated,
-                assumptions: Vec::new(),
-                inlined: Vec::new(),
-            });
-        }
-        let literals = context.momentary_literals;
-        let mut planner = Planner::new(context);
-        let (kind, estimate) = planner.statement(bound)?;
-        let cost = estimate.total + planner.subquery_cost;
+    fn new(bound: &PlanKind, last: Option<&Self>, context: &mut Context) -> Result<Self> {
+        let misses = match last {
+            Some(last) if last.lacks_partition(context)? => last.misses + 1,
+            _ => 0,
+        };
+        let (choice, is_for_cursor) =
+            (context.settings.plan_choice, context.statement.run.is_cursor);
+        let (analyses, literals) = (context.samples().analyses(), context.momentary_literals);
+        let prunes = last.is_none_or(|last| misses <= last.misses_max());
+        let reads = last.map_or(0, |last| last.most_reads.load(Ordering::Relaxed));
+        let (planner, kind, cost) = match choice {
+            PlanChoice::Plain => (Planner::new(context), bound.clone(), f64::INFINITY),
+            _ => plan_with_samples(bound, reads, context, |planner| planner.prunes = prunes)?,
+        };
         let is_dear = planner.statistics.has_probed && cost > DEAR_COST;
-        let reads_max = UNWATCHED_READS.max((TOLERANCE * cost) as u64);
-        let Planner { assumptions, inlined, .. } = planner;
-        let is_outdated = AtomicBool::new(is_dear || context.momentary_literals > literals);
-        Ok(Self { kind, choice, reads_max, is_outdated, assumptions, inlined })
+        let Planner { assumptions, prunings, inlined, .. } = planner;
+        Ok(Self {
+            kind,
+            choice,
+            reads_max: UNWATCHED_READS.max((TOLERANCE * cost) as u64),
+            most_reads: AtomicU64::new(0),
+            is_outdated: AtomicBool::new(is_dear || context.momentary_literals > literals),
+            is_for_cursor,
+            analyses,
+            assumptions,
+            prunings,
+            // A plan that serves one run only is not worth making for all partitions.
+            misses: if is_dear { 0 } else { misses },
+            inlined,
+        })
+    }
+
+    fn misses_max(&self) -> usize {
+        self.prunings.iter().map(Pruning::partitions).max().unwrap_or(0) / 2
+    }
+
+    fn lacks_partition(&self, context: &mut Context) -> Result<bool> {
+        for pruning in &self.prunings {
+            if !pruning.holds(context)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn serves(&self, context: &mut Context) -> Result<bool> {
@@ -77,8 +113,12 @@ impl ChosenPlan {
                 return Ok(false);
             }
         }
+        let is_outdated = self.is_outdated.load(Ordering::Relaxed)
+            || self.analyses != context.samples().analyses();
         Ok(self.choice == context.settings.plan_choice
-            && (!self.is_outdated.load(Ordering::Relaxed) || context.locks.is_retrying()))
+            && self.is_for_cursor == context.statement.run.is_cursor
+            && (!is_outdated || context.locks.is_retrying())
+            && !self.lacks_partition(context)?)
     }
 }
 
@@ -115,8 +155,8 @@ impl KeptPlan {
                 known.inlined.iter().try_for_each(|inlined| inlined.enter(context))?;
                 known
             }
-            _ => {
-                let chosen = Arc::new(ChosenPlan::new(bound, context)?);
+            last => {
+                let chosen = Arc::new(ChosenPlan::new(bound, last.as_deref(), context)?);
                 *slot() = Some(chosen.clone());
                 chosen
             }

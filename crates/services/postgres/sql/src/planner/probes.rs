@@ -1,4 +1,4 @@
-//! Probes: estimates from short looks at the data. No statistics are stored.
+//! Probes: estimates from short looks at the data, for the values that a sample lacks.
 //!
 //! A table's row count is exact. A probe counts the first entries of a span. If there are more, it
 //! reads the last key too, and assumes that the keys between are as dense as the first ones.
@@ -7,17 +7,19 @@
 //! have to wait is left out.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::{PackedRows, Span};
 use sql_transactions::{Check, Direction, Row, Unready};
 use sql_types::error::{Error, state};
-use sql_types::value::datum::{self, Datum};
+use sql_types::value::datum::Datum;
 use sql_types::value::key_encoding;
 
 use super::Planner;
-use super::costs::{UNKNOWN_ELEMENTS, UNKNOWN_ROWS};
+use super::costs::{EQUAL_SHARE, RANGE_SHARE, UNKNOWN_ELEMENTS, UNKNOWN_ROWS};
+use super::samples::Sample;
+use super::sampling::Lacking;
 use crate::catalog::{Relation, storage_prefix};
 use crate::execute::evaluate::evaluate;
 use crate::execute::spans::Spans;
@@ -28,7 +30,9 @@ use crate::plan::{Access, Expr};
 
 /// Spans of one access that are looked at. The others are taken to be alike.
 const PROBED_SPANS: usize = 8;
-/// Entries with one key that a sample counts.
+/// So many sampled entries in some spans make a probe needless.
+const TRUSTED_ENTRIES: f64 = 5.0;
+/// Entries with one key that are counted at an end of an index.
 const SAMPLED_ENTRIES: usize = 32;
 /// A transaction's own writes to a table that are counted, and how many a probe may find instead.
 const COUNTED_WRITES: usize = 256;
@@ -42,11 +46,18 @@ const PROBED_BYTES: usize = 256 << 10;
 pub(super) struct Statistics {
     /// No data is looked at.
     pub(super) is_blind: bool,
+    /// Only the sizes of tables are looked at.
+    pub(super) hides_values: bool,
     /// An estimate depends on the values of this run.
     pub(super) has_probed: bool,
     /// By storage.
     sizes: BTreeMap<u32, Size>,
-    pub(super) samples: BTreeMap<u32, Rc<[datum::Row]>>,
+    pub(super) samples: BTreeMap<u32, Option<Arc<Sample>>>,
+    pub(super) lacking: BTreeMap<u32, Lacking>,
+    /// The share of a sample that meets a condition.
+    pub(super) shares: Vec<((u32, Expr), f64)>,
+    /// Entries that all probes have read.
+    pub(super) probed_entries: usize,
     /// By the storage of an index and a number of its keys.
     rows_per_key: BTreeMap<(u32, usize), Option<f64>>,
 }
@@ -99,7 +110,8 @@ impl Planner<'_> {
     /// Whether a table is large enough for a probe to matter.
     pub(super) fn is_worth_probing(&mut self, table: &Relation) -> Result<bool> {
         let is_large = self.rows_in(table.storage)? > UNKNOWN_ROWS;
-        Ok(!self.statistics.is_blind && self.random().map_or(is_large, |random| random < 0.5))
+        let may_look = !self.statistics.is_blind && !self.statistics.hides_values;
+        Ok(may_look && self.random().map_or(is_large, |random| random < 0.5))
     }
 
     /// Whether the planner can compute an expression.
@@ -157,11 +169,11 @@ impl Planner<'_> {
         Ok(rows.max(1.0))
     }
 
-    /// The spans of an access and the entries in them, of which `limit` are counted. `None` if its
-    /// values are not known yet. The entries are infinite if nothing tells their number.
+    /// The spans of an access and the entries in them. `None` if its values are not known yet.
+    /// Unless the sample has enough of them, up to `limit` entries are counted.
     pub(super) fn probe(
         &mut self,
-        table: &Relation,
+        table: &Arc<Relation>,
         access: &Access,
         limit: usize,
     ) -> Result<Option<(f64, f64)>> {
@@ -173,15 +185,38 @@ impl Planner<'_> {
         };
         let spans = spans.to_count(self.context)?.into_owned();
         self.statistics.has_probed = true;
+        let rows = self.rows_in(table.storage)?;
+        // Far beyond what is counted, a guess is as good as an extrapolation.
+        let mut most = (rows * guessed_share(access)).max(10.0 * limit as f64);
+        if let Access::Index { index, .. } = access
+            && !spans.iter().all(Span::is_key)
+            && let Some((all, sample)) =
+                self.sample_of(table)?.zip(self.sample_of_index(table, *index)?)
+        {
+            let sampled = sample.count(&spans) as f64;
+            if sampled >= TRUSTED_ENTRIES {
+                return Ok(Some((
+                    spans.len() as f64,
+                    sampled * sample.weight * rows / all.table_rows,
+                )));
+            }
+            // All new rows may lie in the spans.
+            let new = (rows - all.table_rows).max(0.0);
+            most = ((sampled + 3.0) * sample.weight + new).max(limit as f64);
+        }
         let probed = spans.iter().step_by(spans.len().div_ceil(PROBED_SPANS).max(1));
         let (count, mut entries) = (probed.len().max(1), 0.0);
         for span in probed {
             entries += if span.is_key() { 1.0 } else { self.entries_in(span, limit / count)? };
         }
-        Ok(Some((spans.len() as f64, entries * spans.len() as f64 / count as f64)))
+        Ok(Some((
+            spans.len() as f64,
+            (entries * spans.len() as f64 / count as f64).min(most).min(rows),
+        )))
     }
 
-    fn entries_in(&mut self, span: &Span, limit: usize) -> Result<f64> {
+    /// Infinite if nothing tells their number.
+    pub(super) fn entries_in(&mut self, span: &Span, limit: usize) -> Result<f64> {
         let Some(first) = self.read_packed(span, Direction::Ascending, FIRST_ENTRIES)? else {
             return Ok(f64::INFINITY);
         };
@@ -202,7 +237,7 @@ impl Planner<'_> {
         Ok(limit as f64 / share.unwrap_or(0.0))
     }
 
-    pub(super) fn read(
+    fn read(
         &mut self,
         span: &Span,
         direction: Direction,
@@ -219,12 +254,14 @@ impl Planner<'_> {
     ) -> Result<Option<PackedRows>> {
         let transaction = self.context.transaction()?;
         let rows = transaction.scan_packed(span, direction, limit, Check::Never).ok();
-        self.context.charge(rows.as_ref().map_or(0, PackedRows::len))?;
+        let entries = rows.as_ref().map_or(0, PackedRows::len);
+        self.statistics.probed_entries += entries;
+        self.context.charge(entries)?;
         Ok(rows)
     }
 
     /// How many entries of an index share their first `depth` keys, judged by both of its ends.
-    pub(super) fn rows_per_key(
+    pub(super) fn rows_per_key_at_ends(
         &mut self,
         table: &Relation,
         index: usize,
@@ -234,8 +271,8 @@ impl Planner<'_> {
         if let Some(known) = self.statistics.rows_per_key.get(&(storage, depth)) {
             return Ok(*known);
         }
-        let first = self.sample(table, index, depth, Direction::Ascending)?;
-        let last = self.sample(table, index, depth, Direction::Descending)?;
+        let first = self.entries_at_end(table, index, depth, Direction::Ascending)?;
+        let last = self.entries_at_end(table, index, depth, Direction::Descending)?;
         let mean = first.zip(last).map(|(first, last)| (first * last).sqrt().max(1.0));
         let mean = mean.filter(|mean| mean.is_finite());
         self.statistics.rows_per_key.insert((storage, depth), mean);
@@ -243,7 +280,7 @@ impl Planner<'_> {
     }
 
     /// The entries that share `depth` keys with the first one in a direction.
-    fn sample(
+    fn entries_at_end(
         &mut self,
         table: &Relation,
         index: usize,
@@ -301,14 +338,24 @@ fn share_between(first: &[u8], last: &[u8], end: &[u8]) -> f64 {
     if distance(end) == 0.0 { 1.0 } else { distance(last) / distance(end) }
 }
 
-pub(super) fn shared_bytes(one: &[u8], other: &[u8]) -> usize {
+fn shared_bytes(one: &[u8], other: &[u8]) -> usize {
     one.iter().zip(other).take_while(|(one, other)| one == other).count()
 }
 
 /// The 16 bytes of a key that follow the shared ones.
-pub(super) fn key_number(key: &[u8], shared: usize) -> u128 {
+fn key_number(key: &[u8], shared: usize) -> u128 {
     let bytes = key.iter().skip(shared).copied().chain(std::iter::repeat(0)).take(16);
     bytes.fold(0, |number, byte| number << 8 | u128::from(byte))
+}
+
+/// The share of the rows that an access keeps, without a look at them.
+fn guessed_share(access: &Access) -> f64 {
+    match access {
+        Access::Index { ranges, .. } if ranges.iter().any(|range| range.parts.is_empty()) => {
+            RANGE_SHARE
+        }
+        _ => EQUAL_SHARE,
+    }
 }
 
 #[cfg(test)]

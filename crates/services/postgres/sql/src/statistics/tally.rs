@@ -65,6 +65,14 @@ impl Tally {
         &mut counted.latest
     }
 
+    /// The rows of a table that the ended transactions of this node have written.
+    pub(crate) fn changes_of(&self, oid: u32) -> u64 {
+        let databases = self.node.databases();
+        let counts =
+            self.database.and_then(|database| databases.get(&database)?.relations.get(&oid));
+        counts.map_or(0, |it| it.inserted.saturating_add(it.updated).saturating_add(it.deleted))
+    }
+
     pub(crate) fn begin_attempt(&mut self) {
         self.attempt += 1;
     }
