@@ -194,7 +194,7 @@ impl Frame {
         source: &Source,
         context: &mut Context,
     ) -> Result<()> {
-        let answer = self.answer_of(source, Wanted::OnDemand, context)?;
+        let answer = self.answer_of(source, Wanted::Fetched, context)?;
         let Some(columns) = answer.columns else {
             return refuse(state::SYNTAX_ERROR, "cannot open a query that returns no rows");
         };

@@ -71,6 +71,8 @@ pub(super) enum Wanted {
     AtMost(usize),
     /// The first ones. [`Answer::rest`] gives the others.
     OnDemand,
+    /// The same for a cursor, which may be closed early.
+    Fetched,
 }
 
 /// What a statement has returned.
@@ -371,7 +373,7 @@ fn run_quoted(
     context: &mut Context,
 ) -> Result<Answer> {
     match wanted {
-        Wanted::OnDemand => run_plan(plan, run, wanted, context),
+        Wanted::OnDemand | Wanted::Fetched => run_plan(plan, run, wanted, context),
         _ => context.quoting(quote, |context| run_plan(plan, run, wanted, context)),
     }
 }
@@ -390,6 +392,7 @@ fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Res
         let message = format!("{command} is not allowed in a non-volatile function");
         return refuse(state::FEATURE_NOT_SUPPORTED, message);
     }
+    let run = Run { is_cursor: matches!(wanted, Wanted::Fetched), ..run };
     context.nested(run, |context| take(execute::start(plan, context)?, wanted, context))
 }
 
@@ -413,7 +416,9 @@ fn take_ready(mut ready: RowQueue, wanted: Wanted) -> Result<Answer> {
         Wanted::All => ready.up_to(usize::MAX)?,
         Wanted::AtMost(rows) => ready.up_to(rows)?,
         Wanted::Count => Vec::new(),
-        Wanted::OnDemand => return Ok(Answer { count, spooled: ready, ..Answer::default() }),
+        Wanted::OnDemand | Wanted::Fetched => {
+            return Ok(Answer { count, spooled: ready, ..Answer::default() });
+        }
     };
     Ok(Answer { count, rows, ..Answer::default() })
 }
@@ -422,7 +427,7 @@ fn read(mut query: Restartable, wanted: Wanted, context: &mut Context) -> Result
     let most = match wanted {
         Wanted::All | Wanted::Count => usize::MAX,
         Wanted::AtMost(rows) => rows,
-        Wanted::OnDemand => FIRST_ROWS,
+        Wanted::OnDemand | Wanted::Fetched => FIRST_ROWS,
     };
     let mut answer = Answer::default();
     while answer.rows.len() < most
@@ -432,7 +437,7 @@ fn read(mut query: Restartable, wanted: Wanted, context: &mut Context) -> Result
         answer.count += 1;
         answer.rows.extend((!matches!(wanted, Wanted::Count)).then_some(row));
     }
-    if matches!(wanted, Wanted::OnDemand) && answer.rows.len() == most {
+    if matches!(wanted, Wanted::OnDemand | Wanted::Fetched) && answer.rows.len() == most {
         answer.rest = Some(Box::new(DetachedQuery::new(query, context)?));
     }
     Ok(answer)

@@ -1,8 +1,8 @@
 //! TABLESAMPLE: a filter that keeps a row if the hash of its key and a seed is small enough.
 //!
 //! The same seed selects the same rows under every plan, and a larger percentage selects a
-//! superset. Without REPEATABLE, each run of the statement draws a seed. Tables have no blocks, so
-//! SYSTEM selects single rows like BERNOULLI, and both read the whole table.
+//! superset. Without REPEATABLE, each run of the statement draws a seed. SYSTEM selects the
+//! blocks of a large table (`execute::Blocks`), and the planner then reads only those.
 
 use std::sync::Arc;
 
@@ -19,10 +19,10 @@ use crate::bind::system_columns::ROW_KEY;
 use crate::bind::{Binder, Typed};
 use crate::catalog::Relation;
 use crate::context::Context;
+use crate::execute::{Blocks, is_selected};
 use crate::functions::{Body, Function};
 use crate::outcome::{Fail, Result, refuse};
-use crate::partitions::hash_of_bytes;
-use crate::plan::{Call, Expr, Node, Signature, Subquery, SubqueryKind};
+use crate::plan::{Access, Call, Expr, Node, Signature, Subquery, SubqueryKind};
 
 const INVALID_ARGUMENT: SqlState = SqlState("2202H");
 const INVALID_SEED: SqlState = SqlState("2202G");
@@ -34,6 +34,12 @@ static IS_VALID: Function =
 /// Takes the percentage, the seed, and the values that identify a row. No query can call it.
 static SELECTS: Function =
     Function::new("sample_selects", &[], oid::BOOL, Body::OfSession(selects)).lenient();
+
+/// Takes the percentage, the seed, the blocks and the row's key. No query can call it.
+static SELECTS_BLOCK: Function =
+    Function::new(Access::BLOCK_SELECTS, &[], oid::BOOL, Body::OfSession(selects_block)).lenient();
+/// Takes a storage, and returns its blocks. No query can call it.
+static BLOCKS: Function = Function::new("sample_blocks", &[], oid::BYTEA, Body::OfSession(blocks));
 
 impl Binder<'_> {
     pub(in crate::bind) fn sampled_table(
@@ -66,7 +72,16 @@ impl Binder<'_> {
             data_type: column.data_type,
         });
         let arguments = vec![Typed::new(percent, oid::FLOAT4), Typed::new(seed, oid::FLOAT8)];
-        let selects = call(&SELECTS, arguments.iter().cloned().chain(identity).collect());
+        let selects = match &source.node {
+            Node::Scan(scan) if has_key && clause.method.builtin() == Some("system") => {
+                let storage = Expr::Constant(Datum::Int(scan.table.storage.into()));
+                let blocks =
+                    self.once(|_| Ok(call(&BLOCKS, vec![Typed::new(storage, oid::INT8)])))?;
+                let own = arguments.iter().cloned().chain([Typed::new(blocks, oid::BYTEA)]);
+                call(&SELECTS_BLOCK, own.chain(identity).collect())
+            }
+            _ => call(&SELECTS, arguments.iter().cloned().chain(identity).collect()),
+        };
         // The first condition needs no row, so it also fails for an empty table.
         let condition = Expr::And(vec![call(&IS_VALID, arguments), selects]);
         Ok(Source::new(source.node.filtered(condition), source.columns))
@@ -134,7 +149,9 @@ fn percentage(clause: &Sample) -> Result<&Ast> {
 
 fn call(function: &'static Function, values: Vec<Typed>) -> Expr {
     let (arguments, types) = values.into_iter().map(|one| (one.expr, one.data_type)).unzip();
-    let signature = Signature { arguments: types, result: DataType::BOOL, spreads: false };
+    let result =
+        if std::ptr::eq(function, &BLOCKS) { DataType::plain(oid::BYTEA) } else { DataType::BOOL };
+    let signature = Signature { arguments: types, result, spreads: false };
     Expr::Call(Box::new(Call { function, arguments, signature }))
 }
 
@@ -154,9 +171,25 @@ fn is_valid(_: &mut Context, arguments: &[Datum], _: &Signature) -> Result<Datum
 
 fn selects(context: &mut Context, arguments: &[Datum], signature: &Signature) -> Result<Datum> {
     is_valid(context, arguments, signature)?;
-    // Adding zero makes -0 and 0 one seed.
-    let (percent, seed) = (arguments[0].as_float(), arguments[1].as_float() + 0.0);
-    let hash = hash_of_bytes(&encode_row(&arguments[2..]), seed.to_bits()) as u32;
-    let hashes = f64::from(u32::MAX) + 1.0;
-    Ok(Datum::Bool(f64::from(hash) < percent / 100.0 * hashes))
+    let (percent, seed) = (arguments[0].as_float(), arguments[1].as_float());
+    Ok(Datum::Bool(is_selected(&encode_row(&arguments[2..]), percent, seed)))
+}
+
+fn selects_block(
+    context: &mut Context,
+    arguments: &[Datum],
+    signature: &Signature,
+) -> Result<Datum> {
+    is_valid(context, arguments, signature)?;
+    let (percent, seed) = (arguments[0].as_float(), arguments[1].as_float());
+    Ok(Datum::Bool(match Blocks::decode(arguments[2].as_bytes()) {
+        Some(blocks) => is_selected(&blocks.block_of(arguments[3].as_bytes()), percent, seed),
+        None => is_selected(&encode_row(&arguments[3..]), percent, seed),
+    }))
+}
+
+fn blocks(context: &mut Context, arguments: &[Datum], _: &Signature) -> Result<Datum> {
+    let storage = arguments[0].as_int().and_then(|storage| u32::try_from(storage).ok());
+    let blocks = Blocks::of(storage.expect("the binder gives a storage"), context)?;
+    Ok(blocks.map_or(Datum::Null, |blocks| Datum::Bytes(blocks.encode().into())))
 }

@@ -41,6 +41,7 @@ pub(super) fn declare(
     let mut portal = Portal::new(statement, Arc::default(), Formats::default());
     (portal.is_declared, portal.held, portal.since) = (true, held, context.now);
     (portal.is_binary, portal.forward_only) = (declare.is_binary, declare.forward_only);
+    context.statement.run.is_cursor = !held;
     let running = execute::start(&plan, context)?;
     portal.open(running, std::mem::take(&mut context.statement.run));
     let settled = if held { portal.settle(context) } else { Ok(()) };

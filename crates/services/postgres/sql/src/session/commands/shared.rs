@@ -6,7 +6,7 @@ use sql_types::error::{Error, state};
 use crate::command::Command;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
-use crate::{ddl, plpgsql};
+use crate::{ddl, planner, plpgsql};
 
 /// Returns the command tag. Rejects the commands that need a session.
 pub(crate) fn run_shared(context: &mut Context, command: &Command) -> Result<String> {
@@ -45,7 +45,11 @@ fn run_statement(context: &mut Context, statement: &SessionStatement) -> Result<
         }
         SessionStatement::Do { body, .. } => plpgsql::run_block(context, body).map(|()| "DO"),
         SessionStatement::Maintenance { tag, tables } => context.defining(|context| {
-            tables.iter().try_for_each(|table| ddl::find_table(context, table).map(drop))?;
+            let found = tables.iter().map(|table| ddl::find_table(context, table));
+            let found = found.collect::<Result<Vec<_>>>()?;
+            if matches!(*tag, "ANALYZE" | "VACUUM") {
+                planner::analyze(context, &found)?;
+            }
             Ok(*tag)
         }),
         SessionStatement::Unsupported(feature) => Err(Error::unsupported(*feature).into()),
