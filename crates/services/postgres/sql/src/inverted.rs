@@ -6,6 +6,7 @@
 //! What the elements of a value are never changes: entries are removed by computing them again.
 //! Other elements need another [`Format`].
 
+pub(crate) mod cells;
 mod clauses;
 mod json_paths;
 mod lexemes;

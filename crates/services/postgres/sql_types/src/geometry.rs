@@ -15,6 +15,12 @@ pub fn is_geometric(kind: u32) -> bool {
     matches!(kind, oid::POINT | oid::BOX | oid::CIRCLE)
 }
 
+/// The least x and y of a shape, and the greatest ones.
+pub fn bounding_box(value: &Datum) -> [f64; 4] {
+    let shape = Shape::of(value);
+    [shape.low().x, shape.low().y, shape.high().x, shape.high().y]
+}
+
 #[derive(Clone, Copy, Default)]
 struct Point {
     x: f64,

@@ -97,10 +97,15 @@ impl IndexWriter {
         if self.leaves_out(row, context)? {
             return Ok(entries);
         }
-        for (position, value) in self.values(row, context)?.iter().enumerate() {
+        let values = self.values(row, context)?;
+        for (position, value) in values.iter().enumerate() {
             let Index { keys, key_format, .. } = &self.index;
-            let elements =
-                inverted::elements(&keys[position], value, self.index.format(), *key_format)?;
+            let elements = match self.index.has_cells() {
+                true => Vec::from_iter(self.index.cell_element(position, &values)),
+                false => {
+                    inverted::elements(&keys[position], value, self.index.format(), *key_format)?
+                }
+            };
             context.charge(elements.len())?;
             entries.extend(elements.into_iter().map(|element| {
                 let mut key = inverted::entry_prefix(self.index.storage, position, &element);

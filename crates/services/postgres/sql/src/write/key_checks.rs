@@ -5,7 +5,8 @@
 //! read. So of two transactions with conflicting rows, the second to commit fails at any node.
 //!
 //! If the only other key is a range with `&&`, the group is sorted by it. Sorted ranges overlap
-//! only if two neighbours do, so a check reads just the entries before and after its own.
+//! only if two neighbours do, so a check reads just the entries before and after its own. With
+//! other ranges or shapes, it searches their cells (`inverted::cells`).
 
 use std::sync::Arc;
 
@@ -28,7 +29,7 @@ use crate::bind::definitions::typed_stored;
 use crate::catalog::{Index, Relation, Structure, storage_prefix};
 use crate::context::Context;
 use crate::execute::evaluate::is_true;
-use crate::execute::{row_key, stored_row};
+use crate::execute::{row_key, spans_of_searches, stored_row};
 use crate::outcome::{Fail, Result};
 use crate::plan::Expr;
 
@@ -237,7 +238,8 @@ impl KeyCheck {
         context: &mut Context,
     ) -> Result<Option<Member>> {
         let among = |entries: &[sql_transactions::Row], context: &mut Context| -> Result<_> {
-            for (_, place) in entries.iter().filter(|(entry, _)| *entry != self.entry) {
+            let own_place = &self.entry[self.keys.len()..];
+            for (_, place) in entries.iter().filter(|(_, place)| place != own_place) {
                 let other = self.key.member(table, place, check, context)?;
                 if self.key.comparison.conflicts(values, &other.values, context)? {
                     return Ok(Some(other));
@@ -255,14 +257,40 @@ impl KeyCheck {
             let after = self.neighbour(Direction::Ascending, check, context)?;
             return among(&before.into_iter().chain(after).collect::<Vec<_>>(), context);
         }
-        let (mut rest, chunk) = (Span::prefix(&self.group), Threshold::ScanChunk.of(CHUNK));
-        loop {
-            let entries = context.scan(&rest, Direction::Ascending, chunk, check)?;
-            match (among(&entries, context)?, entries.get(chunk - 1)) {
-                (None, Some((last, _))) => rest.start = Span::key(last).end,
-                (found, _) => return Ok(found),
+        let chunk = Threshold::ScanChunk.of(CHUNK);
+        for mut rest in self.candidates(table, values, context)? {
+            loop {
+                let entries = context.scan(&rest, Direction::Ascending, chunk, check)?;
+                match (among(&entries, context)?, entries.get(chunk - 1)) {
+                    (None, Some((last, _))) => rest.start = Span::key(last).end,
+                    (None, None) => break,
+                    (found, _) => return Ok(found),
+                }
             }
         }
+        Ok(None)
+    }
+
+    /// The entries of all rows that can conflict with these keys.
+    fn candidates(
+        &self,
+        table: &Relation,
+        values: &[Datum],
+        context: &mut Context,
+    ) -> Result<Vec<Span>> {
+        let (index, group) = (&self.key.writer.index, vec![Span::prefix(&self.group)]);
+        let is_own = |copy: &&Index| copy.copy_of == Some(index.storage) && copy.has_cells();
+        let Some(cells) = table.collated_copies.iter().find(is_own) else { return Ok(group) };
+        let serves =
+            |key: &usize| cells.key_kind(*key).is_some_and(|it| it.serves(index.operator(*key)));
+        let keys: Vec<usize> = (0..values.len()).filter(serves).collect();
+        if !keys.contains(&cells.first_area()) {
+            return Ok(group);
+        }
+        let searches = Vec::from_iter(
+            keys.iter().map(|key| (*key, index.operator(*key), values[*key].clone())),
+        );
+        Ok(spans_of_searches(cells, &searches, context)?.unwrap_or(group))
     }
 
     /// The next entry, if a range sorts the group. Those with the same range count as later ones.

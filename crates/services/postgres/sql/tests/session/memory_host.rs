@@ -378,13 +378,17 @@ impl MemoryHost {
     }
 
     /// Makes descriptors that another release would have written. Only new sessions see them.
+    /// Such a release drops the root's log of changes.
     pub(crate) fn edit_descriptors(&self, from: &str, to: &str) {
         let mut store = self.locks.store.lock().unwrap();
         store.touch_all();
         for (_, versions) in store.rows.iter_mut().filter(|(key, _)| key.starts_with(&[0, 0, 0, 1]))
         {
             if let Some((_, Some(value))) = versions.last_mut() {
-                *value = String::from_utf8_lossy(value).replace(from, to).into();
+                *value = String::from_utf8_lossy(value)
+                    .replace(from, to)
+                    .replace("\"commits\"", "\"dropped\"")
+                    .into();
             }
         }
     }
