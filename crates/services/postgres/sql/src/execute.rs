@@ -65,7 +65,8 @@ pub(crate) use restart::{DetachedQuery, Restartable};
 pub(crate) use row_queue::{RowHistory, RowQueue};
 pub(crate) use row_spool::{RowSpool, SpooledRows};
 pub(crate) use scan::{
-    large_value, row_key, stored_columns, stored_row, visit_rows, whole_bytes, whole_row,
+    Blocks, is_selected, large_value, row_key, spans_of_searches, stored_columns, stored_row,
+    visit_rows, whole_bytes, whole_row,
 };
 
 pub(crate) trait Cursor: Send {
@@ -222,7 +223,7 @@ fn open_for(node: &Arc<Node>, demand: Demand, context: &mut Context) -> Result<B
     Ok(match &**node {
         Node::Values(_) => Box::new(Values { node: node.clone(), next: 0 }),
         Node::Scan(_) => scan::open(node, demand, context)?,
-        Node::Append { .. } => append::open(node, demand, context)?,
+        Node::Append(append) => append::open(append, demand, context)?,
         Node::SystemScan { relation, key } => scan::open_system(relation, key.as_ref(), context)?,
         Node::FunctionScan { calls, widths, declared, ordinality } => {
             function_scan::open(calls, widths, declared, *ordinality, context)?

@@ -25,13 +25,14 @@ pub(crate) use expression::{
     Call, Comparison, Expr, ProgramCall, Quantifier, Subquery, SubqueryKind,
 };
 pub(crate) use node::{
-    AggregateCall, CommonTable, CommonTablePlan, Estimate, Exclusion, Fold, Frame, FrameBound,
-    FrameLimits, FrameUnits, Join, JoinKind, Lookup, Node, RowLock, SetOperation, SortKey, Waiting,
-    WindowCall, WindowFunction,
+    AggregateCall, Append, CommonTable, CommonTablePlan, Estimate, Exclusion, Fold, Frame,
+    FrameBound, FrameLimits, FrameUnits, Join, JoinKind, Lookup, Node, RowLock, SetOperation,
+    SortKey, Waiting, WindowCall, WindowFunction,
 };
 pub(crate) use row_checks::{RowCheck, RowChecks};
 pub(crate) use scan::{
-    Access, ElementSearch, Guard, KeyBound, KeyPart, KeyRange, Pattern, Scan, SystemColumns,
+    Access, ElementSearch, Guard, KeyBound, KeyPart, KeyRange, Nearest, Pattern, Scan,
+    SystemColumns,
 };
 
 use crate::catalog::Relation;

@@ -17,13 +17,18 @@
 //! | `functions`               | which calls in FROM are replaced by their queries        |
 //! | `access_paths`, `orders`  | what an index can find, and in which order               |
 //! | `probes`, `samples`       | how many rows that are                                   |
+//! | `index_samples`           | how many entries and distinct keys an index has          |
+//! | `sampling`                | when samples are drawn; `sample_cache` keeps them        |
 //! | `costs`                   | what reading them costs                                  |
-//! | `scans`                   | the access to a table or to its partitions               |
+//! | `scans`                   | the access to a table                                    |
+//! | `partitions`, `router`    | which partitions are read                                |
+//! | `key_lists`               | which joins and subqueries become lists of keys          |
 //! | `late_bounds`             | which indexes a run counts before it chooses the access  |
 //! | `late_values`             | which subqueries of select lists wait for fewer rows     |
 //! | `system_scans`            | which objects a system relation is computed for          |
 //! | `aggregates`, `windows`   | which groups, extremes and windows an index serves       |
 //! | `join_graph`, `joins`     | the order of joins                                       |
+//! | `join_estimates`          | how many rows have equal keys                            |
 //! | `lookups`                 | how joins and correlated subqueries find their rows      |
 //! | `columns_in_use`          | which columns are decoded, and whether an index has them |
 //! | `subqueries`              | plans within expressions                                 |
@@ -39,17 +44,23 @@ mod fallible;
 mod fixed_conditions;
 mod functions;
 mod implied;
+mod index_samples;
+mod join_estimates;
 mod join_graph;
 mod joins;
 mod kept_plan;
+mod key_lists;
 mod late_bounds;
 mod late_values;
 mod lookups;
 mod orders;
+mod partitions;
 mod probes;
 mod rewrites;
 pub(crate) mod router;
+mod sample_cache;
 mod samples;
+mod sampling;
 mod scans;
 mod subqueries;
 mod system_scans;
@@ -65,16 +76,23 @@ use self::common_tables::KnownTable;
 pub(crate) use self::costs::{GET_COST, SEEK_COST};
 use self::costs::{Goal, ROW_WORK, UNKNOWN_ROWS, selectivity_of_all, sort_cost};
 use self::fixed_conditions::{Assumption, is_gate};
+pub(crate) use self::index_samples::IndexSample;
 pub(crate) use self::kept_plan::{ChosenPlan, KeptPlan, UsedPlans};
+use self::partitions::Pruning;
 use self::probes::Statistics;
 pub(crate) use self::probes::unless_refused;
+
 use self::rewrites::{conjunction, conjuncts_of, passing};
+pub(crate) use self::sampling::analyze;
 use crate::context::Context;
 use crate::limits::PLANNING_STEPS;
 use crate::outcome::Result;
 use crate::plan::{Estimate, Expr, Node, PlanKind, SetOperation, SortKey};
 use crate::plpgsql::inlining::Inlined;
 use crate::settings::PlanChoice;
+
+/// The share of its rows that a cursor is planned for.
+const CURSOR_SHARE: f64 = 0.1;
 
 /// Nodes that give the rows of a bound node.
 #[derive(Clone)]
@@ -91,9 +109,15 @@ struct Planner<'a> {
     /// The state of the random numbers, under a seed.
     random: Option<u64>,
     statistics: Statistics,
-    /// A join has looked dear, so better estimates and a wider search are worth their cost.
+    /// A join has looked dear, so a wider search is worth its cost, and so is a sample of a table
+    /// that cannot share one.
     takes_samples: bool,
     assumptions: Vec<Assumption>,
+    /// Partitions that the values of this run rule out are left out.
+    prunes: bool,
+    prunings: Vec<Pruning>,
+    /// The estimates are shown, so they must tell nothing about the rows behind a security barrier.
+    is_shown: bool,
     inlined: Vec<Inlined>,
     /// Nodes count their rows, for EXPLAIN.
     measures: bool,
@@ -124,16 +148,41 @@ pub(crate) fn plan_without_probes(query: Node, context: &mut Context) -> Result<
     Ok(planner.plan(&Arc::new(query), Vec::new(), &Goal::ALL)?.node)
 }
 
-/// Plans a statement with nodes that count their rows.
-pub(crate) fn plan_measured(bound: &PlanKind, context: &mut Context) -> Result<PlanKind> {
+/// Plans a statement with nodes that count their rows. `runs` says whether it is run as well.
+pub(crate) fn plan_measured(
+    bound: &PlanKind,
+    runs: bool,
+    context: &mut Context,
+) -> Result<PlanKind> {
     let is_plain = context.settings.plan_choice == PlanChoice::Plain;
-    let mut planner = Planner { measures: true, ..Planner::new(context) };
+    let setup = |planner: &mut Planner<'_>| (planner.measures, planner.is_shown) = (true, !runs);
     if !is_plain {
-        return Ok(planner.statement(bound)?.0);
+        return Ok(plan_with_samples(bound, 0, context, setup)?.1);
     }
+    let mut planner = Planner::new(context);
     let mut kind = bound.clone();
     kind.source_mut().into_iter().for_each(|source| planner.measure_all(source));
     Ok(kind)
+}
+
+/// Plans a statement, works on the samples that it has lacked, and plans it again if that is worth
+/// it. An earlier run has read `reads` rows.
+fn plan_with_samples<'a>(
+    bound: &PlanKind,
+    reads: u64,
+    context: &'a mut Context,
+    setup: impl Fn(&mut Planner<'_>),
+) -> Result<(Planner<'a>, PlanKind, f64)> {
+    let (mut planner, mut is_final) = (Planner::new(context), false);
+    loop {
+        setup(&mut planner);
+        let (kind, estimate) = planner.statement_for_run(bound)?;
+        let cost = estimate.total + planner.subquery_cost;
+        if is_final || !planner.draw_samples(cost, reads)? {
+            return Ok((planner, kind, cost));
+        }
+        (planner, is_final) = (Planner::new(planner.context), true);
+    }
 }
 
 impl<'a> Planner<'a> {
@@ -148,6 +197,9 @@ impl<'a> Planner<'a> {
             statistics: Statistics::default(),
             takes_samples: false,
             assumptions: Vec::new(),
+            prunes: true,
+            prunings: Vec::new(),
+            is_shown: false,
             inlined: Vec::new(),
             measures: false,
             keeps_maps: true,
@@ -159,11 +211,24 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn statement(&mut self, bound: &PlanKind) -> Result<(PlanKind, Estimate)> {
+    /// As PostgreSQL does, it expects that a tenth of a cursor's rows are fetched.
+    fn statement_for_run(&mut self, bound: &PlanKind) -> Result<(PlanKind, Estimate)> {
+        let (kind, all) = self.statement(bound, &Goal::ALL)?;
+        let is_lazy = matches!(kind, PlanKind::Query { has_effects: false, .. });
+        if !self.context.statement.run.is_cursor
+            || !is_lazy
+            || all.startup <= all.total * CURSOR_SHARE
+        {
+            return Ok((kind, all));
+        }
+        self.statement(bound, &Goal { rows: Some((all.rows * CURSOR_SHARE).max(1.0)), ..Goal::ALL })
+    }
+
+    fn statement(&mut self, bound: &PlanKind, goal: &Goal) -> Result<(PlanKind, Estimate)> {
         let (mut kind, mut estimate) = (bound.clone(), Estimate::default());
         let used = kind.source_columns();
         if let Some(source) = kind.source_mut() {
-            Planned { node: *source, estimate, .. } = self.query(source, &Goal::ALL, used)?;
+            Planned { node: *source, estimate, .. } = self.query(source, goal, used)?;
         }
         for expr in kind.expressions_mut() {
             self.complete_expression(expr, estimate)?;
@@ -217,7 +282,10 @@ impl<'a> Planner<'a> {
         match &**node {
             Node::Filter { input, condition } => {
                 // A view's own conditions come first: they may keep errors from the others.
-                let own = conjuncts_of(&*self.for_this_run(condition)?);
+                let mut own = conjuncts_of(&*self.for_this_run(condition)?);
+                if goal.is_page() {
+                    own.iter_mut().for_each(|one| self.exists_as_list(input, one));
+                }
                 let mut all = self.with_implied(own);
                 all.extend(conditions);
                 self.plan(input, all, goal)
@@ -251,13 +319,17 @@ impl<'a> Planner<'a> {
             Node::Values(rows) => leaf(rows.len() as f64),
             Node::FunctionScan { calls, .. } => leaf(self.function_rows(calls)?),
             Node::Kept(id) => leaf(self.common_tables.get(id).map_or(UNKNOWN_ROWS, |one| one.rows)),
-            Node::Append { .. } => return self.plan_append(node, conditions, goal),
+            Node::Append(append) => return self.plan_append(append, conditions, goal),
             Node::Sort { input, keys, .. } => return self.plan_sort(input, keys, conditions, goal),
             Node::Aggregate { .. } => return self.plan_aggregate(node, conditions, goal),
             Node::Window { .. } => return self.plan_window(node, conditions, goal),
             Node::Combine { .. } => return self.plan_combine(node, conditions, goal),
             Node::Limit { input, .. } if node.is_barrier() => {
-                return self.plan(input, conditions, goal);
+                let hid = self.statistics.hides_values;
+                self.statistics.hides_values |= self.is_shown;
+                let planned = self.plan(input, conditions, goal);
+                self.statistics.hides_values = hid;
+                return planned;
             }
             _ => return self.plan_above_input(node, conditions, goal),
         };

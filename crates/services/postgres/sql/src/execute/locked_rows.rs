@@ -138,8 +138,8 @@ impl LockedRows {
     /// For the table that has this row.
     pub(super) fn of(key: &[u8], mode: RowLock, context: &mut Context) -> Result<Self> {
         let catalog = context.catalog()?;
-        let has_it = |table: &&Arc<Relation>| table.has_rows() && has_row(table, key);
-        let Some(table) = catalog.relations.values().find(has_it).cloned() else {
+        let storage = key.first_chunk().map(|storage| u32::from_be_bytes(*storage));
+        let Some(table) = storage.and_then(|storage| catalog.stored_in(storage)).cloned() else {
             let message = "cannot lock rows of a table that the same statement has changed";
             return Err(Error::new(state::NOT_IN_PREREQUISITE_STATE, message).into());
         };

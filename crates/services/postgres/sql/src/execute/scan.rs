@@ -3,7 +3,11 @@
 //! A scan reads in chunks that grow, and depends only on the chunks that it has fetched. Not here:
 //! where the rows lie (`spans`).
 
+mod blocks;
+mod cell_spans;
 mod decoding;
+mod merged_spans;
+mod nearest;
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -16,8 +20,11 @@ use sql_transactions::{Check, Direction};
 use sql_types::error::{Error, state};
 use sql_types::value::datum::{Datum, Row};
 
+pub(crate) use self::blocks::{Blocks, is_selected};
+pub(crate) use self::cell_spans::spans_of_searches;
 use self::decoding::{Decoder, meets_condition, prepare};
 pub(crate) use self::decoding::{large_value, stored_columns, stored_row, whole_bytes, whole_row};
+use self::merged_spans::MergedSpans;
 use super::intersection::{self, Intersection, Method, is_element};
 use super::neighbours::Neighbours;
 use super::prefetch::ScanPrefetch;
@@ -46,6 +53,8 @@ struct TableScan {
     reader: Reader,
     /// What is still to be read, in order.
     spans: VecDeque<Span>,
+    /// Takes the place of the spans if they are merged.
+    merged: Option<Box<MergedSpans>>,
     /// They name the rows that follow those of the spans.
     intersections: Vec<Intersection>,
     /// Rows, or index entries whose values name rows.
@@ -180,6 +189,7 @@ fn table_scan(
         return Err(error.hint("Use the REFRESH MATERIALIZED VIEW command.").into());
     }
     let access = match &scan.access {
+        Access::Nearest(search) => return nearest::open(node, search, check, demand, context),
         Access::Counted { access, entries_max, is_exact: true, .. }
             if demand.most().is_some_and(|rows| rows <= *entries_max)
                 && unless_refused(Spans::of(&scan.table, access, context))?.is_some() =>
@@ -188,18 +198,31 @@ fn table_scan(
         }
         access => access,
     };
+    let spans = match compares_with_null(scan.conjuncts(), context)? {
+        true => Spans::none(),
+        false => Spans::of(&scan.table, access, context)?,
+    };
+    scan_of_spans(node, spans, check, demand, context)
+}
+
+fn scan_of_spans(
+    node: &Arc<Node>,
+    spans: Spans,
+    check: Check,
+    demand: Demand,
+    context: &mut Context,
+) -> Result<Box<dyn Cursor>> {
+    let scan = scan_of(node);
     let Spans {
         mut spans,
         searches,
-        keeps_order,
+        mut keeps_order,
+        merged: prefixes,
         mut repeats,
         searched,
         also_searched,
         mut proven,
-    } = match compares_with_null(scan.conjuncts(), context)? {
-        true => Spans::none(),
-        false => Spans::of(&scan.table, access, context)?,
-    };
+    } = spans;
     searched.into_iter().chain(also_searched).for_each(|oid| context.tally.of(oid).scans += 1);
     let reader = Reader { check, sees_earlier: context.statement.run.sees_earlier };
     let mut intersections = Vec::new();
@@ -214,6 +237,13 @@ fn table_scan(
             }
         }
     }
+    let mut merged = None;
+    if let Some(prefixes) = prefixes.filter(|_| keeps_order && spans.len() > 1) {
+        let order = (scan.direction, first_chunk(demand));
+        merged = MergedSpans::open((&spans, &prefixes), order, reader, context)?.map(Box::new);
+        keeps_order = merged.is_some();
+        spans.retain(|_| merged.is_none());
+    }
     if scan.direction == Direction::Descending && !planted(Bug::RangesNotReversed) {
         spans.reverse();
     }
@@ -222,6 +252,7 @@ fn table_scan(
         reader,
         prefetch: ScanPrefetch::of(&scan.table, &spans, demand, context),
         spans: spans.into(),
+        merged,
         intersections,
         ready: Fetched::none(),
         position: 0,
@@ -257,6 +288,12 @@ impl TableScan {
     fn fill(&mut self, context: &mut Context) -> Result<bool> {
         let direction = scan_of(&self.node).direction;
         (self.ready, self.position) = (Fetched::none(), 0);
+        if let Some(merged) = &mut self.merged {
+            let found = merged.next(self.chunk, self.reader, context)?;
+            self.chunk = next_chunk(self.chunk, &found, context);
+            self.ready = Fetched::Chunk(found);
+            return Ok(self.ready.get(0).is_some());
+        }
         while !self.spans.is_empty() {
             if let Some(prefetch) = &mut self.prefetch {
                 prefetch.before_span(scan_of(&self.node), &self.spans, context);

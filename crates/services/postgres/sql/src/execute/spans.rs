@@ -12,22 +12,26 @@ use sql_types::value::datum::Datum;
 use sql_types::value::key_encoding;
 use sql_types::work::units;
 
-use super::evaluate::{evaluate, is_spilled};
+use super::evaluate::{evaluate, evaluate_all, is_spilled};
 use super::intersection::{self, Clause};
-use super::scan::has_more_entries;
+use super::scan::{Blocks, has_more_entries, spans_of_searches};
 use crate::bind::Dependence;
 use crate::catalog::{Index, Relation, storage_prefix};
 use crate::context::Context;
+use crate::inverted::cells::KeyKind;
 use crate::inverted::{Clauses, Elements, Range, entry_prefix, similar};
 use crate::limits::{MULTIPLIED_SPAN_BYTES, MULTIPLIED_SPANS};
 use crate::outcome::Result;
 use crate::plan::indexed::Indexed;
-use crate::plan::{Access, Comparison, ElementSearch, KeyBound, KeyPart, KeyRange, Pattern};
+use crate::plan::{Access, Comparison, ElementSearch, Expr, KeyBound, KeyPart, KeyRange, Pattern};
 use crate::planner::unless_refused;
 use crate::settings::{STRICT_WORD_SIMILARITY, WORD_SIMILARITY};
 
 /// How the keys of [`sql_transactions::Pieces`] go on behind their storage. No row's key does.
 const PIECES: [u8; 8] = [0xff; 8];
+
+/// A larger sample of blocks reads the whole table.
+const SKIPPING_PERCENT: f64 = 10.0;
 
 pub(crate) struct Spans {
     /// In the table or its indexes. The span of a single key is read with a get.
@@ -36,6 +40,8 @@ pub(crate) struct Spans {
     pub(super) searches: Vec<Vec<Clause>>,
     /// The rows come in the order that the planner expects of the access.
     pub(super) keeps_order: bool,
+    /// If the spans have to be merged for that: the ascending prefixes that they lie in.
+    pub(super) merged: Option<Vec<Vec<u8>>>,
     /// Several spans may name the same row.
     pub(super) repeats: bool,
     /// The number of the table or index that is searched; `None` for rows named by `ctid`.
@@ -49,14 +55,27 @@ pub(crate) struct Spans {
 impl Spans {
     pub(super) fn none() -> Self {
         let (spans, searches, searched, also_searched, proven) = Default::default();
-        Self { spans, searches, keeps_order: true, repeats: false, searched, also_searched, proven }
+        Self {
+            spans,
+            searches,
+            keeps_order: true,
+            merged: None,
+            repeats: false,
+            searched,
+            also_searched,
+            proven,
+        }
     }
 
     fn unordered(spans: Vec<Span>) -> Self {
         Self { spans, keeps_order: false, ..Self::none() }
     }
 
-    fn whole(table: &Relation) -> Self {
+    pub(super) fn of_index(index: &Index, spans: Vec<Span>) -> Self {
+        Self { searched: Some(index.oid), ..Self::unordered(spans) }
+    }
+
+    pub(super) fn whole(table: &Relation) -> Self {
         let spans = vec![Span::prefix(&storage_prefix(table.storage))];
         Self { searched: Some(table.oid), ..Self::unordered(spans) }
     }
@@ -76,8 +95,11 @@ impl Spans {
 
     pub(crate) fn of(table: &Relation, access: &Access, context: &mut Context) -> Result<Self> {
         match access {
-            Access::All => Ok(Self::whole(table)),
-            Access::Index { index, .. } if is_unreliable(table.stored_index(*index), context)? => {
+            Access::All | Access::Nearest(_) => Ok(Self::whole(table)),
+            Access::Blocks(values) => Self::of_blocks(table, values, context),
+            Access::Index { index, .. }
+                if Self::is_unreliable(table.stored_index(*index), context)? =>
+            {
                 Ok(Self::whole(table))
             }
             Access::Index { index, ranges } => {
@@ -85,7 +107,11 @@ impl Spans {
                 for range in ranges {
                     all.add_range(table, index, range, context)?;
                 }
+                all.merged.iter_mut().for_each(|prefixes| prefixes.sort_unstable());
                 Ok(Self { spans: without_overlaps(all.spans), searched: Some(index.oid), ..all })
+            }
+            Access::Inverted(searches) if table.stored_index(searches[0].index).has_cells() => {
+                Self::of_cells(table, searches, context)
             }
             Access::Inverted(searches) => Self::of_searches(table, searches, context),
             Access::Keys(KeyPart::Any(keys)) if is_spilled(keys, context)? => {
@@ -113,17 +139,72 @@ impl Spans {
                 }
                 Ok(Self { keeps_order: false, ..Self::of(table, otherwise, context)? })
             }
-            Access::Counted { access, entries_max, otherwise, .. } => {
+            Access::Counted { access, entries_max, sample, otherwise, .. } => {
                 // The other way may never come to a bound that fails.
                 let Some(counted) = unless_refused(Self::of(table, access, context))? else {
                     return Self::of(table, otherwise, context);
                 };
-                match has_more_entries(&counted.to_count(context)?, *entries_max, context)? {
+                let sampled = sample.as_ref().map_or(0, |sample| sample.entries_in(&counted.spans));
+                let has_more = match access.is_merged() {
+                    true => sampled > *entries_max,
+                    false => {
+                        sampled / 2 > *entries_max
+                            || has_more_entries(&counted.to_count(context)?, *entries_max, context)?
+                    }
+                };
+                match has_more {
                     true => Self::of(table, otherwise, context),
-                    false => Ok(Self { keeps_order: false, ..counted }),
+                    false => Ok(Self {
+                        keeps_order: counted.keeps_order && access.is_merged(),
+                        ..counted
+                    }),
                 }
             }
         }
+    }
+
+    fn of_blocks(table: &Relation, values: &[Expr], context: &mut Context) -> Result<Self> {
+        let values = evaluate_all(values, &[], context)?;
+        let (percent, seed) = (values[0].as_float(), values[1].as_float());
+        let Some(blocks) =
+            Blocks::decode(values[2].as_bytes()).filter(|_| percent <= SKIPPING_PERCENT)
+        else {
+            return Ok(Self::whole(table));
+        };
+        Ok(Self {
+            spans: blocks.selected(table.storage, percent, seed, context)?,
+            ..Self::whole(table)
+        })
+    }
+
+    /// All searches are in one index.
+    fn of_cells(
+        table: &Relation,
+        searches: &[ElementSearch],
+        context: &mut Context,
+    ) -> Result<Self> {
+        let (index, mut known) = (table.stored_index(searches[0].index), Vec::new());
+        for ElementSearch { key, operator, value, .. } in searches {
+            // Other conditions may leave no row for which it is computed.
+            let Some(mut value) = unless_refused(evaluate(value, &[], context))? else { continue };
+            if index.key_kind(*key) == Some(KeyKind::Scalar) {
+                match Key::of(table, index, *key).fitted(value) {
+                    KeyValue::Fits(fitted) => value = fitted,
+                    KeyValue::Never => return Ok(Self::none()),
+                    KeyValue::Unknown => continue,
+                }
+            }
+            known.push((*key, *operator, value));
+        }
+        if Self::is_unreliable(index, context)? {
+            known.clear();
+        }
+        let spans = spans_of_searches(index, &known, context)?;
+        Ok(spans.map_or_else(|| Self::whole(table), |spans| Self::of_index(index, spans)))
+    }
+
+    pub(super) fn is_unreliable(index: &Index, context: &mut Context) -> Result<bool> {
+        Ok(has_other_language(index, context) || index.lacks_entries(context)?)
     }
 
     fn of_searches(
@@ -162,6 +243,9 @@ impl Spans {
                 self.keeps_order = false;
                 return Ok(());
             }
+        }
+        if range.is_merged {
+            self.merged.get_or_insert_default().extend_from_slice(&prefixes);
         }
         // The entry of a unique key has nothing behind it, unless it has a NULL.
         let is_key = index.unique
@@ -422,10 +506,6 @@ fn beginning_of_like(pattern: &str) -> String {
     std::iter::from_fn(next).collect()
 }
 
-fn is_unreliable(index: &Index, context: &mut Context) -> Result<bool> {
-    Ok(has_other_language(index, context) || index.lacks_entries(context)?)
-}
-
 /// Whether the entries of an index were made with another language than the session's.
 fn has_other_language(index: &Index, context: &Context) -> bool {
     !context.settings.searches_english
@@ -444,7 +524,7 @@ fn clauses_of(
 ) -> Result<(Vec<Clause>, bool)> {
     let key = Key::of(table, table.stored_index(search.index), search.key);
     let Key { index, position, data_type } = key;
-    if is_unreliable(index, context)? {
+    if Spans::is_unreliable(index, context)? {
         return Ok(Default::default());
     }
     let (mut value, format) = (evaluate(&search.value, &[], context)?, index.format());

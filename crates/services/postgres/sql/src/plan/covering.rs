@@ -39,7 +39,12 @@ impl Covering {
             Access::Counted { access, otherwise, .. } => {
                 return Self::of(scan, otherwise).or_else(|| Self::of(scan, access));
             }
-            Access::All | Access::Keys(_) | Access::Inverted(_) | Access::Union(_) => {
+            Access::All
+            | Access::Keys(_)
+            | Access::Inverted(_)
+            | Access::Union(_)
+            | Access::Nearest(_)
+            | Access::Blocks(_) => {
                 return None;
             }
         };

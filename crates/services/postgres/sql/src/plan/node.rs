@@ -2,11 +2,13 @@
 //!
 //! Not here: how a table is read (`scan`), and walks over a tree of nodes (`traversal`).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::Datum;
 
+use super::SystemColumns;
 use super::{Expr, KeyPart, Scan};
 use crate::catalog::Relation;
 use crate::catalog::system::SystemRelation;
@@ -22,16 +24,7 @@ pub(crate) enum Node {
         /// Rows that have other values in this column may be left out.
         key: Option<(&'static str, KeyPart)>,
     },
-    /// The rows of a partitioned table, of which the restrictions leave some partitions out.
-    Append {
-        table: Arc<Relation>,
-        router: Arc<Router>,
-        /// One for each partition of the router. They have the table's columns.
-        inputs: Vec<Arc<Node>>,
-        restrictions: Vec<Restriction>,
-        /// All inputs have this order, and are merged. Empty if one follows the other.
-        order: Vec<SortKey>,
-    },
+    Append(Append),
     /// The rows that functions return, side by side; the longest gives the number of rows.
     FunctionScan {
         calls: Vec<Expr>,
@@ -122,6 +115,36 @@ pub(crate) enum Node {
         id: usize,
         estimate: Option<Estimate>,
     },
+}
+
+/// The rows of a partitioned table, of which the restrictions leave some partitions out.
+#[derive(Clone, Debug)]
+pub(crate) struct Append {
+    pub(crate) table: Arc<Relation>,
+    pub(crate) router: Arc<Router>,
+    /// They follow the table's columns. The number of the partition comes last.
+    pub(crate) system_columns: SystemColumns,
+    /// The columns that the nodes above use; `None` for all.
+    pub(crate) used: Option<BTreeSet<usize>>,
+    /// The places of the partitions that the planner has kept, ascending. `None` in a bound tree.
+    pub(crate) places: Option<Arc<[usize]>>,
+    /// One for each of these places.
+    pub(crate) inputs: Vec<Arc<Node>>,
+    pub(crate) restrictions: Vec<Restriction>,
+    /// All inputs have this order, and are merged. Empty if one follows the other.
+    pub(crate) order: Vec<SortKey>,
+}
+
+impl Append {
+    pub(crate) fn new(
+        table: &Arc<Relation>,
+        router: Router,
+        system_columns: SystemColumns,
+    ) -> Self {
+        let (table, router) = (table.clone(), Arc::new(router));
+        let (used, places, inputs, restrictions, order) = Default::default();
+        Self { table, router, system_columns, used, places, inputs, restrictions, order }
+    }
 }
 
 /// What the planner expects of a node. The unit of cost is one row of a table scan.

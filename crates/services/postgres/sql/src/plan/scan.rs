@@ -9,6 +9,7 @@ use sql_types::value::datum::Datum;
 
 use super::{Comparison, Covering, Expr, SortKey};
 use crate::catalog::Relation;
+use crate::planner::IndexSample;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Scan {
@@ -65,6 +66,9 @@ pub(crate) enum Access {
     Inverted(Vec<ElementSearch>),
     /// Those that lie under these keys, which `ctid` shows.
     Keys(KeyPart),
+    Nearest(Nearest),
+    /// Those in the blocks that TABLESAMPLE SYSTEM selects, by percentage, seed and blocks.
+    Blocks(Vec<Expr>),
     /// Those that any of these finds, each row once.
     Union(Vec<Access>),
     /// Depends on parameters, which are known when the scan begins.
@@ -82,9 +86,23 @@ pub(crate) enum Access {
         /// All rows that `access` finds meet the condition, and any order will do. So a LIMIT
         /// bounds its cost without a count.
         is_exact: bool,
-        /// If there are more. Only this one gives the scan's order.
+        /// Spares the count if it shows many entries. For merged ranges it decides alone.
+        sample: Option<Arc<IndexSample>>,
+        /// If there are more. Only this one and merged ranges give the scan's order.
         otherwise: Box<Access>,
     },
+}
+
+/// All rows, by the distance of a point from `value`. That distance is the scan's order.
+#[derive(Clone, Debug)]
+pub(crate) struct Nearest {
+    /// See [`Relation::stored_index`].
+    pub(crate) index: usize,
+    /// Position of the point in the index.
+    pub(crate) key: usize,
+    pub(crate) value: Expr,
+    /// For more rows than these, the table is read instead.
+    pub(crate) entries_max: usize,
 }
 
 /// A condition that an inverted index serves by the elements of a value.
@@ -111,6 +129,9 @@ impl ElementSearch {
 pub(crate) struct KeyRange {
     pub(crate) parts: Vec<KeyPart>,
     pub(crate) bounds: Vec<KeyBound>,
+    /// The rows of all values of the parts come in the order of the keys behind them. The ranges of
+    /// one access agree in this, and then in the number of their parts.
+    pub(crate) is_merged: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -223,6 +244,8 @@ macro_rules! expressions {
             Access::Inverted(searches) => {
                 all.extend(IntoIterator::into_iter(searches).map(|one| &$($mutable)? one.value));
             }
+            Access::Nearest(Nearest { value, .. }) => all.push(value),
+            Access::Blocks(values) => all.extend(values),
             Access::Union(accesses) => {
                 all.extend(IntoIterator::into_iter(accesses).flat_map(Access::$method));
             }
@@ -243,6 +266,13 @@ impl Access {
 
     pub(crate) fn expressions_mut(&mut self) -> Vec<&mut Expr> {
         expressions!(self, expressions_mut, mut)
+    }
+
+    /// The function by which a row of TABLESAMPLE SYSTEM is selected. Its last argument is the key.
+    pub(crate) const BLOCK_SELECTS: &str = "sample_selects_block";
+
+    pub(crate) fn is_merged(&self) -> bool {
+        matches!(self, Self::Index { ranges, .. } if ranges.iter().any(|range| range.is_merged))
     }
 
     /// Whether it names one row by its key, or by all columns of a unique index.

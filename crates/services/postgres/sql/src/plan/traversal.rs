@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::Append;
 use super::{
     AggregateCall, CommonTablePlan, Expr, FrameBound, KeyPart, Node, WindowCall, WindowFunction,
 };
@@ -39,7 +40,7 @@ macro_rules! inputs {
                     all.push((by_index, 1));
                 }
             }
-            Node::Append { inputs, .. } => {
+            Node::Append(Append { inputs, .. }) => {
                 all.extend(IntoIterator::into_iter(inputs).map(|input| (input, 0)));
             }
             Node::Combine { left, right, .. } => all.extend([(left, 0), (right, 0)]),
@@ -110,7 +111,7 @@ macro_rules! expressions {
                 all.extend(sort_values!(&$($mutable)? scan.order $(, $mutable)?));
             }
             Node::FunctionScan { calls, .. } | Node::ProjectSet { calls, .. } => all.extend(calls),
-            Node::Append { restrictions, order, .. } => {
+            Node::Append(Append { restrictions, order, .. }) => {
                 all.extend(sort_values!(restrictions $(, $mutable)?));
                 all.extend(sort_values!(order $(, $mutable)?));
             }

@@ -12,8 +12,8 @@ use crate::catalog::{Index, Relation};
 use crate::inverted::Elements;
 use crate::plan::indexed::{EntryKey, is_implied, is_same};
 use crate::plan::{
-    Access, Comparison, ElementSearch, Expr, Guard, KeyBound, KeyPart, KeyRange, Pattern,
-    Quantifier, Subquery, SubqueryKind,
+    Access, Comparison, ElementSearch, Expr, Guard, KeyBound, KeyPart, KeyRange, Nearest, Pattern,
+    Quantifier, SortKey, Subquery, SubqueryKind,
 };
 
 /// Conditions with OR or with a subquery that each get paths of their own.
@@ -76,7 +76,20 @@ pub(super) fn paths(
         }
         all.push(path);
     }
-    intersect(&mut all);
+    intersect(table, &mut all);
+    for (place, condition) in &numbered {
+        if let Expr::Call(call) = condition
+            && call.function.name == Access::BLOCK_SELECTS
+            && let Some((key, values)) = call.arguments.split_last()
+            && *key == Expr::Column(table.columns.len())
+        {
+            all.push(Path {
+                access: Access::Blocks(values.to_vec()),
+                guards: Vec::new(),
+                used: vec![*place],
+            });
+        }
+    }
     // Scans that return the row's key have it behind the columns.
     if let Some((place, keys)) = values_for(table.columns.len(), conditions) {
         all.push(Path { access: Access::Keys(keys), guards: Vec::new(), used: vec![place] });
@@ -110,9 +123,11 @@ pub(super) fn index_with_several_lists(access: &Access) -> Option<usize> {
 }
 
 /// Makes one path of those through inverted indexes, whose entries all have the order of the rows.
-fn intersect(paths: &mut Vec<Path>) {
-    let is_inverted =
-        |path: &mut Path| matches!(path.access, Access::Inverted(_)) && path.guards.is_empty();
+fn intersect(table: &Relation, paths: &mut Vec<Path>) {
+    let is_inverted = |path: &mut Path| {
+        let Access::Inverted(searches) = &path.access else { return false };
+        path.guards.is_empty() && !table.stored_index(searches[0].index).has_cells()
+    };
     let (mut searches, mut used) = (Vec::new(), Vec::new());
     for path in paths.extract_if(.., is_inverted) {
         // Two indexes over one column have the same to say.
@@ -217,6 +232,7 @@ pub(super) fn worth(table: &Relation, access: &Access) -> usize {
         }
         Access::Keys(KeyPart::Equal(_)) => 1002,
         Access::Keys(_) => 10,
+        Access::Inverted(all) if table.stored_index(all[0].index).has_cells() => 8 * all.len(),
         Access::Inverted(_) => 8,
         _ => 0,
     }
@@ -257,6 +273,37 @@ impl Usable {
         Some(path)
     }
 
+    /// All rows in an order, if that is the distance of one of its points from another point.
+    pub(super) fn nearest(
+        &self,
+        table: &Relation,
+        conditions: &[Expr],
+        order: &SortKey,
+        entries_max: usize,
+    ) -> Option<Path> {
+        let (index, Expr::Call(call)) = (table.stored_index(self.position), &order.value) else {
+            return None;
+        };
+        let is_distance = call.function.name == "<->" && call.function.arguments == [oid::POINT; 2];
+        if !is_distance
+            || order.descending
+            || order.nulls_first
+            || !index.has_cells()
+            || !index.has_all(table, conditions)
+        {
+            return None;
+        }
+        let [left, right] = &call.arguments[..] else { return None };
+        let (own, value) = if right.is_fixed() { (left, right) } else { (right, left) };
+        let key = self.keys[..index.keys.len()].iter().position(|key| key.value == *own)?;
+        let search = Nearest { index: self.position, key, value: value.clone(), entries_max };
+        value.is_fixed().then(|| Path {
+            access: Access::Nearest(search),
+            guards: Vec::new(),
+            used: Vec::new(),
+        })
+    }
+
     fn inverted(
         &self,
         table: &Relation,
@@ -266,10 +313,13 @@ impl Usable {
         let keys = table.stored_index(self.position).keys.iter().zip(&self.keys);
         let mut searches = Vec::new();
         for (place, (stored, key)) in keys.enumerate() {
-            let elements = Elements::of(stored, key.data_type);
+            let (elements, kind) = (
+                Elements::of(stored, key.data_type),
+                table.stored_index(self.position).key_kind(place),
+            );
             let serves = |one: &Expr, guards: &mut Vec<Guard>| {
-                let list =
-                    matches!(elements, Elements::Whole).then(|| any_of(one, &key.value, guards));
+                let list = (kind.is_none() && matches!(elements, Elements::Whole))
+                    .then(|| any_of(one, &key.value, guards));
                 let list = list.flatten().map(|array| (ElementSearch::ANY, array));
                 let (operator, value) = list.or_else(|| searched(one, &key.value, guards))?;
                 let search = ElementSearch {
@@ -279,7 +329,9 @@ impl Usable {
                     value,
                     conjunct: None,
                 };
-                (operator == ElementSearch::ANY || elements.serves(operator)).then_some(search)
+                let serves =
+                    kind.map_or_else(|| elements.serves(operator), |kind| kind.serves(operator));
+                (operator == ElementSearch::ANY || serves).then_some(search)
             };
             searches.extend(conditions.iter().filter_map(|one| path.find(&[*one], serves)));
         }
@@ -288,6 +340,20 @@ impl Usable {
 }
 
 impl Path {
+    /// The same with its ranges merged. `None` unless it has several values for some keys.
+    pub(super) fn merged(&self) -> Option<Self> {
+        let Access::Index { index, ranges } = &self.access else { return None };
+        let parts = &ranges.first()?.parts;
+        let has_several = parts.iter().any(|part| matches!(part, KeyPart::Any(_)))
+            || ranges.iter().any(|range| range.parts != *parts);
+        if !has_several || ranges.iter().any(|range| range.parts.len() != parts.len()) {
+            return None;
+        }
+        let ranges = ranges.iter().map(|range| KeyRange { is_merged: true, ..range.clone() });
+        let access = Access::Index { index: *index, ranges: ranges.collect() };
+        Some(Self { access, guards: self.guards.clone(), used: self.used.clone() })
+    }
+
     /// Tells each search for words which conjunct of the scan's condition it stands for.
     pub(super) fn note_conjuncts(&mut self, indexes: &[Option<Usable>], conjuncts: &[Expr]) {
         let Access::Inverted(searches) = &mut self.access else { return };
@@ -419,7 +485,8 @@ fn searched(condition: &Expr, key: &Expr, guards: &mut Vec<Guard>) -> Option<(&'
         "<@" if is_text_or_plain(right, key, guards) => ("@>", left),
         "<%" if is_text_or_plain(right, key, guards) => ("%>", left),
         "<<%" if is_text_or_plain(right, key, guards) => ("%>>", left),
-        "@@" | "%" | "&&" if is_text_or_plain(right, key, guards) => (name, left),
+        "@>" if is_text_or_plain(right, key, guards) => ("<@", left),
+        "@@" | "%" | "&&" | "-|-" | "~=" if is_text_or_plain(right, key, guards) => (name, left),
         _ if is_text_or_plain(left, key, guards) => (name, right),
         _ => return None,
     };

@@ -17,7 +17,8 @@ use crate::plan::{Comparison, Covering, Expr, Join, JoinKind, Node, Scan, SetOpe
 type Used = Option<BTreeSet<usize>>;
 
 pub(super) fn narrow(node: &mut Arc<Node>, used: Used) {
-    if node.inputs().is_empty() && (used.is_none() || !matches!(**node, Node::Scan(_))) {
+    let is_table = matches!(**node, Node::Scan(_) | Node::Append(_));
+    if node.inputs().is_empty() && (used.is_none() || !is_table) {
         return;
     }
     let node = Arc::make_mut(node);
@@ -31,6 +32,7 @@ pub(super) fn narrow(node: &mut Arc<Node>, used: Used) {
             Some(BTreeSet::new())
         }
         Node::Aggregate { .. } => Some(BTreeSet::new()),
+        Node::Append(append) if append.places.is_none() => return append.used = used,
         Node::Join(join) => return narrow_join(join, used),
         Node::Lookup { input, lookup } => {
             lookup.by_index.iter_mut().for_each(|by_index| narrow(by_index, used.clone()));

@@ -61,7 +61,7 @@ impl Planner<'_> {
                 (Estimate { rows: both.rows.max(UNKNOWN_ROWS), ..both }, false)
             }
             CommonTablePlan::Write(write) => {
-                let (kind, estimate) = self.statement(write)?;
+                let (kind, estimate) = self.statement(write, &Goal::ALL)?;
                 *write = Arc::new(kind);
                 (estimate, true)
             }

@@ -34,10 +34,15 @@ impl Planner<'_> {
     pub(super) fn with_late_bounds(
         &mut self,
         mut choice: Choice,
-        mut others: Vec<Candidate>,
+        mut others: Vec<&Candidate>,
         conditions: usize,
     ) -> Choice {
-        others.retain(|one| one.path.guards.is_empty() && self.is_late(&one.path.access));
+        if matches!(choice.access, Access::Nearest(_)) {
+            return choice;
+        }
+        others.retain(|Candidate { path, .. }| {
+            path.guards.is_empty() && self.is_late(&path.access) && !path.access.is_merged()
+        });
         others.sort_by(|one, other| one.reading.cost.total_cmp(&other.reading.cost));
         others.truncate(COUNTED_INDEXES);
         let first = choice.estimate;
@@ -59,7 +64,8 @@ impl Planner<'_> {
                 choice.estimate = Estimate { startup, total, ..first.keeping(share) };
             }
             choice.access = Access::Counted {
-                access: Box::new(path.access),
+                access: Box::new(path.access.clone()),
+                sample: None,
                 entries_max: entries_max as usize,
                 is_exact: !choice.is_ordered && (0..conditions).all(|at| path.used.contains(&at)),
                 otherwise: Box::new(choice.access),

@@ -38,7 +38,7 @@ impl Planner<'_> {
     ) -> Result<Option<Planned>> {
         // Conditions pass other nodes on their way to these.
         let is_source =
-            matches!(**node, Node::Append { .. } | Node::Limit { .. }) || node.inputs().is_empty();
+            matches!(**node, Node::Append(_) | Node::Limit { .. }) || node.inputs().is_empty();
         let pair = |one| outer_equality(one).filter(|(key, _)| self.is_stable_value(key));
         if !self.keeps_maps || !is_source || !conditions.iter().any(|one| pair(one).is_some()) {
             return Ok(None);

@@ -1,6 +1,7 @@
 //! Orders: how far the entries of an index have a wanted order, read forward or backward.
 //!
-//! Keys that equalities fix do not count. Entries with equal keys follow the primary key.
+//! Keys that equalities fix do not count. Entries with equal keys follow the primary key. Ranges
+//! that are merged have the order of the keys behind those that name them.
 
 use sql_transactions::Direction;
 use sql_types::value::key_encoding::keeps_order;
@@ -35,16 +36,17 @@ impl Order {
             matches!(part, Some(KeyPart::Equal(_) | KeyPart::Null))
                 && ranges.iter().all(|range| range.parts.get(position) == part)
         };
-        // A value that is the same in all rows with the first `depth` keys.
+        let start = ranges.first().filter(|range| range.is_merged).map_or(0, |it| it.parts.len());
+        // A value that is the same in all rows with the keys from `start` to `depth`.
         let is_settled = |value: &Expr, depth: usize| {
             let mut same = keys
                 .iter()
                 .enumerate()
                 .filter(|(_, key)| key.value.split_key().0 == value.split_key().0);
-            same.any(|(position, _)| position < depth || is_fixed(position))
+            same.any(|(position, _)| (start..depth).contains(&position) || is_fixed(position))
         };
-        let is_total = table.indexes.iter().any(|index| index.primary);
-        let (mut order, mut direction) = (Self::NONE, None);
+        let is_total = table.primary_key().is_some_and(|it| start + it.keys.len() <= keys.len());
+        let (mut order, mut direction) = (Self { depth: start, ..Self::NONE }, None);
         for key in wanted {
             while keys.get(order.depth).is_some_and(|next| is_settled(&next.value, order.depth)) {
                 order.depth += 1;

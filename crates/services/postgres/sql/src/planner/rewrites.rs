@@ -123,10 +123,10 @@ fn through(node: &Node, condition: &Expr) -> Option<Expr> {
         }
         node if node.is_barrier() => is_leakproof(condition),
         // Each copy of the subquery would build its own maps.
-        Node::Combine { .. } | Node::Append { .. } if condition.has_correlated_subquery() => false,
+        Node::Combine { .. } | Node::Append(_) if condition.has_correlated_subquery() => false,
         Node::Combine { operation: SetOperation::Union, all: true, .. }
         | Node::Sort { .. }
-        | Node::Append { .. } => true,
+        | Node::Append(_) => true,
         Node::Distinct { on: None, .. } | Node::Combine { .. } => keeps_groups(),
         _ => false,
     };

@@ -11,7 +11,7 @@ use crate::catalog::{Catalog, Relation, Strategy};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate;
 use crate::outcome::Result;
-use crate::partitions::{Limit, Limits, Part, comparable, hash, parts_of};
+use crate::partitions::{Limit, Limits, Part, PartitionSet, comparable, hash};
 use crate::plan::{Comparison, Expr};
 
 /// Finds the partition of a row.
@@ -20,8 +20,7 @@ pub(crate) struct Router {
     strategy: Strategy,
     /// Over the row of the table that it was made for.
     keys: Vec<Expr>,
-    /// In the order in which queries return their rows.
-    pub(crate) parts: Vec<Part>,
+    pub(crate) set: Arc<PartitionSet>,
 }
 
 /// What a query says about one of the columns that partitions are made by.
@@ -40,7 +39,7 @@ impl Router {
     pub(crate) fn new(context: &mut Context, table: &Relation, over: &Relation) -> Result<Self> {
         let catalog = context.catalog()?;
         let Some(partitioning) = &table.partitioning else {
-            return Ok(Self { strategy: Strategy::List, keys: Vec::new(), parts: Vec::new() });
+            return Ok(Self { strategy: Strategy::List, keys: Vec::new(), set: Arc::default() });
         };
         let mut keys = Vec::new();
         for key in &partitioning.keys {
@@ -52,14 +51,17 @@ impl Router {
                 }
             });
         }
-        Ok(Self { strategy: partitioning.strategy, keys, parts: parts_of(&catalog, table.oid) })
+        Ok(Self {
+            strategy: partitioning.strategy,
+            keys,
+            set: PartitionSet::of(&catalog, table.oid),
+        })
     }
 
     /// For a table and those that inherit from it. Any of them may have any row.
     pub(crate) fn of_family(catalog: &Catalog, table: &Arc<Relation>) -> Self {
-        let all = std::iter::once(table.clone()).chain(catalog.descendants(table));
-        let parts = all.map(|table| Part { table, bound: Limits::Default }).collect();
-        Self { strategy: Strategy::List, keys: Vec::new(), parts }
+        let set = Arc::new(PartitionSet::of_family(catalog, table));
+        Self { strategy: Strategy::List, keys: Vec::new(), set }
     }
 
     /// The place of the partition that takes a row.
@@ -75,32 +77,33 @@ impl Router {
 
     fn find_values(&self, values: &[Datum]) -> Option<usize> {
         let keys: Vec<Vec<u8>> = values.iter().map(comparable).collect();
-        let has_null = values.iter().any(Datum::is_null);
-        let hash = match self.strategy {
-            Strategy::Hash => hash::of(values),
-            _ => 0,
-        };
-        let takes = |part: &Part| match &part.bound {
-            Limits::List(list) => keys.first().is_some_and(|key| list.contains(key)),
-            Limits::Range { from, to } => {
-                let is_below = |edges: &[Limit]| order(&keys, edges) == Ordering::Less;
-                !has_null && !is_below(from) && is_below(to)
+        let (parts, default) = self.set.without_default();
+        let found = match self.strategy {
+            Strategy::List => keys.first().and_then(|key| self.set.place_of_value(key)),
+            Strategy::Range if values.iter().any(Datum::is_null) => None,
+            Strategy::Range => {
+                let is_earlier = |part: &Part| match &part.bound {
+                    Limits::Range { to, .. } => order(&keys, to).is_ge(),
+                    _ => false,
+                };
+                let place = parts.partition_point(is_earlier);
+                let next = parts.get(place).map(|part| &part.bound);
+                matches!(next, Some(Limits::Range { from, .. }) if order(&keys, from).is_ge())
+                    .then_some(place)
             }
-            Limits::Hash { modulus, remainder } => hash % modulus == *remainder,
-            Limits::Default => false,
+            Strategy::Hash => find_hash(parts, hash::of(values)),
         };
-        let is_default = |part: &Part| part.bound == Limits::Default;
-        self.parts.iter().position(takes).or_else(|| self.parts.iter().position(is_default))
+        found.or(default)
     }
 
-    /// The places of all partitions that can have rows for a query.
+    /// The places of all partitions that can have rows for a query, ascending.
     pub(crate) fn wanted(
         &self,
         restrictions: &[Restriction],
         context: &mut Context,
     ) -> Result<Vec<usize>> {
         if self.keys.is_empty() {
-            return Ok((0..self.parts.len()).collect());
+            return Ok((0..self.set.parts.len()).collect());
         }
         let mut known: Vec<Option<Vec<Datum>>> = vec![None; self.keys.len()];
         let mut bounds = Vec::new();
@@ -148,9 +151,36 @@ impl Router {
                 .iter()
                 .all(|(comparison, key)| part.bound.may_have(*comparison, key, self.keys.len()))
         };
-        let places = self.parts.iter().enumerate().filter(|(_, part)| may_have(part));
-        Ok(places.map(|(place, _)| place).collect())
+        let (parts, default) = self.set.without_default();
+        let mut places = 0..parts.len();
+        for (comparison, key) in bounds.iter().filter(|_| self.strategy == Strategy::Range) {
+            let reaches = |part: &Part| part.bound.may_have(*comparison, key, self.keys.len());
+            match comparison {
+                Comparison::Less | Comparison::LessOrEqual => {
+                    places.end = places.end.min(parts.partition_point(reaches));
+                }
+                Comparison::Greater | Comparison::GreaterOrEqual => {
+                    places.start = places.start.max(parts.partition_point(|it| !reaches(it)));
+                }
+                Comparison::Equal | Comparison::NotEqual => {}
+            }
+        }
+        Ok(places.filter(|place| may_have(&parts[*place])).chain(default).collect())
     }
+}
+
+/// The partitions are sorted by modulus and remainder, and there are few moduli.
+fn find_hash(parts: &[Part], hash: u64) -> Option<usize> {
+    let mut start = 0;
+    while let Limits::Hash { modulus, .. } = parts.get(start)?.bound {
+        let wanted = Limits::Hash { modulus, remainder: hash % modulus };
+        if let Ok(place) = parts.binary_search_by(|part| part.bound.cmp(&wanted)) {
+            return Some(place);
+        }
+        start = parts
+            .partition_point(|part| part.bound <= Limits::Hash { modulus, remainder: modulus });
+    }
+    None
 }
 
 /// All values of the keys that are wanted, if each key has some and they are few.

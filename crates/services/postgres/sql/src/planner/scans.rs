@@ -1,23 +1,20 @@
-//! Scans: the cheapest access to a table or to its partitions, for some conditions and a goal.
+//! Scans: the cheapest access to a table, for some conditions and a goal.
 //!
 //! An access that gives the wanted order pays only for the rows that LIMIT takes.
 
 use std::sync::Arc;
 
 use sql_types::collation::NONDETERMINISTIC;
-use sql_types::value::data_type::{category, is_integer};
 
-use super::access_paths::{
-    Path, Usable, any_of, compared, index_with_several_lists, paths, usable_indexes, worth,
-};
+use super::access_paths::{Path, Usable, index_with_several_lists, paths, usable_indexes, worth};
 use super::costs::{
-    EQUAL_SHARE, GET_COST, Goal, INDEX_PREFERENCE, RANGE_SHARE, SEEK_COST, UNKNOWN_ROWS,
+    EQUAL_SHARE, GET_COST, Goal, INDEX_PREFERENCE, RANGE_SHARE, ROW_WORK, SEEK_COST, UNKNOWN_ROWS,
     UNKNOWN_VALUES, work_per_byte,
 };
-use super::derived::derived_from;
+use super::index_samples::PerKey;
 use super::late_bounds::Choice;
 use super::orders::Order;
-use super::probes::unless_refused;
+
 use super::rewrites::conjunction;
 use super::{Planned, Planner};
 use crate::catalog::Relation;
@@ -25,9 +22,8 @@ use crate::inverted::Format;
 use crate::limits::PROBED_ENTRIES;
 use crate::outcome::Result;
 use crate::plan::{
-    Access, Comparison, Covering, Estimate, Expr, Guard, KeyBound, KeyPart, KeyRange, Node, Scan,
+    Access, Covering, Estimate, Expr, Guard, KeyBound, KeyPart, KeyRange, Node, Scan,
 };
-use crate::planner::router::Restriction;
 
 /// Entries that a probe counts for each row that a LIMIT wants of an index in its order.
 const PROBED_PER_WANTED: f64 = 4.0;
@@ -38,19 +34,50 @@ const ENTRY_COST: f64 = 1.1;
 const SHORT_ENTRY_COST: f64 = 0.7;
 const LONG_ROW_BYTES: f64 = 128.0;
 
+/// A search for the nearest rows: its seeks, what a row costs with those that lie just outside its
+/// ring, and the share of the table from which on it reads all of it.
+const NEAREST_SEEKS: f64 = 10.0;
+const NEAREST_ROW_COST: f64 = 25.0;
+const NEAREST_SHARE: f64 = 1.0 / 32.0;
+
 /// What an access reads.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Reading {
-    entries: f64,
+    spans: f64,
+    pub(super) entries: f64,
     pub(super) cost: f64,
 }
 
 pub(super) struct Candidate {
     pub(super) path: Path,
-    order: Order,
+    pub(super) order: Order,
     pub(super) reading: Reading,
     /// What it costs before its first row.
     startup: f64,
+}
+
+impl Candidate {
+    /// The scan has so many `rows`.
+    pub(super) fn estimate(&self, rows: f64) -> Estimate {
+        Estimate { rows, startup: self.startup, total: self.reading.cost }
+    }
+
+    /// The same entries, if their ranges are merged. Each range is read before the first row.
+    fn merged(&self, path: Path, order: Order) -> Self {
+        let Reading { spans, entries, cost } = self.reading;
+        let startup = self.startup + spans * (SEEK_COST as f64 + 2.0) - SEEK_COST as f64;
+        let cost = cost + 2.0 * spans + entries * ROW_WORK;
+        Self {
+            path,
+            order,
+            reading: Reading { cost, ..self.reading },
+            startup: startup.clamp(0.0, cost),
+        }
+    }
+
+    pub(super) fn cost_per_entry(&self) -> f64 {
+        ((self.reading.cost - self.startup) / self.reading.entries.max(1.0)).max(1.0)
+    }
 }
 
 impl Planner<'_> {
@@ -69,11 +96,11 @@ impl Planner<'_> {
             .min_by(|one, other| one.reading.entries.total_cmp(&other.reading.entries));
         let fewest = fewest.expect("there is a candidate");
         let open = conditions.iter().enumerate().filter(|(at, _)| !fewest.path.used.contains(at));
-        let share = self.share_of(&scan.table, open.map(|(_, condition)| condition).collect())?;
+        let open = open.map(|(_, condition)| condition).collect();
+        let share = self.share_of(&scan.table, open, fewest.reading.entries)?;
         let rows = (fewest.reading.entries * share).max(1.0);
         self.spare_skipped_rows(scan, &conditions, goal, rows, &mut candidates)?;
-        let estimate =
-            |one: &Candidate| Estimate { rows, startup: one.startup, total: one.reading.cost };
+
         let mut costs = Vec::new();
         for one in &candidates {
             let extra = if one.order.sorted == 0 && reads_all(&scan.table, &one.path.access) {
@@ -81,32 +108,22 @@ impl Planner<'_> {
             } else {
                 0.0
             };
-            let total = Estimate { total: one.reading.cost + extra, ..estimate(one) };
+            let total = Estimate { total: one.reading.cost + extra, ..one.estimate(rows) };
             costs.push(self.judged(goal.cost(total, one.order.sorted)));
         }
-        let cheapest = |is_meant: fn(&Path) -> bool| {
-            let places = (0..costs.len()).filter(|place| is_meant(&candidates[*place].path));
-            places.min_by(|one, other| costs[*one].total_cmp(&costs[*other])).unwrap_or(0)
-        };
-        let (best, unguarded) = (cheapest(|_| true), cheapest(|path| path.guards.is_empty()));
-        let otherwise = (best != unguarded).then(|| candidates[unguarded].path.access.clone());
-        let mut best = candidates.swap_remove(best);
-        let (count, order) = (conditions.len(), goal.order[..best.order.sorted].to_vec());
-        let condition = conjunction(conditions);
-        let scan = Scan { condition, order, columns: None, returned: None, ..scan.clone() };
-        best.path.note_conjuncts(&indexes, scan.conjuncts());
-        let (estimate, Path { access, guards, .. }) = (estimate(&best), best.path);
-        let access = match otherwise {
-            Some(otherwise) => {
-                Access::Guarded { guards, access: Box::new(access), otherwise: Box::new(otherwise) }
-            }
-            None => access,
+        let ways = goal.is_page().then(|| self.list_and_order(&candidates, &costs, &conditions));
+        let (count, condition) = (conditions.len(), conjunction(conditions));
+        let scan = Scan { condition, columns: None, returned: None, ..scan.clone() };
+        candidates.iter_mut().for_each(|one| one.path.note_conjuncts(&indexes, scan.conjuncts()));
+        let (choice, best) = match ways.flatten() {
+            Some(ways) => self.list_or_order(&scan, ways.map(|at| &candidates[at]), rows, goal)?,
+            None => cheapest(&candidates, &costs, rows, goal),
         };
         let Order { sorted, direction, .. } = best.order;
-        let wanted = goal.rows.filter(|_| goal.streams(sorted));
-        let choice = Choice { access, estimate, wanted, is_ordered: sorted > 0 };
-        let Choice { access, estimate, .. } = self.with_late_bounds(choice, candidates, count);
-        Ok(self.planned(Arc::new(Node::Scan(Scan { access, direction, ..scan })), estimate, sorted))
+        let others = candidates.iter().filter(|one| !std::ptr::eq(*one, best)).collect();
+        let Choice { access, estimate, .. } = self.with_late_bounds(choice, others, count);
+        let scan = Scan { access, direction, order: goal.order[..sorted].to_vec(), ..scan };
+        Ok(self.planned(Arc::new(Node::Scan(scan)), estimate, sorted))
     }
 
     /// A condition that works through a text comes last, so it costs the same after all accesses
@@ -183,7 +200,7 @@ impl Planner<'_> {
         } else {
             paths.push(Path { access: Access::All, guards: Vec::new(), used: Vec::new() });
         }
-        let mut candidates = Vec::new();
+        let mut candidates: Vec<Candidate> = Vec::new();
         for path in paths {
             // A probe of fewer lists would cost more than all of them do.
             let is_better = |known: &Candidate| {
@@ -206,9 +223,42 @@ impl Planner<'_> {
             {
                 continue;
             }
-            candidates.push(self.candidate(scan, path, order, conditions, goal)?);
+            let merged = goal.is_page().then(|| path.merged()).flatten();
+            let least = candidates.iter().map(|one| one.reading.cost).fold(f64::INFINITY, f64::min);
+            candidates.push(self.candidate(scan, path, order, conditions, goal, least)?);
+            if let Some(path) = merged {
+                let own = order_of(table, indexes, &path.access, conditions, goal);
+                if own.sorted > order.sorted {
+                    candidates.extend(candidates.last().map(|plain| plain.merged(path, own)));
+                }
+            }
         }
+        candidates.extend(self.nearest(scan, indexes, conditions, goal)?);
         Ok(candidates)
+    }
+
+    /// An index of points gives the rows by their distance from another point.
+    fn nearest(
+        &mut self,
+        scan: &Scan,
+        indexes: &[Option<Usable>],
+        conditions: &[Expr],
+        goal: &Goal,
+    ) -> Result<Option<Candidate>> {
+        let Some(key) = goal.order.first().filter(|_| goal.is_page()) else { return Ok(None) };
+        let entries = self.rows_in(scan.table.storage)?;
+        let entries_max = self.random().map_or(entries * NEAREST_SHARE, |random| random * entries);
+        let mut paths = indexes.iter().flatten();
+        let path =
+            paths.find_map(|it| it.nearest(&scan.table, conditions, key, entries_max as usize));
+        let startup = NEAREST_SEEKS * SEEK_COST as f64;
+        let reading = Reading { spans: 1.0, entries, cost: startup + entries * NEAREST_ROW_COST };
+        Ok(path.map(|path| Candidate {
+            path,
+            order: Order { sorted: 1, ..Order::NONE },
+            reading,
+            startup,
+        }))
     }
 
     /// Whether a whole index is read instead of a large table. Small ones keep the order of their
@@ -242,6 +292,7 @@ impl Planner<'_> {
         Ok(if is_short { SHORT_ENTRY_COST } else { ENTRY_COST })
     }
 
+    /// An earlier candidate costs `least`, so a probe need not count more entries than that.
     fn candidate(
         &mut self,
         scan: &Scan,
@@ -249,10 +300,11 @@ impl Planner<'_> {
         order: Order,
         conditions: &[Expr],
         goal: &Goal,
+        least: f64,
     ) -> Result<Candidate> {
         let probed = match goal.rows.filter(|_| goal.streams(order.sorted)) {
             Some(rows) => PROBED_ENTRIES.min((rows * PROBED_PER_WANTED) as usize),
-            None => PROBED_ENTRIES,
+            None => PROBED_ENTRIES.min((least / self.entry_cost(scan, &path.access)?) as usize),
         };
         let mut reading = self.reading(scan, &path.access, probed)?;
         let mut startup = reading.cost.min(SEEK_COST as f64);
@@ -270,37 +322,45 @@ impl Planner<'_> {
             && (1..goal.order.len()).contains(&order.sorted)
         {
             // The rest of the order needs a whole group of equal keys.
-            let group = self.rows_with_key(&scan.table, index, order.depth)?;
+            let group = self.rows_with_key(&scan.table, index, order.depth)?.mean;
             startup = startup.max(reading.cost * (group / reading.entries.max(1.0)).min(1.0));
         }
         Ok(Candidate { path, order, reading, startup })
     }
 
     fn reading(&mut self, scan: &Scan, access: &Access, probed: usize) -> Result<Reading> {
-        let (table, seek, get) = (&*scan.table, SEEK_COST as f64, GET_COST as f64);
+        let (table, seek, get) = (&scan.table, SEEK_COST as f64, GET_COST as f64);
         let each = match access {
             Access::Index { .. } | Access::Inverted(_) => self.entry_cost(scan, access)?,
             Access::Union(accesses) => {
                 // Its rows are read whatever their columns.
                 let (scan, mut all) = (&Scan::of(&scan.table, false), Reading::default());
                 for access in accesses {
-                    let Reading { entries, cost } =
+                    let Reading { spans, entries, cost } =
                         self.reading(scan, access, probed / accesses.len())?;
-                    all = Reading { entries: all.entries + entries, cost: all.cost + cost };
+                    all = Reading {
+                        spans: all.spans + spans,
+                        entries: all.entries + entries,
+                        cost: all.cost + cost,
+                    };
                 }
                 return Ok(all);
             }
             Access::Keys(keys) => {
                 let entries = self.values_in_part(keys)?;
-                return Ok(Reading { entries, cost: entries * get });
+                return Ok(Reading { spans: entries, entries, cost: entries * get });
             }
-            Access::All | Access::Guarded { .. } | Access::Counted { .. } => {
+            Access::Blocks(_) => {
+                let entries = self.rows_in(table.storage)? * NARROW_SHARE;
+                return Ok(Reading { spans: 1.0, entries, cost: seek + entries });
+            }
+            Access::All | Access::Guarded { .. } | Access::Counted { .. } | Access::Nearest(_) => {
                 let entries = self.rows_in(table.storage)?;
-                return Ok(Reading { entries, cost: seek + entries.max(UNKNOWN_ROWS) });
+                return Ok(Reading { spans: 1.0, entries, cost: seek + entries.max(UNKNOWN_ROWS) });
             }
         };
         if access.is_one_row(table) {
-            return Ok(Reading { entries: 1.0, cost: get + each });
+            return Ok(Reading { spans: 1.0, entries: 1.0, cost: get + each });
         }
         let rows = self.rows_in(table.storage)?;
         let is_large = self.is_worth_probing(table)?;
@@ -311,13 +371,7 @@ impl Planner<'_> {
         let is_whole = matches!(access, Access::Index { ranges, .. } if ranges.iter().any(is_wide));
         let found = if is_large && !is_whole { self.probe(table, access, probed)? } else { None };
         let (spans, entries) = match found {
-            Some((spans, entries)) => {
-                // Far beyond what was counted, a guess is as good as an extrapolation.
-                (
-                    spans,
-                    entries.min((rows * guessed_share(access)).max(10.0 * probed as f64)).min(rows),
-                )
-            }
+            Some(found) => found,
             None => {
                 let (spans, entries) = self.guess(table, access)?;
                 let within =
@@ -327,7 +381,7 @@ impl Planner<'_> {
         };
         // A small table is priced as a larger one, which it may soon be.
         let grown = if is_large { 1.0 } else { (UNKNOWN_ROWS / rows).max(1.0) };
-        Ok(Reading { entries, cost: spans * seek + entries * grown * each })
+        Ok(Reading { spans, entries, cost: spans * seek + entries * grown * each })
     }
 
     fn values_in_part(&mut self, part: &KeyPart) -> Result<f64> {
@@ -337,12 +391,12 @@ impl Planner<'_> {
     /// The entries of a range of which only some bounds are known: a share of those within these.
     fn partly_known(
         &mut self,
-        table: &Relation,
+        table: &Arc<Relation>,
         access: &Access,
         probed: usize,
     ) -> Result<Option<f64>> {
         let Access::Index { index, ranges } = access else { return Ok(None) };
-        let [KeyRange { parts, bounds }] = &ranges[..] else { return Ok(None) };
+        let [KeyRange { parts, bounds, .. }] = &ranges[..] else { return Ok(None) };
         let is_known = |bound: &KeyBound| match bound {
             KeyBound::Compare(_, value) | KeyBound::Begins(_, value) => self.is_known(value),
             KeyBound::NotNull => false,
@@ -351,30 +405,37 @@ impl Planner<'_> {
         if bounds.is_empty() || open.is_empty() {
             return Ok(None);
         }
-        let ranges = vec![KeyRange { parts: parts.clone(), bounds }];
+        let ranges = vec![KeyRange { parts: parts.clone(), bounds, is_merged: false }];
         let found = self.probe(table, &Access::Index { index: *index, ranges }, probed)?;
         Ok(found.map(|(_, entries)| entries * share_within(&open)))
     }
 
     /// The spans of an access and the entries in them, whatever its values are.
-    fn guess(&mut self, table: &Relation, access: &Access) -> Result<(f64, f64)> {
+    fn guess(&mut self, table: &Arc<Relation>, access: &Access) -> Result<(f64, f64)> {
         let rows = self.rows_in(table.storage)?;
         let Access::Index { index, ranges } = access else { return Ok((1.0, rows * NARROW_SHARE)) };
         let (mut spans, mut entries) = (0.0, 0.0);
-        for KeyRange { parts, bounds } in ranges {
+        for KeyRange { parts, bounds, .. } in ranges {
             let mut keys = 1.0;
             for part in parts {
                 keys *= self.values_in_part(part)?;
             }
             spans += keys;
-            entries +=
-                keys * self.rows_with_key(table, *index, parts.len())? * share_within(bounds);
+            let each = self.rows_with_key(table, *index, parts.len())?;
+            let is_referred = |part: &KeyPart| matches!(part, KeyPart::Any(Expr::Subquery(_)));
+            let each = if parts.iter().any(is_referred) { each.referred } else { each.mean };
+            entries += keys * each * share_within(bounds);
         }
         Ok((spans, entries.min(rows)))
     }
 
     /// How many entries of an index have one value in their first `depth` keys.
-    fn rows_with_key(&mut self, table: &Relation, position: usize, depth: usize) -> Result<f64> {
+    fn rows_with_key(
+        &mut self,
+        table: &Arc<Relation>,
+        position: usize,
+        depth: usize,
+    ) -> Result<PerKey> {
         let (index, rows) = (table.stored_index(position), self.rows_in(table.storage)?);
         let is_large = self.is_worth_probing(table)?;
         let entries = match &index.predicate {
@@ -383,55 +444,37 @@ impl Planner<'_> {
             None => rows,
         };
         let guessed = entries / UNKNOWN_VALUES.powi(depth.min(4) as i32);
+        let even = |mean| PerKey { mean, referred: mean };
         Ok(match depth {
-            0 => entries,
-            _ if !is_large => guessed,
-            _ if index.unique && depth >= index.keys.len() => 1.0,
-            _ => self.rows_per_key(table, position, depth)?.unwrap_or(guessed).clamp(1.0, entries),
+            0 => even(entries),
+            _ if !is_large => even(guessed),
+            _ if index.unique && depth >= index.keys.len() => even(1.0),
+            _ => self.rows_per_key(table, position, depth)?.unwrap_or(even(guessed.max(1.0))),
         })
     }
+}
 
-    /// The partitions are merged if an index of some has the wanted order.
-    pub(super) fn plan_append(
-        &mut self,
-        node: &Node,
-        conditions: Vec<Expr>,
-        goal: &Goal,
-    ) -> Result<Planned> {
-        let Node::Append { table, router, inputs, .. } = node else { unreachable!("it appends") };
-        let restrictions = restrictions_of(table, &conditions);
-        let (known, open): (Vec<_>, Vec<_>) =
-            restrictions.iter().cloned().partition(|one| self.is_known(&one.value));
-        let wanted = unless_refused(router.wanted(&known, self.context))?;
-        let is_wanted = |place: usize| wanted.as_ref().is_none_or(|all| all.contains(&place));
-        let (was_blind, mut parts) = (self.statistics.is_blind, Vec::new());
-        for (place, input) in inputs.iter().enumerate() {
-            self.statistics.is_blind = was_blind || !is_wanted(place);
-            parts.push(self.plan(input, conditions.clone(), goal)?);
-        }
-        self.statistics.is_blind = was_blind;
-        self.statistics.has_probed |= !known.is_empty();
-        let of_wanted = parts.iter().enumerate().filter(|(place, _)| is_wanted(*place));
-        let order = &goal.order[..of_wanted.map(|(_, part)| part.sorted).max().unwrap_or(0)];
-        let (mut all, mut inputs, mut count) = (Estimate::default(), Vec::new(), 0.0_f64);
-        for (place, part) in parts.into_iter().enumerate() {
-            let part = self.sorted(part, order, goal.rows);
-            if is_wanted(place) {
-                let startup = if order.is_empty() { 0.0 } else { part.estimate.startup };
-                all = Estimate { startup: all.startup + startup, ..all.followed_by(part.estimate) };
-                count += 1.0;
-            }
-            inputs.push(part.node);
-        }
-        if open.iter().any(|one| one.comparison == Comparison::Equal && !one.is_array) {
-            let [rows, startup, total] =
-                [all.rows, all.startup, all.total].map(|sum| sum / count.max(1.0));
-            all = Estimate { rows, startup, total };
-        }
-        let (table, router) = (table.clone(), router.clone());
-        let node = Node::Append { table, router, inputs, restrictions, order: order.to_vec() };
-        Ok(self.planned(Arc::new(node), all.keeping(1.0), order.len()))
+/// The candidate with the least cost. If it has guards, the cheapest one without any stands in.
+fn cheapest<'a>(
+    candidates: &'a [Candidate],
+    costs: &[f64],
+    rows: f64,
+    goal: &Goal,
+) -> (Choice, &'a Candidate) {
+    let cheapest = |is_meant: fn(&Path) -> bool| {
+        let places = (0..costs.len()).filter(|place| is_meant(&candidates[*place].path));
+        &candidates[places.min_by(|one, other| costs[*one].total_cmp(&costs[*other])).unwrap_or(0)]
+    };
+    let (best, unguarded) = (cheapest(|_| true), cheapest(|path| path.guards.is_empty()));
+    let mut access = best.path.access.clone();
+    if !std::ptr::eq(best, unguarded) {
+        let (guards, otherwise) =
+            (best.path.guards.clone(), Box::new(unguarded.path.access.clone()));
+        access = Access::Guarded { guards, access: Box::new(access), otherwise };
     }
+    let (wanted, is_ordered) =
+        (goal.rows.filter(|_| goal.streams(best.order.sorted)), best.order.sorted > 0);
+    (Choice { access, estimate: best.estimate(rows), wanted, is_ordered }, best)
 }
 
 fn order_of(
@@ -481,40 +524,4 @@ fn share_within(bounds: &[KeyBound]) -> f64 {
         1 => RANGE_SHARE,
         _ => NARROW_SHARE,
     }
-}
-
-/// The share of the rows that an access keeps, without a look at them.
-fn guessed_share(access: &Access) -> f64 {
-    match access {
-        Access::Index { ranges, .. } if ranges.iter().any(|range| range.parts.is_empty()) => {
-            RANGE_SHARE
-        }
-        _ => EQUAL_SHARE,
-    }
-}
-
-/// What conditions say about the columns that a table's partitions are made by.
-fn restrictions_of(table: &Relation, conditions: &[Expr]) -> Vec<Restriction> {
-    let keys = table.partitioning.iter().flat_map(|partitioning| &partitioning.keys);
-    let stated = || conditions.iter().map(Expr::stated);
-    let derived: Vec<Expr> = stated().flat_map(derived_from).collect();
-    let mut found = Vec::new();
-    for (position, key) in keys.enumerate() {
-        // Numbers of other types may stand for these.
-        let kind = key.data_type.oid;
-        let Some(column) = key.column.filter(|_| category(kind) != 'N' || is_integer(kind)) else {
-            continue;
-        };
-        // Columns need no guards, which are for constants in expressions.
-        let (column, guards) = (Expr::Column(column), &mut Vec::new());
-        for condition in stated().chain(&derived) {
-            if let Some((comparison, value)) = compared(condition, &column, guards) {
-                found.push(Restriction { key: position, comparison, value, is_array: false });
-            } else if let Some(value) = any_of(condition, &column, guards) {
-                let comparison = Comparison::Equal;
-                found.push(Restriction { key: position, comparison, value, is_array: true });
-            }
-        }
-    }
-    found
 }

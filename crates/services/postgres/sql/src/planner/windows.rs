@@ -95,7 +95,9 @@ fn width(node: &Node) -> Option<usize> {
         Node::Scan(scan) => Some(scan.table.columns.len() + scan.system_columns.count()),
         Node::Project { values, .. } => Some(values.len()),
         Node::Join(join) => Some(join.left_width + join.right_width),
-        Node::Append { inputs, .. } => width(inputs.first()?),
+        Node::Append(append) => {
+            Some(append.table.columns.len() + append.system_columns.count() + 1)
+        }
         Node::Filter { input, .. } | Node::Sort { input, .. } => width(input),
         _ => None,
     }

@@ -47,7 +47,7 @@ pub(crate) fn run(
     let shown =
         Shown { costs: is_on("costs").unwrap_or(true), actual: is_on("analyze").unwrap_or(false) };
     let plan = plan_of(&explain.statement, text, plans, context)?;
-    let kind = plan_measured(&plan.kind, context)?;
+    let kind = plan_measured(&plan.kind, shown.actual, context)?;
     let measures = if shown.actual { measure(&plan, &kind, context)? } else { BTreeMap::new() };
     let mut step = steps::of_plan(&kind, &measures);
     step.width =

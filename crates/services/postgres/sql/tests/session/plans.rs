@@ -1,11 +1,14 @@
 //! Plans: all give the same rows, and the chosen one reads few.
 
+mod cells;
 mod comparison;
 mod conditions;
 mod corrections;
 mod explain;
+mod feeds;
 mod generator;
 mod late_bounds;
 mod late_values;
+mod partitions;
 mod reports;
 mod web;

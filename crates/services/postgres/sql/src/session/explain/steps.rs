@@ -75,8 +75,8 @@ fn of_node(node: &Node, measures: &Measures) -> Step {
         Node::Values(rows) if rows.len() == 1 => step("Result"),
         Node::Values(_) => step("Values Scan"),
         Node::Scan(scan) => Step { width: width_of_scan(scan), ..of_scan(scan, &scan.access) },
-        Node::Append { order, .. } if order.is_empty() => step("Append"),
-        Node::Append { .. } => step("Merge Append"),
+        Node::Append(append) if append.order.is_empty() => step("Append"),
+        Node::Append(_) => step("Merge Append"),
         Node::SystemScan { relation, key } => {
             let kind = if key.is_some() { "Index Scan" } else { "Seq Scan" };
             Step::on(kind, &relation.name, Vec::new())
@@ -150,6 +150,8 @@ fn of_scan(scan: &Scan, access: &Access) -> Step {
     let table = &scan.table.name;
     let index = match access {
         Access::All => return Step::on("Seq Scan", table, Vec::new()),
+        Access::Blocks(_) => return Step::on("Sample Scan", table, Vec::new()),
+        Access::Nearest(search) => &scan.table.stored_index(search.index).name,
         Access::Keys(_) => return Step::on("Tid Scan", table, Vec::new()),
         Access::Guarded { access, .. } | Access::Counted { access, .. } => {
             return of_scan(scan, access);
@@ -172,8 +174,9 @@ fn of_scan(scan: &Scan, access: &Access) -> Step {
         Direction::Descending => ("Backward", " Backward"),
     };
     let kind = if scan.covering.is_some() { "Index Only Scan" } else { "Index Scan" };
+    let merged = if access.is_merged() { ", merging ranges" } else { "" };
     let mut step = Step::on(kind, table, Vec::new());
-    step.title = Some(format!("{kind}{shown} using {index} on {table}"));
+    step.title = Some(format!("{kind}{shown} using {index} on {table}{merged}"));
     step.properties
         .extend([("Index Name", index.clone()), ("Scan Direction", direction.to_owned())]);
     step
