@@ -327,6 +327,10 @@ pub enum Bug {
     ClassesOnlyAscii,
     /// A scan that reads backward takes its ranges in ascending order.
     RangesNotReversed,
+    /// A merge of ranges goes on although the next entry of one range is not fetched yet.
+    MergeIgnoresRange,
+    /// A search for ranges misses those that begin before the wanted one.
+    CellsNotWidened,
     /// A scan that stops at its limit does not rely on its last row.
     LastRowUnchecked,
     /// The walker of stored jsonb ends a string at an escaped quote.
@@ -414,8 +418,13 @@ impl Bug {
     pub const OF_VALUES: [Bug; 2] = [Bug::InListOfArraysJoined, Bug::ClassesOnlyAscii];
 
     /// Those that generated queries catch, without a simulation.
-    pub const OF_PLANS: [Bug; 3] =
-        [Bug::RangesNotReversed, Bug::LastRowUnchecked, Bug::BoundNotWidened];
+    pub const OF_PLANS: [Bug; 5] = [
+        Bug::RangesNotReversed,
+        Bug::MergeIgnoresRange,
+        Bug::CellsNotWidened,
+        Bug::LastRowUnchecked,
+        Bug::BoundNotWidened,
+    ];
 
     /// Those that generated schedules catch in running servers, beside PostgreSQL.
     pub const OF_SCHEDULES: [Bug; 5] = [

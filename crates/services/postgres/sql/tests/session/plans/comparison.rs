@@ -82,6 +82,8 @@ struct World {
 impl World {
     fn new(seed: usize) -> Self {
         let (mut host, mut generator) = (MemoryHost::default(), Generator::new(seed as u64));
+        // Below level 8, indexes on ranges and points are not built.
+        host.set_feature_level(if seed.is_multiple_of(8) { 6 } else { 8 });
         let mut competitor = host.connect();
         // A read that waits restarts its query, which must find the same order.
         host.holds_rows = generator.one_in(10);

@@ -1,7 +1,10 @@
 //! Generator: random tables, writes and queries.
 //!
 //! Every relation has the columns `id`, `a`, `b` (integers) and `c` (text), with few values and
-//! many NULLs. The result of a query follows from the rows alone: LIMIT gets a total order.
+//! many NULLs. Half of the tables are skewed: low values of `a` are the commonest, and `b` and `c`
+//! mostly follow it. The result of a query follows from the rows alone: LIMIT gets a total order.
+
+mod searches;
 
 /// Stands for an integer, which becomes a literal or a parameter.
 pub(super) const NUMBER: char = '§';
@@ -22,6 +25,8 @@ pub(super) struct Generator {
     indexes: Vec<Index>,
     /// The next new row gets this `id`.
     next_id: usize,
+    /// The rows that are made next are skewed.
+    is_skewed: bool,
     aliases: usize,
     /// The query at hand may name `w`.
     has_common_table: bool,
@@ -59,6 +64,7 @@ impl Generator {
             tables: 0,
             indexes: Vec::new(),
             next_id: 0,
+            is_skewed: false,
             aliases: 0,
             has_common_table: false,
         }
@@ -87,7 +93,7 @@ impl Generator {
         let mut statements = Vec::new();
         for table in 0..self.tables {
             statements.extend(self.table(table));
-            self.next_id = 0;
+            (self.next_id, self.is_skewed) = (0, self.one_in(2));
             let rows = if self.one_in(10) { 0 } else { 1 + self.below(22) };
             let rows: Vec<String> = (0..rows).map(|_| self.row()).collect();
             if !rows.is_empty() {
@@ -122,7 +128,7 @@ impl Generator {
         let divided = parts.first().map_or(String::new(), |by| format!(" partition by {by}"));
         let mut all = vec![format!(
             "create table {name} (id int not null, a int, b int not null, c text, d numeric(4, 1), \
-             f bool, j jsonb, g int[], e timestamp{key}){divided}"
+             f bool, j jsonb, g int[], e timestamp, r int4range, p point{key}){divided}"
         )];
         for (part, bound) in parts.iter().enumerate().skip(1) {
             all.push(format!("create table {name}_{part} partition of {name} {bound}"));
@@ -144,6 +150,10 @@ impl Generator {
         if self.one_in(10) {
             return format!("create index on t{table} using gin (g)");
         }
+        if self.one_in(4) {
+            let keys = self.pick(&["r", "p", "r, p", "p) where (b = 1"]);
+            return format!("create index on t{table} using gist ({keys})");
+        }
         let values = [
             "a", "a", "a", "b", "b", "c", "c", "id", "d", "f", "j", "(a + b)", "lower(c)", "e", "e",
         ];
@@ -161,16 +171,23 @@ impl Generator {
 
     fn row(&mut self) -> String {
         self.next_id += 1 + self.below(2);
-        let (id, a, b) = (self.next_id, self.below(6).to_string(), self.below(4));
-        let text = self.pick(&TEXTS);
+        let (id, mut a, mut b, mut text) =
+            (self.next_id, self.below(6), self.below(4), self.pick(&TEXTS));
+        if self.is_skewed {
+            a = self.below(a + 1) * self.below(2);
+            if !self.one_in(4) {
+                (b, text) = (a % 4, TEXTS[a]);
+            }
+        }
+        let (a, r, p) = (a.to_string(), self.range(), self.point());
         let d = self.pick(&["-1.5", "1", "2", "2.5", "10"]);
         let f = self.pick(&["true", "false"]);
         let j = self.pick(&["'1'", "'1.0'", "'9'", "'10'", "'\"a\"'"]);
         let g = self.pick(&["'{}'", "'{1}'", "'{1,2}'", "'{2,3}'"]);
         let e = format!("'2024-{}'", self.pick(&TIMES));
-        let [a, c, d, f, j, g, e] =
-            [&a, text, d, f, j, g, &e].map(|value| if self.one_in(5) { "null" } else { value });
-        format!("({id}, {a}, {b}, {c}, {d}, {f}, {j}, {g}, {e})")
+        let [a, c, d, f, j, g, e, r, p] = [&a, text, d, f, j, g, &e, &r, &p]
+            .map(|value| if self.one_in(5) { "null" } else { value });
+        format!("({id}, {a}, {b}, {c}, {d}, {f}, {j}, {g}, {e}, {r}, {p})")
     }
 
     /// A statement that adds rows, to the table of a page if there is one.
@@ -223,6 +240,11 @@ impl Generator {
         }
         if self.below(5) < 2 {
             return self.page();
+        }
+        match self.below(10) {
+            0 | 1 => return self.feed(),
+            2 => return self.nearest(),
+            _ => {}
         }
         let mut with = String::new();
         if self.one_in(8) {
@@ -454,8 +476,8 @@ impl Generator {
         };
         let (table, how) = (self.below(self.tables), self.pick(&COMPARISONS));
         format!(
-            "(select id, a, r::int, c from (select *, {rank} r from t{table}) x \
-             where r {how} {NUMBER} - 1)"
+            "(select id, a, k::int, c from (select *, {rank} k from t{table}) x \
+             where k {how} {NUMBER} - 1)"
         )
     }
 
@@ -586,6 +608,7 @@ impl Generator {
                 format!("{name}.{}", self.pick(&rest))
             }
             14 if alias.is_table => format!("{name}.e {how} {}", self.value_for("e")),
+            15 if alias.is_table && self.one_in(2) => self.on_cells(name),
             15 => format!("{name}.b = 1"),
             16 => self.optional(&format!("{value} {how}"), &value),
             19 | 20 => format!(
