@@ -1,6 +1,6 @@
 //! `cargo xtask bench sql`: standard workloads and those of applications on one node, beside
-//! PostgreSQL 15: sysbench, a load like TPC-C, the queries of TPC-H, and an object mapper's
-//! statements. They are no official results of the TPC.
+//! PostgreSQL 15: sysbench, a load like TPC-C, the queries of TPC-H, an object mapper's
+//! statements, and some on skewed data. They are no official results of the TPC.
 //!
 //! The figure that counts is that per second of the server's CPU time. Not here: pgbench's own
 //! scripts, and replication (`postgres`).
@@ -50,16 +50,23 @@ struct Size {
     rows: u32,
     /// In each of ten districts.
     customers: u32,
+    /// Of the larger partitioned table.
+    days: u32,
     /// With fewer suppliers than at 0.01, the generator may repeat keys of `partsupp`.
     tpch_scale: &'static str,
     /// Of one load.
     time: Duration,
 }
 
-const WHOLE: Size =
-    Size { rows: 50_000, customers: 3_000, tpch_scale: "0.02", time: Duration::from_secs(2) };
+const WHOLE: Size = Size {
+    rows: 50_000,
+    customers: 3_000,
+    days: 730,
+    tpch_scale: "0.02",
+    time: Duration::from_secs(2),
+};
 const QUICK: Size =
-    Size { rows: 500, customers: 30, tpch_scale: "0.01", time: Duration::from_secs(1) };
+    Size { rows: 500, customers: 30, days: 20, tpch_scale: "0.01", time: Duration::from_secs(1) };
 
 struct Bench<'a> {
     server: &'a Server,
@@ -82,7 +89,13 @@ fn measure(name: &'static str, options: &Options) -> Result<Cells, String> {
         )?;
     }
     let bench = Bench { server: &server, size, directory: fresh_directory("sql")? };
-    let cells = [bench.sysbench()?, bench.orders()?, bench.tpch(options)?, bench.object_mapper()?];
+    let cells = [
+        bench.sysbench()?,
+        bench.orders()?,
+        bench.tpch(options)?,
+        bench.object_mapper()?,
+        bench.skew()?,
+    ];
     std::fs::remove_dir_all(&bench.directory).map_err(|error| error.to_string())?;
     server.stop()?;
     Ok(cells.concat())
@@ -145,6 +158,18 @@ impl Bench<'_> {
             Ok((named(format!("ORM {name}")), cell))
         };
         object_mapper::statements(self.size.rows).into_iter().map(cell).collect()
+    }
+
+    /// Each statement is planned whenever it runs.
+    fn skew(&self) -> Result<Cells, String> {
+        let sizes = [format!("posts={}", 4 * self.size.rows), format!("days={}", self.size.days)];
+        self.load(&sources().join("skew_load.sql"), &sizes)?;
+        let statements = super::read(&sources().join("skew_statements.sql"))?;
+        let cell = |(name, statement): (&str, &str)| {
+            let cell = self.repeat(&self.script(statement)?, &["-M", "extended"])?;
+            Ok((named(format!("skew: {name}")), cell))
+        };
+        statements.split("-- ").filter_map(|part| part.split_once('\n')).map(cell).collect()
     }
 
     fn script(&self, text: &str) -> Result<PathBuf, String> {
