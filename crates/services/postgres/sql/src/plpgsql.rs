@@ -375,6 +375,7 @@ pub(crate) fn run_routine(
     is_kept: bool,
     context: &mut Context,
 ) -> Result<Datum> {
+    context.refuse_if_sampling()?;
     depend_on(routine, context)?;
     context.within(routine, is_kept, |context| {
         let program = context.program(routine)?;

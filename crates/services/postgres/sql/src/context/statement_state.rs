@@ -16,6 +16,8 @@ use crate::write::{AfterTriggers, DeferredCheck, Queue};
 pub(crate) struct StatementState {
     /// The schema change that runs has CASCADE.
     pub(crate) cascades: bool,
+    /// The planner computes an expression for a sampled row, which no code of a user may see.
+    pub(crate) reads_sample: bool,
     /// Microseconds since 2000-01-01 UTC.
     pub(crate) start: i64,
     pub(crate) run: Run,

@@ -170,6 +170,7 @@ impl DomainRules {
                 .into());
         }
         for (check, condition) in &self.checks {
+            context.refuse_if_sampling()?;
             let holds = evaluate(condition, std::slice::from_ref(value), context)?;
             if holds.as_bool() == Some(false) {
                 let message =

@@ -10,7 +10,6 @@ use sql_rows::Span;
 use sql_types::value::datum::Datum;
 
 use super::Planner;
-use super::probes::unless_refused;
 use super::samples::{COMMON_ROWS, Sample};
 use crate::catalog::{Index, Relation, storage_prefix};
 use crate::context::Context;
@@ -70,9 +69,12 @@ impl IndexSample {
         }
         let (predicate, mut entries) = (Expr::and(indexed.predicate.clone()), Vec::new());
         for row in &sample.rows {
-            if unless_refused(is_true(&predicate, row, context))? == Some(true) {
-                entries.extend(unless_refused(Entry::of(table, index, &keys, row, context))?);
-            }
+            let entry = context.on_sample(|context| {
+                let is_listed = is_true(&predicate, row, context)?;
+                is_listed.then(|| Entry::of(table, index, &keys, row, context)).transpose()
+            })?;
+            let Some(entry) = entry else { return Ok(None) };
+            entries.extend(entry);
         }
         entries.sort_unstable();
         let weight = sample.table_rows / sample.rows.len() as f64;

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 
 use super::Planner;
@@ -16,8 +17,9 @@ use super::index_samples::IndexSample;
 use super::probes::unless_refused;
 use super::sampling::{Lacking, is_shared};
 use crate::catalog::Relation;
+use crate::context::Context;
 use crate::execute::evaluate::is_true;
-use crate::outcome::Result;
+use crate::outcome::{Result, refuse};
 use crate::plan::Expr;
 
 /// A sample is renewed once this share of its table has changed.
@@ -110,6 +112,28 @@ impl Frequencies {
     }
 }
 
+impl Context {
+    /// Computes something for a sampled row. `None` if that fails, or would run code of a user.
+    pub(super) fn on_sample<T>(
+        &mut self,
+        compute: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<Option<T>> {
+        let outer = std::mem::replace(&mut self.statement.reads_sample, true);
+        let result = compute(self);
+        self.statement.reads_sample = outer;
+        unless_refused(result)
+    }
+
+    /// Precedes code of a user. Casts and built-in functions reach it through domains, so the
+    /// planner cannot tell from an expression.
+    pub(crate) fn refuse_if_sampling(&self) -> Result<()> {
+        match self.statement.reads_sample {
+            true => refuse(state::FEATURE_NOT_SUPPORTED, "code of a user cannot read a sample"),
+            false => Ok(()),
+        }
+    }
+}
+
 impl Planner<'_> {
     /// The sample of a large table. If it is missing or outdated, the statement works on a new one.
     pub(super) fn sample_of(&mut self, table: &Arc<Relation>) -> Result<Option<Arc<Sample>>> {
@@ -171,7 +195,10 @@ impl Planner<'_> {
         }
         let (mut tested, mut met) = (0.0, 0);
         for row in &sample.rows {
-            met += usize::from(unless_refused(is_true(&name.1, row, self.context))? == Some(true));
+            let Some(holds) = self.context.on_sample(|it| is_true(&name.1, row, it))? else {
+                continue;
+            };
+            met += usize::from(holds);
             tested += 1.0;
             if met == ENOUGH_ROWS {
                 break;

@@ -87,6 +87,25 @@ fn a_sample_shows_nothing_of_the_rows_that_a_policy_hides() {
     assert_eq!(client.query(query, "").matches("NOTICE").count(), 1);
 }
 
+/// Trap: a cast to a domain ran its condition for every sampled row.
+#[test]
+fn no_condition_of_a_domain_sees_a_sampled_row() {
+    let mut client = network("(author)");
+    client.measure(
+        "create function tell(int) returns bool immutable language plpgsql as
+             $$ begin raise notice '%', $1; return true; end $$;
+         create domain told as int check (tell(value)); create type pair as (a told, b int)",
+    );
+    for value in [
+        "at::told",
+        "(row(at, 1)::pair).a",
+        "(jsonb_populate_record(null::pair, jsonb_build_object('a', at))).a",
+    ] {
+        let plan = client.query(&format!("explain select id from posts where {value} = 7"), "");
+        assert!(plan.contains("on posts") && !plan.contains("NOTICE"), "{plan}");
+    }
+}
+
 #[test]
 fn the_first_rows_of_a_cursor_and_a_sample_of_blocks_cost_what_they_return() {
     let mut client = network("(author)");
