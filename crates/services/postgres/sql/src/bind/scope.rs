@@ -25,6 +25,8 @@ pub(crate) struct ScopeColumn {
     /// Found only with the table's name, and not part of `*`: the second column of USING, or the
     /// key of a row.
     pub(crate) hidden: bool,
+    /// Of a stored expression, which is about one table and may call that by any name.
+    pub(super) fits_any_table: bool,
     /// See `privileges`.
     pub(super) guard: Option<usize>,
     /// Of a record.
@@ -115,6 +117,7 @@ impl ScopeColumn {
             data_type: data_type.of_column(),
             origin,
             hidden: false,
+            fits_any_table: false,
             guard: None,
             fields: None,
             place: 0,
@@ -128,8 +131,9 @@ impl ScopeColumn {
 
 impl Scope {
     pub(crate) fn of_columns(table: Option<&str>, columns: &(impl NamedColumns + ?Sized)) -> Self {
-        let column = |(name, data_type): &(String, DataType)| {
-            ScopeColumn::new(table, name.clone(), *data_type, (0, 0))
+        let column = |(name, data_type): &(String, DataType)| ScopeColumn {
+            fits_any_table: table.is_none(),
+            ..ScopeColumn::new(table, name.clone(), *data_type, (0, 0))
         };
         let row_of = columns.table().filter(|_| table.is_none()).map(str::to_owned);
         Self { columns: columns.columns().iter().map(column).collect(), view: None, row_of }
@@ -140,8 +144,7 @@ impl Scope {
         let matches = |column: &ScopeColumn| {
             column.name == name
                 && match table {
-                    // Stored expressions are about one table, and may name it.
-                    Some(table) => column.table.as_deref().is_none_or(|own| own == table),
+                    Some(_) => column.fits_any_table || column.table.as_deref() == table,
                     None => !column.hidden,
                 }
         };

@@ -88,3 +88,19 @@ select * from generate_series(1, 3) a full join generate_series(2, 4) b on a = b
 select * from (values (5), (6)) p(id) right join generate_series(5, 7) n on n = p.id order by n;
 select * from jsonb_each('{"a": 1}') a right join jsonb_each('{"b": 2}') b on a.key = b.key;
 select count(*) from (values (5), (6)) p(id) full join unnest(array[1, 2]) u(id) using (id);
+
+-- The merged column of a full join belongs to no table.
+create table fa (id int, x int);
+create table fb (id int, y int);
+create table fo (id int);
+insert into fa values (1, 10), (2, 20);
+insert into fb values (2, 200), (3, 300);
+insert into fo values (1), (3), (4);
+select id, fa.id, fb.id from fa full join fb using (id) order by 1;
+select fo.id from fo where exists (select from fa natural full join fb where id = fo.id) order by 1;
+select nowhere.id from fa full join fb using (id);
+select j.id, j.y from (fa full join fb using (id)) j order by 1;
+create view fv as select id, fa.id as left_id from fa full join fb using (id);
+alter table fa rename to fc;
+select * from fv order by 1;
+delete from fo where exists (select from fc full join fb using (id) where id = fo.id) returning *;
