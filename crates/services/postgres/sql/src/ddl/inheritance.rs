@@ -275,9 +275,9 @@ fn inherit(
             }
             Ok(())
         }
-        TableChange::DropColumn { name, .. } => {
+        TableChange::DropColumn { name, cascade, .. } => {
             table.relation.partition.take().map_or(Ok(()), |partition| {
-                let dropped = drop_column(context, catalog, table, &folded(name), true, true);
+                let dropped = drop_column(context, catalog, table, &folded(name), true, *cascade);
                 table.relation.partition = Some(partition);
                 dropped
             })
@@ -287,14 +287,14 @@ fn inherit(
         TableChange::AlterColumn { name, change } => {
             alter_column(context, catalog, table, &folded(name), change)
         }
-        TableChange::DropConstraint { name, .. } => {
+        TableChange::DropConstraint { name, cascade, .. } => {
             let name = folded(name);
             let index = before.indexes.iter().find(|index| index.constraint && index.name == name);
             let own = index.and_then(|index| {
                 let mut own = table.relation.indexes.iter();
                 own.find(|own| own.parent == Some(index.oid)).map(|own| own.name.clone())
             });
-            drop_constraint(context, catalog, table, &own.unwrap_or(name), true, true)
+            drop_constraint(context, catalog, table, &own.unwrap_or(name), true, *cascade)
         }
         TableChange::SwitchTriggers { triggers, disabled } => {
             switch_references(context, catalog, &mut table.relation, triggers, *disabled)

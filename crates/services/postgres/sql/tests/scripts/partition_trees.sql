@@ -16,3 +16,22 @@ select * from pg_partition_ancestors('plain');
 select pg_partition_root('few'), pg_partition_root('few_a_idx'), pg_partition_root('plain');
 select relname, pg_get_partition_constraintdef(oid) from pg_class where relname in ('t', 'low', 'middle', 'few', 'empty') order by 1;
 select pg_describe_object('pg_type'::regclass, 'int4'::regtype, 0);
+
+-- A view of a partition protects the columns of the whole table.
+create table viewed (k int, a int, b int) partition by list (k);
+create table viewed_1 partition of viewed for values in (1);
+create view of_viewed_1 as select a from viewed_1;
+do $$ begin alter table viewed drop column a;
+exception when dependent_objects_still_exist then raise notice 'refused'; end $$;
+alter table viewed drop column b;
+select * from of_viewed_1;
+alter table viewed drop column a cascade;
+select * from viewed;
+select to_regclass('of_viewed_1');
+-- A foreign key to a partition protects the key of the whole table.
+alter table viewed add constraint viewed_key unique (k);
+create table refers_to_1 (k int references viewed_1 (k));
+do $$ begin alter table viewed drop constraint viewed_key;
+exception when dependent_objects_still_exist then raise notice 'refused'; end $$;
+alter table viewed drop constraint viewed_key cascade;
+insert into refers_to_1 values (1);
