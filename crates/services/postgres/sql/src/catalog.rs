@@ -48,7 +48,7 @@ pub(crate) use changefeed::Changefeed;
 pub(crate) use descriptor::{
     Check, Column, Constraint, ConstraintKind, Deferral, Domain, DomainCheck, Enum, Extension,
     ForeignKey, Identity, Index, IndexKey, KeyRule, Label, OnCommit, ReferentialAction, Relation,
-    RelationKind, Schema, Sequence, Structure,
+    RelationKind, Schema, Sequence, SharedName, Structure,
 };
 pub(crate) use partition::{
     Bound, Edge, Partition, PartitionKey, Partitioning, StoredValue, Strategy,

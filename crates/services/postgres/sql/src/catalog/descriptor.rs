@@ -81,6 +81,9 @@ pub(crate) struct Relation {
     /// The query of a view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) query: Option<String>,
+    /// Of a temporary view: see `ddl::temporary_views`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) shared_names: Vec<SharedName>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) sequence: Option<Sequence>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -105,6 +108,14 @@ pub(crate) struct Relation {
     /// Its rows are those of another table, too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) partition: Option<Partition>,
+}
+
+/// The name by which a temporary view knows a relation of all sessions, or a column of one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SharedName {
+    pub(crate) relation: u32,
+    pub(crate) column: Option<usize>,
+    pub(crate) name: String,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -515,6 +526,7 @@ impl Relation {
             comment: None,
             on_commit: None,
             is_unpopulated: false,
+            shared_names: Vec::new(),
             partitioning: None,
             parents: Vec::new(),
             has_children: false,

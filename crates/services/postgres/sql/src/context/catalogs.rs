@@ -125,6 +125,7 @@ impl Context {
         let result = self.with_numbers(&mut after, |context, after| {
             let result = change(context, after)?;
             crate::ddl::settle_drops(context, &before, after)?;
+            crate::ddl::record_shared_names(context, &before, after)?;
             crate::ddl::follow_renames(context, &before, after)?;
             crate::ddl::settle_key_formats(context, &before, after)?;
             crate::ddl::settle_collations(context, &before, after)?;

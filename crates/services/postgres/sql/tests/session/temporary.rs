@@ -54,3 +54,35 @@ fn new_kinds_of_relations_are_marked_for_their_feature_level() {
         assert!(host.needs_level_4(), "{text}");
     }
 }
+
+/// Trap: the view read whatever had taken the name.
+#[test]
+fn a_temporary_view_fails_once_another_session_has_renamed_what_it_reads() {
+    let mut host = MemoryHost::default();
+    let (mut owner, mut other) = (host.connect(), host.connect());
+    owner.query("create table t (a int, b int); insert into t values (1, 2)", "");
+    owner.query("create temp view v as select a from t", "");
+    owner.query("alter table t rename to u; alter table u rename a to c", "");
+    other.query("alter table u add d int; alter table u rename b to e", "");
+    assert_eq!(owner.query("select * from v", ""), "a\n1\n");
+    for (change, back, code) in [
+        (
+            "alter table u rename c to f; alter table u rename e to c",
+            "alter table u rename c to e; alter table u rename f to c",
+            "42703",
+        ),
+        (
+            "alter table u rename to w; create table u (c int)",
+            "drop table u; alter table w rename to u",
+            "42P01",
+        ),
+    ] {
+        other.query(change, "");
+        for statement in ["select * from v", "delete from v"] {
+            let answer = owner.query(statement, "");
+            assert!(answer.starts_with(&format!("ERROR:  {code}: temporary view")), "{answer}");
+        }
+        other.query(back, "");
+        assert_eq!(owner.query("select * from v", ""), "a\n1\n");
+    }
+}
