@@ -20,6 +20,7 @@ use object_store::client::{
 };
 use rustls::{ClientConfig, RootCertStore};
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -54,10 +55,12 @@ impl HttpConnector for Connector {
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
         tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
+        let tls = ClientConfig::builder_with_provider(Arc::new(certificates::provider()))
+            .with_safe_default_protocol_versions()
+            .expect("the provider has cipher suites for the default versions");
         // A system without authorities can still use plain HTTP.
-        let tls = ClientConfig::builder().with_native_roots().unwrap_or_else(|_| {
-            ClientConfig::builder().with_root_certificates(RootCertStore::empty())
-        });
+        let tls = (tls.clone().with_native_roots())
+            .unwrap_or_else(|_| tls.with_root_certificates(RootCertStore::empty()));
         let secure = HttpsConnectorBuilder::new().with_tls_config(tls.with_no_client_auth());
         let router = Router { tcp, proxies: self.0.clone() };
         let connector = secure.https_or_http().enable_http1().wrap_connector(router);

@@ -56,6 +56,7 @@ static OF_HANDSHAKES: &[(Scheme, Algorithms)] = &[
 
 /// The cryptography of all TLS connections.
 #[must_use]
+#[expect(deprecated, reason = "only aws-lc has post-quantum key exchange, and it is a large build")]
 pub fn provider() -> CryptoProvider {
     let algorithms = WebPkiSupportedAlgorithms { all: ALL, mapping: OF_HANDSHAKES };
     CryptoProvider { signature_verification_algorithms: algorithms, ..stock::default_provider() }

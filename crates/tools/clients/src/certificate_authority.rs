@@ -42,7 +42,7 @@ pub struct Subject<'a> {
 
 impl Keys {
     pub fn generate() -> Result<Keys, String> {
-        let pair = KeyPair::generate().map_err(cannot)?;
+        let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(cannot)?;
         Ok(Keys { private: pair.serialize_pem(), public: pair.public_key_pem() })
     }
 }
@@ -50,7 +50,8 @@ impl Keys {
 impl CertificateAuthority {
     /// A new CA with this common name.
     pub fn create(name: &str) -> Result<CertificateAuthority, String> {
-        let (parameters, key) = (of_authority(name)?, KeyPair::generate().map_err(cannot)?);
+        let (parameters, key) =
+            (of_authority(name)?, KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(cannot)?);
         let certificate = parameters.self_signed(&key).map_err(cannot)?.pem();
         Ok(CertificateAuthority { issuer: Issuer::new(parameters, key), certificate })
     }

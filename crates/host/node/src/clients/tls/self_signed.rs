@@ -70,7 +70,7 @@ fn generate(
     // Clients whose clock is slow must accept it too.
     parameters.not_before = (now - Duration::from_secs(3600)).into();
     parameters.not_after = end.into();
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     Ok((parameters.self_signed(&key)?.pem(), key.serialize_pem()))
 }
 

@@ -8,7 +8,6 @@ use rcgen::{
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
@@ -42,7 +41,7 @@ impl TestAuthority {
         parameters.distinguished_name.push(DnType::CommonName, name);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate().expect("a key");
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
         let own = parameters.self_signed(&key).expect("signed");
         let certificate = directory.join(format!("{name}.pem"));
         std::fs::write(&certificate, own.pem()).expect("written");
@@ -65,7 +64,7 @@ impl TestAuthority {
         }
         parameters.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let secret = KeyPair::generate().expect("a key");
+        let secret = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
         let signed = parameters.signed_by(&secret, &self.issuer).expect("signed");
         let path = |end: &str| self.directory.join(format!("{file}.{end}"));
         let issued = Issued { certificate: path("crt"), key: path("key") };
@@ -120,7 +119,7 @@ impl TestAuthority {
         let mut roots = RootCertStore::empty();
         let authority = CertificateDer::from_pem_file(&self.certificate).expect("PEM");
         roots.add(authority).expect("an authority");
-        let client = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let client = ClientConfig::builder_with_provider(Arc::new(certificates::provider()));
         let client = client.with_safe_default_protocol_versions().expect("versions");
         let client = client.with_root_certificates(roots);
         Arc::new(match own {

@@ -132,7 +132,7 @@ fn offset_commit(
         .with_producer_id(own.id.into())
         .with_producer_epoch(own.epoch)
         .with_member_id(text(member))
-        .with_generation_id(generation)
+        .with_generation_id_or_member_epoch(generation)
         .with_topics(vec![topic])
 }
 
