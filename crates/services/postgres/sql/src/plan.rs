@@ -211,7 +211,7 @@ pub(crate) struct Insert {
     pub(crate) source: Arc<Node>,
     pub(crate) conflict: Option<OnConflict>,
     pub(crate) checks: RowChecks,
-    /// Over the new row, and its `xmax`.
+    /// Over the new row and its `xmax`. The number of its partition comes last, if it has one.
     pub(crate) returning: Vec<Expr>,
     /// The table's `xmin` follows the other columns of RETURNING and of DO UPDATE.
     pub(crate) with_xmin: bool,
@@ -246,6 +246,8 @@ pub(crate) struct Update {
     pub(crate) returning: Vec<Expr>,
     /// RETURNING reads the new row's `xmin`, which follows the key.
     pub(crate) returns_xmin: bool,
+    /// Where RETURNING finds the number of the partition, which the new row may have changed.
+    pub(crate) partition: Option<usize>,
 }
 
 /// `source` returns the row, its key, and what USING adds.

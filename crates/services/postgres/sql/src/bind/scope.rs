@@ -46,7 +46,7 @@ pub(crate) struct ScopeColumn {
 #[derive(Clone, Default)]
 pub(crate) struct Scope {
     pub(crate) columns: Vec<ScopeColumn>,
-    /// Set within a view that a statement writes through.
+    /// Set in a statement that writes through a view with computed columns, and within that view.
     pub(super) view: Option<ViewScope>,
     /// The table whose whole row the columns are, if they have no table of their own.
     pub(super) row_of: Option<String>,
@@ -168,7 +168,15 @@ impl Binder<'_> {
         columns: Vec<ScopeColumn>,
         inside: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        self.scopes.push(Scope { columns, ..Scope::default() });
+        self.with_scope(Scope { columns, ..Scope::default() }, inside)
+    }
+
+    pub(super) fn with_scope<T>(
+        &mut self,
+        scope: Scope,
+        inside: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        self.scopes.push(scope);
         let result = inside(self);
         self.scopes.pop();
         result
@@ -184,13 +192,17 @@ impl Binder<'_> {
         let location = names.first().and_then(|name| self.location(name.span));
         for depth in (0..self.scopes.len()).rev() {
             let found = self.scopes[depth].find(table, name);
+            let view = self.scopes[depth].view.as_ref().filter(|_| table.is_none());
+            // A joined table has the name, and a view that is written computes a column of it.
+            let hides_computed =
+                |column| view.is_some_and(|view| column >= view.width && view.has_input(name));
             match found[..] {
                 [] => {
                     if let Some(computed) = self.computed_view_column(depth, table, name)? {
                         return Ok(computed);
                     }
                 }
-                [column] => {
+                [column] if !hides_computed(column) => {
                     self.note_column_name(names, depth, Some(column));
                     return match self.prefers_variable(&folded)? {
                         true => Ok(self.variable(&folded)?.expect("it was found")),

@@ -237,6 +237,15 @@ impl Binder<'_> {
         let depth = table.and_then(|table| self.depth_of_table(table)).unwrap_or(innermost);
         let scope = self.scopes.get(depth).cloned().unwrap_or_default();
         let mut columns: Vec<_> = scope.columns.iter().enumerate().collect();
+        if let Some(view) = &scope.view
+            && let Some(shown) = self.lower_view_columns(depth, table)?
+        {
+            for (name, Typed { expr, data_type }) in shown {
+                items.push(Item { value: expr, column: OutputColumn::computed(&name, data_type) });
+                names.push((Some(view.layer.alias.clone()), name));
+            }
+            columns.drain(..view.width);
+        }
         columns.sort_by_key(|(_, column)| match table {
             Some(_) => column.place_in_table,
             None => column.place,

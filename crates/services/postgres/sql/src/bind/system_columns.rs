@@ -78,6 +78,14 @@ pub(super) fn was_there(table: &str, relation: u32) -> ScopeColumn {
     system_column(table, relation, XMAX, oid::XID)
 }
 
+/// The `tableoid` that an INSERT into a partitioned table adds to the rows that it returns.
+pub(super) fn partition_column(target: &Target, alias: &str) -> Option<ScopeColumn> {
+    target.table.partitioning.as_ref()?;
+    let mut column = system_column(alias, target.table.oid, TABLE_OID, oid::OID);
+    target.access.guard(std::slice::from_mut(&mut column));
+    Some(column)
+}
+
 fn number_of(name: &str) -> Option<i16> {
     match name {
         "ctid" => Some(ROW_KEY),

@@ -30,7 +30,7 @@ use super::query::is_bare;
 use super::row_comparison::fields;
 use super::scope::{Scope, ScopeColumn};
 use super::select::Item;
-use super::system_columns::{is_xmin, was_there};
+use super::system_columns::{TABLE_OID, is_xmin, partition_column, was_there};
 use super::{Binder, Typed, bind_over};
 use crate::access::Privileges;
 use crate::catalog::{Column, Identity, Relation, stored_text};
@@ -118,12 +118,15 @@ impl Binder<'_> {
         let writer = Arc::new(self.writer(&target)?);
         let conflict = insert.on_conflict.as_ref();
         let xmin = self.xmin_of_target(&target, &alias);
-        let conflict = conflict.map(|on| self.on_conflict(&target, &columns, xmin.clone(), on));
+        let scope = target.scope(columns, &insert.target);
+        let conflict = conflict.map(|on| self.on_conflict(&target, &scope, xmin.clone(), on));
         let (conflict, with_xmin) = (conflict.transpose()?, xmin.is_some());
-        let mut columns = columns;
+        let mut columns = scope.columns;
         columns.push(was_there(&alias, table.oid));
         columns.extend(xmin);
-        let (returning, output) = self.returning(&insert.returning, columns)?;
+        columns.extend(partition_column(&target, &alias));
+        let scope = target.scope(columns, &insert.target);
+        let (returning, output) = self.returning(&insert.returning, scope)?;
         let source = Arc::new(source);
         let mut checks = self.check_insert(&target.access, conflict.as_ref())?;
         if conflict.as_ref().is_some_and(|conflict| conflict.update.is_some()) {
@@ -318,7 +321,7 @@ impl Binder<'_> {
     fn on_conflict(
         &mut self,
         target: &Target,
-        columns: &[ScopeColumn],
+        scope: &Scope,
         xmin: Option<ScopeColumn>,
         on: &ast::OnConflict,
     ) -> Result<OnConflict> {
@@ -350,15 +353,15 @@ impl Binder<'_> {
             let message = "ON CONFLICT DO UPDATE not supported with exclusion constraints";
             return refuse(state::WRONG_OBJECT_TYPE, message);
         }
-        let mut all = columns.to_vec();
+        let mut all = scope.clone();
         let excluded = target.named(table_columns(table, "excluded"), "excluded");
-        all.extend(excluded.into_iter().map(|column| ScopeColumn {
+        all.columns.extend(excluded.into_iter().map(|column| ScopeColumn {
             // A plain name means the row that is there.
             hidden: true,
             ..column
         }));
-        all.extend(xmin);
-        let (assignments, condition) = self.in_scope(all, |binder| {
+        all.columns.extend(xmin);
+        let (assignments, condition) = self.with_scope(all, |binder| {
             let assignments = binder.assignments(target, assignments)?;
             let condition = filter.as_ref().map(|condition| binder.row_condition(condition));
             Ok((assignments, condition.transpose()?))
@@ -466,9 +469,9 @@ impl Binder<'_> {
                 };
                 let Some(subscripts) = &part else { return Ok(value) };
                 let scope = binder.scopes.last().map_or(&[][..], |scope| &scope.columns);
-                // Those of the written table come first.
-                let place = scope.iter().position(|known| known.name == column.name).unwrap_or(0);
-                let whole = whole.unwrap_or(Expr::Column(place));
+                // In MERGE, the columns of the source come first.
+                let first = scope.iter().position(|known| known.target.is_some()).unwrap_or(0);
+                let whole = whole.unwrap_or(Expr::Column(first + position));
                 binder.with_part(column, whole, subscripts, value)
             })?;
             self.assigned(value, column)?
@@ -480,16 +483,19 @@ impl Binder<'_> {
     fn update(&mut self, update: &ast::Update) -> Result<(PlanKind, Columns)> {
         let (target, source) = self.written_rows(&update.target, &update.from, "update")?;
         let table = target.table.clone();
-        let columns = source.columns;
-        let (assignments, condition) = self.in_scope(columns.clone(), |binder| {
+        let scope = target.scope(source.columns, &update.target);
+        let (assignments, condition) = self.with_scope(scope.clone(), |binder| {
             let assignments = binder.assignments(&target, &update.assignments)?;
             let condition = update.filter.as_ref();
             let condition = condition.map(|condition| binder.row_condition(condition));
             Ok((assignments, condition.transpose()?))
         })?;
         let source = source.node.filtered(condition.unwrap_or(Expr::TRUE));
+        let columns = &scope.columns;
         let xmin = Some(table.columns.len() + 1).filter(|at| columns.get(*at).is_some_and(is_xmin));
-        let (returning, output) = self.returning(&update.returning, columns)?;
+        let partition = columns.iter().position(|column| column.origin == (table.oid, TABLE_OID));
+        let partition = partition.filter(|_| table.partitioning.is_some());
+        let (returning, output) = self.returning(&update.returning, scope)?;
         let returns_xmin =
             xmin.is_some_and(|xmin| returning.iter().any(|one| one.columns().contains(&xmin)));
         let mut writer = self.writer(&target)?;
@@ -509,20 +515,21 @@ impl Binder<'_> {
             has_where,
             returning,
             returns_xmin,
+            partition,
         };
         Ok((PlanKind::Update(update), output))
     }
 
     fn delete(&mut self, delete: &ast::Delete) -> Result<(PlanKind, Columns)> {
         let (target, source) = self.written_rows(&delete.target, &delete.using, "delete from")?;
+        let scope = target.scope(source.columns, &delete.target);
         let table = target.table;
-        let columns = source.columns;
-        let condition = self.in_scope(columns.clone(), |binder| {
+        let condition = self.with_scope(scope.clone(), |binder| {
             let condition = delete.filter.as_ref();
             condition.map(|condition| binder.row_condition(condition)).transpose()
         })?;
         let source = source.node.filtered(condition.unwrap_or(Expr::TRUE));
-        let (returning, output) = self.returning(&delete.returning, columns)?;
+        let (returning, output) = self.returning(&delete.returning, scope)?;
         let mut writer = TableWriter::new(self.context, &table)?;
         writer.leave_unread(&[], &returning.iter().collect::<Vec<_>>(), &source);
         let (writer, source) = (Arc::new(writer), Arc::new(source));
@@ -555,16 +562,12 @@ impl Binder<'_> {
         self.at(Place::Other("WHERE"), |binder| binder.condition(condition, "WHERE"))
     }
 
-    fn returning(
-        &mut self,
-        items: &[SelectItem],
-        columns: Vec<ScopeColumn>,
-    ) -> Result<(Vec<Expr>, Columns)> {
+    fn returning(&mut self, items: &[SelectItem], scope: Scope) -> Result<(Vec<Expr>, Columns)> {
         if items.is_empty() {
             return Ok((Vec::new(), None));
         }
         let bound: Vec<Item> = self.at(Place::Other("RETURNING"), |binder| {
-            binder.in_scope(columns, |binder| {
+            binder.with_scope(scope, |binder| {
                 let mut bound = Vec::new();
                 for item in items {
                     binder.select_item(item, &mut bound)?;

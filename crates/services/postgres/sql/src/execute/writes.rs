@@ -167,11 +167,13 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
         let Some(Inserted { row: mut written, was_there, version }) = written else { continue };
         count += 1;
         if !insert.returning.is_empty() {
+            let partition = insert.writer.partition_of(&written, context)?;
             written.push(Datum::Int(i64::from(was_there)));
             if insert.with_xmin {
                 let xmin = written_xmin(&insert.table, &written, version, context)?;
                 written.push(Datum::Int(xmin.into()));
             }
+            written.extend(partition.map(|oid| Datum::Int(oid.into())));
             returned.push(evaluate_all(&insert.returning, &written, context)?, context)?;
         }
     }
@@ -371,7 +373,11 @@ fn update_rows(
             change.joined[1] = Datum::Int(update.writer.xmin_after(&change, context)?.into());
         }
         let Change { mut new, joined, .. } = change;
+        let partition = update.writer.partition_of(&new, context)?;
         new.extend(joined);
+        if let Some((at, oid)) = update.partition.zip(partition) {
+            new[at] = Datum::Int(oid.into());
+        }
         updated.rows.push(evaluate_all(&update.returning, &new, context)?, context)?;
     }
     Ok(())

@@ -189,6 +189,19 @@ impl Parts {
     }
 }
 
+impl TableWriter {
+    /// The number of the partition that holds a row. `None` if the table is not partitioned.
+    pub(crate) fn partition_of(&self, row: &[Datum], context: &mut Context) -> Result<Option<u32>> {
+        let Some(parts) = &self.parts else { return Ok(None) };
+        let place = parts.place(row, context)?;
+        let writer = parts.writer(place, context)?;
+        if writer.parts.is_none() {
+            return Ok(Some(writer.table.oid));
+        }
+        writer.partition_of(&parts.layout(place).for_partition(row.to_vec()), context)
+    }
+}
+
 impl Layout {
     pub(super) fn change_for_table(&self, change: Change) -> Change {
         Change { old: self.for_table(change.old), new: self.for_table(change.new), ..change }

@@ -59,3 +59,9 @@ insert into queued values (1), (2) on conflict (id) do update set id = queued.id
 insert into queued as q values (2) on conflict (id) do update set id = q.id returning q.*, q.xmax <> 0 as was_there;
 update queued set tried_by = array_append(queued.tried_by[array_length(queued.tried_by, 1) + 2 - 3:], 'd') returning queued.tried_by[2], queued.tried_by[:2], tried_by[2:];
 drop table queued;
+-- An element is assigned in the target's array, although the source has one of the same name.
+create table tagged (id int, tags int[]);
+insert into tagged values (1, '{1,2}');
+merge into tagged using (values (1, '{7,8}'::int[])) s (id, tags) on tagged.id = s.id
+    when matched then update set tags[1] = 0;
+select * from tagged;

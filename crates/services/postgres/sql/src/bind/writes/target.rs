@@ -16,7 +16,7 @@ use crate::bind::Binder;
 use crate::bind::from::{Source, table_columns};
 use crate::bind::place::Place;
 use crate::bind::privileges::Reached;
-use crate::bind::scope::ScopeColumn;
+use crate::bind::scope::{Scope, ScopeColumn};
 use crate::bind::system_columns::is_xmin;
 use crate::catalog::{Relation, RelationKind, TriggerEvent, stored_text};
 use crate::context::Context;
@@ -136,6 +136,38 @@ impl Target {
             None => columns,
             Some(names) => renamed(columns, self.table.columns.len(), names, alias),
         }
+    }
+
+    /// What lets the statement name the columns that its view computes or repeats. `columns` are
+    /// those of the statement's scope, which begin with the table's.
+    fn view_scope(&self, columns: &[ScopeColumn], alias: &str) -> Option<ViewScope> {
+        let (inputs, below) = (self.columns.as_ref()?, self.outermost_view.as_ref()?);
+        let width = self.table.columns.len();
+        let is_named = |name: &String| columns[..width].iter().any(|column| column.name == *name);
+        if inputs.iter().all(|(name, _)| is_named(name)) {
+            return None;
+        }
+        let layer = ViewLayer {
+            view: below.view.clone(),
+            source: self.access.views.last()?.0.clone(),
+            alias: alias.to_owned(),
+            inputs: inputs.clone(),
+            outputs: Vec::new(),
+            below: Some(below.clone()),
+        };
+        // A view sees the system columns of its table, and nothing of the joined tables.
+        let is_own = |it: &&ScopeColumn| it.origin.0 == self.table.oid && it.origin.1 < 0;
+        let mut table_columns = table_columns(&self.table, alias);
+        table_columns.extend(columns[width..].iter().take_while(is_own).cloned());
+        let (target_guards, read_guard) =
+            (self.access.all_guards().collect(), self.access.read_guard);
+        Some(ViewScope { layer: Arc::new(layer), table_columns, width, target_guards, read_guard })
+    }
+
+    /// The scope of the statement's clauses.
+    pub(in crate::bind) fn scope(&self, columns: Vec<ScopeColumn>, written: &ast::Target) -> Scope {
+        let view = self.view_scope(&columns, &self.alias(written));
+        Scope { columns, view, row_of: None }
     }
 }
 
@@ -431,9 +463,10 @@ impl Binder<'_> {
         columns: Vec<ScopeColumn>,
     ) -> Result<Expr> {
         let (layer, width) = (one.layer.clone(), target.table.columns.len());
-        let target_guards = target.access.guards.as_slice().into();
-        let scope =
-            self.view_scope(ViewScope { layer, table_columns: columns, width, target_guards });
+        let target_guards = target.access.all_guards().collect();
+        let view =
+            ViewScope { layer, table_columns: columns, width, target_guards, read_guard: None };
+        let scope = self.view_scope(view);
         self.scopes.push(scope);
         // The view's author wrote it: it has no effects, and sees nothing of the statement.
         let is_kept = std::mem::replace(&mut self.is_kept, true);

@@ -27,13 +27,15 @@ pub(in crate::bind) struct TargetAccess {
     pub(in crate::bind) views: Vec<(Reached, Vec<Option<usize>>)>,
     /// One for each column, and a last one for system columns. Empty if reading needs no check.
     pub(in crate::bind) guards: Vec<usize>,
+    /// Used by a view's computed columns, whose privileges have guards of their own.
+    pub(in crate::bind) read_guard: Option<usize>,
     /// The statement is bound as if it read no column.
     pub(in crate::bind) is_blind: bool,
 }
 
 impl TargetAccess {
     pub(in crate::bind) fn new(table: Reached) -> Self {
-        Self { table, views: Vec::new(), guards: Vec::new(), is_blind: false }
+        Self { table, views: Vec::new(), guards: Vec::new(), read_guard: None, is_blind: false }
     }
 
     fn check(&self, wanted: Privileges, column: Option<usize>) -> Result<(), Error> {
@@ -55,6 +57,11 @@ impl TargetAccess {
 
     fn require_update(&self, assignments: &[(usize, Expr)]) -> Result<()> {
         self.require(Privileges::UPDATE, assignments.iter().map(|(column, _)| *column))
+    }
+
+    /// If one of these is used, the statement reads its target.
+    pub(in crate::bind) fn all_guards(&self) -> impl Iterator<Item = usize> {
+        self.guards.iter().copied().chain(self.read_guard)
     }
 
     /// Guards the target's columns.
@@ -83,12 +90,13 @@ impl Binder<'_> {
             let columns = (0..access.table.relation.columns.len()).chain([usize::MAX]);
             let guard = |at| self.add_guard(access.check(Privileges::SELECT, Some(at)).err());
             access.guards = columns.map(guard).collect();
+            access.read_guard = Some(self.add_guard(None));
         }
         Ok(())
     }
 
     fn reads(&self, access: &TargetAccess) -> bool {
-        access.guards.iter().any(|guard| self.is_guard_used(*guard))
+        access.all_guards().any(|guard| self.is_guard_used(guard))
     }
 
     /// What a new row has to pass.

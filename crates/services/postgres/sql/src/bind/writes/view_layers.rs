@@ -1,7 +1,8 @@
-//! View layers: what the condition of a view can name when a statement writes through it.
+//! View layers: what a statement that writes through views can name, and what their conditions can.
 //!
-//! A write reads the rows of the table itself. A column that a lower view computes or repeats has
-//! no place in them, so its expression is bound wherever the condition names it.
+//! A write reads the rows of the table itself. A column that a view computes or repeats has no
+//! place in them, so its expression is bound wherever it is named. The statement itself counts as
+//! one more layer above the outermost view.
 
 use std::sync::Arc;
 
@@ -43,6 +44,15 @@ pub(in crate::bind) struct ViewScope {
     pub(in crate::bind) width: usize,
     /// These show whether the statement reads its target.
     pub(in crate::bind) target_guards: Arc<[usize]>,
+    /// In the statement's own layer: the one among them that a computed column uses.
+    pub(in crate::bind) read_guard: Option<usize>,
+}
+
+impl ViewScope {
+    /// Whether a view lies below, and has a column of this name.
+    pub(in crate::bind) fn has_input(&self, name: &str) -> bool {
+        self.layer.below.is_some() && self.layer.inputs.iter().any(|(input, _)| input == name)
+    }
 }
 
 impl Binder<'_> {
@@ -136,20 +146,32 @@ impl Binder<'_> {
         position.map_or(Ok(None), |position| self.lower_view_column(depth, position))
     }
 
-    /// The row of the lower view as one value, if the scope at this depth has such a view.
+    /// All columns of the lower view, if the scope at this depth has such a view.
+    pub(in crate::bind) fn lower_view_columns(
+        &mut self,
+        depth: usize,
+        table: Option<&str>,
+    ) -> Result<Option<Vec<(String, Typed)>>> {
+        let view = self.scopes.get(depth).and_then(|scope| scope.view.as_ref());
+        let view = view.filter(|view| table.is_none_or(|table| view.layer.alias == table));
+        let Some(layer) = view.map(|view| view.layer.clone()) else { return Ok(None) };
+        let mut columns = Vec::new();
+        for (position, (name, _)) in layer.inputs.iter().enumerate() {
+            let Some(value) = self.lower_view_column(depth, position)? else { return Ok(None) };
+            columns.push((name.clone(), value));
+        }
+        Ok(Some(columns))
+    }
+
+    /// The row of that view as one value.
     pub(in crate::bind) fn lower_view_row(
         &mut self,
         depth: usize,
         table: &str,
     ) -> Result<Option<Typed>> {
-        let view = self.scopes[depth].view.as_ref().filter(|view| view.layer.alias == table);
-        let Some(layer) = view.map(|view| view.layer.clone()) else { return Ok(None) };
-        let (mut fields, mut values) = (Vec::new(), Vec::new());
-        for (position, (name, _)) in layer.inputs.iter().enumerate() {
-            let Some(value) = self.lower_view_column(depth, position)? else { return Ok(None) };
-            fields.push((name.clone(), value.data_type));
-            values.push(value.expr);
-        }
+        let Some(columns) = self.lower_view_columns(depth, Some(table))? else { return Ok(None) };
+        let (fields, values): (Vec<_>, _) =
+            columns.into_iter().map(|(name, it)| ((name, it.data_type), it.expr)).unzip();
         Ok(Some(Typed::new(Expr::Record { fields: fields.into(), values }, oid::RECORD)))
     }
 
@@ -158,6 +180,7 @@ impl Binder<'_> {
         let Some(lower) = scope.layer.below.clone() else { return Ok(None) };
         let guard = self.input_guard(&scope, position);
         self.use_guard(guard);
+        self.use_guard(scope.read_guard);
         let (data_type, place) = (lower.view.columns[position].data_type, self.calls.place);
         self.in_stored_text(|binder| {
             binder.calls.place = place;
