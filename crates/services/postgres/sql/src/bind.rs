@@ -16,6 +16,7 @@ mod inherited_rows;
 mod open_types;
 mod operands;
 mod operator;
+mod overloads;
 mod place;
 mod policies;
 mod privileges;

@@ -11,9 +11,10 @@ use sql_types::value::datum::Datum;
 
 use super::function_call::holds_set;
 use super::open_types::as_open;
+use super::overloads::{keep_best, takes};
 use super::place::Place;
 use super::{Binder, Typed, is_open};
-use crate::catalog::declarations::PROCEDURES;
+use crate::catalog::declarations::{Home, PROCEDURES};
 use crate::catalog::precedence::is_own_function;
 use crate::catalog::routine::Volatility;
 use crate::catalog::{Parameter, Routine};
@@ -60,8 +61,8 @@ impl Binder<'_> {
         self.call_one_of(call, &found, values, false)
     }
 
-    /// The stored functions that take exactly these values, while the built-in ones of their name
-    /// need a cast. A stored definition keeps the function that it has always called.
+    /// Calls the stored function that fits these values better than the built-in ones of its name.
+    /// A stored definition keeps the function that it has always called.
     pub(super) fn closer_than_builtin(
         &mut self,
         call: &ast::Call,
@@ -72,36 +73,30 @@ impl Binder<'_> {
             return Ok(None);
         }
         let name = call.name.last();
-        let types: Vec<u32> = values.iter().map(|value| value.data_type.declared_oid()).collect();
+        let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
         // A call such as `pg_sleep(1)` must not wait for a snapshot.
-        let is_known = self.context.known_catalog.routines.values().any(|one| one.name == name);
-        let has_only_literals = types.iter().all(|kind| LITERAL_TYPES.contains(kind));
-        if types.contains(&oid::UNKNOWN) || !self.uses_catalog && has_only_literals && !is_known {
-            return Ok(None);
-        }
-        self.uses_catalog = true;
-        let mut found = self.context.routines(None, name)?;
-        found.retain(|routine| {
-            let declared =
-                routine.inputs().map(|it| it.data_type.in_domain(it.domain).declared_oid());
-            !routine.is_procedure
-                && routine.aggregation.is_none()
-                && declared.eq(types.iter().copied())
-        });
-        // Forms such as COALESCE have no declaration, and no function replaces them.
-        let builtins = || PROCEDURES.iter().filter(|builtin| builtin.name == name);
-        if found.is_empty()
-            || builtins().next().is_none()
-            || builtins().any(|builtin| builtin.arguments == types)
+        let has_only_literals = types.iter().all(|it| LITERAL_TYPES.contains(&it.declared_oid()));
+        let may_lack_catalog = has_only_literals || types.contains(&DataType::UNKNOWN);
+        if !self.uses_catalog
+            && may_lack_catalog
+            && self.context.known_catalog.routines.values().all(|one| one.name != name)
         {
             return Ok(None);
         }
-        if self.is_kept && self.views == 0 {
-            // Such an expression is also typed as stored text, which means the built-in function.
+        self.uses_catalog = true;
+        let routines = self.context.routines(None, name)?;
+        let best = if routines.is_empty() { Vec::new() } else { overloads(&routines, &types) };
+        if best.iter().all(Option::is_none) {
+            return Ok(None);
+        }
+        // A stored expression is also typed as stored text, which means the built-in function.
+        if best.contains(&None) || self.is_kept && self.views == 0 {
+            let shown = self.shown(&call.name, &vec![None; types.len()], &types);
             let error =
-                Error::new(state::AMBIGUOUS_FUNCTION, format!("function {name} is not unique"));
+                Error::new(state::AMBIGUOUS_FUNCTION, format!("function {shown} is not unique"));
             return Err(error.hint("Name the function with its schema.").into());
         }
+        let found: Vec<_> = best.into_iter().flatten().map(|at| routines[at].clone()).collect();
         self.call_one_of(call, &found, values.to_vec(), false).map(Some)
     }
 
@@ -389,6 +384,47 @@ impl Binder<'_> {
         let shown = shown.collect::<Vec<_>>().join(", ");
         format!("{}({shown})", names::parts(name).join("."))
     }
+}
+
+/// The functions that fit the values best: positions among the routines, and `None` for a built-in
+/// function of their name. Empty if no built-in function takes the values.
+fn overloads(routines: &[Arc<Routine>], given: &[DataType]) -> Vec<Option<usize>> {
+    let declared = PROCEDURES.iter().filter(|builtin| builtin.name == routines[0].name);
+    // Forms such as COALESCE have no declaration, and no function replaces them.
+    let declared = declared.filter(|builtin| matches!(builtin.home, Home::Schema(_)));
+    let inputs = declared.filter_map(|builtin| inputs_for(&builtin.parameters, given));
+    let mut candidates: Vec<_> = inputs.map(|inputs| (None, inputs)).collect();
+    if candidates.is_empty() {
+        return Vec::new();
+    }
+    for (at, routine) in routines.iter().enumerate() {
+        let is_function = !routine.is_procedure && routine.aggregation.is_none();
+        // With the same inputs, `pg_catalog` comes first, and then the order of the search path.
+        if let Some(inputs) = inputs_for(&routine.parameters, given).filter(|_| is_function)
+            && candidates.iter().all(|(_, known)| *known != inputs)
+        {
+            candidates.push((Some(at), inputs));
+        }
+    }
+    keep_best(&mut candidates, given);
+    candidates.into_iter().map(|(at, _)| at).collect()
+}
+
+/// The type that each of these positional values would get. `None` if they do not fit.
+fn inputs_for(parameters: &[Parameter], given: &[DataType]) -> Option<Vec<DataType>> {
+    let inputs: Vec<&Parameter> = parameters.iter().filter(|one| one.mode.is_input()).collect();
+    if inputs.iter().skip(given.len()).any(|input| input.default.is_none()) {
+        return None;
+    }
+    let wanted = |(at, value): (usize, &DataType)| {
+        let input = inputs.get(at).or(inputs.last().filter(|last| last.is_variadic))?;
+        let kind = match input.is_variadic {
+            true => DataType::plain(element_of(input.data_type.oid).unwrap_or(oid::ANY)),
+            false => DataType::plain(input.data_type.oid).in_domain(input.domain),
+        };
+        takes(kind.oid, value.oid).then_some(kind)
+    };
+    given.iter().enumerate().map(wanted).collect()
 }
 
 /// Whether [`Binder::record_of_json`] binds the calls of this name.

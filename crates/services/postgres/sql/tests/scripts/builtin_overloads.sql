@@ -21,3 +21,16 @@ select * from marks where upper(v) = 7;
 drop table marks;
 drop function length(varchar) cascade;
 select length(called), n from people, earlier;
+-- A function also wins if it only fits better, and loses if it fits worse.
+create function round(float8, int) returns text language sql as $$select 'own'$$;
+create function date_trunc(text, date) returns text language sql as $$select 'own'$$;
+create function concat(text, text) returns text language sql as $$select 'own'$$;
+create function abs(text) returns text language sql as $$select 'own'$$;
+create function substr(varchar, int, int, int default 0) returns text language sql as $$select 'own'$$;
+create function mod(int, numeric) returns text language sql as $$select 'own'$$;
+select round(age, 2), round(age::numeric, 2), round(1.5, 2), round(age::float4, 2) from people;
+select date_trunc('month', date '2020-02-02'), date_trunc('month', timestamp '2020-02-02');
+select concat('a', 'b'), concat(called, note), concat(age, note), concat('a', 'b', 'c') from people;
+select abs('1'), abs(age), substr(called, 1::int2, 1), substr(note, 1, 1) from people;
+select mod(age, 2.0), mod(age, 2) from people;
+select mod(age::int2, 2.0) from people;
