@@ -304,9 +304,8 @@ impl Binder<'_> {
                 let mut source = self.joined(None, &Chain::ending_with(join), 0)?;
                 if let Some(alias) = &join.alias {
                     let name = names::folded(&alias.name);
-                    source.columns.iter_mut().for_each(|column| column.table = Some(name.clone()));
+                    name_join(&mut source.columns, &name, alias);
                 }
-                rename(&mut source.columns, join.alias.as_ref());
                 Ok(source)
             }
         }
@@ -509,6 +508,21 @@ pub(super) fn rename(columns: &mut [ScopeColumn], alias: Option<&Alias>) {
     let visible = columns.iter_mut().filter(|column| !column.hidden);
     for (column, named) in visible.zip(&alias.columns) {
         column.name = names::folded(named);
+    }
+}
+
+/// Makes one table of a join. It has the columns that `*` shows, in that order.
+fn name_join(columns: &mut [ScopeColumn], name: &str, alias: &Alias) {
+    let mut in_order: Vec<&mut ScopeColumn> = columns.iter_mut().collect();
+    in_order.sort_by_key(|column| column.place);
+    let mut names = alias.columns.iter().map(names::folded);
+    for column in in_order {
+        (column.table, column.place_in_table) = (Some(name.to_owned()), column.place);
+        if column.hidden {
+            column.name.clear();
+        } else if let Some(name) = names.next() {
+            column.name = name;
+        }
     }
 }
 

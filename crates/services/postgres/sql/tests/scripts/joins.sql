@@ -104,3 +104,11 @@ create view fv as select id, fa.id as left_id from fa full join fb using (id);
 alter table fa rename to fc;
 select * from fv order by 1;
 delete from fo where exists (select from fc full join fb using (id) where id = fo.id) returning *;
+-- The alias of a join has each column of USING once, and first.
+create table lefts (a int, id int);
+create table rights (id int, b int);
+insert into lefts values (2, 1);
+insert into rights values (1, 3), (4, 5);
+select j, to_json(j), j.id, j.* from (lefts join rights using (id)) j;
+select j.*, j.k from (lefts full join rights using (id)) j (k, l) order by k;
+select j from (lefts right join rights using (id)) j order by b;
