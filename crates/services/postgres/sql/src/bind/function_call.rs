@@ -298,7 +298,8 @@ impl Binder<'_> {
             let found = nested.or_else(|| Some((kind, array_of(kind)?)));
             let (element, kind) =
                 found.ok_or_else(|| Error::unsupported("An array of this type"))?;
-            array = DataType::plain(kind);
+            let modifier = types.first().filter(|_| element == oid::BPCHAR).map(|it| it.modifier);
+            array = DataType::new(kind, modifier.unwrap_or(-1));
             Ok(SubqueryKind::Array(element))
         })?;
         let data_type = array.collated(element.collation).in_domain(element.array_domain());
@@ -465,6 +466,7 @@ impl Binder<'_> {
         let domain = types.first().and_then(|it| domain_of_result(function.name.last(), *it));
         let result =
             self.result_type(result, &values)?.in_domain(domain.filter(|_| fold.is_none()));
+        let result = with_padding(result, aggregate, function.name.last(), &types);
         let by =
             aggregate.extreme().map(|_| self.order_of(&values)).transpose()?.unwrap_or_default();
         let mut equality = TextOrder::default();
@@ -612,6 +614,25 @@ fn domain_of_result(function: &str, first: DataType) -> Option<u32> {
         "slice" => first.element_domain().and(first.domain()),
         "array_agg" => first.array_domain(),
         _ => None,
+    }
+}
+
+/// The result of an aggregate that returns its inputs. The blanks of a `char(n)` are not stored, so
+/// the result needs that length to show them.
+fn with_padding(
+    result: DataType,
+    aggregate: &functions::Aggregate,
+    name: &str,
+    inputs: &[DataType],
+) -> DataType {
+    let is_padded = |kind: u32| element_of(kind).unwrap_or(kind) == oid::BPCHAR;
+    match inputs {
+        [input]
+            if is_padded(result.oid) && (aggregate.extreme().is_some() || name == "array_agg") =>
+        {
+            DataType { modifier: input.modifier, ..result }
+        }
+        _ => result,
     }
 }
 
