@@ -147,16 +147,19 @@ impl TemporaryRows {
         }
         let own = catalog.relations.range(NUMBERS).map(|(_, relation)| relation);
         for relation in own.filter(|relation| relation.on_commit.is_some()) {
-            self.end_of_transaction(catalog, relation);
+            self.end_of_transaction(catalog, relation, relation.on_commit == Some(OnCommit::Drop));
         }
     }
 
-    fn end_of_transaction(&mut self, catalog: &Catalog, table: &Relation) {
+    fn end_of_transaction(&mut self, catalog: &Catalog, table: &Relation, drops: bool) {
         let indexes = table.stored_indexes().map(|index| index.storage);
         let storages = std::iter::once(table.storage).chain(table.witness).chain(indexes);
         storages.for_each(|storage| self.clear(storage));
-        if table.on_commit != Some(OnCommit::Drop) {
+        if !drops {
             return;
+        }
+        for partition in catalog.partitions_of(table.oid) {
+            self.end_of_transaction(catalog, &partition, true);
         }
         self.remove(&descriptor_key(table.oid));
         let owned = catalog.sequences_of(table.oid);

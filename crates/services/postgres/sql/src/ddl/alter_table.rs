@@ -110,11 +110,18 @@ fn run_with_partitions(
     changes: &[&TableChange],
 ) -> Result<()> {
     let table = super::find_table(context, &alter.name)?;
-    if alter.only && context.catalog()?.partitions_of(table.oid).next().is_some() {
-        changes.iter().copied().try_for_each(partition_rules::check_only)?;
+    let catalog = context.catalog()?;
+    // The parts of a key go with it, also under ONLY.
+    let drops_keys = changes.iter().all(|change| partition_rules::drops_key(&table, change));
+    let only = alter.only && !drops_keys;
+    if only && catalog.partitions_of(table.oid).next().is_some() {
+        let check = |change: &&TableChange| {
+            partition_rules::check_only_with_partitions(&catalog, &table, change)
+        };
+        changes.iter().try_for_each(check)?;
     }
     change_own(context, &table, changes)?;
-    if table.partitioning.is_some() && !alter.only {
+    if table.partitioning.is_some() && !only {
         inheritance::follow(context, &table, changes, Fill::Now)?;
     }
     retyped_keys::prove(context, &table, changes)

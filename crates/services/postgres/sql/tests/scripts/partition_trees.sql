@@ -35,3 +35,27 @@ do $$ begin alter table viewed drop constraint viewed_key;
 exception when dependent_objects_still_exist then raise notice 'refused'; end $$;
 alter table viewed drop constraint viewed_key cascade;
 insert into refers_to_1 values (1);
+-- RETURNING names the partition that has the new row.
+create table routed (id int, kind int, note text, primary key (id, kind)) partition by list (kind);
+create table routed_1 partition of routed for values in (1);
+create table routed_2 (note text, kind int not null, id int not null) partition by range (id);
+create table routed_2_low partition of routed_2 for values from (0) to (10);
+create table routed_2_high partition of routed_2 default;
+alter table routed attach partition routed_2 for values in (2);
+insert into routed values (1, 1), (2, 2), (30, 2) returning tableoid::regclass, id;
+insert into routed values (2, 2) on conflict (id, kind) do update set note = 'again'
+    returning routed.tableoid::regclass, note;
+update routed set kind = 2, id = 40 where id = 1 returning tableoid::regclass, id;
+delete from routed where id = 40 returning tableoid::regclass;
+-- ONLY cannot promise what the partitions do not hold, and the parts of a key go with it.
+alter table only routed alter note set not null;
+alter table routed add constraint positive check (id > 0);
+alter table only routed drop constraint positive;
+alter table only routed drop constraint routed_pkey;
+insert into routed values (2, 2);
+-- Partitions end with their temporary table.
+begin;
+create temp table brief (id int) partition by list (id) on commit drop;
+create temp table brief_1 partition of brief for values in (1);
+commit;
+select count(*) from pg_class where relname like 'brief%';

@@ -1,11 +1,13 @@
 //! What ALTER TABLE may not do, since partitions must have the columns and constraints of the table
 //! above them, and keys decide where rows lie.
 
+use std::sync::Arc;
+
 use sql_syntax::definition::{ColumnChange, ConstraintDef, TableChange};
-use sql_types::error::state;
+use sql_types::error::{Error, state};
 
 use crate::catalog::stored_text::mentions;
-use crate::catalog::{Catalog, PartitionKey, Relation};
+use crate::catalog::{Catalog, ConstraintKind, PartitionKey, Relation};
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
 
@@ -63,7 +65,45 @@ pub(in crate::ddl) fn check_partition(
     refuse(state::INVALID_TABLE_DEFINITION, message)
 }
 
-/// Refuses a change under ONLY that the partitions of the table would have to follow.
+/// Whether the change drops a constraint other than a check.
+pub(in crate::ddl) fn drops_key(table: &Relation, change: &TableChange) -> bool {
+    let TableChange::DropConstraint { name, .. } = change else { return false };
+    let mut checks =
+        table.constraints.iter().filter(|it| matches!(it.kind, ConstraintKind::Check(_)));
+    checks.all(|check| check.name != folded(name))
+}
+
+/// As [`check_only`], with the further changes that only partitions have to follow.
+pub(in crate::ddl) fn check_only_with_partitions(
+    catalog: &Catalog,
+    table: &Relation,
+    change: &TableChange,
+) -> Result<()> {
+    match change {
+        TableChange::AlterColumn { name, change: ColumnChange::SetNotNull } => {
+            let name = folded(name);
+            let takes_null = |one: &Arc<Relation>| {
+                one.column_named(&name).is_some_and(|at| !one.columns[at].not_null)
+            };
+            let Some(partition) = catalog.partitions_of(table.oid).find(takes_null) else {
+                return Ok(());
+            };
+            let (message, partition) =
+                ("constraint must be added to child tables too", &partition.name);
+            let detail =
+                format!("Column \"{name}\" of relation \"{partition}\" is not already NOT NULL.");
+            Err(Error::new(state::INVALID_TABLE_DEFINITION, message).detail(detail).into())
+        }
+        TableChange::DropConstraint { .. } => {
+            let message =
+                "cannot remove constraint from only the partitioned table when partitions exist";
+            refuse(state::INVALID_TABLE_DEFINITION, message)
+        }
+        _ => check_only(change),
+    }
+}
+
+/// Refuses a change under ONLY that the partitions or children of the table would have to follow.
 pub(in crate::ddl) fn check_only(change: &TableChange) -> Result<()> {
     let message = match change {
         TableChange::AlterConstraint { .. } => {
