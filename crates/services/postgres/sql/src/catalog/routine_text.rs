@@ -103,7 +103,7 @@ impl Catalog {
         Some(format!("{set}{}", self.declared(routine.result, routine.domain, path)))
     }
 
-    /// The base type stands for a domain that was dropped.
+    /// The base type stands for a domain that an earlier release has dropped.
     fn declared(&self, base: DataType, domain: Option<u32>, path: &[String]) -> String {
         let domain =
             domain.filter(|oid| self.domains.contains_key(&element_of(*oid).unwrap_or(*oid)));
@@ -268,9 +268,13 @@ impl Catalog {
 
     /// Functions that take or return values of a type, or arrays of them.
     pub(crate) fn routines_with(&self, kind: u32) -> impl Iterator<Item = &Routine> {
-        let uses = move |found: DataType| found.oid == kind || element_of(found.oid) == Some(kind);
+        let is_it = move |found: u32| found == kind || element_of(found) == Some(kind);
+        let uses = move |found: DataType, domain: Option<u32>| {
+            is_it(found.oid) || domain.is_some_and(is_it)
+        };
         self.routines.values().map(|routine| &**routine).filter(move |routine| {
-            uses(routine.result) || routine.parameters.iter().any(|one| uses(one.data_type))
+            uses(routine.result, routine.domain)
+                || routine.parameters.iter().any(|one| uses(one.data_type, one.domain))
         })
     }
 

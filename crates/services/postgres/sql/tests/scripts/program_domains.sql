@@ -34,3 +34,10 @@ do $$ declare n positive := 1; begin n := n - 1; end $$;
 do $$ declare n t.n%type; begin select 0 into n; end $$;
 do $$ declare a short := '{1,2}'; begin a := a || 3; end $$;
 do $$ declare a short := '{1,2}'; begin a[3] := 3; exception when check_violation then raise notice 'refused'; end $$;
+-- A function needs the domains of its parameters and of its result.
+create domain needed as int;
+create function takes_needed(needed) returns int language sql as 'select 1';
+create function gives_needed() returns needed language sql as 'select 1';
+drop domain needed;
+drop domain needed cascade;
+select count(*) from pg_proc where proname like '%needed';
