@@ -415,6 +415,8 @@ enum Shape {
     Record(Fields),
     /// Whatever the caller names.
     Open,
+    /// The same in the language SQL, whose query may select the whole record as one column.
+    OpenInSql,
 }
 
 impl Shape {
@@ -422,8 +424,9 @@ impl Shape {
         let fields = context.catalog()?.result_fields(routine);
         Ok(match fields {
             Some(fields) => Self::Record(fields),
-            None if routine.result.oid == oid::RECORD => Self::Open,
-            None => Self::Value(routine.result),
+            None if routine.result.oid != oid::RECORD => Self::Value(routine.result),
+            None if routine.language == Language::Sql => Self::OpenInSql,
+            None => Self::Open,
         })
     }
 }

@@ -337,7 +337,7 @@ impl Frame {
     pub(super) fn shaped(&self, value: Datum, from: DataType, context: &Context) -> Result<Datum> {
         match (&self.shape, &value) {
             (Shape::Value(to), _) => convert(value, from, *to, context),
-            (Shape::Open, _) | (_, Datum::Null) => Ok(value),
+            (Shape::Open | Shape::OpenInSql, _) | (_, Datum::Null) => Ok(value),
             (Shape::Record(fields), Datum::Record(found)) => {
                 if found.values.len() != fields.len() {
                     return Err(other_structure(found.values.len(), fields.len()).into());
@@ -374,7 +374,8 @@ impl Frame {
                 record(fields, row, types, context)
             }
             Shape::Record(fields) => Err(other_structure(columns.len(), fields.len()).into()),
-            Shape::Open => {
+            Shape::OpenInSql if is_whole_row(columns) => Ok(row.remove(0)),
+            Shape::Open | Shape::OpenInSql => {
                 let field = |column: &OutputColumn| (column.name.clone(), column.data_type);
                 let fields = columns.iter().map(field).collect();
                 Ok(Datum::Record(Arc::new(Record { fields, values: row })))
@@ -433,4 +434,10 @@ fn other_structure(found: usize, wanted: usize) -> Error {
     Error::new(state::DATATYPE_MISMATCH, message).detail(format!(
         "Number of returned columns ({found}) does not match expected column count ({wanted})."
     ))
+}
+
+/// Whether the only column of a query is a record.
+fn is_whole_row(columns: &[OutputColumn]) -> bool {
+    let [OutputColumn { data_type, .. }] = columns else { return false };
+    data_type.oid == oid::RECORD || relation_of_rows(data_type.oid).is_some()
 }

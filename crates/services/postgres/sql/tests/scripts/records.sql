@@ -62,3 +62,9 @@ select (c).name, sound(c) from whole_cats order by 1;
 select c = d a, c is distinct from d b, c in (select dogs from dogs) c from cats c left join dogs d using (id) order by id;
 create table kept_cats as select c from cats c;
 select c, (c).name from kept_cats order by 1;
+-- A SQL function may select its whole record as one column.
+create table spots (x int, y int);
+insert into spots values (1, 2);
+create function one_spot() returns record language sql as 'select spots from spots';
+select one_spot();
+select * from one_spot() as spot (x int, y int);
