@@ -92,3 +92,4 @@ select sum(id) over (rows between 1 following and current row) from sale;
 select sum(id) over (rows unbounded following) from sale;
 select sum(id) over (order by id rows -1 preceding) from sale;
 select rank() from sale;
+select percentile_disc(array[[0.1, 0.9], [0.5, 0.2]]) within group (order by x) from generate_series(1, 10) x;

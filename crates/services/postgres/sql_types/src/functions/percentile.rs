@@ -1,8 +1,10 @@
 //! Aggregates over sorted values: percentiles and the most frequent value.
 
+use std::sync::Arc;
+
 use crate::error::state;
 use crate::functions::refuse;
-use crate::value::datum::Datum;
+use crate::value::datum::{Array, Datum};
 use crate::work::{Result, Stop};
 
 /// The value at a fraction of the way, or one for each fraction of an array. `element` is the
@@ -32,7 +34,8 @@ pub(super) fn percentile<E: From<Stop>>(
     };
     let Datum::Array(fractions) = fraction else { return at(fraction) };
     let values = fractions.values.iter().map(at).collect::<Result<Vec<Datum>, E>>()?;
-    Ok(Datum::array(element, values))
+    let dimensions = fractions.dimensions.clone();
+    Ok(Datum::Array(Arc::new(Array { element, dimensions, values })))
 }
 
 fn checked(fraction: &Datum) -> Result<f64> {
