@@ -32,7 +32,7 @@ from pg_index x join pg_class c on c.oid = x.indrelid join pg_class i on i.oid =
 select n.nspname as schemaname, c.relname as sequencename, pg_get_userbyid(c.relowner) as sequenceowner,
   s.seqtypid::regtype as data_type, s.seqstart as start_value, s.seqmin as min_value,
   s.seqmax as max_value, s.seqincrement as increment_by, s.seqcycle as cycle, s.seqcache as cache_size,
-  case when has_sequence_privilege(c.oid, 'select, usage') then pg_sequence_last_value(c.oid) end as last_value
+  case when has_sequence_privilege(s.seqrelid, 'select, usage') then pg_sequence_last_value(s.seqrelid) end as last_value
 from pg_sequence s join pg_class c on c.oid = s.seqrelid join pg_namespace n on n.oid = c.relnamespace
 -- pg_catalog.pg_policies
 select n.nspname as schemaname, c.relname as tablename, p.polname as policyname,
