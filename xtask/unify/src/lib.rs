@@ -3,3 +3,6 @@
 //! Cargo unifies features over the packages that a command selects, and compiles a library again
 //! for each set of features. `cargo run` and `cargo t` also select this crate, and so share the
 //! build of `cargo test --workspace`. The gate checks that (`xtask/src/suites/gate/features.rs`).
+
+// Cargo reports a dependency that no code names.
+use {mutants as _, prost_reflect as _, rand as _, regex as _, scopeguard as _, tonic as _};

@@ -168,7 +168,7 @@ impl GroupLog {
         }
         let membership = self.raft.membership();
         let is_settled = self.raft.membership_is_committed() && !membership.is_joint();
-        Some(membership).filter(|_| is_settled)
+        is_settled.then_some(membership)
     }
 
     /// At a non-voting copy: an update that is ahead of its log. So no change of members waits

@@ -43,14 +43,14 @@ impl ChainHash {
 
     /// Adds bytes and their length.
     pub fn absorb_bytes(&mut self, bytes: &[u8]) {
-        let mut pairs = bytes.chunks_exact(16);
+        let (pairs, rest) = bytes.as_chunks::<16>();
         let mut hash = self.0 ^ SEED[0];
-        for pair in &mut pairs {
+        for pair in pairs {
             let word = |from| u64::from_le_bytes(pair[from..from + 8].try_into().expect("8 bytes"));
             hash = fold(word(0) ^ SEED[1], word(8) ^ hash);
         }
         let mut tail = [0; 16];
-        tail[..pairs.remainder().len()].copy_from_slice(pairs.remainder());
+        tail[..rest.len()].copy_from_slice(rest);
         let tail = u128::from_le_bytes(tail);
         hash = fold(tail as u64 ^ SEED[2], (tail >> 64) as u64 ^ hash);
         self.0 = fold(hash ^ SEED[3], bytes.len() as u64 ^ SEED[1]);

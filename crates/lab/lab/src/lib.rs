@@ -38,7 +38,6 @@ use crate::failure::Status;
 ///
 /// The exit code is 0 if every promise held, 1 if one broke or the run proves too little, and 2 if
 /// an argument was wrong.
-#[must_use]
 pub fn main(protocols: Vec<Implementation>) -> ExitCode {
     let arguments = commands::Arguments::parse();
     match panics::quietly(|| arguments.command.run(&protocols::Protocols::new(protocols))) {

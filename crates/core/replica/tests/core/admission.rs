@@ -80,7 +80,7 @@ fn a_crowd_of_light_flows_is_bounded_too() {
 #[ignore = "slow"]
 fn a_voter_of_half_the_speed_paces_bulk_writes_and_is_named() {
     for stage in STAGES {
-        check(Some(Bug::PacedBySync).filter(|_| stage == Stage::Apply), || {
+        check((stage == Stage::Apply).then_some(Bug::PacedBySync), || {
             let mut cluster = limited_by(stage);
             let [leader, follower, member] = cluster.members;
             cluster.speeds.insert((member, stage), SPEED / 2);

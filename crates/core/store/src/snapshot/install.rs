@@ -145,7 +145,8 @@ impl Staging {
         let kind = get_u8(input)?;
         let record = StateRecord::decode(get_bytes(input)?)?;
         let present = get_u8(input)? != 0;
-        let membership = Some(get_bytes(input)?).filter(|_| present);
+        let membership = get_bytes(input)?;
+        let membership = present.then_some(membership);
         if kind != self.kind.code() || record.applied != self.position {
             return Err(foreign);
         }

@@ -246,7 +246,7 @@ fn a_throttled_service_is_named_with_its_cause_and_is_no_problem() {
             report.throttles.push(diagnosis::GroupThrottle {
                 service: "topics".into(),
                 bytes_per_second: 19_000_000,
-                slow_replica: Some(slow).filter(|_| member == 3),
+                slow_replica: (member == 3).then_some(slow),
                 unpaced: [].into(),
             });
         })

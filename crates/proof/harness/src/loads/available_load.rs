@@ -208,7 +208,7 @@ async fn look(address: &str) -> Result<State, String> {
     let counter = number(connection.ask(&["GET", COUNTER]).await?)?;
     let elements = texts(connection.ask(&["SMEMBERS", SET]).await?)?.into_iter().collect();
     let mut fields = BTreeMap::new();
-    for pair in texts(connection.ask(&["HGETALL", HASH]).await?)?.chunks_exact(2) {
+    for pair in texts(connection.ask(&["HGETALL", HASH]).await?)?.as_chunks::<2>().0 {
         fields.insert(pair[0].clone(), number(Answer::Text(pair[1].clone()))?);
     }
     let shared = accepted(connection.ask(&["GET", SHARED]).await?)?.text();

@@ -89,7 +89,6 @@ impl<'a> Keys<'a> {
     }
 
     /// The keys between two names, the second of which is not included.
-    #[must_use]
     pub fn between(
         &self,
         from: &[u8],
@@ -117,7 +116,6 @@ impl<'a> Keys<'a> {
 
     /// The elements of a kind with their values, from one field up to another, which is not
     /// included. `None`: up to the last one.
-    #[must_use]
     pub fn elements(
         &self,
         (key, kind): (&[u8], Kind),
@@ -138,7 +136,6 @@ impl<'a> Keys<'a> {
     }
 
     /// The members of a sorted set, each behind the order of its score (8 bytes).
-    #[must_use]
     pub fn in_order(
         &self,
         key: &[u8],

@@ -76,7 +76,8 @@ pub(crate) fn decode(mut record: Bytes, now: Monotonic) -> Result<ConsumerGroup,
 
 fn get_member(input: &mut Bytes, now: Monotonic) -> Result<Member, DecodeError> {
     let is_static = get_u8(input)? != 0;
-    let instance = Some(get_string(input)?).filter(|_| is_static);
+    let instance = get_string(input)?;
+    let instance = is_static.then_some(instance);
     let (client_id, host) = (get_string(input)?, get_string(input)?);
     let session_timeout = Duration::from_millis(get_u64(input)?);
     let rebalance_timeout = Duration::from_millis(get_u64(input)?);

@@ -26,7 +26,7 @@ impl Reader {
     /// # Errors
     /// If the engine fails.
     pub fn in_sync(&self) -> Result<Option<BTreeSet<NodeId>>, StoreFailure> {
-        let id = |id: &[u8]| NodeId(u64::from_be_bytes(id.try_into().expect("eight bytes")));
-        Ok(self.kept(RECORD)?.map(|record| record.chunks_exact(8).map(id).collect()))
+        let id = |id: &[u8; 8]| NodeId(u64::from_be_bytes(*id));
+        Ok(self.kept(RECORD)?.map(|record| record.as_chunks::<8>().0.iter().map(id).collect()))
     }
 }

@@ -32,7 +32,6 @@ pub struct FeedCopier {
 
 impl FeedCopier {
     /// All that a member does for changefeeds. The tasks work until they are dropped.
-    #[must_use]
     pub fn into_tasks(self) -> [Pending<()>; 2] {
         [feed_relay(&self.host, &self.tables), Box::pin(self.run())]
     }

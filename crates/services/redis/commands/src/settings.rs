@@ -231,7 +231,7 @@ fn set(state: &mut State<'_>, pairs: &[Bytes]) -> Result<Answer> {
     let before = changed(state)?;
     let mut changed = with_scope(state, before.clone());
     let mut seen = Vec::new();
-    for pair in pairs.chunks_exact(2) {
+    for pair in pairs.as_chunks::<2>().0 {
         let (given, value) = (String::from_utf8_lossy(&pair[0]).to_ascii_lowercase(), &pair[1]);
         let known = KNOWN.iter().find(|(name, ..)| *name == given);
         let Some((name, kind, default)) = known else {
@@ -384,7 +384,7 @@ fn policy(value: &[u8]) -> Option<EvictionPolicy> {
 #[must_use]
 pub fn budget_set_by(call: &[Bytes], before: Budget) -> Option<Budget> {
     let mut after = None;
-    for pair in call.get(2..).filter(|_| is_subcommand(call, &["SET"]))?.chunks_exact(2) {
+    for pair in call.get(2..).filter(|_| is_subcommand(call, &["SET"]))?.as_chunks::<2>().0 {
         if pair[0].eq_ignore_ascii_case(MAXMEMORY.as_bytes()) {
             after.get_or_insert(before).limit = size(&pair[1]).filter(|bytes| *bytes > 0);
         } else if pair[0].eq_ignore_ascii_case(POLICY.as_bytes()) {
@@ -396,7 +396,7 @@ pub fn budget_set_by(call: &[Bytes], before: Budget) -> Option<Budget> {
 
 /// Puts the port's budget into the names and values that CONFIG GET has answered.
 pub fn show_budget(settings: &mut [Answer], budget: Budget) {
-    for pair in settings.chunks_exact_mut(2) {
+    for pair in settings.as_chunks_mut::<2>().0 {
         pair[1] = Answer::Text(match &pair[0] {
             Answer::Text(name) if name == MAXMEMORY => budget.limit.unwrap_or(0).to_string().into(),
             Answer::Text(name) if name == POLICY => budget.policy.name().into(),

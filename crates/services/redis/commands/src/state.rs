@@ -328,7 +328,7 @@ impl<'a> State<'a> {
         };
         self.delete_structure_of(Some(old.clone()), kept)?;
         self.note(key, if is_over { Fate::Expired } else { Fate::Removed });
-        Ok(Some(old).filter(|_| !is_over))
+        Ok((!is_over).then_some(old))
     }
 
     fn delete_structure_of(&mut self, old: Option<KeyRecord>, kept: Option<u64>) -> Result<()> {

@@ -374,7 +374,7 @@ impl Connection {
         if !is_guarded {
             return Ok(());
         }
-        let database = Some(database).filter(|_| !command.spans_databases(arguments));
+        let database = (!command.spans_databases(arguments)).then_some(database);
         let writes = !command.only_reads(arguments);
         let reads = command.tells_contents(arguments);
         // A view shows the keys of another database.

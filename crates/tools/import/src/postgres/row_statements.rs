@@ -138,7 +138,7 @@ impl Shape {
         statement.sought.truncate(statement.sought.floor_char_boundary(SHOWN_KEY_BYTES));
         let all = if conditions.is_empty() { "true".to_owned() } else { conditions.join(" and ") };
         match self.is_unique {
-            true => Some(all).filter(|_| !conditions.is_empty()),
+            true => (!conditions.is_empty()).then_some(all),
             false => {
                 Some(format!("ctid = (select ctid from only {} where {all} limit 1)", self.table))
             }

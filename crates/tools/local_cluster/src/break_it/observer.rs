@@ -67,7 +67,8 @@ async fn find_database(stage: Arc<Stage>) {
 
 /// `settings` has names and values in turn.
 fn available_database(settings: &[String]) -> Option<u8> {
-    let available = settings.chunks_exact(2).filter(|pair| pair[1].starts_with("available"));
+    let available =
+        settings.as_chunks::<2>().0.iter().filter(|pair| pair[1].starts_with("available"));
     available.filter_map(|pair| pair[0].strip_prefix("database-")?.parse().ok()).min()
 }
 

@@ -637,7 +637,7 @@ fn write_for_ever(directory: &Path) -> ! {
     });
     let engine = open(&directory.join("engine"));
     let first = number_at(&*engine.snapshot(), b"last") + 1;
-    for number in first.. {
+    for number in first..u64::MAX {
         let mut batch = WriteBatch::default();
         let value = [&number.to_be_bytes()[..], &[1; 300]].concat();
         batch.put(slot_key(slot_of(number)), Bytes::from(value.clone()));

@@ -30,7 +30,7 @@ pub(crate) async fn health_of(node: &NodeHandle) -> Result<HealthReport, String>
     // It may start again at any moment, and then cuts its log.
     let has_whole_log = node.meters().damage.first(FileKind::Log).is_none();
     let health = |group: GroupStatus| {
-        let voters = Some(group.membership.voters).filter(|_| group.membership_settled);
+        let voters = group.membership_settled.then_some(group.membership.voters);
         let voters = voters.unwrap_or_default();
         let votes = voters.contains(&member) && !group.is_recovering && has_whole_log;
         GroupHealth { group: group.group, votes, voters }

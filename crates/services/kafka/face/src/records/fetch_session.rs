@@ -169,7 +169,7 @@ impl Session {
         let is_referred = partition.preferred_read_replica >= 0;
         let is_new = has_failed || is_referred || remembered.known != Some(now);
         // Once the error is gone, the client must hear of it.
-        remembered.known = Some(now).filter(|_| !has_failed);
+        remembered.known = (!has_failed).then_some(now);
         if !partition.records.0.is_empty() {
             // The others come first next time.
             self.turns += 1;

@@ -25,7 +25,7 @@ use tokio::io::{AsyncReadExt, AsyncWrite};
 const ERROR_RESPONSE: u8 = b'E';
 const COPY_IN_RESPONSE: u8 = b'G';
 /// Notices and changed settings answer no request.
-const ASYNCHRONOUS: [u8; 3] = [b'N', b'S', b'A'];
+const ASYNCHRONOUS: [u8; 3] = *b"NSA";
 
 pub(super) struct Relay {
     pub(super) gateway: Gateway,

@@ -126,7 +126,7 @@ fn inlined(context: &mut Context, routine: &Routine) -> Result<Option<Expr>> {
 }
 
 fn only_value(routine: &Routine) -> Option<ast::Expr> {
-    let body = Some(&routine.body).filter(|_| routine.language == Language::Sql)?;
+    let body = (routine.language == Language::Sql).then_some(&routine.body)?;
     match &parser::parse(body).ok()?[..] {
         [Statement::Query(query)] => super::bare_value(query).cloned(),
         _ => None,

@@ -120,7 +120,7 @@ impl Binder<'_> {
         };
         for next in &table.joins {
             // Rows of the right side that stay alone can't be made from those on the left.
-            let around = Some(&all).filter(|_| !keeps_right(next));
+            let around = (!keeps_right(next)).then_some(&all);
             let right = self.factor(&next.right, around)?;
             self.refuse_same_name(Some(&all), &right)?;
             all = self.join(all, right, next, start)?;

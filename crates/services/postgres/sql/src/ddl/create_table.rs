@@ -115,7 +115,7 @@ impl SecondPass<'_> {
             // also keeps it for a type with a modifier.
             let is_plain = column.domain.is_none() && column.data_type.modifier == -1;
             let is_null = text.starts_with("NULL::") && is_plain;
-            column.default = Some(text).filter(|_| !is_null);
+            column.default = (!is_null).then_some(text);
         }
         Ok(())
     }

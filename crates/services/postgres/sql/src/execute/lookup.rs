@@ -108,7 +108,7 @@ impl Finder {
                 let progress = self.progress(context);
                 progress.spent = progress.spent.saturating_sub(lookup.map_search_cost);
                 progress.searches += 1;
-                let values = self.spare.drain(..).collect();
+                let values = std::mem::take(&mut self.spare);
                 self.run(by_index, values, demand, context)
             }
             (None, None) => unreachable!("a lookup without an index has a map"),

@@ -121,7 +121,7 @@ impl Restartable {
                 let result = self.read_as_of(&mut snapshot, rows, context);
                 let has_failed = matches!(result, Err(Fail::Error(_)));
                 self.has_ended |= has_failed;
-                self.snapshot = Some(snapshot).filter(|_| !self.has_ended);
+                self.snapshot = (!self.has_ended).then_some(snapshot);
                 result
             }
             None => self.read(rows, context),

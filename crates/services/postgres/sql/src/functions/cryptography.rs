@@ -281,7 +281,7 @@ fn encrypt<C: BlockCipherEncrypt, E>(
     mut chain: Option<[u8; BLOCK]>,
 ) {
     let Ok(cipher) = cipher else { return };
-    for chunk in data.chunks_exact_mut(BLOCK) {
+    for chunk in data.as_chunks_mut::<BLOCK>().0 {
         if let Some(chain) = &chain {
             chunk.iter_mut().zip(chain).for_each(|(own, before)| *own ^= before);
         }
@@ -301,7 +301,7 @@ fn decrypt<C: BlockCipherDecrypt, E>(
     mut chain: Option<[u8; BLOCK]>,
 ) {
     let Ok(cipher) = cipher else { return };
-    for chunk in data.chunks_exact_mut(BLOCK) {
+    for chunk in data.as_chunks_mut::<BLOCK>().0 {
         let mut block = Block::<C>::default();
         block.copy_from_slice(chunk);
         let encrypted = block.clone();

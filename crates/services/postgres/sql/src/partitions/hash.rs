@@ -48,8 +48,7 @@ fn of_integer(value: i64) -> u64 {
 pub(crate) fn of_bytes(bytes: &[u8], seed: u64) -> u64 {
     const BLOCK: usize = 12;
     let mut state = State::new(bytes.len(), seed);
-    let blocks = bytes.chunks_exact(BLOCK);
-    let rest = blocks.remainder();
+    let (blocks, rest) = bytes.as_chunks::<BLOCK>();
     for block in blocks {
         state.add(block, 0);
         state.mix();

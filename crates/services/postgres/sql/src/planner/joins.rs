@@ -450,7 +450,7 @@ impl Planner<'_> {
         };
         let mut values = member.conditions.iter().chain(&lookup.keys);
         if self.is_stable(&member.node) && values.all(|value| self.is_stable_value(value)) {
-            lookup.shared_as = Some(self.take_id()).filter(|_| member.lateral.is_none());
+            lookup.shared_as = member.lateral.is_none().then_some(self.take_id());
         }
         let built = edge.map_cost.filter(|_| edge.index_cost.is_none()).unwrap_or(0.0);
         let estimate = Estimate {

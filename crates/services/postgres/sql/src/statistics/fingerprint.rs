@@ -26,7 +26,7 @@ pub(crate) fn query_id(text: &str) -> i64 {
     for (piece, text) in pieces(text) {
         match piece {
             Piece::Literal | Piece::Parameter => add(0),
-            Piece::Word => text.bytes().chain([b' ']).for_each(|it| add(it.to_ascii_lowercase())),
+            Piece::Word => text.bytes().chain(*b" ").for_each(|it| add(it.to_ascii_lowercase())),
             Piece::Other if text != ";" => text.bytes().for_each(&mut add),
             Piece::Other | Piece::Comment | Piece::Space => {}
         }

@@ -31,7 +31,7 @@ const FIRST_MEMBERSHIP: usize = 0x2f00_0000;
 pub(super) fn complete(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
     let (roles, principal) = (context.roles()?, context.principal()?);
     // An object without an owner is shown as that of the user who may change it.
-    let stand_in = Some(principal.name.as_str()).filter(|_| principal.permissions.writes);
+    let stand_in = principal.permissions.writes.then_some(principal.name.as_str());
     let mut owners = Owners { roles: &roles, stand_in, known: BTreeMap::new() };
     match table.relation.name.as_str() {
         "pg_class" => classes(catalog, &mut owners, table),

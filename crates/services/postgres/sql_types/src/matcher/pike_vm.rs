@@ -98,8 +98,8 @@ pub(super) fn search(
         next.states.clear();
         next.slots.clear();
     }
-    let range = |pair: &[Slot]| Some(pair[0]? as usize..pair[1]? as usize);
-    Ok(best.map(|slots| slots.chunks_exact(2).map(range).collect()))
+    let range = |pair: &[Slot; 2]| Some(pair[0]? as usize..pair[1]? as usize);
+    Ok(best.map(|slots| slots.as_chunks::<2>().0.iter().map(range).collect()))
 }
 
 impl Search<'_> {

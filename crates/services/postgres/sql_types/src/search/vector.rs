@@ -55,7 +55,7 @@ pub struct Lexeme<'a> {
 
 impl<'a> Lexeme<'a> {
     pub fn positions(self) -> impl ExactSizeIterator<Item = Position> + 'a {
-        let pairs = self.positions.chunks_exact(2);
+        let pairs = self.positions.as_chunks::<2>().0.iter();
         pairs.map(|pair| Position(u16::from_be_bytes([pair[0], pair[1]])))
     }
 

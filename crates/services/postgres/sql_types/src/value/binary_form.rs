@@ -311,7 +311,8 @@ fn read_record(
 }
 
 fn read_numeric(bytes: &[u8]) -> Option<Result<Numeric, Error>> {
-    let mut words = bytes.chunks_exact(2).map(|pair| u16::from_be_bytes([pair[0], pair[1]]));
+    let mut words =
+        bytes.as_chunks::<2>().0.iter().map(|pair| u16::from_be_bytes([pair[0], pair[1]]));
     let count = words.next()?;
     let weight = i32::from(words.next()?.cast_signed());
     let (sign, scale) = (words.next()?, words.next()?);

@@ -226,7 +226,7 @@ pub fn read_hex(text: &str) -> Result<Vec<u8>, Error> {
     if digits.len() % 2 == 1 {
         return Err(invalid("invalid hexadecimal data: odd number of digits".to_owned()));
     }
-    Ok(digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect())
+    Ok(digits.as_chunks::<2>().0.iter().map(|pair| pair[0] << 4 | pair[1]).collect())
 }
 
 pub fn read_bytea(text: &str) -> Result<Vec<u8>, Error> {

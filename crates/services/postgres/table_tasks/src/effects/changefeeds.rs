@@ -36,7 +36,6 @@ pub enum NoTopic {
 }
 
 /// Delivers the records of changefeeds while this member leads. It works until it is dropped.
-#[must_use]
 pub fn feed_relay(host: &SharedHost, tables: &Arc<Tables>) -> Pending<()> {
     Box::pin(relay::run((Arc::clone(host), Arc::clone(tables)), Lane::Feeds))
 }

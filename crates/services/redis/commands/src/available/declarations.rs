@@ -125,7 +125,7 @@ fn scope_named(name: &str) -> Option<Scope> {
 pub fn declared_by(call: &[Bytes]) -> Vec<(u8, Declared)> {
     let is_set = call.len() > 3 && is_word(&call[0], "config") && is_word(&call[1], "set");
     let pairs = if is_set { &call[2..] } else { &[] };
-    let declared = pairs.chunks_exact(2).filter_map(|pair| {
+    let declared = pairs.as_chunks::<2>().0.iter().filter_map(|pair| {
         let name = String::from_utf8_lossy(&pair[0]).to_ascii_lowercase();
         Some((name.strip_prefix(DATABASE)?.parse().ok()?, Declared::parse(&pair[1])?))
     });

@@ -34,7 +34,11 @@ pub(super) fn put_back(state: &mut State<'_>, call: &Call, handover: &Handover) 
     };
     state.select(index)?;
     if let (Ok(reading), Answer::Table(streams)) = (Reading::parse(&call.arguments), answer) {
-        return streams.chunks_exact(2).try_for_each(|pair| return_entries(state, &reading, pair));
+        return streams
+            .as_chunks::<2>()
+            .0
+            .iter()
+            .try_for_each(|pair| return_entries(state, &reading, pair));
     }
     let Some(key) = source(call, answer) else { return Ok(()) };
     let was_gone = state.find(key)?.is_none();

@@ -192,8 +192,8 @@ fn pop_counted_sorted(state: &mut State<'_>, given: &[Bytes]) -> Result<Answer> 
     for key in keys {
         let taken = take_ends(state, key, count as usize, is_back)?;
         if !taken.is_empty() {
-            let pair = |pair: &[Answer]| Answer::List(pair.to_vec());
-            let pairs = with_scores(taken).chunks_exact(2).map(pair).collect();
+            let pair = |pair: &[Answer; 2]| Answer::List(pair.to_vec());
+            let pairs = with_scores(taken).as_chunks::<2>().0.iter().map(pair).collect();
             return Ok(Answer::List(vec![Answer::Text(key.clone()), Answer::List(pairs)]));
         }
     }

@@ -98,7 +98,7 @@ fn add(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     }
     let mut scores = vec![call[0].clone(), call[1].clone()];
     scores.extend_from_slice(options);
-    for one in places.chunks_exact(3) {
+    for one in places.as_chunks::<3>().0 {
         let score = place(&one[0], &one[1])?.score();
         scores.extend([Bytes::from(format!("{score}")), one[2].clone()]);
     }

@@ -187,7 +187,7 @@ pub(crate) fn put(
     }
     let mut hash = state.structure_or_new(key, Kind::Hash)?;
     let mut added = 0;
-    for pair in pairs.chunks_exact(2) {
+    for pair in pairs.as_chunks::<2>().0 {
         check_name(&pair[0])?;
         let name = state.element(&hash, &pair[0]);
         let old = state.records.get(&name)?;

@@ -280,10 +280,11 @@ pub(crate) fn add(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     if options.increments && pairs.len() > 2 {
         return refuse("ERR INCR option supports a single increment-element pair");
     }
-    let scores = pairs.chunks_exact(2).map(|pair| float(&pair[0])).collect::<Result<Vec<_>>>()?;
+    let scores =
+        pairs.as_chunks::<2>().0.iter().map(|pair| float(&pair[0])).collect::<Result<Vec<_>>>()?;
     let set = state.structure_or_new(key, Kind::SortedSet)?;
     let (mut edit, mut changed, mut last) = (Edit::of(set), 0, None);
-    for (pair, score) in pairs.chunks_exact(2).zip(scores) {
+    for (pair, score) in pairs.as_chunks::<2>().0.iter().zip(scores) {
         let old = score_in(state, &set, &pair[1])?;
         let new = if options.increments { old.unwrap_or(0.0) + score } else { score };
         if new.is_nan() {

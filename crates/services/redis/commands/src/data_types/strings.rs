@@ -259,7 +259,7 @@ fn pairs<'a>(
     if call.len().is_multiple_of(2) {
         return refuse(format!("ERR wrong number of arguments for '{name}' command"));
     }
-    Ok(call[1..].chunks_exact(2).map(|pair| [&pair[0], &pair[1]]))
+    Ok(call[1..].as_chunks::<2>().0.iter().map(|pair| [&pair[0], &pair[1]]))
 }
 
 fn set_several(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {

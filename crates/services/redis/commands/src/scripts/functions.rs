@@ -46,7 +46,8 @@ impl Library {
         let (input, mut functions) = (&mut record, Vec::new());
         for _ in 0..get_u32(input)? {
             let (name, is_described) = (get_string(input)?, get_u8(input)? == 1);
-            let description = Some(get_string(input)?).filter(|_| is_described);
+            let description = get_string(input)?;
+            let description = is_described.then_some(description);
             let flags = (0..get_u32(input)?)
                 .map(|_| get_string(input))
                 .collect::<std::result::Result<_, _>>()?;

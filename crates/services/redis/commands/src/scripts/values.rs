@@ -62,7 +62,7 @@ pub(super) fn to_lua(lua: &Lua, answer: &Answer) -> mlua::Result<Value> {
         Answer::Null | Answer::NullList | Answer::Moved(_) => Ok(Value::Boolean(false)),
         Answer::Map(items) if is_three => {
             let map = lua.create_table_with_capacity(0, items.len() / 2)?;
-            for pair in items.chunks_exact(2) {
+            for pair in items.as_chunks::<2>().0 {
                 map.raw_set(to_lua(lua, &pair[0])?, to_lua(lua, &pair[1])?)?;
             }
             only("map", Value::Table(map))
@@ -76,11 +76,19 @@ pub(super) fn to_lua(lua: &Lua, answer: &Answer) -> mlua::Result<Value> {
         }
         Answer::Table(items) if is_three => to_lua(lua, &Answer::Map(items.clone())),
         Answer::Pairs(items) if is_three => {
-            let pairs = items.chunks_exact(2).map(|pair| to_lua(lua, &Answer::List(pair.to_vec())));
+            let pairs = items
+                .as_chunks::<2>()
+                .0
+                .iter()
+                .map(|pair| to_lua(lua, &Answer::List(pair.to_vec())));
             list(lua, pairs)
         }
         Answer::Table(items) => {
-            let pairs = items.chunks_exact(2).map(|pair| to_lua(lua, &Answer::List(pair.to_vec())));
+            let pairs = items
+                .as_chunks::<2>()
+                .0
+                .iter()
+                .map(|pair| to_lua(lua, &Answer::List(pair.to_vec())));
             list(lua, pairs)
         }
         Answer::List(items) | Answer::Map(items) | Answer::Set(items) | Answer::Pairs(items) => {

@@ -176,7 +176,8 @@ fn text(answer: &Answer) -> String {
             format!("{{{}}}", items.join(" "))
         }
         Answer::Map(items) => {
-            let mut pairs: Vec<String> = items.chunks_exact(2).map(list).collect();
+            let mut pairs: Vec<String> =
+                items.as_chunks::<2>().0.iter().map(|pair| list(pair)).collect();
             pairs.sort();
             format!("{{{}}}", pairs.join(", "))
         }

@@ -71,13 +71,13 @@ pub(crate) fn show(answer: &Answer, indent: usize) -> String {
         Answer::Set(items) => list(items, '~'),
         Answer::Pairs(items) => {
             let pairs: Vec<Answer> =
-                items.chunks_exact(2).map(|pair| Answer::List(pair.to_vec())).collect();
+                items.as_chunks::<2>().0.iter().map(|pair| Answer::List(pair.to_vec())).collect();
             list(&pairs, ')')
         }
         Answer::Map(items) | Answer::Table(items) => {
             let digits = (items.len() / 2).to_string().len();
             let within = indent + digits + 2;
-            let pairs = items.chunks_exact(2).zip(1..).map(|(pair, number)| {
+            let pairs = items.as_chunks::<2>().0.iter().zip(1..).map(|(pair, number)| {
                 let (key, value) = (show(&pair[0], 0), show(&pair[1], within));
                 // Values of several parts begin on a line of their own.
                 let is_long = value.starts_with("1) ") || value.starts_with("1# ");

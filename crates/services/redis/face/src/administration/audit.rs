@@ -82,7 +82,7 @@ fn describe_change(call: &Call) -> Option<String> {
         return Some(format!("FUNCTION {change}"));
     }
     is("config", "set").then(|| {
-        let settings = rest.chunks_exact(2).take(SETTINGS_MAX).map(|pair| {
+        let settings = rest.as_chunks::<2>().0.iter().take(SETTINGS_MAX).map(|pair| {
             let [name, value] = [&pair[0], &pair[1]].map(|text| String::from_utf8_lossy(text));
             audit::setting(&name, &value)
         });

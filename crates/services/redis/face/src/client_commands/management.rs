@@ -30,7 +30,7 @@ impl Connection {
     pub(super) async fn list_clients(&self, options: &[Bytes]) -> Result<Answer, String> {
         self.show("client|list");
         let listed = self.manage(Question::ListClients, options).await?;
-        let lines = listed.chunks_exact(2).filter_map(|pair| match pair {
+        let lines = listed.as_chunks::<2>().0.iter().filter_map(|pair| match pair {
             [Answer::Integer(id), Answer::Text(line)] => Some((*id, &line[..])),
             _ => None,
         });
@@ -171,7 +171,7 @@ impl Filter {
         if !options.len().is_multiple_of(2) {
             return Err("ERR syntax error".to_owned());
         }
-        for pair in options.chunks_exact(2) {
+        for pair in options.as_chunks::<2>().0 {
             let value = &pair[1];
             match &*pair[0].to_ascii_lowercase() {
                 b"id" => match number(value).filter(|id| *id > 0) {

@@ -111,7 +111,7 @@ impl KeyPages {
             }
             "hash" => {
                 let (next, found) = scanned(run("hscan", &[from, "count", &count]).await?);
-                Ok(Step { rows: found.chunks_exact(2).map(named).collect(), next })
+                Ok(Step { rows: found.as_chunks::<2>().0.iter().map(named).collect(), next })
             }
             "set" => {
                 let (next, found) = scanned(run("sscan", &[from, "count", &count]).await?);
@@ -134,7 +134,7 @@ impl KeyPages {
                     found.map(|(at, one)| json!({ "id": at, "value": shown(&one) })).collect()
                 } else {
                     let found = items(run("zrange", &[from, &last, "withscores"]).await?);
-                    found.chunks_exact(2).map(named).collect()
+                    found.as_chunks::<2>().0.iter().map(named).collect()
                 };
                 Ok(Step { rows, next: (end < length).then(|| end.to_string()) })
             }
@@ -154,7 +154,7 @@ impl KeyPages {
             [call("pttl", &[]), call(length_command(kind), &[]), call(preview, range)]
         });
         let answers = self.run(calls.collect()).await?;
-        let described = keys.iter().zip(&kinds).zip(answers.chunks_exact(3));
+        let described = keys.iter().zip(&kinds).zip(answers.as_chunks::<3>().0);
         let present = described.filter(|((_, kind), _)| **kind != "none");
         let rows = present.map(|((key, kind), answers)| {
             let length = number(&answers[1]);
@@ -266,8 +266,8 @@ fn shown(answer: &Answer) -> Value {
     excerpt(&text(answer))
 }
 
-fn named(pair: &[Answer]) -> Value {
-    json!({ "name": shown(&pair[0]), "value": shown(&pair[1]) })
+fn named([name, value]: &[Answer; 2]) -> Value {
+    json!({ "name": shown(name), "value": shown(value) })
 }
 
 fn entry(entry: Answer) -> Value {
@@ -278,7 +278,7 @@ fn entry(entry: Answer) -> Value {
         excerpt_of(&field[..field.len().min(PREVIEW_BYTES)], field.len())
     };
     let fields = parts.next().map(items).unwrap_or_default();
-    let pairs = fields.chunks_exact(2).take(ENTRY_FIELDS);
+    let pairs = fields.as_chunks::<2>().0.iter().take(ENTRY_FIELDS);
     let pairs: Vec<Value> = pairs.map(|pair| json!([short(&pair[0]), short(&pair[1])])).collect();
     json!({ "id": id, "fields": pairs })
 }

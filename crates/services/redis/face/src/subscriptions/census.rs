@@ -168,7 +168,7 @@ async fn count(
 
 /// Answers [`Question::Subscribers`] and [`Question::Receivers`].
 pub(crate) fn count_here(shared: &Shared, question: Question, words: &[Bytes]) -> Option<Answer> {
-    let counts = words.chunks_exact(2).map(|pair| {
+    let counts = words.as_chunks::<2>().0.iter().map(|pair| {
         let (topic, all) = (topic_named(&pair[0])?, &shared.subscriptions);
         Some(Answer::count(match question {
             Question::Receivers => all.count(topic, &pair[1]),

@@ -58,7 +58,7 @@ pub(crate) fn put(out: &mut BytesMut, answer: &Answer, protocol: Protocol) {
 
 fn put_pairs(out: &mut BytesMut, items: &[Answer], protocol: Protocol) {
     put_head(out, b'*', items.len() / 2);
-    for pair in items.chunks_exact(2) {
+    for pair in items.as_chunks::<2>().0 {
         put_list(out, (b'*', 2), pair, protocol);
     }
 }

@@ -108,7 +108,7 @@ impl Course {
         let Some(version) = own.filter(|_| is_pinned(parent)) else { return Ok(Course::default()) };
         let serves =
             deployments::serves(work, parent.namespace, version, queue, Line::WorkflowTasks)?;
-        Ok(Course { inherited: Some(version.clone()).filter(|_| serves), ..Course::default() })
+        Ok(Course { inherited: serves.then_some(version.clone()), ..Course::default() })
     }
 }
 

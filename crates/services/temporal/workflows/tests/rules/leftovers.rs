@@ -122,7 +122,7 @@ fn decide(server: &mut Server, dice: &mut Dice, poll: &PollWorkflowTaskQueueRequ
         messages: answers(&task, dice),
         task_token: task.task_token,
         commands: (0..dice.roll(4)).map(|_| command(dice)).collect(),
-        sticky_attributes: Some(sticky).filter(|_| dice.roll(2) == 0),
+        sticky_attributes: (dice.roll(2) == 0).then_some(sticky),
         ..Default::default()
     };
     server.ask(Call::CompleteWorkflowTask, &request, Ask::default());

@@ -303,7 +303,7 @@ fn apply(context: &mut Context, name: &str, options: &RoleOptions) -> Result<()>
         require_account(context, name)?;
         let password = Password(text.clone());
         password.check()?;
-        let password = Some(password).filter(|_| !text.is_empty());
+        let password = (!text.is_empty()).then_some(password);
         context.change_account(AccountChange::SetPassword { name: name.to_owned(), password })?;
     }
     change_role(context, name, |role| role.attributes = new)?;

@@ -147,7 +147,7 @@ impl Pair {
             }
             23 => {
                 let snapshot = (self.transaction.cursor_snapshot(), self.writes.clone());
-                self.snapshot = Some(snapshot).filter(|_| step.is_multiple_of(3));
+                self.snapshot = step.is_multiple_of(3).then_some(snapshot);
             }
             24 if step.is_multiple_of(2) => {
                 self.transaction.set_snapshot(Arc::new(Snapshot(Timestamp(step as u64))));

@@ -131,7 +131,7 @@ fn of_list(list: &Datum) -> Result<Datum> {
         return refuse(state::ARRAY_SUBSCRIPT, message);
     }
     let mut found = Vec::new();
-    for pair in array.values.chunks_exact(2) {
+    for pair in array.values.as_chunks::<2>().0 {
         found.push((key(&pair[0])?, value(&pair[1])));
     }
     Ok(of_pairs(found))

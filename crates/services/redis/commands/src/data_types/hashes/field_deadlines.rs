@@ -519,7 +519,7 @@ fn set_expire(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
     })?;
     let found = hash(state, key)?;
     if let Some(exists) = exists {
-        for pair in pairs.chunks_exact(2) {
+        for pair in pairs.as_chunks::<2>().0 {
             if value(state, found.as_ref(), &pair[0])?.is_some() != exists {
                 return Ok(Answer::Integer(0));
             }

@@ -204,7 +204,7 @@ fn set_several(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
             return Ok(Answer::Integer(0));
         }
     }
-    for pair in pairs.chunks_exact(2) {
+    for pair in pairs.as_chunks::<2>().0 {
         options.put(state, [&pair[0], &pair[1]], state.find(&pair[0])?, until)?;
     }
     Ok(Answer::Integer(1))
