@@ -1,6 +1,6 @@
 module quorate.example/clients/etcd
 
-go 1.25.0
+go 1.27.0
 
 tool (
 	go.etcd.io/etcd/etcdctl/v3

@@ -4,6 +4,6 @@
   <artifactId>postgres-checks</artifactId>
   <version>1</version>
   <dependencies>
-    <dependency><groupId>org.postgresql</groupId><artifactId>postgresql</artifactId><version>42.7.7</version></dependency>
+    <dependency><groupId>org.postgresql</groupId><artifactId>postgresql</artifactId><version>42.7.15</version></dependency>
   </dependencies>
 </project>
