@@ -27,6 +27,7 @@ pub(crate) mod precedence;
 mod relations;
 pub(crate) mod routine;
 pub(crate) mod routine_text;
+pub(crate) mod shared_names;
 mod stale_rows;
 mod storage;
 pub(crate) mod stored_text;

@@ -54,7 +54,7 @@ pub(crate) use indexes::key_formats::settle_key_formats;
 pub(crate) use indexes::reindex::reset_witnesses;
 pub(crate) use locked_tables::{lock_changed, lock_referring, lock_tables};
 pub(crate) use renames::follow_renames;
-pub(crate) use temporary_views::{check_shared_names, record_shared_names};
+pub(crate) use temporary_views::record_shared_names;
 pub(crate) use user_types::follow_type_changes;
 pub(crate) use user_types::system_rows::check_system_row_types;
 

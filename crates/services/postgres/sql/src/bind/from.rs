@@ -410,7 +410,7 @@ impl Binder<'_> {
     }
 
     fn view(&mut self, view: &Relation, keys: Keys) -> Result<Bound> {
-        crate::ddl::check_shared_names(&self.context.known_catalog, view)?;
+        crate::catalog::shared_names::check_shared_names(&self.context.known_catalog, view)?;
         let query = stored_text::query(view.query.as_deref().unwrap_or_default())?;
         self.under_schema(view.schema, |binder| {
             binder.in_stored_text(|binder| binder.query_with(&query, keys).map(Bound::settled))

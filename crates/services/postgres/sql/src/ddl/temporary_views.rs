@@ -3,9 +3,8 @@
 //! No other session knows the view, so their renames do not reach its text, which could then mean
 //! another table or column. The view records what its names meant, and fails once that has changed.
 
-use sql_types::error::{Error, state};
-
 use crate::bind::definitions::{Definition, Object, Site};
+use crate::catalog::shared_names::name_in;
 use crate::catalog::{Catalog, Link, Relation, SharedName, temporary};
 use crate::context::Context;
 use crate::outcome::Result;
@@ -41,22 +40,6 @@ pub(crate) fn record_shared_names(
     Ok(())
 }
 
-pub(crate) fn check_shared_names(catalog: &Catalog, view: &Relation) -> Result<()> {
-    let is_lost = |known: &&SharedName| name_in(catalog, known).as_ref() != Some(&known.name);
-    let Some(SharedName { name, column, .. }) = view.shared_names.iter().find(is_lost) else {
-        return Ok(());
-    };
-    let (code, what) = match column {
-        Some(_) => (state::UNDEFINED_COLUMN, "column"),
-        None => (state::UNDEFINED_TABLE, "relation"),
-    };
-    let message = format!(
-        "temporary view \"{}\" reads {what} \"{name}\", which another session has renamed or dropped",
-        view.name
-    );
-    Err(Error::new(code, message).hint("Drop the view and create it again.").into())
-}
-
 fn shared_name(catalog: &Catalog, object: Object) -> Option<SharedName> {
     let (relation, column) = match object {
         Object::Relation(relation) => (relation, None),
@@ -66,14 +49,4 @@ fn shared_name(catalog: &Catalog, object: Object) -> Option<SharedName> {
     let mut known = SharedName { relation, column, name: String::new() };
     known.name = name_in(catalog, &known).filter(|_| !temporary::is_number(relation))?;
     Some(known)
-}
-
-fn name_in(catalog: &Catalog, known: &SharedName) -> Option<String> {
-    let relation = catalog.relation(known.relation)?;
-    match known.column {
-        Some(position) => {
-            Some(relation.columns.get(position).filter(|it| !it.dropped)?.name.clone())
-        }
-        None => Some(format!("{}.{}", catalog.schema_name(relation.schema), relation.name)),
-    }
 }

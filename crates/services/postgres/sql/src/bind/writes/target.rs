@@ -360,7 +360,7 @@ impl Binder<'_> {
         if instead.any(|trigger| trigger.events.contains(&event)) {
             return Ok(Target::of(reached, written, action));
         }
-        crate::ddl::check_shared_names(&self.context.known_catalog, &relation)?;
+        crate::catalog::shared_names::check_shared_names(&self.context.known_catalog, &relation)?;
         let mut view = simple(&relation)?;
         if view.is_ok() && !self.is_updatable(&relation)? {
             view = Err("Views that return aggregate functions are not automatically updatable.");
