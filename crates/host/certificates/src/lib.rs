@@ -14,6 +14,7 @@ mod description;
 mod elliptic_curves;
 mod legible_certificate;
 mod own_certificate;
+mod provider;
 mod signature_algorithms;
 #[cfg(test)]
 mod tests;
@@ -22,4 +23,4 @@ pub use chain_verifier::{ChainVerifier, is_valid_for};
 pub use description::{Description, end_point_hash};
 pub use elliptic_curves::{Curve, CurveKey, P521Key, p521_verifies_fixed};
 pub use own_certificate::{certificates, own_certificate, private_key, public_key_bits};
-pub use signature_algorithms::provider;
+pub use provider::provider;

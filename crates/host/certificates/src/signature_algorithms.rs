@@ -3,7 +3,7 @@
 
 use crate::elliptic_curves::{P256_SHA512, P384_SHA512, P521_SHA256, P521_SHA384, P521_SHA512};
 use rustls::SignatureScheme as Scheme;
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring as stock};
+use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::SignatureVerificationAlgorithm;
 use rustls_webpki::ring::{
     ECDSA_P256_SHA256, ECDSA_P256_SHA384, ECDSA_P384_SHA256, ECDSA_P384_SHA384, ED25519,
@@ -54,10 +54,5 @@ static OF_HANDSHAKES: &[(Scheme, Algorithms)] = &[
     (Scheme::RSA_PKCS1_SHA256, &[RSA_PKCS1_2048_8192_SHA256]),
 ];
 
-/// The cryptography of all TLS connections.
-#[must_use]
-#[expect(deprecated, reason = "only aws-lc has post-quantum key exchange, and it is a large build")]
-pub fn provider() -> CryptoProvider {
-    let algorithms = WebPkiSupportedAlgorithms { all: ALL, mapping: OF_HANDSHAKES };
-    CryptoProvider { signature_verification_algorithms: algorithms, ..stock::default_provider() }
-}
+pub(crate) const ALGORITHMS: WebPkiSupportedAlgorithms =
+    WebPkiSupportedAlgorithms { all: ALL, mapping: OF_HANDSHAKES };
