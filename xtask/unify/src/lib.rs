@@ -5,4 +5,13 @@
 //! build of `cargo test --workspace`. The gate checks that (`xtask/src/suites/gate/features.rs`).
 
 // Cargo reports a dependency that no code names.
-use {mutants as _, prost_reflect as _, rand as _, regex as _, scopeguard as _, tonic as _};
+use memchr as _;
+use mutants as _;
+use prost_reflect as _;
+use rand as _;
+use regex as _;
+use scopeguard as _;
+use serde as _;
+use tokio as _;
+use tonic as _;
+use zerocopy as _;

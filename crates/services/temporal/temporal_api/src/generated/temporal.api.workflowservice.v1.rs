@@ -1117,12 +1117,7 @@ pub struct DescribeTaskQueueRequest {
     pub versions: ::core::option::Option<
         super::super::taskqueue::v1::TaskQueueVersionSelection,
     >,
-    #[prost(
-        enumeration = "super::super::enums::v1::TaskQueueType",
-        repeated,
-        packed = "false",
-        tag = "7"
-    )]
+    #[prost(enumeration = "super::super::enums::v1::TaskQueueType", repeated, tag = "7")]
     pub task_queue_types: ::prost::alloc::vec::Vec<i32>,
     #[prost(bool, tag = "9")]
     pub report_pollers: bool,
