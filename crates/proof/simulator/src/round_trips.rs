@@ -33,9 +33,11 @@ const COPIES: &[Feature] = &[Feature::COPIES];
 const NODES: usize = 5;
 /// Nanoseconds of a round trip.
 const TRIP: u64 = 10 * MILLISECOND;
-/// A count stands once it comes twice in a row, within so many samples. The first one opens
-/// sessions and recalls delegations, and a node's own work can get in the way of another.
-const SAMPLES_MAX: usize = 12;
+/// The first samples open sessions, fetch blocks of numbers and recall delegations.
+const WARM_UP_SAMPLES: usize = 2;
+/// After those, a count stands once it comes twice in a row, within so many samples. A node's own
+/// work can get in the way of one.
+const SAMPLES_MAX: usize = 14;
 /// Groups are in place once no leader and no voter has changed for so many nanoseconds.
 const CALM: u64 = 3 * SECOND;
 /// No step takes more nanoseconds.
@@ -252,7 +254,10 @@ impl Cluster {
     ) {
         let places: Vec<Place> = slots.iter().map(|slot| self.place(*slot, group)).collect();
         let mut samples: [Vec<u64>; NODES] = Default::default();
-        let repeated = |all: &[u64]| all.windows(2).find(|two| two[0] == two[1]).map(|two| two[0]);
+        let repeated = |all: &[u64]| {
+            let mut pairs = all.array_windows().skip(WARM_UP_SAMPLES);
+            pairs.find_map(|[first, second]| (first == second).then_some(*first))
+        };
         while slots.iter().any(|slot| repeated(&samples[*slot]).is_none()) {
             for &slot in slots {
                 assert!(samples[slot].len() < SAMPLES_MAX, "{request} keeps varying: {samples:?}");
