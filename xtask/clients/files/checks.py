@@ -15,6 +15,7 @@ import report
 import urllib3
 from botocore.exceptions import ClientError
 from file_cluster import MIB, FileCluster, client, noise, read, refused
+from nodes import until
 from raw_requests import Answer, RawRequest
 from report import equal
 
@@ -204,7 +205,8 @@ def forged_requests_and_old_keys_are_refused() -> None:
     twice.request.headers.replace_header("Authorization", signature)
     equal(twice.send().code(), "AuthorizationHeaderMalformed")
     refused("SignatureDoesNotMatch", client(AT, (KEY[0], "wrong")).list_buckets)
-    assert f"SignatureDoesNotMatch for access key {KEY[0]}" in cluster.nodes[0].log.read_text()
+    event = f"SignatureDoesNotMatch for access key {KEY[0]}"
+    until(lambda: event in cluster.nodes[0].log.read_text(), 30, "the log still lacks the refusal")
     old = client(AT, cluster.user_with("gone"))
     old.list_buckets()
     cluster.admin("user", "delete", "gone")
