@@ -9,6 +9,7 @@ pub(super) mod parents;
 use std::sync::Arc;
 
 use sql_syntax::definition::{ColumnChange, ConstraintDef, TableChange, TableConstraint};
+use sql_syntax::tree::Ident;
 use sql_types::error::state;
 
 use super::alter_table::{alter_column, drop_column, drop_constraint, fill_column, rename_column};
@@ -221,10 +222,11 @@ pub(super) fn follow(
     let mut added = Relation::clone(&parent);
     added.indexes.retain(|index| before.indexes.iter().all(|old| old.oid != index.oid));
     for partition in partitions {
+        let own: Vec<_> = changes.iter().map(|it| in_partition(before, &partition, it)).collect();
         let mut table = Table { relation: (*partition).clone(), work: Work::default() };
         context.change_catalog(|context, catalog| {
-            for change in changes {
-                inherit(context, catalog, (before, &parent), &mut table, change)?;
+            for change in &own {
+                inherit(context, catalog, &parent, &mut table, change)?;
             }
             settle(catalog, &added, &mut table, Checks::AreAdded)?;
             if !changes.is_empty()
@@ -243,16 +245,28 @@ pub(super) fn follow(
         })?;
         rebuild::finish(context, &partition, &table.work)?;
         if partition.partitioning.is_some() {
-            follow(context, &partition, changes, fill)?;
+            follow(context, &partition, &own.iter().collect::<Vec<_>>(), fill)?;
         }
     }
     Ok(())
 }
 
+/// A change as a partition would name it: its part of a key has a name of its own.
+fn in_partition(parent: &Relation, partition: &Relation, change: &TableChange) -> TableChange {
+    let mut change = change.clone();
+    if let TableChange::DropConstraint { name, .. } = &mut change
+        && let Some(key) = parent.indexes.iter().find(|it| it.constraint && it.name == folded(name))
+        && let Some(part) = partition.indexes.iter().find(|it| it.parent == Some(key.oid))
+    {
+        *name = Ident::new(&part.name);
+    }
+    change
+}
+
 fn inherit(
     context: &mut Context,
     catalog: &mut Catalog,
-    (before, parent): (&Relation, &Relation),
+    parent: &Relation,
     table: &mut Table,
     change: &TableChange,
 ) -> Result<()> {
@@ -288,13 +302,7 @@ fn inherit(
             alter_column(context, catalog, table, &folded(name), change)
         }
         TableChange::DropConstraint { name, cascade, .. } => {
-            let name = folded(name);
-            let index = before.indexes.iter().find(|index| index.constraint && index.name == name);
-            let own = index.and_then(|index| {
-                let mut own = table.relation.indexes.iter();
-                own.find(|own| own.parent == Some(index.oid)).map(|own| own.name.clone())
-            });
-            drop_constraint(context, catalog, table, &own.unwrap_or(name), true, *cascade)
+            drop_constraint(context, catalog, table, &folded(name), true, *cascade)
         }
         TableChange::SwitchTriggers { triggers, disabled } => {
             switch_references(context, catalog, &mut table.relation, triggers, *disabled)
