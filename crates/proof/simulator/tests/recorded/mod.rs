@@ -267,13 +267,13 @@ macro_rules! recorded {
             fn a_source_that_deletes_its_slots_early_is_caught() =
                 Mutant::Core(Bug::SourceDeletesEarly), 0, "a range has one owner, and moves whole";
             fn a_migration_without_its_check_is_caught() =
-                Mutant::Core(Bug::MigrationUnchecked), 8, "what SQL acknowledges is there once";
+                Mutant::Core(Bug::MigrationUnchecked), 3, "what SQL acknowledges is there once";
             fn row_locks_that_a_delegate_keeps_to_itself_are_caught() =
                 Mutant::Core(Bug::RowLocksNotHandedOver), 0, "one writer holds a row at a time";
             fn a_commit_that_is_not_checked_again_is_caught() =
-                Mutant::Core(Bug::CommitNotRechecked), 3, "without a fault, READ COMMITTED commits";
+                Mutant::Core(Bug::CommitNotRechecked), 1, "without a fault, READ COMMITTED commits";
             fn a_function_that_misses_an_earlier_holder_is_caught() =
-                Mutant::Core(Bug::EarlierHolderMissed), 0,
+                Mutant::Core(Bug::EarlierHolderMissed), 8,
                 "a closed round has the postings that were counted";
             fn shared_locks_without_marks_are_caught() = Mutant::Core(Bug::SharedLocksUnmarked), 0,
                 "a closed round has the postings that were counted";
@@ -283,7 +283,7 @@ macro_rules! recorded {
                 Mutant::Core(Bug::PreparedDefinitionIgnored), 0,
                 "a session sees an acknowledged schema change";
             fn rows_that_leave_a_whole_database_are_caught() =
-                Mutant::Core(Bug::WholeDatabaseSplit), 0, "what SQL acknowledges is there once";
+                Mutant::Core(Bug::WholeDatabaseSplit), 1, "what SQL acknowledges is there once";
             fn a_counter_at_the_old_home_is_caught() = Mutant::Core(Bug::OldHomeCounts), 0,
                 "the numbers of a sequence follow real time";
             fn a_commit_that_a_gateway_resends_is_caught() = Mutant::Core(Bug::CommitResent), 0,
@@ -303,7 +303,7 @@ macro_rules! recorded {
             fn a_change_of_an_uncopied_row_is_caught() =
                 Mutant::Core(Bug::UncopiedRowsSend), 0, CHAIN;
             fn a_mark_that_commits_before_its_records_is_caught() =
-                Mutant::Core(Bug::FeedMarkCommitsApart), 3, CHAIN;
+                Mutant::Core(Bug::FeedMarkCommitsApart), 0, CHAIN;
             fn a_delivery_that_counts_twice_is_caught() =
                 Mutant::Core(Bug::DeliveryRepeated), 2, "a request is applied once";
             fn a_feed_that_skips_effects_is_caught() =
