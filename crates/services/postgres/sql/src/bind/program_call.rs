@@ -27,9 +27,6 @@ use crate::plan::{Expr, OutputColumn, PlanKind, ProgramCall, Signature};
 pub(super) const NO_COLUMNS: &str =
     "a column definition list is required for functions returning \"record\"";
 
-/// The types that constants have without a cast.
-const LITERAL_TYPES: [u32; 5] = [oid::BOOL, oid::INT4, oid::INT8, oid::NUMERIC, oid::TEXT];
-
 /// Which argument belongs to each input of a function; `None` takes the default.
 type Places = Vec<Option<usize>>;
 
@@ -75,10 +72,8 @@ impl Binder<'_> {
         let name = call.name.last();
         let types: Vec<DataType> = values.iter().map(|value| value.data_type).collect();
         // A call such as `pg_sleep(1)` must not wait for a snapshot.
-        let has_only_literals = types.iter().all(|it| LITERAL_TYPES.contains(&it.declared_oid()));
-        let may_lack_catalog = has_only_literals || types.contains(&DataType::UNKNOWN);
         if !self.uses_catalog
-            && may_lack_catalog
+            && (name.starts_with("pg_") || !can_lose(name, &types))
             && self.context.known_catalog.routines.values().all(|one| one.name != name)
         {
             return Ok(None);
@@ -389,10 +384,7 @@ impl Binder<'_> {
 /// The functions that fit the values best: positions among the routines, and `None` for a built-in
 /// function of their name. Empty if no built-in function takes the values.
 fn overloads(routines: &[Arc<Routine>], given: &[DataType]) -> Vec<Option<usize>> {
-    let declared = PROCEDURES.iter().filter(|builtin| builtin.name == routines[0].name);
-    // Forms such as COALESCE have no declaration, and no function replaces them.
-    let declared = declared.filter(|builtin| matches!(builtin.home, Home::Schema(_)));
-    let inputs = declared.filter_map(|builtin| inputs_for(&builtin.parameters, given));
+    let inputs = builtin_inputs(&routines[0].name, given);
     let mut candidates: Vec<_> = inputs.map(|inputs| (None, inputs)).collect();
     if candidates.is_empty() {
         return Vec::new();
@@ -408,6 +400,22 @@ fn overloads(routines: &[Arc<Routine>], given: &[DataType]) -> Vec<Option<usize>
     }
     keep_best(&mut candidates, given);
     candidates.into_iter().map(|(at, _)| at).collect()
+}
+
+/// The inputs of each built-in function that takes the values. Forms such as COALESCE have no
+/// declaration, and no function replaces them.
+fn builtin_inputs(name: &str, given: &[DataType]) -> impl Iterator<Item = Vec<DataType>> {
+    let declared = PROCEDURES.iter().filter(move |builtin| builtin.name == name);
+    let declared = declared.filter(|builtin| matches!(builtin.home, Home::Schema(_)));
+    declared.filter_map(|builtin| inputs_for(&builtin.parameters, given))
+}
+
+/// Whether a stored function could fit the values better than all built-in ones of this name.
+fn can_lose(name: &str, given: &[DataType]) -> bool {
+    let ideal = || given.iter().map(|kind| kind.settled().declared_oid());
+    let mut builtins = builtin_inputs(name, given).peekable();
+    builtins.peek().is_some()
+        && !builtins.any(|inputs| inputs.iter().map(|kind| kind.oid).eq(ideal()))
 }
 
 /// The type that each of these positional values would get. `None` if they do not fit.

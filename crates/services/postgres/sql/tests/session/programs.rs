@@ -349,3 +349,16 @@ fn an_index_has_to_say_whether_it_means_a_closer_overload_of_a_builtin() {
     assert!(client.query("create index on t (upper(v))", "").contains("42725"));
     assert_eq!(client.query("create index on t (pg_catalog.upper(v))", ""), "CREATE INDEX\n");
 }
+
+/// Trap: a session that had not read the catalog called the built-in function.
+#[test]
+fn a_new_session_calls_the_function_that_fits_better_than_a_builtin() {
+    let mut host = MemoryHost::default();
+    host.raise_feature_level(8);
+    let mut early = host.connect();
+    let create = "create function round(float8, int) returns text language sql as $$select 'own'$$";
+    setup(&mut host.connect(), &[create]);
+    assert_eq!(early.query("select round(1, 2)", ""), "round\nown\n");
+    assert_eq!(host.connect().query("select round(1, 2)", ""), "round\nown\n");
+    assert_eq!(host.connect().query("select round(1.5, 2)", ""), "round\n1.50\n");
+}
