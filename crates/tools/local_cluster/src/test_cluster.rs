@@ -125,17 +125,16 @@ impl TestCluster {
         if let Some(script) = &plan.init {
             init_script::run(script, &environment).await?;
         }
-        let mut child = match spawn(&plan.command, &environment) {
+        let mut child = match self.relay.run_command(|| spawn(&plan.command, &environment)) {
             Ok(child) => child,
             Err(code) => return Ok(code),
         };
         let id = child.id();
-        self.relay.send_to(id);
         let ended = tokio::select! {
             status = child.wait() => status.map_err(|error| format!("lost the command: {error}")),
             why = supervise(&mut self.cluster, kills.as_mut(), id) => Err(why),
         };
-        self.relay.send_to(None);
+        self.relay.end_command();
         kills.iter().flat_map(LeaderKills::report).for_each(|line| complain(&line));
         ended.map(exit_code)
     }

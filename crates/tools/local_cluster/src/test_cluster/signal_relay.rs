@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags, fcntl_setfl};
 use rustix::process::{Signal, kill_process};
+use tokio::process::Child;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{self, SignalKind};
 
@@ -101,10 +102,21 @@ impl SignalRelay {
         Ok(relay)
     }
 
-    /// Names the command's process; `None` once it has ended.
-    pub(super) fn send_to(&self, command: Option<u32>) {
-        let stage = command.map_or(Stage::Ending, Stage::Running);
-        *self.stage.lock().unwrap_or_else(PoisonError::into_inner) = stage;
+    /// Starts the command. A signal that arrives meanwhile waits for its process ID, because the
+    /// command may already have told others that it runs.
+    pub(super) fn run_command<E>(
+        &self,
+        spawn: impl FnOnce() -> Result<Child, E>,
+    ) -> Result<Child, E> {
+        let mut stage = self.stage.lock().unwrap_or_else(PoisonError::into_inner);
+        let child = spawn()?;
+        *stage = child.id().map_or(Stage::Ending, Stage::Running);
+        Ok(child)
+    }
+
+    /// Later signals go to no process.
+    pub(super) fn end_command(&self) {
+        *self.stage.lock().unwrap_or_else(PoisonError::into_inner) = Stage::Ending;
     }
 
     fn relay(&self, mut pipe: impl Read, runtime: &Runtime, mut own: Signals) {
@@ -133,5 +145,24 @@ impl SignalRelay {
         let _silence = std::io::stderr().lock();
         clean_up(&self.directory, &[]);
         std::process::exit(128 + signal.as_raw());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_signal_finds_the_cluster_starting_once_the_command_runs() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let _entered = runtime.enter();
+        let relay = SignalRelay { stage: Arc::default(), directory: PathBuf::new() };
+        let started = relay.run_command(|| {
+            let child = tokio::process::Command::new("true").spawn();
+            assert!(relay.stage.try_lock().is_err(), "the relay can see the earlier stage");
+            child
+        });
+        let id = started.unwrap().id();
+        assert!(matches!(relay.stage(), Stage::Running(running) if Some(running) == id));
     }
 }
