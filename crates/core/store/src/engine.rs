@@ -52,6 +52,9 @@ pub enum Wanted {
 
 /// A view of the engine that later writes do not change. Callers may keep returned values for long,
 /// since these hold little more memory than their own bytes.
+///
+/// Reads cost least in ascending order of their keys: a node's engine then continues each where an
+/// earlier one has stopped.
 pub trait EngineSnapshot: Send + Sync {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
 
@@ -79,7 +82,14 @@ pub trait EngineSnapshot: Send + Sync {
         first: Ordering,
         visitor: Visitor<'_>,
     ) -> Result<(), EngineError> {
-        visit_scanned(self, from, to, first, visitor)
+        let pairs = if first.is_gt() { self.scan_back(from, to) } else { self.scan(from, to) };
+        for pair in pairs {
+            let (key, value) = pair?;
+            if visitor(&key, &value).is_break() {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Whether it reads the group at another member.
@@ -91,24 +101,6 @@ pub trait EngineSnapshot: Send + Sync {
     /// result: reads find the records here, or wait for them. If the group was not read yet, the
     /// member first applies the entry `index`.
     fn prefetch(&self, _group: GroupId, _index: LogIndex, _wanted: Vec<Wanted>) {}
-}
-
-/// [`EngineSnapshot::visit`] through the snapshot's iterators.
-pub(crate) fn visit_scanned(
-    snapshot: &(impl EngineSnapshot + ?Sized),
-    from: Bound<&[u8]>,
-    to: Bound<&[u8]>,
-    first: Ordering,
-    visitor: Visitor<'_>,
-) -> Result<(), EngineError> {
-    let pairs = if first.is_gt() { snapshot.scan_back(from, to) } else { snapshot.scan(from, to) };
-    for pair in pairs {
-        let (key, value) = pair?;
-        if visitor(&key, &value).is_break() {
-            break;
-        }
-    }
-    Ok(())
 }
 
 /// The memory that an engine uses, in bytes.

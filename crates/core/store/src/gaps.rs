@@ -14,7 +14,7 @@ mod known;
 #[cfg(test)]
 mod tests;
 
-use crate::engine::{EngineError, EngineSnapshot, Pair, Visitor, WriteBatch, visit_scanned};
+use crate::engine::{EngineError, EngineSnapshot, Pair, Visitor, WriteBatch};
 use hopping_scan::{Direction, HoppingScan};
 use known::{Known, Range, Version};
 use std::cmp::Ordering;
@@ -66,14 +66,23 @@ struct GapSnapshot<S> {
 }
 
 impl<S: EngineSnapshot> GapSnapshot<S> {
-    fn pairs(&self, from: Bound<&[u8]>, to: Bound<&[u8]>, direction: Direction) -> Pairs<'_> {
+    /// `None` if a scan between these bounds has nothing to hop over or to learn.
+    fn hopping(
+        &self,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        direction: Direction,
+    ) -> Option<HoppingScan<'_>> {
         if !self.gaps.known().has_any(from, to) {
-            return direction.scan(&self.inner, from, to);
+            return None;
         }
-        match Range::between(from, to) {
-            Some(range) => {
-                Box::new(HoppingScan::new(&self.inner, &self.gaps, self.version, range, direction))
-            }
+        let range = Range::between(from, to)?;
+        Some(HoppingScan::new(&self.inner, &self.gaps, self.version, range, direction))
+    }
+
+    fn pairs(&self, from: Bound<&[u8]>, to: Bound<&[u8]>, direction: Direction) -> Pairs<'_> {
+        match self.hopping(from, to, direction) {
+            Some(scan) => Box::new(scan),
             None => direction.scan(&self.inner, from, to),
         }
     }
@@ -99,9 +108,10 @@ impl<S: EngineSnapshot> EngineSnapshot for GapSnapshot<S> {
         first: Ordering,
         visitor: Visitor<'_>,
     ) -> Result<(), EngineError> {
-        if self.gaps.known().has_any(from, to) {
-            return visit_scanned(self, from, to, first, visitor);
+        let direction = if first.is_gt() { Direction::Descending } else { Direction::Ascending };
+        match self.hopping(from, to, direction) {
+            Some(scan) => scan.visit(first, visitor),
+            None => self.inner.visit(from, to, first, visitor),
         }
-        self.inner.visit(from, to, first, visitor)
     }
 }

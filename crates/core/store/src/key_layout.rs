@@ -22,6 +22,7 @@ pub const LONG_VALUES: u8 = 0x80;
 pub const SHARED_VALUE_BYTES: usize = 64 << 10;
 
 /// Whether an engine key lies in one of the spaces from [`LONG_VALUES`] on.
+#[inline]
 #[must_use]
 pub fn has_long_value(key: &[u8]) -> bool {
     key.get(PREFIX_LENGTH - 1).is_some_and(|space| *space >= LONG_VALUES)

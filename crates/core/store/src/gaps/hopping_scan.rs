@@ -2,9 +2,10 @@
 
 use super::known::{Range, Version, after};
 use super::{Gaps, Pairs};
-use crate::engine::{EngineError, EngineSnapshot, Pair};
+use crate::engine::{EngineError, EngineSnapshot, Pair, Visitor};
 use bytes::Bytes;
-use std::ops::Bound;
+use std::cmp::Ordering;
+use std::ops::{Bound, ControlFlow};
 
 #[derive(Clone, Copy)]
 pub(super) enum Direction {
@@ -43,7 +44,7 @@ pub(super) struct HoppingScan<'a> {
     rest: Range,
     leg: Option<Pairs<'a>>,
     /// The last key that was returned.
-    last: Option<Bytes>,
+    last: Option<Vec<u8>>,
     /// The first mark behind it.
     mark: Option<Bytes>,
     /// Whether a gap was hopped over since that key.
@@ -75,6 +76,32 @@ impl<'a> HoppingScan<'a> {
         }
     }
 
+    /// Lends the pairs instead of returning them. `first` must agree with the direction.
+    pub(super) fn visit(
+        mut self,
+        first: Ordering,
+        visitor: Visitor<'_>,
+    ) -> Result<(), EngineError> {
+        let (snapshot, mut flow) = (self.snapshot, ControlFlow::Continue(()));
+        while !self.rest.is_empty() {
+            let leg = self.next_leg();
+            if !leg.is_empty() {
+                let (from, to) = leg.bounds();
+                snapshot.visit(from, to, first, &mut |key, value| {
+                    self.arrive(Some(key));
+                    flow = visitor(key, value);
+                    flow
+                })?;
+            }
+            if flow.is_break() {
+                return Ok(());
+            }
+            self.has_hopped |= !self.rest.is_empty();
+        }
+        self.arrive(None);
+        Ok(())
+    }
+
     /// Takes what lies before the next gap out of the rest.
     fn next_leg(&mut self) -> Range {
         let gap = self.direction.first(self.gaps.known().gaps_in(&self.rest, self.version.surely));
@@ -93,34 +120,36 @@ impl<'a> HoppingScan<'a> {
     }
 
     /// The keys behind one, and before another. `None` stands for the ends of the scan.
-    fn between(&self, behind: Option<&Bytes>, before: Option<&Bytes>) -> Range {
+    fn between(&self, behind: Option<&[u8]>, before: Option<&[u8]>) -> Range {
         let (low, high) = match self.direction {
             Direction::Ascending => (behind, before),
             Direction::Descending => (before, behind),
         };
-        let from = low.map_or_else(|| self.whole.from.clone(), |key| after(key));
-        // A key may be part of a block of the engine, which a gap must not keep in memory.
-        let to = high.map_or_else(|| self.whole.to.clone(), |key| Bytes::copy_from_slice(key));
+        let from = low.map_or_else(|| self.whole.from.clone(), after);
+        let to = high.map_or_else(|| self.whole.to.clone(), Bytes::copy_from_slice);
         Range { from, to }
     }
 
     /// The scan has come to a live key, or to its end.
-    fn arrive(&mut self, key: Option<&Bytes>) {
+    fn arrive(&mut self, key: Option<&[u8]>) {
         let is_passed = |mark: &Bytes| match (key, self.direction) {
             (None, _) => true,
-            (Some(key), Direction::Ascending) => mark <= key,
-            (Some(key), Direction::Descending) => mark >= key,
+            (Some(key), Direction::Ascending) => **mark <= *key,
+            (Some(key), Direction::Descending) => **mark >= *key,
         };
         let has_hopped = std::mem::take(&mut self.has_hopped);
         if !self.has_failed && (has_hopped || self.mark.as_ref().is_some_and(is_passed)) {
-            let empty = self.between(self.last.as_ref(), key);
+            let empty = self.between(self.last.as_deref(), key);
             let ahead = key.map(|key| self.between(Some(key), None));
             let mut known = self.gaps.known();
             known.learn(empty, self.version);
             self.mark =
                 ahead.and_then(|ahead| self.direction.first(known.marks_in(&ahead)).cloned());
         }
-        self.last = key.cloned();
+        match key {
+            Some(key) => key.clone_into(self.last.get_or_insert_default()),
+            None => self.last = None,
+        }
     }
 }
 

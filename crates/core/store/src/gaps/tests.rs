@@ -4,6 +4,7 @@ use super::*;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included};
+use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// An engine that never drops a tombstone, and counts the entries that its scans pass.
@@ -76,6 +77,40 @@ fn keys(snapshot: &dyn EngineSnapshot, (from, to): (u64, u64), way: Direction) -
     found.map(|pair| pair.expect("it works").0).collect()
 }
 
+/// The same through [`EngineSnapshot::visit`], up to a limit.
+fn lent_keys(
+    snapshot: &dyn EngineSnapshot,
+    range: (u64, u64),
+    way: Direction,
+    limit: usize,
+) -> Vec<Bytes> {
+    let first = match way {
+        Direction::Ascending => std::cmp::Ordering::Less,
+        Direction::Descending => std::cmp::Ordering::Greater,
+    };
+    let (from, to, mut found) = (key(range.0), key(range.1), Vec::new());
+    let visited = snapshot.visit(Excluded(&from), Included(&to), first, &mut |key, _| {
+        found.push(Bytes::copy_from_slice(key));
+        if found.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    visited.map(|()| found).expect("it works")
+}
+
+#[test]
+fn lending_scans_note_gaps_and_hop_over_them() {
+    for way in [Direction::Ascending, Direction::Descending] {
+        let mut engine = Engine::default();
+        (0..3000).for_each(|number| engine.change(key(number), None));
+        [1000, 2000].into_iter().for_each(|number| engine.change(key(number), Some(Bytes::new())));
+        let all = lent_keys(&*engine.snapshot(), (0, 3000), way, 3);
+        assert_eq!(all, keys(&engine.state, (0, 3000), way));
+        engine.state.steps.store(0, Ordering::Relaxed);
+        assert_eq!(lent_keys(&*engine.snapshot(), (0, 3000), way, 3), all);
+        assert_eq!(lent_keys(&*engine.snapshot(), (0, 3000), way, 1), all[..1]);
+        assert_eq!(engine.state.steps.load(Ordering::Relaxed), 3);
+    }
+}
+
 #[test]
 #[ignore = "processes"]
 fn a_queue_costs_the_same_after_many_jobs() {
@@ -122,7 +157,11 @@ fn scans_find_the_same_keys_also_in_old_snapshots() {
             let from = engine.draw(2000);
             let range = (from, from + 1 + engine.draw(2000));
             let way = [Direction::Ascending, Direction::Descending][engine.draw(2) as usize];
-            assert_eq!(keys(&**hopping, range, way), keys(plain, range, way), "round {round}");
+            let found = match round % 2 {
+                0 => keys(&**hopping, range, way),
+                _ => lent_keys(&**hopping, range, way, usize::MAX),
+            };
+            assert_eq!(found, keys(plain, range, way), "round {round}");
         }
     }
 }
