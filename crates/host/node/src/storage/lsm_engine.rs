@@ -2,7 +2,8 @@
 //! sorted tables, and the tables are merged in the background.
 //!
 //! BigTable, Cassandra, RocksDB (CockroachDB, TiKV) and fjall use the same structure. The tables
-//! are fjall's (`lsm-tree`); the memtable is our own. There is no journal: Quorate's log already
+//! are fjall's (`lsm-tree`); the memtable and the cursors that read both are our own.
+//! There is no journal: Quorate's log already
 //! holds everything that is not flushed, and fjall refuses to open a journal that a power loss
 //! tore.
 //!
@@ -14,14 +15,19 @@
 
 mod backpressure;
 mod checks;
+mod cursor;
+mod edge;
 mod idle_cleanup;
-mod lending_scan;
 mod manifest;
 mod memtable;
 mod merges;
 mod record_cache;
 mod room;
+mod run_cursor;
+mod snapshot;
+mod table_block;
 mod table_files;
+mod table_reader;
 mod table_set;
 mod value_files;
 mod value_repair;
@@ -42,10 +48,9 @@ use memtable::{Change, Memtable};
 use merges::Reclaimed;
 use record_cache::RecordCache;
 use room::{Failure, RoomCheck, Unfinished};
+use snapshot::LsmSnapshot;
 use std::cell::RefCell;
-use std::cmp::Ordering as KeyOrder;
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -53,7 +58,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use store::{
     Checkpoint, Checkpoints, Defragmented, Engine, EngineError, EngineMemory, EngineSnapshot,
-    Flushed, Gaps, Pair, Shortage, WriteBatch,
+    Flushed, Gaps, Shortage, WriteBatch,
 };
 use table_set::{Replaced, TableSet};
 use value_files::{ValueFiles, ValueFlush};
@@ -220,7 +225,7 @@ impl LsmEngine {
             .map_err(|error| checks::failed_to_open(directory, error, &damage))?;
         sequence.fetch_max(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
         let values = ValueFiles::open(directory, &tree, Arc::clone(&damage))?;
-        let tables = TableSet::of(&tree);
+        let tables = TableSet::of(&tree, &[]);
         let snapshots = Snapshots { memtable: Arc::default(), tables, open: BTreeMap::new() };
         let shared = Arc::new(Shared {
             tree,
@@ -244,15 +249,6 @@ impl LsmEngine {
         let extra_flusher = Some(ExtraFlusher::start(&shared)?);
         let background = Some(shared.spawn("engine", Shared::run_chores)?);
         Ok(LsmEngine { shared, background, extra_flusher, gaps: Gaps::default() })
-    }
-
-    fn open_snapshot(&self) -> LsmSnapshot {
-        let mut snapshots = lock(&self.shared.snapshots);
-        let mark = self.shared.sequence.get();
-        *snapshots.open.entry(mark).or_default() += 1;
-        let (memtable, tables) = (Arc::clone(&snapshots.memtable), Arc::clone(&snapshots.tables));
-        drop(snapshots);
-        LsmSnapshot { shared: Arc::clone(&self.shared), memtable, tables, mark }
     }
 }
 
@@ -299,7 +295,7 @@ impl Engine for LsmEngine {
     }
 
     fn snapshot(&self) -> Box<dyn EngineSnapshot> {
-        self.gaps.snapshot(|| self.open_snapshot())
+        self.gaps.snapshot(|| LsmSnapshot::open(&self.shared))
     }
 
     fn flush(&self) -> Result<(), EngineError> {
@@ -434,8 +430,7 @@ impl Shared {
                 return Err(Failure::NoRoom);
             }
             self.checkpoints.run()?;
-            let changes = sealed.between(Bound::Unbounded, Bound::Unbounded, KeyOrder::Less);
-            self.write_table(changes.map(Ok), sealed.long_bytes())?;
+            self.write_table(sealed.newest().map(Ok), sealed.long_bytes())?;
             self.records.replace(sealed.changes(), sealed.flushes() + 1);
             self.change_memtable(|memtable| memtable.remove(&sealed));
         }
@@ -562,132 +557,16 @@ fn last_changes(mut changes: Vec<Change>) -> Vec<Change> {
     last
 }
 
-struct LsmSnapshot {
-    shared: Arc<Shared>,
-    memtable: Arc<Memtable>,
-    tables: Arc<TableSet>,
-    mark: u64,
-}
-
-impl LsmSnapshot {
-    /// What the tables have between the bounds, without the engine's own records.
-    fn table_range(
-        &self,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-    ) -> lsm_tree::BoxedIterator<'static> {
-        let to = match to {
-            Bound::Included(last) | Bound::Excluded(last) if last < &value_files::RECORDS[..] => to,
-            _ => Bound::Excluded(&value_files::RECORDS[..]),
-        };
-        match is_empty(from, to) {
-            true => Box::new(std::iter::empty()),
-            false => self.tables.range((from, to), self.mark),
-        }
-    }
-
-    fn tables<'a>(
-        &'a self,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-    ) -> impl DoubleEndedIterator<Item = Result<Pair, EngineError>> + use<'a> {
-        let near = checks::Near::new(key_near(from));
-        let mut failure = None;
-        self.table_range(from, to).map(move |found| {
-            // Behind an error, the tree would go on without a table, and show what that replaced.
-            failure.clone().map_or(Ok(()), Err)?;
-            let found = found.map_err(|error| {
-                failure.insert(self.shared.read_failed(error, near.key())).clone()
-            })?;
-            let (key, value) = (found.key.user_key, found.value);
-            let value = detached(Bytes::from(value), BLOCK_BYTES);
-            let value = self.shared.values.resolve(&key, value)?;
-            Ok((Bytes::from(key), value))
-        })
-    }
-}
-
-impl EngineSnapshot for LsmSnapshot {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let (hashed, flushes) = (self.memtable.hashed(key), self.memtable.flushes());
-        let records = &self.shared.records;
-        if let Some(value) = self.memtable.get(hashed).or_else(|| records.get(hashed, flushes)) {
-            return Ok(value);
-        }
-        let value = self.tables.get(key, self.mark);
-        let value = value.map_err(|error| self.shared.read_failed(error, key))?;
-        let value = value.map(|value| detached(Bytes::from(value), BLOCK_BYTES));
-        let value = value.map(|value| self.shared.values.resolve(key, value)).transpose()?;
-        records.add(hashed, value.as_deref(), flushes);
-        Ok(value)
-    }
-
-    fn scan<'a>(
-        &'a self,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-    ) -> Box<dyn Iterator<Item = Result<Pair, EngineError>> + 'a> {
-        let changes = self.memtable.between(from, to, KeyOrder::Less);
-        Box::new(store::overlaid(self.tables(from, to), changes, KeyOrder::Less))
-    }
-
-    fn scan_back<'a>(
-        &'a self,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-    ) -> Box<dyn Iterator<Item = Result<Pair, EngineError>> + 'a> {
-        let changes = self.memtable.between(from, to, KeyOrder::Greater);
-        Box::new(store::overlaid(self.tables(from, to).rev(), changes, KeyOrder::Greater))
-    }
-
-    fn visit(
-        &self,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        first: KeyOrder,
-        visitor: store::Visitor<'_>,
-    ) -> Result<(), EngineError> {
-        self.lend(from, to, first, visitor)
-    }
-}
-
-impl Drop for LsmSnapshot {
-    fn drop(&mut self) {
-        let mut snapshots = lock(&self.shared.snapshots);
-        let open = snapshots.open.get_mut(&self.mark).expect("an open snapshot is counted");
-        *open -= 1;
-        if *open == 0 {
-            snapshots.open.remove(&self.mark);
-        }
-    }
-}
-
 /// The usual size of a table's block; a long value makes a block larger.
 const BLOCK_BYTES: usize = 4096;
 
 /// Copies a value that is a small part of a larger buffer, which it would otherwise keep in memory.
 fn detached(value: Bytes, whole_bytes: usize) -> Bytes {
-    if value.len() < whole_bytes / 4 { Bytes::copy_from_slice(&value) } else { value }
+    if is_small_part(value.len(), whole_bytes) { Bytes::copy_from_slice(&value) } else { value }
 }
 
-/// Where to look for damage if a scan from this bound fails.
-fn key_near(from: Bound<&[u8]>) -> &[u8] {
-    match from {
-        Bound::Included(first) | Bound::Excluded(first) => first,
-        Bound::Unbounded => &[],
-    }
-}
-
-/// Whether no key can lie between the bounds. The tree panics when asked for such a range.
-fn is_empty(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
-    match (from, to) {
-        (Bound::Unbounded, _) | (_, Bound::Unbounded) => false,
-        (Bound::Included(from), Bound::Included(to)) => from > to,
-        (
-            Bound::Included(from) | Bound::Excluded(from),
-            Bound::Included(to) | Bound::Excluded(to),
-        ) => from >= to,
-    }
+fn is_small_part(bytes: usize, whole_bytes: usize) -> bool {
+    bytes < whole_bytes / 4
 }
 
 fn failed(error: lsm_tree::Error) -> EngineError {

@@ -19,26 +19,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use store::{Engine, EngineError, WriteBatch};
 
-/// Bytes of a key that tell which tables to check first.
-const NEAR_BYTES: usize = 24;
-
-/// The beginning of a key. It takes no allocation, since every scan has one.
-pub(super) struct Near {
-    bytes: [u8; NEAR_BYTES],
-}
-
-impl Near {
-    pub(super) fn new(key: &[u8]) -> Near {
-        let (mut bytes, length) = ([0; NEAR_BYTES], key.len().min(NEAR_BYTES));
-        bytes[..length].copy_from_slice(&key[..length]);
-        Near { bytes }
-    }
-
-    pub(super) fn key(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
 /// Whether an error of a read says that stored bytes are lost. Others, such as a lack of file
 /// descriptors, say nothing about the file.
 pub(super) fn is_damage(error: &Error) -> bool {

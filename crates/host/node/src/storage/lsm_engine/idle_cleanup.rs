@@ -7,8 +7,6 @@ use super::memtable::Memtable;
 use super::merges::REWRITE_FACTOR_MAX;
 use super::{Shared, lock};
 use lsm_tree::AbstractTree;
-use std::cmp::Ordering;
-use std::ops::Bound::Unbounded;
 use std::time::{Duration, Instant};
 use store::has_long_value;
 
@@ -38,7 +36,7 @@ impl IdleCleanup {
             return;
         }
         let (mut deletions, mut frees_long_values) = (unmerged_deletions(shared), false);
-        for (key, value) in shared.memtable().lend_between(Unbounded, Unbounded, Ordering::Less) {
+        for (key, value) in shared.memtable().lend_newest() {
             deletions += u64::from(value.is_none());
             frees_long_values |= value.is_none() && has_long_value(key);
         }

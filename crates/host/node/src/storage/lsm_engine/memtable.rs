@@ -9,12 +9,13 @@
 //! Not here: who may write, and when runs become tables.
 
 use super::detached;
+use super::edge::Edge;
 use super::record_cache::{HashedKey, spread};
 use bytes::Bytes;
 use hashbrown::HashTable;
 use std::cmp::Ordering;
 use std::hash::{BuildHasher, RandomState};
-use std::ops::{Bound, Range};
+use std::ops::Range;
 use std::sync::Arc;
 use store::{SHARED_VALUE_BYTES, has_long_value};
 
@@ -142,8 +143,8 @@ impl Memtable {
 
     /// Bytes that a table of all changes takes: of each key, only the newest one.
     pub(super) fn table_bytes(&self) -> u64 {
-        let changes = self.between(Bound::Unbounded, Bound::Unbounded, Ordering::Less);
-        changes.map(|(key, value)| (key.len() + value.map_or(0, |value| value.len())) as u64).sum()
+        let changes = self.lend_newest();
+        changes.map(|(key, value)| (key.len() + value.map_or(0, <[u8]>::len)) as u64).sum()
     }
 
     /// Bytes of values that may lie outside the tables. Replaced ones may count, too.
@@ -169,32 +170,23 @@ impl Memtable {
         })
     }
 
-    /// The changes between the bounds, in ascending order of keys, or in descending order if
-    /// `first` is `Greater`.
-    pub(super) fn between(
-        &self,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        first: Ordering,
-    ) -> impl Iterator<Item = Change> + '_ {
-        let places = self.places_between(from, to, first);
-        places.map(|(run, place)| (Bytes::copy_from_slice(run.key(place)), run.value(place)))
+    /// Oldest first.
+    pub(super) fn runs(&self) -> &[Arc<Run>] {
+        &self.runs
+    }
+
+    /// The newest change of each key, in ascending order of keys.
+    pub(super) fn newest(&self) -> impl Iterator<Item = Change> + '_ {
+        self.places().map(|(run, place)| (Bytes::copy_from_slice(run.key(place)), run.value(place)))
     }
 
     /// The same without copies.
-    pub(super) fn lend_between<'a>(
-        &'a self,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        first: Ordering,
-    ) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
-        let places = self.places_between(from, to, first);
-        places.map(|(run, place)| (run.key(place), run.value_of(&run.entries[place])))
+    pub(super) fn lend_newest(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+        self.places().map(|(run, place)| (run.key(place), run.lent_value(place)))
     }
 
-    fn places_between(&self, from: Bound<&[u8]>, to: Bound<&[u8]>, first: Ordering) -> Changes<'_> {
-        let spans = self.runs.iter().rev().map(|run| (&**run, run.places_between(from, to)));
-        Changes { spans: spans.filter(|(_, places)| !places.is_empty()).collect(), first }
+    fn places(&self) -> Changes<'_> {
+        Changes { spans: self.runs.iter().rev().map(|run| (&**run, 0..run.len())).collect() }
     }
 }
 
@@ -202,18 +194,6 @@ impl Memtable {
 struct Changes<'a> {
     /// Each run with the range of entries that are still to come.
     spans: Vec<(&'a Run, Range<usize>)>,
-    /// The order of the iteration: how a key compares to the next one.
-    first: Ordering,
-}
-
-impl Changes<'_> {
-    /// The index of the next entry in a span.
-    fn head(&self, places: &Range<usize>) -> Option<usize> {
-        match self.first {
-            Ordering::Greater => places.clone().next_back(),
-            _ => places.clone().next(),
-        }
-    }
 }
 
 impl<'a> Iterator for Changes<'a> {
@@ -221,24 +201,13 @@ impl<'a> Iterator for Changes<'a> {
     type Item = (&'a Run, usize);
 
     fn next(&mut self) -> Option<Self::Item> {
-        let mut next: Option<(&Run, usize)> = None;
-        for (run, places) in &self.spans {
-            if let Some(place) = self.head(places)
-                && next.is_none_or(|(other, at)| run.key(place).cmp(other.key(at)) == self.first)
-            {
-                next = Some((run, place));
-            }
-        }
-        let (run, place) = next?;
-        let key = run.key(place);
-        for at in 0..self.spans.len() {
-            let (other, places) = &self.spans[at];
-            if self.head(places).is_some_and(|place| other.key(place) == key) {
-                let places = &mut self.spans[at].1;
-                match self.first {
-                    Ordering::Greater => places.next_back(),
-                    _ => places.next(),
-                };
+        let heads = self.spans.iter().filter(|(_, places)| !places.is_empty());
+        // Of equal keys, this takes the first.
+        let (run, places) = heads.min_by_key(|(run, places)| run.key(places.start))?;
+        let (run, place) = (*run, places.start);
+        for (other, places) in &mut self.spans {
+            if places.start < places.end && other.key(places.start) == run.key(place) {
+                places.start += 1;
             }
         }
         Some((run, place))
@@ -247,7 +216,7 @@ impl<'a> Iterator for Changes<'a> {
 
 /// Changes of distinct keys, in ascending order.
 #[derive(Default)]
-struct Run {
+pub(super) struct Run {
     /// All keys, concatenated, so that a merge reads no other memory.
     keys: Vec<u8>,
     entries: Vec<Entry>,
@@ -364,7 +333,8 @@ impl Run {
         }
     }
 
-    fn len(&self) -> usize {
+    #[inline]
+    pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
 
@@ -374,15 +344,17 @@ impl Run {
         (self.keys.len() + self.len() * entry_bytes + values) as u64
     }
 
-    fn key(&self, place: usize) -> &[u8] {
+    #[inline]
+    pub(super) fn key(&self, place: usize) -> &[u8] {
         self.key_of(&self.entries[place])
     }
 
+    #[inline]
     fn key_of(&self, entry: &Entry) -> &[u8] {
         &self.keys[entry.key_from as usize..][..entry.key_length as usize]
     }
 
-    fn value(&self, place: usize) -> Option<Bytes> {
+    pub(super) fn value(&self, place: usize) -> Option<Bytes> {
         let entry = &self.entries[place];
         let from = entry.value_from as usize;
         (entry.value_length != DELETED).then(|| {
@@ -391,6 +363,12 @@ impl Run {
         })
     }
 
+    #[inline]
+    pub(super) fn lent_value(&self, place: usize) -> Option<&[u8]> {
+        self.value_of(&self.entries[place])
+    }
+
+    #[inline]
     fn value_of(&self, entry: &Entry) -> Option<&[u8]> {
         let from = &self.values[entry.batch as usize][entry.value_from as usize..];
         (entry.value_length != DELETED).then(|| &from[..entry.value_length as usize])
@@ -403,24 +381,19 @@ impl Run {
         self.places.find(spread(hash), is_it).map(|place| *place as usize)
     }
 
-    fn places_between(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Range<usize> {
-        let is_before = |entry: &Entry| match from {
-            Bound::Unbounded => false,
-            Bound::Included(from) => self.key_of(entry) < from,
-            Bound::Excluded(from) => self.key_of(entry) <= from,
-        };
-        let is_within = |entry: &Entry| match to {
-            Bound::Unbounded => true,
-            Bound::Included(to) => self.key_of(entry) <= to,
-            Bound::Excluded(to) => self.key_of(entry) < to,
-        };
-        let start = self.entries.partition_point(is_before);
-        let rest = &self.entries[start..];
-        // Most runs have nothing of a short range, which saves the second search.
-        if !rest.first().is_some_and(is_within) {
-            return start..start;
+    /// How many entries lie before the edge.
+    pub(super) fn count_before(&self, edge: Edge<'_>) -> usize {
+        self.entries.partition_point(|entry| edge.follows(self.key_of(entry)))
+    }
+
+    /// The same, if at least `known` entries do. The search gallops, so a near edge is cheap.
+    pub(super) fn count_on(&self, mut known: usize, edge: Edge<'_>) -> usize {
+        let is_before = |entry: &Entry| edge.follows(self.key_of(entry));
+        let mut stride = 1;
+        while self.entries.get(known + stride - 1).is_some_and(is_before) {
+            (known, stride) = (known + stride, 2 * stride);
         }
-        start..start + rest.partition_point(is_within)
+        known + self.entries[known..self.len().min(known + stride - 1)].partition_point(is_before)
     }
 }
 

@@ -6,20 +6,17 @@
 //! Invariants: a flushed table is in the current set before its changes leave the memtable. A
 //! replaced set ends on the background thread, so no reader deletes files.
 
+use super::run_cursor::Tables;
+use super::table_reader::TableReader;
 use super::{Shared, lock};
-use lsm_tree::table::filter::standard_bloom::Builder as Filter;
-use lsm_tree::{AbstractTree, AnyTree, BoxedIterator, Slice, Tree};
-use std::ops::Bound;
+use lsm_tree::file_accessor::FileAccessor;
+use lsm_tree::{AbstractTree, AnyTree, Table};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
-type Get = dyn Fn(&[u8], u64) -> lsm_tree::Result<Option<Slice>> + Send + Sync;
-type Range = dyn Fn(Bounds<'_>, u64) -> BoxedIterator<'static> + Send + Sync;
-
-/// It has closures, since the library does not export the types of its versions.
 pub(super) struct TableSet {
-    get: Box<Get>,
-    range: Box<Range>,
+    /// Newest first.
+    pub(super) runs: Vec<Box<Tables>>,
     /// Runs that wait for a merge.
     pub(super) unmerged: usize,
     pub(super) bytes: u64,
@@ -29,30 +26,24 @@ pub(super) struct TableSet {
 pub(super) type Replaced = (Arc<TableSet>, u64);
 
 impl TableSet {
-    pub(super) fn of(tree: &AnyTree) -> Arc<TableSet> {
-        let whole = tree.get_version_history_lock().latest_version();
+    /// The tree's present tables. Those that are also in `before` keep their readers.
+    pub(super) fn of(tree: &AnyTree, before: &[Box<Tables>]) -> Arc<TableSet> {
         let version = tree.current_version();
         let unmerged = version.level(0).map_or(0, |level| level.run_count());
         let bytes = version.iter_levels().map(|level| level.size()).sum();
-        let get = move |key: &[u8], mark| {
-            let (hash, runs) = (Filter::get_hash(key), version.iter_levels());
-            let tables = runs.flat_map(|level| level.iter()).filter_map(|run| run.get_for_key(key));
-            let mut found = tables.filter_map(|table| table.get(key, mark, hash).transpose());
-            let newest = found.next().transpose()?;
-            Ok(newest.filter(|newest| !newest.is_tombstone()).map(|newest| newest.value))
+        let known: BTreeMap<_, _> = before.iter().flatten().map(|one| (one.id(), one)).collect();
+        let files = tree.tree_config().descriptor_table.clone();
+        let files = FileAccessor::DescriptorTable(files.expect("the engine limits its open files"));
+        let reader = |table: &Table| match known.get(&table.id()) {
+            Some(reader) => Arc::clone(reader),
+            None => {
+                let id = (tree.id(), table.id()).into();
+                Arc::new(TableReader::new(table.clone(), id, files.clone()))
+            }
         };
-        let range = move |bounds: Bounds<'_>, mark| -> BoxedIterator<'static> {
-            Box::new(Tree::create_internal_range::<&[u8], _>(whole.clone(), &bounds, mark, None))
-        };
-        Arc::new(TableSet { get: Box::new(get), range: Box::new(range), unmerged, bytes })
-    }
-
-    pub(super) fn get(&self, key: &[u8], mark: u64) -> lsm_tree::Result<Option<Slice>> {
-        (self.get)(key, mark)
-    }
-
-    pub(super) fn range(&self, bounds: Bounds<'_>, mark: u64) -> BoxedIterator<'static> {
-        (self.range)(bounds, mark)
+        let runs = version.iter_levels().flat_map(|level| level.iter());
+        let runs = runs.map(|run| run.iter().map(reader).collect()).collect();
+        Arc::new(TableSet { runs, unmerged, bytes })
     }
 }
 
@@ -65,7 +56,7 @@ impl Shared {
     pub(super) fn publish_tables(&self) {
         // Held throughout, so that an older set never replaces a newer one.
         let mut replaced = lock(&self.replaced);
-        let tables = TableSet::of(&self.tree);
+        let tables = TableSet::of(&self.tree, &self.tables().runs);
         let before = std::mem::replace(&mut lock(&self.snapshots).tables, tables);
         replaced.push((before, self.sequence.get()));
     }

@@ -3,12 +3,13 @@
 
 use super::*;
 use proptest::prelude::*;
-use std::ops::ControlFlow;
-use std::ops::Range;
+use std::cmp::Ordering as KeyOrder;
+use std::ops::{Bound, ControlFlow, Range};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use store::MemEngine;
+use store::{MemEngine, Pair};
 
+mod cursors;
 mod damage;
 mod full_disk;
 mod merges;

@@ -6,6 +6,7 @@
 
 use super::checks::{is_damage, uncache};
 use super::room::Failure;
+use super::snapshot::LsmSnapshot;
 use super::value_files::{Place, RECORDS, ValueFiles};
 use super::{LsmEngine, Shared, lock};
 use crate::metrics::log_throttle::LogThrottle;
@@ -203,7 +204,7 @@ impl LsmEngine {
         let waiting: Vec<(Bytes, Place)> =
             lock(&values.repairs.waiting).values().cloned().collect();
         for (key, place) in waiting.into_iter().take_while(|_| go_on()) {
-            let snapshot = self.open_snapshot();
+            let snapshot = LsmSnapshot::open(&self.shared);
             let Ok(named) = self.shared.tree.get(&key, snapshot.mark) else { continue };
             let is_needed = snapshot.memtable.get(snapshot.memtable.hashed(&key)).is_none()
                 && named.and_then(|named| Place::decode(&named)) == Some(place);
@@ -220,7 +221,7 @@ impl LsmEngine {
         let values = &self.shared.values;
         let (mut next, mut uncached) = (Some(FIRST_KEY), BTreeSet::new());
         while let Some(from) = next.take() {
-            let snapshot = self.open_snapshot();
+            let snapshot = LsmSnapshot::open(&self.shared);
             // The check of the tables has reported why this fails.
             let Ok(Places { places, rest }) = self.shared.places(&from, snapshot.mark) else {
                 break;
