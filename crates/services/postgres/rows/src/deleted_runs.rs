@@ -5,37 +5,36 @@
 //! *run*. A later scan reads the lists of changes since then, cuts the written rows out of the run,
 //! and hops over the rest. It drops the run if those lists cost more than its rows.
 //!
-//! Runs are hints in one member's memory: a forgotten one costs time, and changes no result.
+//! Deleted rows that lie scattered between live ones form no long runs. For such a *sparse span*, a
+//! scan notes the keys of the live rows, and later scans look up only those (`sparse_scan`).
+//!
+//! Both are hints in one member's memory: a forgotten one costs time, and changes no result.
 //! Invariant: a run holds no row at any timestamp from its `since` to its `until`. Not here: the
 //! engine's own tombstones, which follow when the records are removed (`store::Gaps`).
 
+mod hints;
 mod hopping_scan;
+mod sparse_scan;
+mod written_rows;
 
 use crate::commit::Timestamp;
-use crate::limits::{RUN_BYTES, RUN_MARKS};
+use crate::limits::RUN_MARKS;
 use crate::packed_rows::PackedRows;
 use crate::reader::{Direction, ReadError, Reader};
 use crate::span::Span;
 use bytes::Bytes;
-use clocks::GroupId;
-use hopping_scan::HoppingScan;
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use hints::{Hint, Hints};
+use sparse_scan::{SparseScan, SparseSpan};
+use std::sync::Arc;
 
 /// Memory of a run or mark besides its keys, about.
 const ENTRY_BYTES: usize = 64;
 
 /// What the scans of one member have learnt, for all groups.
 #[derive(Default)]
-pub struct DeletedRuns(Mutex<BTreeMap<GroupId, GroupRuns>>);
-
-#[derive(Default)]
-struct GroupRuns {
-    /// See [`Reader::places`]. Rows that arrive have old timestamps, so a move ends all runs.
-    places: u32,
-    /// By their first keys. They do not overlap.
-    runs: BTreeMap<Bytes, Run>,
-    bytes: usize,
+pub struct DeletedRuns {
+    runs: Hints<Run>,
+    sparse: Hints<SparseSpan>,
 }
 
 #[derive(Clone)]
@@ -67,58 +66,10 @@ impl DeletedRuns {
         limit: usize,
         at: Timestamp,
     ) -> Result<PackedRows, ReadError> {
-        let scan = |span: &Span| HoppingScan::new(self, reader, span, direction, limit, at).rows();
+        let scan = |span: &Span| SparseScan::new(self, reader, direction, limit, at).rows(span);
         let key_at =
             |rows: &PackedRows, position| Some(Bytes::copy_from_slice(rows.get(position)?.0));
         reader.checked_scan(span, direction, limit, at, scan, key_at)
-    }
-
-    /// The first run in a span that had begun at `at`.
-    fn first(
-        &self,
-        reader: &Reader,
-        span: &Span,
-        direction: Direction,
-        at: Timestamp,
-    ) -> Option<Run> {
-        let groups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = groups.get(&reader.view.layout().group);
-        let known = known.filter(|known| known.places == reader.places())?;
-        let mut runs = known.meeting(span).filter(|run| run.since <= at);
-        match direction {
-            Direction::Ascending => runs.next().cloned(),
-            Direction::Descending => runs.next_back().cloned(),
-        }
-    }
-
-    /// Replaces the runs within a span by those that hold at `at`, unless other scans know more.
-    fn replace(&self, reader: &Reader, span: &Span, runs: &[Run], at: Timestamp) {
-        let mut groups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (known, places) =
-            (groups.entry(reader.view.layout().group).or_default(), reader.places());
-        if known.places < places || known.bytes > RUN_BYTES {
-            // Scans find those again that still matter.
-            *known = GroupRuns { places: places.max(known.places), ..GroupRuns::default() };
-        }
-        let is_covered =
-            |run: &Run| run.until <= at && span.start <= run.span.start && run.span.end <= span.end;
-        if known.places > places || !known.meeting(span).all(is_covered) {
-            return;
-        }
-        let old = known.runs.extract_if(span.start.clone()..span.end.clone(), |_, _| true);
-        known.bytes -= old.map(|(_, run)| run.bytes()).sum::<usize>();
-        known.bytes += runs.iter().map(Run::bytes).sum::<usize>();
-        known.runs.extend(runs.iter().map(|run| (run.span.start.clone(), run.clone())));
-    }
-}
-
-impl GroupRuns {
-    fn meeting(&self, span: &Span) -> impl DoubleEndedIterator<Item = &Run> {
-        let before = self.runs.range::<Bytes, _>(..&span.start).next_back();
-        let before = before.filter(|(_, run)| run.span.meets(span));
-        let within =
-            (!span.is_empty()).then(|| self.runs.range::<Bytes, _>(&span.start..&span.end));
-        before.into_iter().chain(within.into_iter().flatten()).map(|(_, run)| run)
     }
 }
 
@@ -161,10 +112,50 @@ impl Run {
     fn rows(&self) -> usize {
         self.marks.iter().map(|mark| mark.rows).sum()
     }
+}
+
+impl Hint for Run {
+    fn span(&self) -> &Span {
+        &self.span
+    }
+
+    fn since(&self) -> Timestamp {
+        self.since
+    }
+
+    fn until(&self) -> Timestamp {
+        self.until
+    }
 
     fn bytes(&self) -> usize {
         let keys =
             self.marks.iter().map(|mark| &mark.key).chain([&self.span.start, &self.span.end]);
         keys.map(|key| ENTRY_BYTES + key.len()).sum()
+    }
+}
+
+impl Direction {
+    /// The part of a span that a scan meets before `other`.
+    fn before(self, span: &Span, other: &Span) -> Span {
+        match self {
+            Direction::Ascending => span.below(&other.start),
+            Direction::Descending => span.at_least(&other.end),
+        }
+    }
+
+    /// All of a span but that part.
+    fn onward_from(self, span: &Span, other: &Span) -> Span {
+        match self {
+            Direction::Ascending => span.at_least(&other.start),
+            Direction::Descending => span.below(&other.end),
+        }
+    }
+
+    /// The part of a span that a scan meets after `other`.
+    fn behind(self, span: &Span, other: &Span) -> Span {
+        match self {
+            Direction::Ascending => span.at_least(&other.end),
+            Direction::Descending => span.below(&other.start),
+        }
     }
 }

@@ -88,5 +88,13 @@ pub const RUN_ROWS_MIN: usize = 64;
 pub const RUN_MERGE_AGE: u64 = 256;
 /// Keys of its rows that a run keeps, about.
 pub const RUN_MARKS: usize = 32;
-/// Memory of one group's runs at which a member forgets them.
+/// Memory of one group's runs at which a member forgets them. The same holds for sparse spans.
 pub const RUN_BYTES: usize = 4 << 20;
+/// Deleted rows for each live one from which a span is sparse. A lookup is cheaper then.
+pub const SPARSE_RATIO: usize = 8;
+/// A scan that finds fewer rows notes no sparse span: runs make it cheap enough.
+pub const SPARSE_ROWS_MIN: usize = 16;
+/// Most rows that a new sparse span lists.
+pub const SPARSE_ROWS_MAX: usize = 256;
+/// Written rows after which a sparse span is forgotten. Its list would fill with deleted ones.
+pub const SPARSE_WRITES_MAX: usize = 128;

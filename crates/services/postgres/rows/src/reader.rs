@@ -460,7 +460,7 @@ impl Reader {
             false => scan(&span)?,
         };
         if self.main.held > 0 {
-            self.check_held(&read_until(span, key_at(&rows, limit - 1), direction), at)?;
+            self.check_held(&direction.until(span, key_at(&rows, limit - 1)), at)?;
         }
         Ok(rows)
     }
@@ -595,11 +595,13 @@ impl Reader {
     }
 }
 
-/// The part of a span that was read, up to the last row if there may be more.
-fn read_until(span: Span, last: Option<Bytes>, direction: Direction) -> Span {
-    match (last, direction) {
-        (None, _) => span,
-        (Some(last), Direction::Ascending) => Span { end: Span::key(&last).end, ..span },
-        (Some(last), Direction::Descending) => Span { start: last, ..span },
+impl Direction {
+    /// The part of a span that was read, up to the last row if there may be more.
+    pub(crate) fn until(self, span: Span, last: Option<Bytes>) -> Span {
+        match (last, self) {
+            (None, _) => span,
+            (Some(last), Direction::Ascending) => Span { end: Span::key(&last).end, ..span },
+            (Some(last), Direction::Descending) => Span { start: last, ..span },
+        }
     }
 }

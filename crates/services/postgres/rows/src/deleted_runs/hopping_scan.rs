@@ -3,24 +3,20 @@
 //! Scans at a slightly older timestamp are common, and cannot use a run with younger deletions. So
 //! those form short runs of their own, and neighbours merge only after [`RUN_MERGE_AGE`] commits.
 
-use super::{DeletedRuns, Mark, Run};
+use super::hints::Hints;
+use super::written_rows::WrittenRows;
+use super::{Mark, Run};
 use crate::commit::Timestamp;
-use crate::garbage::collection::read_changes;
-use crate::key_layout;
 use crate::limits::{RUN_MERGE_AGE, RUN_ROWS_MIN};
 use crate::packed_rows::PackedRows;
 use crate::reader::{Direction, Reader};
 use crate::span::Span;
 use bytes::Bytes;
 use mutants::Threshold;
-use std::collections::BTreeMap;
-use store::{StoreFailure, as_slices};
-
-/// Reading so many changes of a list costs as much as passing one deleted row.
-const CHANGES_PER_ROW: usize = 4;
+use store::StoreFailure;
 
 pub(super) struct HoppingScan<'a> {
-    known: &'a DeletedRuns,
+    known: &'a Hints<Run>,
     reader: &'a Reader,
     direction: Direction,
     limit: usize,
@@ -29,7 +25,10 @@ pub(super) struct HoppingScan<'a> {
     /// What is left of the span behind the last streak.
     rest: Span,
     streak: Option<Streak>,
-    changes: Option<Changes>,
+    written: WrittenRows,
+    deleted: Deleted,
+    /// What the streaks since the last row will add to its cost.
+    gap_cost: usize,
 }
 
 /// Deleted rows and runs that follow each other.
@@ -44,50 +43,71 @@ struct Streak {
     runs: Vec<Span>,
 }
 
-/// The rows that were written after a timestamp and up to that of the scan.
-struct Changes {
-    after: Timestamp,
-    /// Each with its last change.
-    rows: BTreeMap<Bytes, Timestamp>,
+/// The deleted rows that a scan has met.
+#[derive(Clone, Copy)]
+pub(super) struct Deleted {
+    /// How many a later scan would pass. Those between two rows count as a short run at most.
+    pub(super) cost: usize,
+    /// All of them have been missing since this timestamp.
+    pub(super) since: Timestamp,
 }
 
 impl<'a> HoppingScan<'a> {
     pub(super) fn new(
-        known: &'a DeletedRuns,
+        known: &'a Hints<Run>,
         reader: &'a Reader,
         span: &Span,
         direction: Direction,
         limit: usize,
         at: Timestamp,
     ) -> HoppingScan<'a> {
-        let (rows, rest, streak, changes) = (PackedRows::default(), span.clone(), None, None);
-        HoppingScan { known, reader, direction, limit, at, rows, rest, streak, changes }
+        let (rows, rest, written) = (PackedRows::default(), span.clone(), WrittenRows::default());
+        let (streak, deleted) = (None, Deleted { cost: 0, since: reader.horizon() });
+        HoppingScan {
+            known,
+            reader,
+            direction,
+            limit,
+            at,
+            rows,
+            rest,
+            streak,
+            written,
+            deleted,
+            gap_cost: 0,
+        }
     }
 
-    pub(super) fn rows(mut self) -> Result<PackedRows, StoreFailure> {
+    pub(super) fn rows(mut self) -> Result<(PackedRows, Deleted), StoreFailure> {
+        self.read_legs()?;
+        self.deleted.cost += self.gap_cost;
+        Ok((self.rows, self.deleted))
+    }
+
+    fn read_legs(&mut self) -> Result<(), StoreFailure> {
         // Where no run was looked for yet, and what has been neither read nor hopped over.
         let (mut unknown, mut unread) = (self.rest.clone(), self.rest.clone());
         while let Some(run) = self.known.first(self.reader, &unknown, self.direction, self.at) {
-            unknown = self.behind(&unknown, &run.span);
-            if self.read(&self.before(&unread, &run.span))? {
-                return Ok(self.rows);
+            unknown = self.direction.behind(&unknown, &run.span);
+            if self.read(&self.direction.before(&unread, &run.span))? {
+                return Ok(());
             }
-            unread = self.onward_from(&unread, &run.span);
+            unread = self.direction.onward_from(&unread, &run.span);
             for part in self.renewed(run)? {
                 if !part.span.meets(&unread) {
                     continue;
                 }
-                if self.read(&self.before(&unread, &part.span))? {
-                    return Ok(self.rows);
+                if self.read(&self.direction.before(&unread, &part.span))? {
+                    return Ok(());
                 }
-                unread = self.behind(&unread, &part.span);
+                unread = self.direction.behind(&unread, &part.span);
                 self.hop(&part)?;
             }
         }
         if !self.read(&unread)? {
             self.end_streak(None)?;
         }
-        Ok(self.rows)
+        Ok(())
     }
 
     /// Reads a leg. Returns whether there are enough rows now.
@@ -113,6 +133,7 @@ impl<'a> HoppingScan<'a> {
     fn take(&mut self, key: &[u8], value: &[u8]) -> Result<(), StoreFailure> {
         if self.streak.is_some() {
             self.end_streak(Some(&Span::key(&Bytes::copy_from_slice(key))))?;
+            self.deleted.cost += std::mem::take(&mut self.gap_cost);
         }
         if self.rows.is_empty() {
             self.rows.reserve(self.limit, key.len() + value.len());
@@ -154,7 +175,7 @@ impl<'a> HoppingScan<'a> {
     fn streak_with(&mut self, since: Timestamp) -> &mut Streak {
         let streak = self.streak.take().unwrap_or_else(|| Streak {
             onward: match self.rows.last_key() {
-                Some(last) => self.behind(&self.rest, &Span::key(&last)),
+                Some(last) => self.direction.behind(&self.rest, &Span::key(&last)),
                 None => self.rest.clone(),
             },
             // An older snapshot of the engine may have rows whose records this one lacks.
@@ -171,9 +192,13 @@ impl<'a> HoppingScan<'a> {
         let Some(Streak { onward, since, marks, passed, runs }) = self.streak.take() else {
             return Ok(());
         };
+        let cost = if runs.is_empty() { passed } else { RUN_ROWS_MIN };
+        self.gap_cost = RUN_ROWS_MIN.min(self.gap_cost + cost);
+        self.deleted.since = self.deleted.since.max(since);
         let mut span = onward.clone();
         if let Some(next) = next {
-            (span, self.rest) = (self.before(&onward, next), self.onward_from(&onward, next));
+            (span, self.rest) =
+                (self.direction.before(&onward, next), self.direction.onward_from(&onward, next));
         }
         let is_long = Threshold::DeletedRunRows.is_reached(passed, RUN_ROWS_MIN);
         if span.is_empty() || (!is_long && runs.len() < 2) {
@@ -182,7 +207,7 @@ impl<'a> HoppingScan<'a> {
         for run in runs {
             span = Span { start: span.start.min(run.start), end: span.end.max(run.end) };
         }
-        self.keep(&span, &[Run::new(&span, since, self.at, marks)])
+        self.known.keep(self.reader, &span, &[Run::new(&span, since, self.at, marks)], self.at)
     }
 
     /// The parts of a run that hold at the scan's timestamp, as the scan meets them.
@@ -190,76 +215,12 @@ impl<'a> HoppingScan<'a> {
         if self.at <= run.until {
             return Ok(vec![run]);
         }
-        let has_all = |changes: &Changes| changes.after <= run.until;
-        if !self.changes.as_ref().is_some_and(has_all) {
-            self.changes = self.changes_after(run.until, run.rows())?;
-        }
-        let mut parts = self.changes.as_ref().map_or(Vec::new(), |changes| {
-            let written = changes.rows.range::<Bytes, _>(&run.span.start..&run.span.end);
-            run.cut(written.filter(|(_, at)| **at > run.until).map(|(key, _)| key), self.at)
-        });
-        self.keep(&run.span, &parts)?;
+        let written = self.written.within(self.reader, &run, self.at, run.rows())?;
+        let mut parts = written.map_or(Vec::new(), |written| run.cut(written, self.at));
+        self.known.keep(self.reader, &run.span, &parts, self.at)?;
         if self.direction == Direction::Descending {
             parts.reverse();
         }
         Ok(parts)
-    }
-
-    /// `None` if the lists may be gone, or cost more than passing so many rows.
-    fn changes_after(
-        &self,
-        after: Timestamp,
-        mut budget: usize,
-    ) -> Result<Option<Changes>, StoreFailure> {
-        if after < self.reader.horizon() {
-            return Ok(None);
-        }
-        let (view, mut rows) = (&self.reader.view, BTreeMap::new());
-        let (first, _) = key_layout::changes_after(view.layout(), after);
-        let bounds = (first, key_layout::changes_at(view.layout(), self.at).1);
-        let (from, to) = as_slices(&bounds);
-        for pair in view.snapshot().scan(from, to) {
-            let (key, record) = pair?;
-            let list = read_changes(&key, record);
-            let (at, list) = list.map_err(|_| view.corrupt("a list of changes"))?;
-            let Some(left) = budget.checked_sub(1 + list.len() / CHANGES_PER_ROW) else {
-                return Ok(None);
-            };
-            budget = left;
-            rows.extend(list.into_iter().map(|change| (change.key, at)));
-        }
-        Ok(Some(Changes { after, rows }))
-    }
-
-    /// Tells later scans, unless rows may still be written or folded there at this timestamp.
-    fn keep(&self, span: &Span, runs: &[Run]) -> Result<(), StoreFailure> {
-        if self.reader.holder(span, self.at)?.is_none() && !self.reader.is_layered(span, self.at)? {
-            self.known.replace(self.reader, span, runs, self.at);
-        }
-        Ok(())
-    }
-
-    /// The part of a span that the scan meets before `other`.
-    fn before(&self, span: &Span, other: &Span) -> Span {
-        match self.direction {
-            Direction::Ascending => span.below(&other.start),
-            Direction::Descending => span.at_least(&other.end),
-        }
-    }
-
-    /// All of a span but that part.
-    fn onward_from(&self, span: &Span, other: &Span) -> Span {
-        match self.direction {
-            Direction::Ascending => span.at_least(&other.start),
-            Direction::Descending => span.below(&other.end),
-        }
-    }
-
-    /// The part of a span that the scan meets after `other`.
-    fn behind(&self, span: &Span, other: &Span) -> Span {
-        match self.direction {
-            Direction::Ascending => span.at_least(&other.end),
-            Direction::Descending => span.below(&other.start),
-        }
     }
 }

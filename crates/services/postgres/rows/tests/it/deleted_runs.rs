@@ -4,7 +4,9 @@ use crate::support::{Group, write};
 use bytes::Bytes;
 use clocks::GroupId;
 use proptest::prelude::*;
-use sql_rows::limits::{RUN_BYTES, RUN_MARKS, RUN_ROWS_MIN};
+use sql_rows::limits::{
+    RUN_BYTES, RUN_MARKS, RUN_ROWS_MIN, SPARSE_ROWS_MAX, SPARSE_ROWS_MIN, SPARSE_WRITES_MAX,
+};
 use sql_rows::{
     Command, Commit, DeletedRuns, Direction, PackedRows, Reader, ShardCommand, Span, Timestamp,
     Write,
@@ -173,12 +175,83 @@ fn runs_are_forgotten_beyond_their_memory() {
     assert!(queue.group.engine.passed() - before > 1_000, "the first run is still known");
 }
 
+/// Of so many rows, one is left after scattered deletions.
+const SPACING: u32 = 20;
+
+fn scattered(numbers: Range<u32>, spacing: u32) -> Vec<Write> {
+    numbers.map(|number| write(&job(number), number.is_multiple_of(spacing).then_some(1))).collect()
+}
+
+/// A table with so many rows between deleted ones, which has been scanned once.
+fn sparse(direction: Direction, rows: usize) -> Queue {
+    let (mut queue, all) = (Queue::new(direction), 0..SPACING * rows as u32);
+    queue.group.commit(vec![], writes(all.clone(), Some(0)));
+    queue.group.commit(vec![], scattered(all.clone(), SPACING));
+    assert!(passed_by_scan(&queue) >= all.len());
+    queue
+}
+
+/// Checks the rows of a whole scan, and returns how many records it has passed.
+fn passed_by_scan(queue: &Queue) -> usize {
+    let (reader, all) = (queue.group.reader(), Span::prefix(b"t001"));
+    let (keys, passed) = queue.head(&reader, usize::MAX);
+    let plain = reader.scan(&all, queue.direction, usize::MAX, reader.clock());
+    assert!(plain.expect("it can be read").into_iter().map(|(key, _)| key).eq(keys));
+    passed
+}
+
+#[test]
+fn scattered_deletions_are_passed_once() {
+    for direction in DIRECTIONS {
+        let mut queue = sparse(direction, SPARSE_ROWS_MAX + 30);
+        assert_eq!(passed_by_scan(&queue), 0);
+        let earlier = queue.group.reader();
+        let rows = queue.head(&earlier, usize::MAX).0;
+        queue.group.commit(vec![], [writes(7..9, Some(2)), writes(40..41, None)].concat());
+        // Only the list of changes.
+        assert_eq!([passed_by_scan(&queue), passed_by_scan(&queue)], [2, 0]);
+        assert_eq!(queue.head(&earlier, usize::MAX), (rows, 0));
+    }
+}
+
+#[test]
+fn a_scan_with_few_rows_notes_no_sparse_span() {
+    let passed = |rows| passed_by_scan(&sparse(Direction::Ascending, rows));
+    assert!(passed(SPARSE_ROWS_MIN - 1) > 0);
+    assert_eq!(passed(SPARSE_ROWS_MIN), 0);
+}
+
+#[test]
+fn a_sparse_span_is_found_again_after_many_writes() {
+    let mut queue = sparse(Direction::Ascending, 200);
+    queue.group.commit(vec![], writes(0..SPARSE_WRITES_MAX as u32, Some(2)));
+    assert!(passed_by_scan(&queue) < 10);
+    queue.group.commit(vec![], writes(1..2, Some(3)));
+    assert!(passed_by_scan(&queue) > 1_000);
+    assert_eq!(passed_by_scan(&queue), 0);
+}
+
+#[test]
+fn a_row_that_a_prepared_transaction_writes_into_a_sparse_span_is_found() {
+    let mut queue = sparse(Direction::Ascending, 100);
+    let commit = Commit { writes: writes(301..302, Some(2)), ..Commit::default() };
+    let (decided_in, participants) = (GroupId(17), Vec::new());
+    queue.group.enter(&Command::Prepare { transaction: 7, decided_in, participants, commit });
+    let at = Some(queue.group.reader().clock());
+    queue.group.commit(vec![], writes(1..2, Some(1)));
+    assert_eq!(queue.head(&queue.group.reader(), 2).0, [job(0), job(1)]);
+    queue.group.enter(&Command::Resolve { transaction: 7, at });
+    assert!(queue.head(&queue.group.reader(), 99).0.contains(&job(301)));
+}
+
 /// Rows of the random tests, of which several make a run.
 const ROWS: u32 = 400;
 
 #[derive(Clone, Debug)]
 enum Step {
     Write(Range<u32>, Option<u8>),
+    /// Deletes all rows but one in so many.
+    Scatter(u32),
     /// Prepares a transaction, or commits the prepared one at its earliest timestamp.
     PrepareOrCommit(u32),
     /// So many commits happen elsewhere.
@@ -206,7 +279,7 @@ fn step() -> impl Strategy<Value = Step> {
     let scan = (
         prop_oneof![Just(0..ROWS), rows(ROWS)],
         prop::sample::select(&DIRECTIONS[..]),
-        prop_oneof![1..4_usize, Just(usize::MAX)],
+        prop_oneof![1..4_usize, 14..24_usize, Just(usize::MAX)],
         seldom(3_u64),
         seldom(4),
     );
@@ -216,6 +289,7 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         4 => rows(ROWS).prop_map(|rows| Step::Write(rows, None)),
         4 => (rows(3), any::<u8>()).prop_map(|(rows, value)| Step::Write(rows, Some(value))),
+        2 => (9..20_u32).prop_map(Step::Scatter),
         1 => (0..ROWS).prop_map(Step::PrepareOrCommit),
         2 => (1..600_u64).prop_map(Step::Advance),
         1 => (0..2_000_u64).prop_map(|age| Step::MoveHorizon { age }),
@@ -236,6 +310,7 @@ proptest! {
             let clock = group.reader().clock().0;
             match step {
                 Step::Write(rows, value) => _ = group.commit(vec![], writes(rows, value)),
+                Step::Scatter(spacing) => _ = group.commit(vec![], scattered(0..ROWS, spacing)),
                 Step::PrepareOrCommit(row) => if let Some((transaction, at)) = prepared.take() {
                     group.enter(&Command::Resolve { transaction, at });
                 } else {
