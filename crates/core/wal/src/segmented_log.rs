@@ -253,6 +253,19 @@ impl SegmentedLog {
         Some(DiskOp::Remove { file })
     }
 
+    /// The number that the next allocated segment gets.
+    pub(crate) fn next_number(&self) -> u64 {
+        self.next_number
+    }
+
+    /// The operation that deletes one of the files for reuse, if there are more than `kept`.
+    pub(crate) fn remove_recycled(&mut self, kept: usize) -> Option<DiskOp> {
+        if self.recycled.len() <= kept {
+            return None;
+        }
+        self.recycled.pop().map(|file| DiskOp::Remove { file })
+    }
+
     /// A read of segment `number` begins, so its file must stay.
     pub(crate) fn pin(&mut self, number: u64) {
         self.segments.get_mut(&number).expect("reads go to live segments").readers += 1;

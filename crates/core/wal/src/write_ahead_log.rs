@@ -250,6 +250,19 @@ impl Wal {
         self.go_on(disk);
     }
 
+    /// Grows whenever the log needs another segment.
+    #[must_use]
+    pub fn next_segment_number(&self) -> u64 {
+        self.segmented.next_number()
+    }
+
+    /// Deletes one of the released segments that wait for reuse, if there are more than `kept`.
+    pub fn remove_recycled_segment(&mut self, kept: usize, disk: &mut dyn Disk) {
+        if let Some(operation) = self.segmented.remove_recycled(kept) {
+            self.submit(Operation::Remove, operation, disk);
+        }
+    }
+
     fn next_append_token(&mut self) -> AppendToken {
         self.next_append += 1;
         AppendToken(self.next_append)
