@@ -107,6 +107,8 @@ pub struct LogMachine {
     copy_space: non_voting_copies::CopySpace,
     next_condition: Monotonic,
     next_shortage_flush: Monotonic,
+    /// The number of the log's next segment, and since when it has been that.
+    next_segment: (u64, Monotonic),
     /// Bytes of entries that this process has appended to the log, in all groups.
     logged_bytes: u64,
     peers: BTreeSet<NodeId>,
@@ -185,6 +187,7 @@ impl LogMachine {
             copy_space: non_voting_copies::CopySpace::default(),
             next_condition: now,
             next_shortage_flush: now,
+            next_segment: (0, now),
             logged_bytes: 0,
             peers: BTreeSet::new(),
             absent: BTreeSet::new(),

@@ -18,6 +18,10 @@ const SHORTAGES_FEATURE_LEVEL: u32 = 3;
 /// While space is short or the log is large, what was applied is flushed this often. Deletions free
 /// space only then, and they alone do not fill the engine's buffers.
 const SHORTAGE_FLUSH_INTERVAL: Duration = Duration::from_secs(5);
+/// A log that has needed no new segment for this time is at rest.
+const LOG_REST_TIME: Duration = Duration::from_secs(60);
+/// Released segments that a log at rest keeps for reuse.
+const RESTING_RECYCLED_SEGMENTS: usize = 2;
 /// Election timeouts for which a snapshot stays open for a silent member. The member may come back
 /// and continue the transfer.
 const SNAPSHOT_TIMEOUT: u32 = 30;
@@ -57,6 +61,7 @@ impl LogMachine {
             return;
         }
         self.check_space(disk);
+        self.shrink_resting_log(now, disk);
         let shortage = self.shortages.get(&self.config.node).copied().unwrap_or_default();
         let is_short = shortage > Shortage::None || self.log_is_too_large();
         let frees_space = is_short && now >= self.next_shortage_flush;
@@ -76,6 +81,16 @@ impl LogMachine {
         self.tell_all_members();
         self.place_groups(now);
         self.close_snapshots(now);
+    }
+
+    /// Deletes one spare segment at a time, since a write may have to wait for that.
+    fn shrink_resting_log(&mut self, now: Monotonic, disk: &mut dyn Disk) {
+        let (number, since) = self.next_segment;
+        if number != self.wal.next_segment_number() {
+            self.next_segment = (self.wal.next_segment_number(), now);
+        } else if now.since(since) >= LOG_REST_TIME {
+            self.wal.remove_recycled_segment(RESTING_RECYCLED_SEGMENTS, disk);
+        }
     }
 
     fn tell_leader_sides(&mut self) {

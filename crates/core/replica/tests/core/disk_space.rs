@@ -36,11 +36,11 @@ fn while_space_is_short_the_engine_is_flushed_again_and_again() {
     assert_eq!(flushes_in_a_minute(Shortage::None), 0);
 }
 
-/// Trap: spare segments counted as log, so after one burst the engine was flushed for good.
-#[test]
-fn spare_segments_cause_no_flushes_after_a_burst() {
-    const SEGMENT: u64 = 64 << 10;
-    let (id, mut cluster) = (NodeId(1), Cluster::of(1));
+const SEGMENT: u64 = 64 << 10;
+
+/// One node, whose log has released many segments.
+fn after_a_burst(id: NodeId) -> Cluster {
+    let mut cluster = Cluster::of(1);
     let limits = ReplicaLimits {
         retained_log_bytes: 8 * SEGMENT,
         retained_entries: 0,
@@ -54,6 +54,31 @@ fn spare_segments_cause_no_flushes_after_a_burst() {
     (0..80).for_each(|_| drop(cluster.put(id, "key", &value).expect("it leads")));
     cluster.run(20_000);
     assert!(cluster.nodes[&id].log.status().log_bytes > 8 * SEGMENT, "the spares are there");
+    cluster
+}
+
+#[test]
+fn only_a_log_at_rest_deletes_its_spare_segments() {
+    let (id, value) = (NodeId(1), "v".repeat(40 << 10));
+    let mut cluster = after_a_burst(id);
+    let segments = |cluster: &Cluster| cluster.nodes[&id].log.status().log_bytes / SEGMENT;
+    let before = segments(&cluster);
+    for _ in 0..2 {
+        cluster.put(id, "key", &value).expect("it leads");
+        cluster.run(40_000);
+    }
+    assert_eq!(segments(&cluster), before);
+    cluster.run(60_000);
+    // Two segments with entries, the prepared one and two spare ones.
+    assert_eq!(segments(&cluster), 5);
+    (0..20).for_each(|_| drop(cluster.put(id, "key", &value).expect("the log grows again")));
+}
+
+/// Trap: spare segments counted as log, so after one burst the engine was flushed for good.
+#[test]
+fn spare_segments_cause_no_flushes_after_a_burst() {
+    let id = NodeId(1);
+    let mut cluster = after_a_burst(id);
     cluster.stalled_appliers.insert(id, Vec::new());
     cluster.run(20_000);
     let is_flush = |event: &ApplierEvent| matches!(event, ApplierEvent::FlushSoon);
