@@ -2,6 +2,7 @@
 //!
 //! Requests pass all three, so this crate is optimised. Not here: the commands (`cli`).
 
+mod idle_memory;
 mod logging;
 mod services;
 mod small_memory;
@@ -86,6 +87,7 @@ impl cli::Binary for Quorate {
 
     fn prepare_allocator(&self) {
         small_memory::save_if_short();
+        idle_memory::release_at_rest();
     }
 
     fn run_document_jobs(&self, memory_bytes: u64) -> Result<(), String> {

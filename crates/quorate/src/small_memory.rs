@@ -10,13 +10,13 @@ use std::ffi::{c_int, c_long, c_ulong};
 const PLENTY_BYTES: usize = 2 << 30;
 
 /// An option of prctl(2).
-const PR_SET_THP_DISABLE: c_int = 41;
+pub(crate) const PR_SET_THP_DISABLE: c_int = 41;
 /// `mi_option_purge_delay` of mimalloc.h, in its versions 2 and 3.
 const PURGE_DELAY_MS: c_int = 15;
 
 unsafe extern "C" {
-    fn prctl(option: c_int, ...) -> c_int;
-    fn mi_option_set(option: c_int, value: c_long);
+    pub(crate) fn prctl(option: c_int, ...) -> c_int;
+    pub(crate) fn mi_option_set(option: c_int, value: c_long);
 }
 
 /// Call it before the node's threads start. If the kernel refuses, the node only takes more memory.
