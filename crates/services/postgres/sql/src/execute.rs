@@ -21,7 +21,6 @@ mod lookup;
 mod members;
 mod merge;
 mod meter;
-mod neighbours;
 mod offset;
 mod paged_rows;
 mod prefetch;

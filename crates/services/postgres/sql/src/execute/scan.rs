@@ -8,6 +8,7 @@ mod cell_spans;
 mod decoding;
 mod merged_spans;
 mod nearest;
+mod neighbours;
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -25,8 +26,8 @@ pub(crate) use self::cell_spans::spans_of_searches;
 use self::decoding::{Decoder, meets_condition, prepare};
 pub(crate) use self::decoding::{large_value, stored_columns, stored_row, whole_bytes, whole_row};
 use self::merged_spans::MergedSpans;
+use self::neighbours::Neighbours;
 use super::intersection::{self, Intersection, Method, is_element};
-use super::neighbours::Neighbours;
 use super::prefetch::ScanPrefetch;
 use super::sorted_rows::RowSet;
 use super::spans::{Spans, values_of};
