@@ -4,6 +4,8 @@
 //! Invariant: a counter is used again only by a query, statement or transaction that begins again.
 //! For that, each query has a sequence of its own. Not here: `random()`.
 
+use std::hash::{DefaultHasher, Hasher};
+
 use sha2::{Digest, Sha256};
 
 /// A place in one sequence.
@@ -75,6 +77,13 @@ impl SecretNumbers {
     pub(crate) fn next_tick(&mut self, now: u64) -> u64 {
         self.last_tick = now.max(self.last_tick + 1);
         self.last_tick
+    }
+
+    /// For hash tables. It is the same throughout the session, and its hashes are never shown.
+    pub(crate) fn hasher(&self) -> DefaultHasher {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&self.key);
+        hasher
     }
 
     pub(crate) fn draw(&mut self) -> [u8; 16] {
