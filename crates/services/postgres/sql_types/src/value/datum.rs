@@ -2,6 +2,8 @@
 //!
 //! Integers, dates, times, oids and enums are all `Int`; so they compare and are stored alike.
 
+mod hash;
+
 use std::cmp::Ordering;
 use std::sync::Arc;
 

@@ -228,7 +228,14 @@ impl Numeric {
     }
 
     pub(crate) fn to_float(&self) -> f64 {
-        self.to_string().parse().unwrap_or(f64::NAN)
+        match self.small_parts() {
+            // A float holds both operands exactly, so the quotient is rounded once (Clinger, "How
+            // to Read Floating Point Numbers Accurately", 1990).
+            Some((digits, scale @ ..=18)) if digits.unsigned_abs() < 1 << f64::MANTISSA_DIGITS => {
+                digits as i64 as f64 / 10_i64.pow(scale) as f64
+            }
+            _ => self.to_string().parse().unwrap_or(f64::NAN),
+        }
     }
 
     /// Rounds half away from zero. `None` if it does not fit.
