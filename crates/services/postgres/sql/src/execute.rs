@@ -14,6 +14,7 @@ pub(crate) mod evaluate;
 mod function_scan;
 mod intersection;
 mod join;
+mod key_table;
 mod lists;
 mod lock;
 mod locked_rows;
@@ -87,6 +88,11 @@ pub(crate) trait Cursor: Send {
 fn next_owned(cursor: &mut impl Cursor, context: &mut Context) -> Result<Option<Row>> {
     let mut row = Row::new();
     Ok(cursor.next_into(&mut row, context)?.then_some(row))
+}
+
+/// Whether a client could tell that it was computed early, in another order, or once more.
+fn may_be_noticed(expr: &Expr) -> bool {
+    has_effects(expr) || expr.contains(|part, _| matches!(part, Expr::Program(_)))
 }
 
 /// How many rows of a cursor will be read.

@@ -1,15 +1,15 @@
 //! DISTINCT: the first row for each key, in the input's order.
 //!
-//! Rows pass as they come while their keys fit into memory. Later rows with new keys are sorted
-//! by key to drop the repeated ones, and then back into their order.
-
-use std::collections::BTreeSet;
+//! Rows pass as they come while their keys fit into a hash table. Later rows with new keys are
+//! partitioned to drop the repeated ones, and then merged back into their order.
 
 use sql_types::value::datum::{Datum, Row};
-use sql_types::work::footprint;
 
+use super::Cursor;
+use super::evaluate::with_values;
+use super::key_table::{KeyTable, Level, Merged, PartitionRows, Partitions};
+use super::sorted_rows::RowSet;
 use super::sorter::{Keep, RowOrder, Sorted, Sorter};
-use super::{Cursor, evaluate_all};
 use crate::context::{Context, Grant};
 use crate::outcome::Result;
 use crate::plan::Expr;
@@ -18,11 +18,25 @@ struct Distinct {
     input: Box<dyn Cursor>,
     /// The key, unless that is the whole row.
     on: Option<Vec<Expr>>,
-    seen: BTreeSet<Row>,
-    /// What `seen` takes.
-    bytes: usize,
+    seen: Seen,
+    /// The rows that were partitioned. With `on`, each has its key in front of it.
+    rest: Option<Merged>,
+}
+
+/// The keys of the input, or of one partition.
+struct Seen {
+    keys: KeyTable,
     grant: Grant,
-    rest: Option<InputOrder>,
+    /// For the rows that the full table does not know.
+    level: Option<Level>,
+    later: Option<LaterKeys>,
+}
+
+enum LaterKeys {
+    /// With the number of rows so far.
+    Partitioned(Box<Partitions>, u64),
+    /// For keys that no hash divides.
+    Sorted(RowSet),
 }
 
 pub(super) fn open(
@@ -30,65 +44,107 @@ pub(super) fn open(
     on: Option<Vec<Expr>>,
     context: &Context,
 ) -> Box<dyn Cursor> {
-    let grant = Grant::up_to(context.work_memory());
-    Box::new(Distinct { input, on, seen: BTreeSet::new(), bytes: 0, grant, rest: None })
-}
-
-impl Distinct {
-    fn next_with_key(&mut self, context: &mut Context) -> Result<Option<(Row, Row)>> {
-        let Some(row) = self.input.next(context)? else { return Ok(None) };
-        context.charge(1)?;
-        let key = match &self.on {
-            Some(on) => evaluate_all(on, &row, context)?,
-            None => row.clone(),
-        };
-        Ok(Some((key, row)))
-    }
-
-    fn sort_rest(&mut self, context: &mut Context) -> Result<InputOrder> {
-        let width = self.seen.first().map_or(0, Vec::len);
-        let order = RowOrder::ascending(1..1 + width);
-        let mut by_key = Sorter::new(order, Keep::Unique, context.work_memory() / 2);
-        let mut number = 0;
-        while let Some((key, row)) = self.next_with_key(context)? {
-            if !self.seen.contains(&key) {
-                number += 1;
-                let row = if self.on.is_some() { &row[..] } else { &[] };
-                by_key.push([&[Datum::Int(number)], &key[..], row].concat(), context)?;
-            }
-        }
-        self.seen.clear();
-        let (mut by_key, mut by_number) = (by_key.finish(context)?, InputOrder::sorter(context));
-        while let Some(mut row) = by_key.next(context)? {
-            if self.on.is_some() {
-                row.drain(1..1 + width);
-            }
-            by_number.push(row, context)?;
-        }
-        by_number.finish(context).map(InputOrder)
-    }
+    Box::new(Distinct { input, on, seen: Seen::new(Level::first(context), context), rest: None })
 }
 
 impl Cursor for Distinct {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
-        if self.rest.is_none() && self.grant.is_exceeded(self.bytes, context)? {
-            self.rest = Some(self.sort_rest(context)?);
-        }
-        if let Some(rest) = &mut self.rest {
-            return rest.next(context);
-        }
-        while let Some((key, row)) = self.next_with_key(context)? {
-            let bytes = footprint(&key);
-            if self.seen.insert(key) {
-                self.bytes += bytes;
+        let (mut row, width) = (Row::new(), self.on.as_ref().map(Vec::len));
+        while self.rest.is_none() && self.input.next_into(&mut row, context)? {
+            context.charge(1)?;
+            let is_first = match &self.on {
+                Some(on) => with_values(on, &row, context, |key, context| {
+                    self.seen.is_first(key, &row, None, context)
+                })?,
+                None => self.seen.is_first(&row, &[], None, context)?,
+            };
+            if is_first {
                 return Ok(Some(row));
+            }
+        }
+        if self.rest.is_none() {
+            self.rest = self.seen.later_rows(width, context)?;
+        }
+        let Some(rest) = &mut self.rest else { return Ok(None) };
+        let Some((_, mut row)) = rest.next_numbered(context)? else { return Ok(None) };
+        row.drain(..width.unwrap_or(0));
+        Ok(Some(row))
+    }
+}
+
+impl Seen {
+    fn new(level: Option<Level>, context: &Context) -> Self {
+        let (keys, grant) = (KeyTable::new(context), Grant::up_to(context.work_memory()));
+        Self { keys, grant, level, later: None }
+    }
+
+    /// Whether a row is known to be the first with its key. If that is open, it is kept for later.
+    /// Only rows of partitions have a `number` yet.
+    fn is_first(
+        &mut self,
+        key: &[Datum],
+        row: &[Datum],
+        number: Option<u64>,
+        context: &mut Context,
+    ) -> Result<bool> {
+        if self.later.is_none() && self.grant.is_exceeded(self.keys.bytes(), context)? {
+            self.later = Some(match self.level.take() {
+                Some(level) => LaterKeys::Partitioned(Box::new(Partitions::new(level)), 0),
+                None => LaterKeys::Sorted(RowSet::default()),
+            });
+        }
+        match &mut self.later {
+            None => Ok(self.keys.add(key)),
+            Some(_) if self.keys.find(key).is_some() => Ok(false),
+            Some(LaterKeys::Sorted(keys)) => keys.insert(key.to_vec(), context),
+            Some(LaterKeys::Partitioned(rows, count)) => {
+                *count += 1;
+                rows.push(key, number.unwrap_or(*count), &[key, row].concat(), context)?;
+                Ok(false)
+            }
+        }
+    }
+
+    /// The first ones of the rows that were kept. Their keys have this width, or are whole rows.
+    fn later_rows(
+        &mut self,
+        width: Option<usize>,
+        context: &mut Context,
+    ) -> Result<Option<Merged>> {
+        let Some(LaterKeys::Partitioned(all, _)) = self.later.take() else { return Ok(None) };
+        self.keys = KeyTable::new(context);
+        let all = all.finish(context)?;
+        let mut firsts = Partitions::new(all.level.clone());
+        for partition in 0..all.level.partitions() {
+            let mut seen = Self::new(all.level.next(), context);
+            let mut rows = all.rows(partition);
+            while let Some((number, row)) = seen.next_first(&mut rows, width, context)? {
+                firsts.push_to(partition, number, &row, context)?;
+            }
+            if let Some(later) = seen.later_rows(width, context)? {
+                later.move_to(&mut firsts, partition, context)?;
+            }
+        }
+        Ok(Some(firsts.finish(context)?.merged()))
+    }
+
+    fn next_first(
+        &mut self,
+        rows: &mut PartitionRows,
+        width: Option<usize>,
+        context: &mut Context,
+    ) -> Result<Option<(u64, Row)>> {
+        while let Some((number, row)) = rows.next_numbered(context)? {
+            let (key, rest) = row.split_at(width.unwrap_or(row.len()));
+            if self.is_first(key, rest, Some(number), context)? {
+                return Ok(Some((number, row)));
             }
         }
         Ok(None)
     }
 }
 
-/// Rows that were sorted by a number in front of them, without it.
+/// Sorted rows with a number in front of them, without it.
 pub(super) struct InputOrder(pub(super) Sorted);
 
 impl InputOrder {

@@ -17,13 +17,13 @@ use sql_types::work::footprint;
 
 use super::evaluate::with_outer;
 use super::spans::Spans;
-use super::{Cursor, Demand, evaluate_all, row_key};
+use super::{Cursor, Demand, evaluate_all, may_be_noticed, row_key};
 use crate::catalog::Relation;
 use crate::context::{Context, is_interruption};
 use crate::limits::{PREFETCHED_KEYS, PREFETCHED_ROWS, PREFETCHING_BYTES};
 use crate::outcome::{Fail, Result};
-use crate::plan::{Access, Expr, Join, Node, Scan};
-use crate::planner::{has_effects, unless_refused};
+use crate::plan::{Access, Join, Node, Scan};
+use crate::planner::unless_refused;
 
 /// Least rows that are asked for in each of many spans.
 const ROWS_PER_SPAN: usize = 16;
@@ -176,11 +176,6 @@ fn search_of(join: &Join) -> Option<(&Scan, &Access)> {
     };
     let may_compute = !node.expressions().into_iter().any(may_be_noticed);
     (may_compute && matches!(access, Access::Index { .. })).then_some((scan, access))
-}
-
-/// Whether a client could tell that it was computed early, or once more.
-fn may_be_noticed(expr: &Expr) -> bool {
-    has_effects(expr) || expr.contains(|part, _| matches!(part, Expr::Program(_)))
 }
 
 impl OuterRows {
