@@ -1,4 +1,4 @@
-//! Read-ahead: committed rows that one scan has fetched, for gets that will follow. Rows at
+//! Read-ahead: committed rows that were fetched in key order, for gets that will follow. Rows at
 //! another member are announced instead, and their snapshot keeps them.
 //!
 //! Invariant: it changes neither what a get returns nor what the commit checks. Own writes still
@@ -33,6 +33,25 @@ impl Transaction {
     pub fn read_ahead(&self, span: &Span, limit: usize) -> Option<ReadAhead> {
         let rows = self.snapshot.scan(span, Direction::Ascending, limit).ok()?;
         Some(ReadAhead { snapshot: Arc::downgrade(&self.snapshot), rows })
+    }
+
+    /// The committed rows with these ascending keys. It ends once they have `bytes_max`, and before
+    /// a row that cannot be read now.
+    pub fn read_keys_ahead(
+        &self,
+        keys: impl Iterator<Item = Bytes>,
+        bytes_max: usize,
+    ) -> ReadAhead {
+        let (mut rows, mut bytes) = (Vec::with_capacity(keys.size_hint().0), 0);
+        for key in keys.filter(|key| self.new_storages.binary_search(&storage_of(key)).is_err()) {
+            let Ok(value) = self.snapshot.get(&key) else { break };
+            bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
+            rows.extend(value.map(|value| (key, value)));
+            if bytes >= bytes_max {
+                break;
+            }
+        }
+        ReadAhead { snapshot: Arc::downgrade(&self.snapshot), rows }
     }
 
     /// Whether a storage has rows at another member.
