@@ -258,7 +258,7 @@ fn scan_of_spans(
         ready: Fetched::none(),
         position: 0,
         chunk: first_chunk(demand),
-        neighbours: Neighbours::default(),
+        neighbours: Neighbours::new(demand),
         decoder: Decoder::default(),
         seen: repeats.then(RowSet::default),
         searched,

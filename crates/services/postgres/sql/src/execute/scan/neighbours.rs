@@ -1,4 +1,5 @@
-//! Neighbours: one scan of a table for index entries whose rows lie close together.
+//! Neighbours: the rows of the next index entries are read ahead in the order of their keys, by one
+//! scan of the table if they lie close together, and otherwise by a sorted batch of gets.
 //!
 //! A get costs as much as eight scanned rows. Keys that end in an integer show whether rows are
 //! close. For other keys, a small trial scan finds out: the next one is larger if it succeeds, and
@@ -12,7 +13,10 @@ use sql_transactions::ReadAhead;
 use super::row_key;
 use crate::catalog::Relation;
 use crate::context::Context;
+use crate::execute::Demand;
+use crate::limits::CHUNK_BYTES;
 use crate::outcome::Result;
+use crate::settings::PlanChoice;
 
 /// Entries that one scan serves, at least and at most.
 const ENTRIES_MIN: usize = 8;
@@ -23,10 +27,19 @@ const ROWS_PER_ENTRY: usize = 3;
 const ROW_BYTES_MAX: usize = 2 << 10;
 /// Gets before the first trial. A trial that fails costs about four.
 const FIRST_BACKOFF: usize = 64;
+/// Entries of a sorted batch, at least. So many rows are also fetched one by one before the first.
+const BATCH_MIN: usize = 16;
+/// A batch has so many entries for each one before it. Beyond a LIMIT, it is the other way round.
+const BATCH_GROWTH: usize = 4;
 
 /// Belongs to one scan of an index.
 #[derive(Default)]
 pub(super) struct Neighbours {
+    /// Rows that a LIMIT probably takes.
+    wanted: Option<usize>,
+    /// Entries so far, and how many of the next ones were found to be in key order already.
+    entries: usize,
+    ascending: usize,
     ahead: Option<ReadAhead>,
     /// Entries that it has yet to serve.
     left: usize,
@@ -40,6 +53,14 @@ pub(super) struct Neighbours {
 }
 
 impl Neighbours {
+    pub(super) fn new(demand: Demand) -> Self {
+        let wanted = match demand {
+            Demand::All => None,
+            Demand::About(rows) | Demand::AtMost(rows) => Some(rows),
+        };
+        Self { wanted, ..Self::default() }
+    }
+
     /// Must come before the get of `key`. `places` are the values of its entry and of those that
     /// follow.
     pub(super) fn prepare_get<'a>(
@@ -53,9 +74,13 @@ impl Neighbours {
             self.ahead = None;
             self.gets += 1;
             if self.row_bytes.is_some_and(|bytes| bytes <= ROW_BYTES_MAX) {
-                self.read_ahead(table, places, context)?;
+                self.read_ahead(table, places.clone(), context)?;
+            }
+            if self.left == 0 && self.ascending == 0 {
+                self.read_batch(table, places, context)?;
             }
         }
+        (self.entries, self.ascending) = (self.entries + 1, self.ascending.saturating_sub(1));
         self.left = self.left.saturating_sub(1);
         if let Some(ahead) = &self.ahead {
             context.transaction()?.prepare_get(key, ahead);
@@ -65,6 +90,38 @@ impl Neighbours {
 
     pub(super) fn note_row(&mut self, bytes: usize) {
         self.row_bytes = self.row_bytes.max(Some(bytes));
+    }
+
+    fn read_batch<'a>(
+        &mut self,
+        table: &Relation,
+        places: impl Iterator<Item = &'a [u8]>,
+        context: &mut Context,
+    ) -> Result<()> {
+        let least = Threshold::ScanChunk.of(BATCH_MIN);
+        if self.entries < least || context.settings.plan_choice == PlanChoice::Plain {
+            return Ok(());
+        }
+        let bytes = CHUNK_BYTES.min(context.operator_floor());
+        let useful = self.wanted.map_or(usize::MAX, |wanted| {
+            wanted.saturating_sub(self.entries).max(self.entries / BATCH_GROWTH)
+        });
+        let fitting = bytes / (1 + self.row_bytes.unwrap_or(0));
+        let most = (BATCH_GROWTH * self.entries).min(useful).min(fitting);
+        if most < least {
+            return Ok(());
+        }
+        let mut places = Vec::from_iter(places.take(most));
+        if places.is_sorted() {
+            self.ascending = places.len();
+            return Ok(());
+        }
+        (self.left, self.gets) = (places.len(), self.gets + places.len() - 1);
+        places.sort_unstable();
+        places.dedup();
+        let keys = places.into_iter().map(|place| row_key(table, place));
+        self.ahead = Some(context.transaction()?.read_keys_ahead(keys, bytes));
+        Ok(())
     }
 
     fn read_ahead<'a>(
