@@ -26,8 +26,8 @@ pub(crate) use expression::{
 };
 pub(crate) use node::{
     AggregateCall, Append, CommonTable, CommonTablePlan, Estimate, Exclusion, Fold, Frame,
-    FrameBound, FrameLimits, FrameUnits, Join, JoinKind, Lookup, Node, RowLock, SetOperation,
-    SortKey, Waiting, WindowCall, WindowFunction,
+    FrameBound, FrameLimits, FrameUnits, Join, JoinKind, Lookup, Matching, Node, RowLock,
+    SetOperation, SortKey, Waiting, WindowCall, WindowFunction,
 };
 pub(crate) use row_checks::{RowCheck, RowChecks};
 pub(crate) use scan::{

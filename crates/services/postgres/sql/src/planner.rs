@@ -30,6 +30,7 @@
 //! | `join_graph`, `joins`     | the order of joins                                       |
 //! | `join_estimates`          | how many rows have equal keys                            |
 //! | `lookups`                 | how joins and correlated subqueries find their rows      |
+//! | `semi_joins`              | which uses of EXISTS become semi-joins and anti-joins    |
 //! | `columns_in_use`          | which columns are decoded, and whether an index has them |
 //! | `subqueries`              | plans within expressions                                 |
 //! | `kept_plan`               | when a statement is planned again                         |
@@ -62,6 +63,7 @@ mod sample_cache;
 mod samples;
 mod sampling;
 mod scans;
+mod semi_joins;
 mod subqueries;
 mod system_scans;
 mod windows;
@@ -250,6 +252,7 @@ impl<'a> Planner<'a> {
         let mut planned = self.plan(&node, Vec::new(), goal)?;
         columns_in_use::narrow(&mut planned.node, used);
         self.complete(&mut planned.node, planned.estimate)?;
+        self.make_semi_joins(&mut planned, goal);
         Ok(planned)
     }
 

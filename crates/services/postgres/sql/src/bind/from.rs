@@ -235,7 +235,7 @@ impl Binder<'_> {
             conditions.push(equal.expr);
             // The side that is always there is the one that `*` shows.
             match kind {
-                JoinKind::Inner | JoinKind::Left => {
+                JoinKind::Inner | JoinKind::Left | JoinKind::Semi | JoinKind::Anti => {
                     right.columns[second].hidden = true;
                     shared.push(first);
                 }

@@ -1,11 +1,19 @@
 //! Joins: each left row looks up its partners, so the pairs keep the order of the left rows.
 //!
-//! Not here: whether an index or a map finds the partners (`lookup`).
+//! Not here: whether an index or a map finds the partners (`lookup`), and how those of many left
+//! rows are found at once (`batches`, `partitioned`).
+
+mod batches;
+mod early_rows;
+mod partitioned;
 
 use std::sync::Arc;
 
 use sql_types::value::datum::{Datum, Row};
 
+use self::batches::{Batches, Partners};
+pub(super) use self::early_rows::EarlyRows;
+use self::partitioned::JoinedRows;
 use super::evaluate::copy_row;
 use super::lookup::Finder;
 use super::prefetch::OuterRows;
@@ -20,6 +28,7 @@ struct JoinCursor {
     left: Box<dyn Cursor>,
     /// If the right rows lie at other members.
     early: Option<Box<OuterRows>>,
+    batches: Batches,
     demand: Demand,
     finder: Finder,
     /// The left row whose partners are being read, and the last of them.
@@ -30,6 +39,8 @@ struct JoinCursor {
     matched: Vec<u64>,
     /// The right rows that follow the last left row, each behind a number.
     rest: Option<Sorted>,
+    /// All further rows, if the right side had to be partitioned.
+    joined: Option<Box<JoinedRows>>,
 }
 
 pub(super) fn open(
@@ -37,16 +48,25 @@ pub(super) fn open(
     demand: Demand,
     context: &mut Context,
 ) -> Result<Box<dyn Cursor>> {
+    let join = join_of(node);
+    let left = open_for(&join.left, demand, context)?;
+    let early = OuterRows::of(join, demand, context);
     Ok(Box::new(JoinCursor {
         node: node.clone(),
-        left: open_for(&join_of(node).left, demand, context)?,
-        early: OuterRows::of(join_of(node), demand, context),
+        left,
+        batches: if early.is_some() {
+            Batches::default()
+        } else {
+            Batches::of(join, demand, context)
+        },
+        early,
         demand,
         finder: Finder::default(),
         pair: Row::new(),
         has_partner: None,
         matched: Vec::new(),
         rest: None,
+        joined: None,
     }))
 }
 
@@ -55,8 +75,15 @@ fn join_of(node: &Node) -> &Join {
     join
 }
 
-fn keeps_right(join: &Join) -> bool {
-    matches!(join.kind, JoinKind::Right | JoinKind::Full)
+/// Whether a left row is returned without a partner.
+fn is_shown_alone(join: &Join, has_partner: bool) -> bool {
+    if has_partner { join.kind == JoinKind::Semi } else { join.kind.keeps_left() }
+}
+
+/// Makes a row of the result out of a left row whose partners it does not show.
+fn pad_with_nulls(join: &Join, row: &mut Row) {
+    row.truncate(join.left_width);
+    row.resize_with(join.left_width + join.right_width, Datum::default);
 }
 
 impl JoinCursor {
@@ -72,7 +99,10 @@ impl JoinCursor {
             }
             if is_true(&join.condition, left, context)? {
                 *has_partner = true;
-                if let Some(place) = place.filter(|_| keeps_right(join)) {
+                if join.kind.is_filter() {
+                    break;
+                }
+                if let Some(place) = place.filter(|_| join.kind.keeps_right()) {
                     self.matched.resize(self.matched.len().max(place / 64 + 1), 0);
                     self.matched[place / 64] |= 1 << (place % 64);
                 }
@@ -87,19 +117,38 @@ impl JoinCursor {
             }
             context.statement.run.meter.note_removed();
         }
-        let keeps_left = matches!(join.kind, JoinKind::Left | JoinKind::Full);
-        let is_alone = self.has_partner.take() == Some(false) && keeps_left;
+        let is_alone = is_shown_alone(join, self.has_partner.take() == Some(true));
         if is_alone {
-            left.resize_with(join.left_width + join.right_width, Datum::default);
+            pad_with_nulls(join, left);
             std::mem::swap(row, left);
         }
         Ok(is_alone)
     }
 
+    /// Begins with the left row in `pair`.
+    fn seek_partners(&mut self, context: &mut Context) -> Result<()> {
+        let (join, finder) = (join_of(&self.node), &mut self.finder);
+        self.has_partner = Some(false);
+        if join.lateral {
+            return finder.run(&join.right, self.pair.clone(), self.demand, context);
+        }
+        if !finder.aim(&join.lookup, &self.pair, context)? {
+            return Ok(());
+        }
+        match self.batches.partners(join, &self.pair, &mut *self.left, finder, context)? {
+            Partners::Unknown => finder.seek(&join.right, &join.lookup, self.demand, context),
+            Partners::InMap(map) => finder.seek_in(map, &join.lookup),
+            Partners::Joined(rows) => {
+                self.joined = Some(rows);
+                Ok(())
+            }
+        }
+    }
+
     /// Right rows that no left row has matched.
     fn unmatched(&mut self, context: &mut Context) -> Result<Sorted> {
         let join = join_of(&self.node);
-        let map = match keeps_right(join) {
+        let map = match join.kind.keeps_right() {
             true => self.finder.map(&join.right, &join.lookup, context)?,
             false => None,
         };
@@ -117,6 +166,9 @@ impl Cursor for JoinCursor {
 
     fn next_into(&mut self, row: &mut Row, context: &mut Context) -> Result<bool> {
         loop {
+            if let Some(joined) = &mut self.joined {
+                return joined.next_into(row, context);
+            }
             if let Some(rest) = &mut self.rest {
                 let Some(right) = rest.next(context)? else { return Ok(false) };
                 let nulls = std::iter::repeat_n(Datum::Null, join_of(&self.node).left_width);
@@ -133,19 +185,14 @@ impl Cursor for JoinCursor {
             let (left, pair) = (&mut *self.left, &mut self.pair);
             let has_next = match &mut self.early {
                 Some(early) => early.next_into(join, left, self.finder.has_map(), pair, context)?,
-                None => left.next_into(pair, context)?,
+                None => self.batches.next_into(left, pair, context)?,
             };
             if !has_next {
-                self.pair = Row::new();
+                (self.pair, self.batches) = (Row::new(), Batches::default());
                 self.rest = Some(self.unmatched(context)?);
                 continue;
             }
-            let (left, demand) = (&self.pair, self.demand);
-            match join.lateral {
-                true => self.finder.run(&join.right, left.clone(), demand, context)?,
-                false => self.finder.seek(&join.right, &join.lookup, left, demand, context)?,
-            }
-            self.has_partner = Some(false);
+            self.seek_partners(context)?;
         }
     }
 }

@@ -18,12 +18,13 @@ use sql_types::value::datum::{Datum, Row};
 use self::memo::Memos;
 pub(super) use self::memo::memoized;
 use super::evaluate::{evaluate_into, with_outer};
-use super::row_map::{Alternative, RowMap};
+use super::key_table::KeyTable;
+use super::row_map::{Contents, Filled, RowMap};
 use super::{Cursor, Demand, open_for};
 use crate::context::Context;
 use crate::lazy::LazyMap;
 use crate::outcome::{Fail, Result};
-use crate::plan::{Lookup, Node};
+use crate::plan::{Lookup, Matching, Node};
 
 /// What a search by index may cost on average, in the planner's unit, to beat a map in a file.
 const CHEAP_SEARCH_COST: u64 = 64;
@@ -56,6 +57,24 @@ struct Progress {
     is_refused: bool,
     /// The map would lie in a file.
     is_large: bool,
+    /// A join has read the input for its own rows alone. The next one builds the map for all.
+    was_read: bool,
+}
+
+impl Progress {
+    /// Without keys, each search would read the whole file.
+    fn has_cheap_index(&self, lookup: &Lookup) -> bool {
+        lookup.by_index.is_some()
+            && (lookup.keys.is_empty() || self.spent <= self.searches * CHEAP_SEARCH_COST)
+    }
+
+    /// Whether the map has to be built, once the index has been searched so many more times.
+    fn is_map_due(&self, lookup: &Lookup, searches: usize) -> bool {
+        let each = self.spent / self.searches.max(1);
+        let spent = self.spent.saturating_add(each.saturating_mul(searches as u64));
+        let is_ruled_out = self.is_refused || self.is_large && self.has_cheap_index(lookup);
+        self.map.is_none() && (lookup.by_index.is_none() || spent >= lookup.budget && !is_ruled_out)
+    }
 }
 
 /// Runs one [`Lookup`], for one set of values after the other.
@@ -84,35 +103,54 @@ enum Matches {
 }
 
 impl Finder {
-    /// Begins to look for the rows of `input` that match `row`.
+    /// Computes the values of `row` to look for. Returns whether any row can match them.
+    pub(super) fn aim(
+        &mut self,
+        lookup: &Lookup,
+        row: &[Datum],
+        context: &mut Context,
+    ) -> Result<bool> {
+        (self.matches, self.shared_as) = (Matches::None, lookup.shared_as);
+        evaluate_into(&lookup.values, row, &mut self.spare, context)?;
+        Ok(!self.spare[..lookup.keys.len()].iter().any(Datum::is_null))
+    }
+
+    /// Begins to look for the rows of `input` that match the values of [`Self::aim`].
     pub(super) fn seek(
         &mut self,
         input: &Arc<Node>,
         lookup: &Lookup,
-        row: &[Datum],
         demand: Demand,
         context: &mut Context,
     ) -> Result<()> {
-        (self.matches, self.shared_as) = (Matches::None, lookup.shared_as);
-        evaluate_into(&lookup.values, row, &mut self.spare, context)?;
-        if self.spare[..lookup.keys.len()].iter().any(Datum::is_null) {
-            return Ok(());
+        if let Some(map) = self.map(input, lookup, context)? {
+            return self.seek_in(map, lookup);
         }
-        match (self.map(input, lookup, context)?, &lookup.by_index) {
-            (Some(map), _) => {
-                let next = map.first(&self.spare[..lookup.keys.len()])?;
-                self.matches = Matches::InMap { map, next };
-                Ok(())
-            }
-            (None, Some(by_index)) => {
-                let progress = self.progress(context);
-                progress.spent = progress.spent.saturating_sub(lookup.map_search_cost);
-                progress.searches += 1;
-                let values = std::mem::take(&mut self.spare);
-                self.run(by_index, values, demand, context)
-            }
-            (None, None) => unreachable!("a lookup without an index has a map"),
-        }
+        let values = std::mem::take(&mut self.spare);
+        self.search(lookup, values, demand, context)
+    }
+
+    /// The same in a map that has all their matches.
+    pub(super) fn seek_in(&mut self, map: Arc<RowMap>, lookup: &Lookup) -> Result<()> {
+        let next = map.first(&self.spare[..lookup.keys.len()])?;
+        self.matches = Matches::InMap { map, next };
+        Ok(())
+    }
+
+    /// Asks the index.
+    pub(super) fn search(
+        &mut self,
+        lookup: &Lookup,
+        values: Row,
+        demand: Demand,
+        context: &mut Context,
+    ) -> Result<()> {
+        let by_index = lookup.by_index.as_ref().expect("a lookup without an index has a map");
+        let progress = self.progress(context);
+        progress.spent = progress.spent.saturating_sub(lookup.map_search_cost);
+        progress.searches += 1;
+        let demand = if lookup.matching == Matching::Existence { Demand::About(1) } else { demand };
+        self.run(by_index, values, demand, context)
     }
 
     /// Takes the rows of a plan as the matches. It sees `values` as a row around it.
@@ -181,29 +219,75 @@ impl Finder {
         if may_change && progress.map.is_some() && progress.written != written {
             *progress = Progress::default();
         }
-        let has_index = lookup.by_index.is_some();
-        // Without keys, each search would read the whole file.
-        let is_cheap =
-            lookup.keys.is_empty() || progress.spent <= progress.searches * CHEAP_SEARCH_COST;
-        let is_ruled_out = progress.is_refused || progress.is_large && is_cheap;
-        if progress.map.is_some() || has_index && (progress.spent < lookup.budget || is_ruled_out) {
+        if !progress.is_map_due(lookup, 0) {
             return Ok(progress.map.clone());
         }
-        let alternative =
-            if has_index && is_cheap { Alternative::CheapIndex } else { Alternative::None };
-        let map = match RowMap::of(input, &lookup.keys, alternative, context) {
-            Ok(Some(map)) => Some(Arc::new(map)),
-            Ok(None) => {
-                self.progress(context).is_large = true;
-                return Ok(None);
-            }
-            Err(Fail::Error(error)) if has_index && error.code.0.starts_with(DATA_ERRORS) => None,
-            Err(fail) => return Err(fail),
-        };
-        let progress = self.progress(context);
-        (progress.is_refused, progress.written) = (map.is_none(), written);
-        progress.map.clone_from(&map);
+        let map = self.read(input, lookup, None, context, Filled::into_map)?.map(Arc::new);
+        map.iter().for_each(|map| self.keep(map.clone(), context));
         Ok(map)
+    }
+
+    /// Whether the map has to be built, once the index has been searched so many more times.
+    pub(super) fn is_map_due(
+        &mut self,
+        lookup: &Lookup,
+        searches: usize,
+        context: &mut Context,
+    ) -> bool {
+        self.progress(context).is_map_due(lookup, searches)
+    }
+
+    /// Whether a map of all rows is built.
+    pub(super) fn has_whole_map(&mut self, context: &mut Context) -> bool {
+        self.progress(context).map.is_some()
+    }
+
+    /// Whether a join may read the input for its own rows alone. A join that runs again and again
+    /// does so only once.
+    pub(super) fn is_unread(&mut self, context: &mut Context) -> bool {
+        let progress = self.progress(context);
+        progress.map.is_none() && !progress.was_read
+    }
+
+    /// Reads the rows of the input, or only those with `wanted` keys. `None` if the index stays.
+    pub(super) fn read<'a, T>(
+        &mut self,
+        input: &Arc<Node>,
+        lookup: &'a Lookup,
+        wanted: Option<&'a KeyTable>,
+        context: &mut Context,
+        finish: impl FnOnce(Filled<'a>, &mut Context) -> Result<T>,
+    ) -> Result<Option<T>> {
+        let has_cheap_index = self.progress(context).has_cheap_index(lookup);
+        let contents = Contents { keys: &lookup.keys, matching: lookup.matching, wanted };
+        let read = open_for(input, Demand::All, context)
+            .and_then(|input| Filled::of(input, contents, context))
+            .and_then(|filled| match has_cheap_index && !filled.is_complete() {
+                true => Ok(None),
+                false => finish(filled, context).map(Some),
+            });
+        let progress = self.progress(context);
+        match read {
+            Ok(read) => {
+                progress.is_large |= read.is_none();
+                progress.was_read |= read.is_some();
+                Ok(read)
+            }
+            Err(Fail::Error(error))
+                if lookup.by_index.is_some() && error.code.0.starts_with(DATA_ERRORS) =>
+            {
+                progress.is_refused = true;
+                Ok(None)
+            }
+            Err(fail) => Err(fail),
+        }
+    }
+
+    /// Takes a map of all rows for further searches.
+    pub(super) fn keep(&mut self, map: Arc<RowMap>, context: &mut Context) {
+        let written = context.written_so_far();
+        let progress = self.progress(context);
+        (progress.map, progress.written) = (Some(map), written);
     }
 
     fn progress<'a>(&'a mut self, context: &'a mut Context) -> &'a mut Progress {
@@ -222,7 +306,9 @@ pub(super) fn open(
     context: &mut Context,
 ) -> Result<Box<dyn Cursor>> {
     let mut finder = Finder::default();
-    finder.seek(input, lookup, &[], demand, context)?;
+    if finder.aim(lookup, &[], context)? {
+        finder.seek(input, lookup, demand, context)?;
+    }
     Ok(Box::new(finder))
 }
 

@@ -13,15 +13,15 @@ use bytes::Bytes;
 use sql_rows::Span;
 use sql_transactions::{Direction, Transaction};
 use sql_types::value::datum::{Datum, Row};
-use sql_types::work::footprint;
 
 use super::evaluate::with_outer;
+use super::join::EarlyRows;
 use super::spans::Spans;
 use super::{Cursor, Demand, evaluate_all, may_be_noticed, row_key};
 use crate::catalog::Relation;
-use crate::context::{Context, is_interruption};
+use crate::context::Context;
 use crate::limits::{PREFETCHED_KEYS, PREFETCHED_ROWS, PREFETCHING_BYTES};
-use crate::outcome::{Fail, Result};
+use crate::outcome::Result;
 use crate::plan::{Access, Join, Node, Scan};
 use crate::planner::unless_refused;
 
@@ -149,9 +149,7 @@ fn has_remote_index(table: &Relation, transaction: &Transaction) -> bool {
 /// The outer rows of a nested loop that were read early.
 pub(super) struct OuterRows {
     window: Window,
-    rows: VecDeque<Row>,
-    /// What follows the rows: their end, or an error that the query may never come to.
-    end: Option<Result<()>>,
+    early: EarlyRows,
 }
 
 /// The scan by which a join searches for the partners of a row, and its access.
@@ -193,7 +191,7 @@ impl OuterRows {
             && !join.left.contains(&must_wait)
             && !join.lookup.values.iter().any(may_be_noticed);
         let window = Window::of(demand);
-        is_due.then(|| Box::new(Self { window, rows: VecDeque::new(), end: None }))
+        is_due.then(|| Box::new(Self { window, early: EarlyRows::default() }))
     }
 
     /// As [`Cursor::next_into`] of `left`. With `has_map`, the join searches no more.
@@ -205,43 +203,23 @@ impl OuterRows {
         row: &mut Row,
         context: &mut Context,
     ) -> Result<bool> {
-        if self.rows.is_empty() && self.end.is_none() {
-            if has_map {
-                return left.next_into(row, context);
-            }
-            self.fill(left, context)?;
+        if self.early.len() == 0 && !self.early.has_ended() && !has_map {
+            let most = self.window.next().min(PREFETCHED_KEYS);
+            while self.early.len() < most
+                && self.early.bytes() < PREFETCHING_BYTES
+                && self.early.read_one(left, context)?
+            {}
             self.announce(join, context)?;
         }
-        match self.rows.pop_front() {
-            Some(next) => *row = next,
-            None => return self.end.replace(Ok(())).unwrap_or(Ok(())).map(|()| false),
-        }
-        Ok(true)
-    }
-
-    fn fill(&mut self, left: &mut dyn Cursor, context: &mut Context) -> Result<()> {
-        let (most, mut bytes) = (self.window.next().min(PREFETCHED_KEYS), 0);
-        while self.end.is_none() && self.rows.len() < most && bytes < PREFETCHING_BYTES {
-            match left.next(context) {
-                Ok(Some(row)) => {
-                    bytes += footprint(&row);
-                    self.rows.push_back(row);
-                }
-                Err(Fail::Error(error)) if !is_interruption(&error) => {
-                    self.end = Some(Err(Fail::Error(error)));
-                }
-                ended => self.end = Some(Ok(ended.map(drop)?)),
-            }
-        }
-        Ok(())
+        self.early.next_into(left, row, context)
     }
 
     fn announce(&self, join: &Join, context: &mut Context) -> Result<()> {
-        let Some((scan, access)) = search_of(join).filter(|_| self.rows.len() > 1) else {
+        let Some((scan, access)) = search_of(join).filter(|_| self.early.len() > 1) else {
             return Ok(());
         };
         let mut spans = Vec::new();
-        for row in &self.rows {
+        for row in self.early.rows() {
             let found = unless_refused(spans_for(join, scan, access, row, context))?;
             spans.extend(found.into_iter().flatten().take(ROWS_PER_SPAN));
         }

@@ -1,23 +1,20 @@
-//! Row map: all rows of an input, found by their keys. Beyond its grant, it sorts them in a file.
+//! Row map: the rows of an input in a hash table, found by their keys. Beyond its grant, it sorts
+//! them in a file, unless a join partitions them.
 //!
 //! Invariant: rows with equal keys are found in the input's order. Not here: when a map is built
 //! (`lookup`).
 
-use std::borrow::Borrow;
-use std::cmp::Ordering;
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use sql_types::value::datum::{Datum, Row};
 use sql_types::work::footprint;
 
+use super::Cursor;
 use super::evaluate::with_values;
+use super::key_table::KeyTable;
 use super::sorted_rows::SortedRows;
 use super::sorter::{Keep, RowOrder, Sorted, Sorter};
-use super::{Cursor, evaluate_all, open};
 use crate::context::{Context, Grant};
 use crate::outcome::Result;
-use crate::plan::{Expr, Node};
+use crate::plan::{Expr, Matching};
 
 pub(super) enum RowMap {
     InMemory(Chains),
@@ -29,12 +26,14 @@ pub(super) enum RowMap {
 }
 
 /// Rows with equal keys form a chain.
-#[derive(Default)]
 pub(super) struct Chains {
+    keys: KeyTable,
+    /// The first and the last row of each key.
+    ends: Vec<(usize, usize)>,
     rows: Vec<SparseRow>,
     next: Vec<Option<usize>>,
-    /// The first and the last row of each chain.
-    ends: BTreeMap<Key, (usize, usize)>,
+    /// What the rows take.
+    row_bytes: usize,
 }
 
 /// A row without its NULLs. Most columns of a wide table are not in use, and so NULL.
@@ -43,84 +42,132 @@ struct SparseRow {
     width: usize,
 }
 
-/// A single value lies in the tree's node, so a search follows no pointer to it.
-enum Key {
-    One(Datum),
-    Several(Box<[Datum]>),
+/// What a map keeps of its input.
+#[derive(Clone, Copy)]
+pub(super) struct Contents<'a> {
+    /// Over the input's row.
+    pub(super) keys: &'a [Expr],
+    pub(super) matching: Matching,
+    /// No other keys will be searched for, so their rows are dropped.
+    pub(super) wanted: Option<&'a KeyTable>,
 }
 
-/// What a search can do without the map.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Alternative {
-    None,
-    /// It is better than a map in a file.
-    CheapIndex,
+/// The rows of an input, as far as they fit into a grant.
+pub(super) struct Filled<'a> {
+    contents: Contents<'a>,
+    chains: Chains,
+    /// `None` if all have fitted.
+    rest: Option<Box<dyn Cursor>>,
+}
+
+impl Contents<'_> {
+    fn wants(&self, key: &[Datum]) -> bool {
+        self.wanted.is_none_or(|wanted| wanted.find(key).is_some())
+    }
+
+    /// Lends the key and the kept values of a row, unless the row is dropped.
+    fn with_key(
+        &self,
+        row: &[Datum],
+        context: &mut Context,
+        inside: impl FnOnce(&[Datum], &[Datum], &mut Context) -> Result<()>,
+    ) -> Result<()> {
+        context.charge(1)?;
+        with_values(self.keys, row, context, |key, context| match self.matching {
+            _ if !self.wants(key) => Ok(()),
+            Matching::Rows => inside(key, row, context),
+            Matching::Existence => inside(key, &[], context),
+        })
+    }
+}
+
+impl<'a> Filled<'a> {
+    pub(super) fn of(
+        mut input: Box<dyn Cursor>,
+        contents: Contents<'a>,
+        context: &mut Context,
+    ) -> Result<Self> {
+        let (mut chains, mut grant) = (Chains::new(context), Grant::up_to(context.work_memory()));
+        let mut row = Row::new();
+        while input.next_into(&mut row, context)? {
+            contents.with_key(&row, context, |key, row, _| {
+                chains.push(key, row, contents.matching);
+                Ok(())
+            })?;
+            if grant.is_exceeded(chains.bytes(), context)? {
+                return Ok(Self { contents, chains, rest: Some(input) });
+            }
+        }
+        Ok(Self { contents, chains, rest: None })
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.rest.is_none()
+    }
+
+    pub(super) fn matching(&self) -> Matching {
+        self.contents.matching
+    }
+
+    /// The mean length of the chains so far.
+    pub(super) fn rows_per_key(&self) -> usize {
+        let linked = self.chains.next.iter().flatten().count();
+        1 + linked / self.chains.ends.len().max(1)
+    }
+
+    pub(super) fn into_map(self, context: &mut Context) -> Result<RowMap> {
+        if self.is_complete() {
+            return Ok(RowMap::InMemory(self.chains));
+        }
+        let key_width = self.contents.keys.len();
+        let keep = match self.contents.matching {
+            Matching::Rows => Keep::All,
+            Matching::Existence => Keep::Unique,
+        };
+        let mut sorter =
+            Sorter::new(RowOrder::ascending(0..key_width), keep, context.work_memory());
+        self.drain(context, |key, number, row, context| {
+            sorter.push([key, &[Datum::Int(number as i64)], row].concat(), context)
+        })?;
+        Ok(RowMap::InFile { rows: SortedRows::of(sorter, key_width, context)?, key_width })
+    }
+
+    /// Gives each row with its key and its number in the input. Those of one key are in order.
+    pub(super) fn drain(
+        self,
+        context: &mut Context,
+        mut take: impl FnMut(&[Datum], usize, &[Datum], &mut Context) -> Result<()>,
+    ) -> Result<()> {
+        let Chains { keys, ends, rows, next, .. } = self.chains;
+        let (mut number, mut rows) = (rows.len(), Vec::from_iter(rows.into_iter().map(Some)));
+        context.charge(rows.len())?;
+        for (key, (first, _)) in ends.into_iter().enumerate() {
+            for place in std::iter::successors(Some(first), |place| next[*place]) {
+                let row = rows[place].take().map(|row| row.to_row());
+                take(keys.key(key), place, &row.unwrap_or_default(), context)?;
+            }
+        }
+        drop((keys, next));
+        // Rows with NULL in their key are in no chain.
+        let nulls = vec![Datum::Null; self.contents.keys.len()];
+        for (place, row) in rows.into_iter().enumerate() {
+            row.map_or(Ok(()), |row| take(&nulls, place, &row.to_row(), context))?;
+        }
+        let Some(mut rest) = self.rest else { return Ok(()) };
+        let mut row = Row::new();
+        while rest.next_into(&mut row, context)? {
+            self.contents.with_key(&row, context, |key, row, it| take(key, number, row, it))?;
+            number += 1;
+        }
+        Ok(())
+    }
 }
 
 impl RowMap {
-    /// `None` if the rows exceed their grant and there is a cheap index.
-    pub(super) fn of(
-        input: &Arc<Node>,
-        keys: &[Expr],
-        alternative: Alternative,
-        context: &mut Context,
-    ) -> Result<Option<Self>> {
-        let (mut chains, mut bytes) = (Chains::default(), 0);
-        let mut grant = Grant::up_to(context.work_memory());
-        let mut input = open(input, context)?;
-        let mut row = Row::new();
-        while input.next_into(&mut row, context)? {
-            context.charge(1)?;
-            let key = with_values(keys, &row, context, |key, _| Ok(Key::of(key)))?;
-            bytes += SparseRow::footprint(&row) + footprint(key.values());
-            chains.push(key, SparseRow::take(&mut row));
-            if grant.is_exceeded(bytes, context)? {
-                return match alternative {
-                    Alternative::CheapIndex => Ok(None),
-                    Alternative::None => Self::spilled(chains, input, keys, context).map(Some),
-                };
-            }
-        }
-        Ok(Some(Self::InMemory(chains)))
-    }
-
-    fn spilled(
-        chains: Chains,
-        mut rest: Box<dyn Cursor>,
-        keys: &[Expr],
-        context: &mut Context,
-    ) -> Result<Self> {
-        let key_width = keys.len();
-        let order = RowOrder::ascending(0..key_width);
-        let mut sorter = Sorter::new(order, Keep::All, context.work_memory());
-        let mut push = |key: &[Datum], number: usize, row: Row, context: &mut Context| {
-            context.charge(1)?;
-            sorter.push([key, &[Datum::Int(number as i64)], &row].concat(), context)
-        };
-        let Chains { rows, next, ends } = chains;
-        let (mut number, mut rows) = (rows.len(), Vec::from_iter(rows.into_iter().map(Some)));
-        for (key, (first, _)) in ends {
-            for place in std::iter::successors(Some(first), |place| next[*place]) {
-                let row = rows[place].take().map(|row| row.to_row());
-                push(key.values(), place, row.unwrap_or_default(), context)?;
-            }
-        }
-        // Rows with NULL in their key are in no chain.
-        let nulls = vec![Datum::Null; key_width];
-        for (place, row) in rows.into_iter().enumerate() {
-            row.map_or(Ok(()), |row| push(&nulls, place, row.to_row(), context))?;
-        }
-        while let Some(row) = rest.next(context)? {
-            push(&evaluate_all(keys, &row, context)?, number, row, context)?;
-            number += 1;
-        }
-        Ok(Self::InFile { rows: SortedRows::of(sorter, key_width, context)?, key_width })
-    }
-
     /// The place of the first row with a key, which has no NULL.
     pub(super) fn first(&self, key: &[Datum]) -> Result<Option<usize>> {
         match self {
-            Self::InMemory(chains) => Ok(chains.ends.get(key).map(|(first, _)| *first)),
+            Self::InMemory(chains) => Ok(chains.keys.find(key).map(|key| chains.ends[key].0)),
             Self::InFile { rows, .. } => rows.find(key),
         }
     }
@@ -168,25 +215,36 @@ impl RowMap {
 }
 
 impl Chains {
-    fn push(&mut self, key: Key, row: SparseRow) {
+    pub(super) fn new(context: &Context) -> Self {
+        let (ends, rows, next) = Default::default();
+        Self { keys: KeyTable::new(context), ends, rows, next, row_bytes: 0 }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.keys.bytes() + self.row_bytes
+    }
+
+    /// If only its existence counts, a key gets one row.
+    pub(super) fn push(&mut self, key: &[Datum], row: &[Datum], matching: Matching) {
         let place = self.rows.len();
-        if !key.values().iter().any(Datum::is_null) {
-            let (_, last) = self.ends.entry(key).or_insert((place, place));
-            if let Some(next) = self.next.get_mut(std::mem::replace(last, place)) {
-                *next = Some(place);
-            }
+        let number = (!key.iter().any(Datum::is_null)).then(|| self.keys.insert(key));
+        match number.map(|number| self.ends.get_mut(number)) {
+            Some(None) => self.ends.push((place, place)),
+            _ if matching == Matching::Existence => return,
+            Some(Some((_, last))) => self.next[std::mem::replace(last, place)] = Some(place),
+            None => {}
         }
-        self.rows.push(row);
+        self.row_bytes += SparseRow::footprint(row);
+        self.rows.push(SparseRow::of(row));
         self.next.push(None);
     }
 }
 
 impl SparseRow {
-    /// Leaves NULLs behind.
-    fn take(row: &mut [Datum]) -> Self {
+    fn of(row: &[Datum]) -> Self {
         let mut values = Vec::with_capacity(row.iter().filter(|value| !value.is_null()).count());
-        let known = row.iter_mut().enumerate().filter(|(_, value)| !value.is_null());
-        values.extend(known.map(|(column, value)| (column, std::mem::take(value))));
+        let known = row.iter().enumerate().filter(|(_, value)| !value.is_null());
+        values.extend(known.map(|(column, value)| (column, value.clone())));
         Self { values: values.into(), width: row.len() }
     }
 
@@ -208,45 +266,3 @@ impl SparseRow {
         row
     }
 }
-
-impl Key {
-    fn of(values: &[Datum]) -> Self {
-        match values {
-            [one] => Self::One(one.clone()),
-            several => Self::Several(several.into()),
-        }
-    }
-
-    fn values(&self) -> &[Datum] {
-        match self {
-            Self::One(one) => std::slice::from_ref(one),
-            Self::Several(several) => several,
-        }
-    }
-}
-
-impl Borrow<[Datum]> for Key {
-    fn borrow(&self) -> &[Datum] {
-        self.values()
-    }
-}
-
-impl Ord for Key {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.values().cmp(other.values())
-    }
-}
-
-impl PartialOrd for Key {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for Key {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for Key {}

@@ -275,6 +275,13 @@ fn assign_each(
 /// A row that a statement writes: its key, and its columns with what was joined.
 type Target = (Bytes, Row);
 
+fn finds_rows_once(source: &Node) -> bool {
+    match source.unmeasured() {
+        Node::Join(join) => join.kind.is_filter() && finds_rows_once(&join.left),
+        source => matches!(source, Node::Scan(_)),
+    }
+}
+
 /// Each row once. They are locked or reserved. Once the rows exceed `room` bytes, the further ones
 /// are empty.
 fn targets(
@@ -285,7 +292,7 @@ fn targets(
     context: &mut Context,
 ) -> Result<Queue<Target>> {
     let mut rows = open_node(source, context)?;
-    let may_retry = !matches!(source.unmeasured(), Node::Scan(_));
+    let may_retry = !finds_rows_once(source);
     let (mut targets, mut seen) = (Queue::default(), KeySet::default());
     while let Some(row) = rows.next(context)? {
         context.charge(1)?;

@@ -175,6 +175,18 @@ pub(crate) struct Lookup {
     pub(crate) shared_as: Option<usize>,
     /// The estimates say that the map will be built.
     pub(crate) expects_map: bool,
+    /// A join with at most so many left rows maps their keys, and keeps only their partners.
+    pub(crate) few_left_rows: usize,
+    pub(crate) matching: Matching,
+}
+
+/// What a lookup has to tell about the matches of some values.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Matching {
+    #[default]
+    Rows,
+    /// Only whether there are any. A match may lack its columns.
+    Existence,
 }
 
 /// What follows FOR in a query.
@@ -199,6 +211,26 @@ pub(crate) enum JoinKind {
     Left,
     Right,
     Full,
+    /// Each left row that has a partner, once. The right columns are NULL. Only in planned trees.
+    Semi,
+    /// The same for those without a partner.
+    Anti,
+}
+
+impl JoinKind {
+    /// Whether the join only chooses among its left rows.
+    pub(crate) fn is_filter(self) -> bool {
+        matches!(self, Self::Semi | Self::Anti)
+    }
+
+    /// Whether left rows without a partner are returned.
+    pub(crate) fn keeps_left(self) -> bool {
+        matches!(self, Self::Left | Self::Full | Self::Anti)
+    }
+
+    pub(crate) fn keeps_right(self) -> bool {
+        matches!(self, Self::Right | Self::Full)
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -72,9 +72,9 @@ fn narrow_join(join: &mut Join, used: Used) {
         let nulls = vec![Expr::Constant(Datum::Null); join.right_width];
         (join.right, join.condition) = (Arc::new(Node::Values(vec![nulls])), Expr::TRUE);
     }
+    let shown = if join.kind.is_filter() { Some(BTreeSet::new()) } else { used.clone() };
     let used = with(used, [&join.condition]);
-    let right: Used = used
-        .as_ref()
+    let right: Used = with(shown, [&join.condition])
         .map(|used| used.iter().filter_map(|column| column.checked_sub(join.left_width)).collect());
     let mut left = with(used, &join.lookup.values);
     if let Some(left) = &mut left {

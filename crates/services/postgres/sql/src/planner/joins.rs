@@ -12,15 +12,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use super::costs::{Goal, ROW_WORK, selectivity_of_all};
+use super::costs::{EQUAL_SHARE, Goal, ROW_WORK, selectivity_of_all};
 use super::join_graph::{JoinGraph, Members};
 use super::lookups::{is_hint, map_cost};
 use super::rewrites::{conjunction, conjuncts_of};
-use super::{Planned, Planner};
+use super::semi_joins::is_never_null;
+use super::{Planned, Planner, has_effects};
 use crate::catalog::system::key_columns;
 use crate::limits::JOIN_STARTS;
 use crate::outcome::Result;
-use crate::plan::{Comparison, Estimate, Expr, Join, JoinKind, Lookup, Node};
+use crate::plan::{Comparison, Estimate, Expr, Join, JoinKind, Lookup, Matching, Node};
 
 /// What a row of a partial result is expected to cost in later joins.
 const LATER_COST: f64 = 5.0;
@@ -406,6 +407,7 @@ impl Planner<'_> {
                 planned = self.joined(search, planned, width, edge, &places, share);
                 width += graph.members[edge.member].width;
                 after.clone_from(&edge.after);
+                after.retain(|one| !means_no_partner(graph, edge, one));
             }
             let late = graph.late.iter().filter(|late| step_of(late.members) == Some(step));
             after.extend(late.map(|late| late.condition.clone()));
@@ -448,13 +450,18 @@ impl Planner<'_> {
             Some(map) => self.budget(if by_index > 2.0 * map { map / 4.0 } else { map }),
             None => u64::MAX,
         };
+        lookup.few_left_rows = self.few_left_rows(search.all[edge.member].estimate);
+        let is_anti = edge.after.iter().any(|one| means_no_partner(search.graph, edge, one));
+        if is_anti && edge.on.is_empty() {
+            lookup.matching = Matching::Existence;
+        }
         let mut values = member.conditions.iter().chain(&lookup.keys);
         if self.is_stable(&member.node) && values.all(|value| self.is_stable_value(value)) {
             lookup.shared_as = member.lateral.is_none().then_some(self.take_id());
         }
         let built = edge.map_cost.filter(|_| edge.index_cost.is_none()).unwrap_or(0.0);
         let estimate = Estimate {
-            rows: (rows * edge.fanout).clamp(1.0, 1e30),
+            rows: (rows * edge.fanout * if is_anti { EQUAL_SHARE } else { 1.0 }).clamp(1.0, 1e30),
             startup: left.estimate.startup + built,
             total: left.estimate.total + edge.cost(rows),
         };
@@ -463,7 +470,11 @@ impl Planner<'_> {
             right,
             left_width,
             right_width: member.width,
-            kind: if member.is_optional { JoinKind::Left } else { JoinKind::Inner },
+            kind: match member.is_optional {
+                true if is_anti => JoinKind::Anti,
+                true => JoinKind::Left,
+                false => JoinKind::Inner,
+            },
             condition: conjunction(placed(&edge.on, places)).unwrap_or(Expr::TRUE),
             lateral: member.lateral.is_some(),
             lookup,
@@ -502,6 +513,17 @@ impl Planner<'_> {
         let join = Join { left: left.node, right: right.node, condition, lookup, ..join.clone() };
         Ok(self.planned(Arc::new(Node::Join(join)), estimate, 0))
     }
+}
+
+/// Whether a condition on the rows of an outer join holds exactly for those without a partner.
+fn means_no_partner(graph: &JoinGraph, edge: &Edge, condition: &Expr) -> bool {
+    let Expr::IsNull(value) = condition else { return false };
+    let &Expr::Column(column) = &**value else { return false };
+    let member = &graph.members[edge.member];
+    graph.member_of(column) == edge.member
+        && member.lateral.is_none()
+        && !edge.on.iter().any(has_effects)
+        && is_never_null(&member.node, &edge.lookup.keys, column - member.offset)
 }
 
 /// What becomes known when `member` follows those that are joined.

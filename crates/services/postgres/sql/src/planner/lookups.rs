@@ -12,6 +12,8 @@ use crate::plan::{Comparison, Estimate, Expr, Lookup, Node};
 
 /// The greatest budget under a seed: that of a few lookups.
 const SEEDED_BUDGET: f64 = 80.0;
+/// The same for the left rows that count as few.
+const SEEDED_LEFT_ROWS: f64 = 40.0;
 
 /// The two sides of an equality: one over the row at hand, and one over rows around it.
 pub(super) fn outer_equality(condition: &Expr) -> Option<(&Expr, &Expr)> {
@@ -91,6 +93,7 @@ impl Planner<'_> {
         }
         (lookup.by_index, lookup.expects_map) = (Some(found.node), !is_indexed);
         lookup.shared_as = Some(self.take_id());
+        lookup.few_left_rows = self.few_left_rows(all.estimate);
         let found = self.planned(Arc::new(Node::Lookup { input: all.node, lookup }), estimate, 0);
         Ok(Some(self.filtered(found, rest)))
     }
@@ -133,6 +136,12 @@ impl Planner<'_> {
     pub(super) fn budget(&mut self, cost: f64) -> u64 {
         let seeded = self.random().map(|random| random * SEEDED_BUDGET);
         seeded.unwrap_or(cost.max(INDEX_PREFERENCE)) as u64
+    }
+
+    /// With how many left rows a join maps these, and not all of its right rows.
+    pub(super) fn few_left_rows(&mut self, right: Estimate) -> usize {
+        let rows = if right.rows > INDEX_PREFERENCE { right.rows / 2.0 } else { 0.0 };
+        self.random().map_or(rows, |random| random * SEEDED_LEFT_ROWS) as usize
     }
 
     fn without_maps<T>(&mut self, inside: impl FnOnce(&mut Self) -> T) -> T {

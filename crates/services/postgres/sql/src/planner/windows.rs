@@ -89,8 +89,8 @@ fn highest(column: usize, condition: &Expr) -> Option<Expr> {
         .then(|| Expr::Case { branches: vec![(is_positive, value)], otherwise: zero })
 }
 
-/// The number of a bound node's columns, where the node tells it.
-fn width(node: &Node) -> Option<usize> {
+/// The number of a node's columns, where the node tells it.
+pub(super) fn width(node: &Node) -> Option<usize> {
     match node {
         Node::Scan(scan) => Some(scan.table.columns.len() + scan.system_columns.count()),
         Node::Project { values, .. } => Some(values.len()),
@@ -98,7 +98,9 @@ fn width(node: &Node) -> Option<usize> {
         Node::Append(append) => {
             Some(append.table.columns.len() + append.system_columns.count() + 1)
         }
-        Node::Filter { input, .. } | Node::Sort { input, .. } => width(input),
+        Node::Filter { input, .. } | Node::Sort { input, .. } | Node::Measured { input, .. } => {
+            width(input)
+        }
         _ => None,
     }
 }

@@ -28,6 +28,8 @@ struct Store {
     rows: Versions,
     clock: u64,
     reads: Reads,
+    /// Where the last read of each storage has begun.
+    last_starts: BTreeMap<[u8; 4], Vec<u8>>,
     pieces_read: usize,
     /// Keys that a refused commit over several groups holds, until a read has settled it.
     prepared: BTreeSet<Bytes>,
@@ -43,6 +45,16 @@ pub(crate) struct Reads {
     pub(crate) scans: usize,
     /// Those that scans have returned, and one for each get.
     pub(crate) rows: usize,
+    /// Reads that have begun before the last one in their table or index.
+    pub(crate) backward: usize,
+}
+
+impl Store {
+    fn note_start(&mut self, key: &[u8]) {
+        let Some(storage) = key.first_chunk().filter(|_| is_of_table(key)) else { return };
+        let last = self.last_starts.insert(*storage, key.to_vec());
+        self.reads.backward += usize::from(last.is_some_and(|last| *key < *last));
+    }
 }
 
 /// The commit as it would be without a stage.
@@ -168,6 +180,7 @@ impl RowSnapshot for Snapshot {
             self.blockers.lock().unwrap().met = Some(Reading::default());
             return Err(Unready::Unsettled);
         }
+        store.note_start(key);
         store.reads.gets += usize::from(is_of_table(key));
         store.pieces_read += usize::from(is_piece(key));
         store.reads.rows += usize::from(is_of_table(key));
@@ -185,6 +198,7 @@ impl RowSnapshot for Snapshot {
             Direction::Descending => rows.rev().filter_map(seen).take(limit).collect(),
         };
         if is_of_table(&span.start) {
+            store.note_start(&span.start);
             store.reads.scans += 1;
             store.reads.rows += rows.len();
         }

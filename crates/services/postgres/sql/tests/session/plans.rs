@@ -1,5 +1,6 @@
 //! Plans: all give the same rows, and the chosen one reads few.
 
+mod batches;
 mod cells;
 mod comparison;
 mod conditions;

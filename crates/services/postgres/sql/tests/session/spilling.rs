@@ -1,11 +1,12 @@
 //! Queries whose rows exceed `work_mem`: the same answers, in bounded memory.
 
 mod inverted_searches;
+mod partitions;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use mutants::{ShrunkThresholds, Threshold};
+use mutants::{ShrunkThresholds, Threshold, Thresholds};
 use sql::Interrupt;
 use sql_transactions::Phase;
 use sql_transactions::spill::{Purpose, Scratch, ScratchFile, SpillError};
@@ -15,15 +16,18 @@ use crate::memory_host::{Client, MemoryHost};
 
 /// Lets queries spill beyond so many bytes, and writes after a few rows.
 pub(crate) fn spill_early(work_memory: usize) -> ShrunkThresholds {
-    let thresholds = [
+    ShrunkThresholds::new(&early_spills(work_memory))
+}
+
+pub(crate) fn early_spills(work_memory: usize) -> Thresholds {
+    Thresholds::from([
         (Threshold::WorkMemory, work_memory),
         (Threshold::SpilledWriteBytes, 600),
         (Threshold::SpooledBytes, 300),
         (Threshold::SpillBlockBytes, 100),
         (Threshold::MergedRuns, 3),
         (Threshold::StagedKeys, 2),
-    ];
-    ShrunkThresholds::new(&thresholds.into())
+    ])
 }
 
 /// Is called before each write, and each read with its length.
@@ -82,7 +86,7 @@ const TABLE: &str = "
     from generate_series(1, 120) g";
 
 /// Most leave their order open: that must not depend on a spill either.
-const QUERIES: [&str; 24] = [
+const QUERIES: [&str; 29] = [
     "select id from t order by k desc nulls last, n",
     "select id from t order by k + 0 limit 70 offset 5",
     "select to_json(r) from (select t as r from t order by word offset 0) s",
@@ -99,6 +103,11 @@ const QUERIES: [&str; 24] = [
     "select n from t intersect select k from t",
     "select a.id, b.id from t a full join t b on a.k = b.k + 15 and a.n = b.n",
     "select a.id, b.id from t a join t b on a.k + b.k = 43 where a.id < 40",
+    "select a.id, b.id from t a left join t b on a.n = b.k and a.id % 3 <> b.id % 3",
+    "select a.id, b.id from t a join t b on a.word = b.word and a.k + 0 = b.k",
+    "select a.id, b.word from t a left join t b on a.id = b.k * 4 where b.id is null",
+    "select id from t a where exists (select from t b where b.k * 3 = a.id)",
+    "select k, n, word, grouping(k, word), sum(id) from t group by n, rollup (k, word)",
     "select id, (select max(id) from t b where b.word || '' = a.word) from t a",
     "select id, k in (select k + 10 from t), (k, n) in (select id, k from t) from t",
     "select id from t where id in (select k * 2 from t) order by id",

@@ -191,6 +191,8 @@ fn of_join(join: &Join, measures: &Measures) -> Step {
         JoinKind::Left => "Left",
         JoinKind::Right => "Right",
         JoinKind::Full => "Full",
+        JoinKind::Semi => "Semi",
+        JoinKind::Anti => "Anti",
     };
     let mut below = vec![of_node(&join.left, measures)];
     match join.lateral {

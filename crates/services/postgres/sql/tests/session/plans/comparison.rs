@@ -1,16 +1,17 @@
 //! Comparison: generated queries give the same rows under the plain, the cheapest and seeded plans.
-//! Every third seed spills.
+//! The plain plan has no hashes, batches or semi-joins. Every third seed spills, and every second
+//! one begins its batches after a few rows.
 //!
 //! `cargo xtask deep plans` makes a long run. Each seed makes its own tables, so
 //! `cargo t sql -- --include-ignored generated_queries queries=1 seed=7` repeats a failure.
 
 use std::ops::Range;
 
-use mutants::{Assertions, Bug, plant};
+use mutants::{Assertions, Bug, ShrunkThresholds, Threshold, Thresholds, plant};
 
 use super::generator::{Generator, NUMBER, Query, ZONE};
 use crate::memory_host::{Client, MemoryHost};
-use crate::spilling::spill_early;
+use crate::spilling::early_spills;
 
 const QUERIES_PER_SEED: usize = 16;
 const SEEDED_PLANS: usize = 5;
@@ -61,7 +62,10 @@ fn argument(name: &str) -> Option<usize> {
 fn compare(seeds: Range<usize>) -> Result<Counts, String> {
     let mut counts = Counts::default();
     for seed in seeds {
-        let _shrunk = (seed % 3 == 2).then(|| spill_early(seed % 4 * 400));
+        let mut thresholds =
+            if seed % 3 == 2 { early_spills(seed % 4 * 400) } else { Thresholds::new() };
+        thresholds.extend((seed % 2 == 1).then_some((Threshold::ScanChunk, 2 + seed % 5)));
+        let _shrunk = ShrunkThresholds::new(&thresholds);
         let mut world = World::new(seed);
         world
             .check(&mut counts)

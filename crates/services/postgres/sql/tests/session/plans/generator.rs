@@ -244,6 +244,7 @@ impl Generator {
         match self.below(10) {
             0 | 1 => return self.feed(),
             2 => return self.nearest(),
+            3 | 4 => return self.with_partners(),
             _ => {}
         }
         let mut with = String::new();

@@ -1,4 +1,4 @@
-//! Searches: feeds, and the queries that indexes on ranges and points serve.
+//! Searches: feeds, searches for partners, and the queries that indexes on ranges and points serve.
 
 use super::{Generator, Index, NUMBER, Query, reversed};
 
@@ -32,6 +32,41 @@ impl Generator {
             "select x.{value}{second} from t{table} x {rows} order by {order} limit {limit}"
         );
         Query { text, sorted, writes: false, page: Some((table, value)) }
+    }
+
+    /// All rows that have a partner, or lack one. The keys are of any type, and of two kinds of
+    /// numbers.
+    pub(super) fn with_partners(&mut self) -> Query {
+        let numbers = ["#.id", "#.id", "#.a", "#.a", "#.b", "#.d", "#.d::float8", "#.a + #.b"];
+        let equal = |this: &mut Self| {
+            let [own, other] = match this.one_in(3) {
+                true => [this.pick(&["#.c", "lower(#.c)", "#.j", "#.g", "#.e", "#.f", "#.r"]); 2],
+                false => [this.pick(&numbers), this.pick(&numbers)],
+            };
+            format!("{} = {}", own.replace('#', "x"), other.replace('#', "y"))
+        };
+        let on = match self.below(8) {
+            0 => format!("{} and {}", equal(self), equal(self)),
+            1 => format!("{} and y.b < {NUMBER}", equal(self)),
+            2 => format!("{} and y.a <> x.b", equal(self)),
+            _ => equal(self),
+        };
+        let (table, other) = (self.below(self.tables), self.below(self.tables));
+        let (not, limit) = (self.pick(&["", "not "]), self.pick(&["", "", " limit 1", " limit 0"]));
+        let exists = format!("{not}exists (select from t{other} y where {on}{limit})");
+        let (value, rows) = match self.below(7) {
+            0 | 1 => ("x.a", format!("where {exists}")),
+            2 => ("x.c", format!("where x.a > 0 and {exists} and x.b in (select a from t0)")),
+            3 => ("z.id", format!("join t0 z on z.a = x.b where {exists}")),
+            4 => {
+                let column = self.pick(&["id", "a", "b"]);
+                ("y.c", format!("left join t{other} y on {on} where y.{column} is null"))
+            }
+            _ => ("y.id", format!("{}join t{other} y on {on}", self.pick(&["", "left "]))),
+        };
+        let sorted = self.below(2);
+        let text = format!("select x.id, {value} from t{table} x {rows}{}", self.order(sorted));
+        Query { text, sorted, writes: false, page: None }
     }
 
     pub(super) fn nearest(&mut self) -> Query {
