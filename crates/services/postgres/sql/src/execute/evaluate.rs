@@ -382,7 +382,7 @@ fn subquery_rows(
     Ok(rows)
 }
 
-/// More rows than these are sorted before anything is looked for among them.
+/// More rows than these are mapped before anything is looked for among them.
 const SEARCHED_ROWS: usize = 16;
 
 /// Whether an array is made of a subquery whose rows exceed `work_mem`.

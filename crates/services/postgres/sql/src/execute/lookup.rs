@@ -259,7 +259,12 @@ impl Finder {
         finish: impl FnOnce(Filled<'a>, &mut Context) -> Result<T>,
     ) -> Result<Option<T>> {
         let has_cheap_index = self.progress(context).has_cheap_index(lookup);
-        let contents = Contents { keys: &lookup.keys, matching: lookup.matching, wanted };
+        let contents = Contents {
+            keys: &lookup.keys,
+            matching: lookup.matching,
+            wanted,
+            bytes: context.work_memory(),
+        };
         let read = open_for(input, Demand::All, context)
             .and_then(|input| Filled::of(input, contents, context))
             .and_then(|filled| match has_cheap_index && !filled.is_complete() {

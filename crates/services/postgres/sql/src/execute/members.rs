@@ -1,19 +1,18 @@
-//! Members: the rows of a subquery, sorted for `values IN (SELECT …)`.
+//! Members: the rows of a subquery, in a map for `values IN (SELECT …)`.
 
 use std::sync::Arc;
 
 use sql_types::value::datum::Datum;
 
-use super::RowSpool;
 use super::evaluate::compare_rows;
-use super::sorted_rows::SortedRows;
-use super::sorter::{Keep, RowOrder, Sorter};
+use super::row_map::{Contents, Filled, RowMap};
+use super::{RowSpool, SpooledRows};
 use crate::context::Context;
 use crate::outcome::Result;
-use crate::plan::Comparison;
+use crate::plan::{Comparison, Expr, Matching};
 
 pub(crate) struct Members {
-    rows: SortedRows,
+    rows: RowMap,
     /// The other rows, which have a NULL and may leave the answer open.
     with_null: RowSpool,
 }
@@ -22,7 +21,7 @@ pub(crate) struct Members {
 pub(super) fn is_member(
     values: &[Datum],
     subquery: usize,
-    rows: &RowSpool,
+    rows: &Arc<RowSpool>,
     context: &mut Context,
 ) -> Result<Datum> {
     if !context.statement.run.members.contains_key(&subquery) {
@@ -30,7 +29,7 @@ pub(super) fn is_member(
         context.statement.run.members.insert(subquery, Arc::new(members));
     }
     let members = context.statement.run.members[&subquery].clone();
-    if members.rows.find(values)?.is_some() {
+    if members.rows.first(values)?.is_some() {
         return Ok(Datum::Bool(true));
     }
     for row in members.with_null.rows_from(0) {
@@ -43,19 +42,20 @@ pub(super) fn is_member(
 }
 
 impl Members {
-    fn of(rows: &RowSpool, width: usize, context: &mut Context) -> Result<Self> {
-        // The subquery's own rows stay in memory too.
-        let budget = context.work_memory() / 2;
-        let mut sorter = Sorter::new(RowOrder::ascending(0..width), Keep::Unique, budget);
+    fn of(rows: &Arc<RowSpool>, width: usize, context: &mut Context) -> Result<Self> {
         let mut with_null = RowSpool::default();
         for row in rows.rows_from(0) {
             context.charge(1)?;
             let row = row?;
-            match row.iter().any(Datum::is_null) {
-                true => with_null.push(row, context)?,
-                false => sorter.push(row, context)?,
+            if row.iter().any(Datum::is_null) {
+                with_null.push(row, context)?;
             }
         }
-        Ok(Self { rows: SortedRows::of(sorter, width, context)?, with_null })
+        let keys = Vec::from_iter((0..width).map(Expr::Column));
+        // The subquery's own rows stay in memory too.
+        let (matching, bytes) = (Matching::Existence, context.work_memory() / 2);
+        let contents = Contents { keys: &keys, matching, wanted: None, bytes };
+        let filled = Filled::of(Box::new(SpooledRows::new(rows.clone(), 0)), contents, context)?;
+        Ok(Self { rows: filled.into_map(context)?, with_null })
     }
 }

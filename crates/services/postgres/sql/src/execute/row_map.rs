@@ -50,6 +50,8 @@ pub(super) struct Contents<'a> {
     pub(super) matching: Matching,
     /// No other keys will be searched for, so their rows are dropped.
     pub(super) wanted: Option<&'a KeyTable>,
+    /// What it keeps in memory at most: [`Context::work_memory`], or a part of it.
+    pub(super) bytes: usize,
 }
 
 /// The rows of an input, as far as they fit into a grant.
@@ -87,7 +89,7 @@ impl<'a> Filled<'a> {
         contents: Contents<'a>,
         context: &mut Context,
     ) -> Result<Self> {
-        let (mut chains, mut grant) = (Chains::new(context), Grant::up_to(context.work_memory()));
+        let (mut chains, mut grant) = (Chains::new(context), Grant::up_to(contents.bytes));
         let mut row = Row::new();
         while input.next_into(&mut row, context)? {
             contents.with_key(&row, context, |key, row, _| {
@@ -124,8 +126,7 @@ impl<'a> Filled<'a> {
             Matching::Rows => Keep::All,
             Matching::Existence => Keep::Unique,
         };
-        let mut sorter =
-            Sorter::new(RowOrder::ascending(0..key_width), keep, context.work_memory());
+        let mut sorter = Sorter::new(RowOrder::ascending(0..key_width), keep, self.contents.bytes);
         self.drain(context, |key, number, row, context| {
             sorter.push([key, &[Datum::Int(number as i64)], row].concat(), context)
         })?;

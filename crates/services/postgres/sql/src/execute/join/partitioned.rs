@@ -1,8 +1,8 @@
 //! Partitioned hash join: if the right rows exceed their grant, both sides are partitioned by their
 //! keys, and each pair of partitions is joined in memory. All files are read and written in order.
 //!
-//! Left rows are numbered, and the results of the partitions are merged by these numbers. Right rows
-//! that no hash divides end up in a map in a file. Invariant: the result is that of a join in
+//! Left rows are numbered, and the results of the partitions are merged by these numbers. Right
+//! rows that no hash divides end up in a map in a file. Invariant: the result is that of a join in
 //! memory, up to and including the error of the first row that fails.
 
 use sql_types::error::Error;
@@ -91,7 +91,12 @@ impl Joiner<'_> {
         context: &mut Context,
     ) -> Result<Merged> {
         let (mut joined, keys) = (Partitions::new(right.level.clone()), self.keys.clone());
-        let contents = Contents { keys: &keys, matching: self.join.lookup.matching, wanted: None };
+        let contents = Contents {
+            keys: &keys,
+            matching: self.join.lookup.matching,
+            wanted: None,
+            bytes: context.work_memory(),
+        };
         for partition in 0..right.level.partitions() {
             let mut rows = left.rows(partition);
             if rows.next_number().is_none() {
