@@ -53,7 +53,7 @@ use crate::plan::{
     CommonTable, CommonTablePlan, Expr, Node, OutputColumn, Plan, PlanKind, SortKey,
 };
 pub(crate) use crate::planner::UsedPlans;
-use crate::planner::has_effects;
+use crate::planner::{has_effects, may_be_noticed};
 
 pub(crate) use arbiters::no_arbiter;
 pub(crate) use lists::{Lists, SHORT_LIST};
@@ -88,11 +88,6 @@ pub(crate) trait Cursor: Send {
 fn next_owned(cursor: &mut impl Cursor, context: &mut Context) -> Result<Option<Row>> {
     let mut row = Row::new();
     Ok(cursor.next_into(&mut row, context)?.then_some(row))
-}
-
-/// Whether a client could tell that it was computed early, in another order, or once more.
-fn may_be_noticed(expr: &Expr) -> bool {
-    has_effects(expr) || expr.contains(|part, _| matches!(part, Expr::Program(_)))
 }
 
 /// How many rows of a cursor will be read.

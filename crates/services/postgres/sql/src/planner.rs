@@ -73,7 +73,7 @@ use std::sync::Arc;
 
 use sql_types::value::datum::Datum;
 
-pub(crate) use self::columns_in_use::has_effects;
+pub(crate) use self::columns_in_use::{has_effects, may_be_noticed};
 use self::common_tables::KnownTable;
 pub(crate) use self::costs::{GET_COST, SEEK_COST};
 use self::costs::{Goal, ROW_WORK, UNKNOWN_ROWS, selectivity_of_all, sort_cost};

@@ -126,3 +126,8 @@ pub(crate) fn has_effects(value: &Expr) -> bool {
         part => part.is_volatile_call(),
     })
 }
+
+/// Whether a client could tell that it was computed early, in another order, or once more.
+pub(crate) fn may_be_noticed(value: &Expr) -> bool {
+    has_effects(value) || value.contains(|part, _| matches!(part, Expr::Program(_)))
+}

@@ -5,7 +5,8 @@
 //! those of many rows at once. The order of tables and their accesses stay as they were planned.
 //!
 //! Other subqueries stay, since they keep their results for values that come again. So do those
-//! below a LIMIT, where a join reads nothing early. Not here: `left join … is null` (`joins`).
+//! below a LIMIT or beside effects, where a join reads nothing early. Not here: `left join … is
+//! null` (`joins`).
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use sql_types::value::datum::Datum;
 
 use super::costs::{Goal, SEEK_COST};
 use super::windows::width;
-use super::{Planned, Planner};
+use super::{Planned, Planner, may_be_noticed};
 use crate::plan::{Estimate, Expr, Join, JoinKind, Lookup, Matching, Node, SubqueryKind};
 
 /// A query that costs less runs too few subqueries to gain from a join.
@@ -56,7 +57,8 @@ impl Planner<'_> {
                 self.replace_exists(input, reading);
             }
         }
-        if reading == Reading::Whole {
+        let has_effects = |node: &Node| node.expressions().into_iter().any(may_be_noticed);
+        if reading == Reading::Whole && !own.locks_or_writes() && !own.contains(&has_effects) {
             self.lift_last_conditions(own, estimate.unwrap_or_default());
         }
     }

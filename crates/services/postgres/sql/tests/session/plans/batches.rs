@@ -77,6 +77,11 @@ fn a_join_searches_its_index_in_key_order_and_once_for_equal_keys() {
                  where exists (select from orders o where o.id = u.next % 3 + 1)";
     let reads = reads_of(&mut client, query, 2000);
     assert!(reads.gets + reads.scans < 70 && reads.rows < 2100, "{reads:?}");
+    // Beside a volatile condition, the subquery keeps its results instead.
+    let query = "select count(*) from (select next % 3 + 1 k from users where random() < 2) u
+                 where exists (select from orders o where o.id = u.k)";
+    let reads = reads_of(&mut client, query, 2000);
+    assert!(reads.gets + reads.scans < 70 && reads.rows < 2100, "{reads:?}");
 }
 
 #[test]
