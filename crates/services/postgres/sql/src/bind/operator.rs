@@ -233,11 +233,29 @@ impl Binder<'_> {
     pub(super) fn compared(
         &mut self,
         comparison: Comparison,
-        sides: [Typed; 2],
+        mut sides: [Typed; 2],
     ) -> Result<(Expr, Expr)> {
+        if comparison == Comparison::Equal {
+            self.round_beside_floats(&mut sides)?;
+        }
         let order = self.order_for(comparison, &sides)?;
         let (left, right) = self.comparable(sides)?;
         Ok((order.key(left), order.key(right)))
+    }
+
+    /// Several exact numbers equal the same float, and a join finds only one key for each value.
+    fn round_beside_floats(&mut self, sides: &mut [Typed; 2]) -> Result<()> {
+        let is_exact = |at: &usize| {
+            matches!(sides[*at].data_type.oid, oid::INT8 | oid::NUMERIC)
+                && matches!(sides[1 - at].data_type.oid, oid::FLOAT4 | oid::FLOAT8)
+                && sides.iter().all(|side| !side.expr.is_fixed() || side.expr.refers_outside())
+        };
+        if let Some(at) = (0..2).find(is_exact) {
+            let float = DataType::plain(oid::FLOAT8);
+            let rounded = self.coerce(sides[at].clone(), float, Strictness::Implicit)?;
+            sides[at] = Typed::new(rounded, oid::FLOAT8);
+        }
+        Ok(())
     }
 
     /// Texts are equal if their bytes are, unless their collation is nondeterministic.

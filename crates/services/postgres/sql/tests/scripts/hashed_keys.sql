@@ -97,3 +97,10 @@ select g, (select count(*) from parents p where not exists (select from children
 update parents p set code = 0 where exists (select from children c where c.parent = p.code);
 delete from parents p where not exists (select from children c where c.parent = p.id);
 select count(*), sum(code) from parents;
+
+-- A float equals all exact numbers that round to it.
+create table near as select 9007199254740992 + g % 2 as i, 9007199254740992.0 + g % 2 as n from generate_series(1, 40) g;
+create table rounded as select 9007199254740992::float8 as f from generate_series(1, 30);
+select count(*) from rounded left join near on f = i;
+select count(*) from rounded join near on n = f;
+select count(*) from rounded where (select count(*) from near where i = f) = 40;
